@@ -18,7 +18,7 @@ const counts = (...backends: ReturnType<typeof backend>[]) =>
     ]),
   );
 
-test("endpoints are repeated by weight, and the share of a backend without endpoints is rejected", () => {
+test("repeats endpoints in proportion to their backend's weight", () => {
   expect(counts(backend(70, "a"), backend(30, "b"))).toEqual({ a: 7, b: 3 });
   expect(counts(backend(1, "a", "b"), backend(1, "c"))).toEqual({ a: 1, b: 1, c: 2 });
   expect(counts(backend(4, "a"), backend(1))).toEqual({ a: 4, rejected: 1 });
@@ -26,7 +26,7 @@ test("endpoints are repeated by weight, and the share of a backend without endpo
   expect([counts(), counts(backend(1), backend(2))]).toEqual([{}, {}]);
 });
 
-test("the proxy does not open a server's port, or the port of a host process that may be restarting", () => {
+test("marks the ports of Wherry servers and host processes as unavailable", () => {
   const message = [22, 80, 8080].map((port) => `port ${port} is in use by x (process 1)`).join("; ") + portAdvice;
   const node = stored<Node>({
     metadata: { name: "a", annotations: reportAnnotations({ ports: ["22/TCP", "80/TCP", "9000/TCP"], networks: [] }) },

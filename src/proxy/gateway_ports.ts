@@ -1,4 +1,4 @@
-/** The endpoints of Gateways' TCP and UDP listeners, and the ports that the ingress proxy must not open. Pure. */
+/** Computes the endpoints of Gateways' TCP and UDP listeners, and the ports that the ingress proxy must not open. */
 
 import { portName } from "../additions/wherry_api/networking/held_ports.ts";
 import { hostReportOf } from "../additions/wherry_api/node/host_report.ts";
@@ -10,11 +10,12 @@ import type { Observed } from "../kinds/kind.ts";
 import type { RuleOptions } from "./rules.ts";
 import type { EndpointAddress } from "./state.ts";
 
-/** By "NAMESPACE/SERVICE", then by "PORT/PROTOCOL". */
+/** Endpoints, keyed by "NAMESPACE/SERVICE" and then by "PORT/PROTOCOL". */
 export type RoutedEndpoints = ReadonlyMap<string, ReadonlyMap<string, readonly EndpointAddress[]>>;
 
 export function routedEndpoints(ports: readonly ForwardedPort[], serviceCidr: string): RoutedEndpoints {
-  // No Service has the network address, and the kernel rejects all such traffic to the Service CIDR.
+  // An endpoint that rejects every connection. No Service has the Service CIDR's network address, and the kernel
+  // rejects traffic to unused addresses in that CIDR.
   const rejecting = { address: serviceCidr.split("/")[0] ?? "", port: 9 };
   const byService = new Map<string, Map<string, readonly EndpointAddress[]>>();
   for (const port of ports) {
@@ -25,14 +26,14 @@ export function routedEndpoints(ports: readonly ForwardedPort[], serviceCidr: st
   return byService;
 }
 
-/** Weights are accurate to one part in this many. */
+/** The minimum number of slots to divide among the backends. With 100, weights are accurate to about 1%. */
 const resolution = 100;
 
 const gcd = (a: number, b: number): number => (b === 0 ? a : gcd(b, a % b));
 
 /**
- * The kernel picks evenly from a list, so an endpoint is repeated according to its weight. The share of a backend
- * without endpoints goes to `rejecting`, as the Gateway API requires.
+ * Returns a list in which each endpoint is repeated in proportion to its backend's weight, because the kernel picks
+ * uniformly from the list. If a backend has no endpoints, its share goes to `rejecting`, as the Gateway API requires.
  */
 export function weightedEndpoints(
   backends: ForwardedPort["backends"],
@@ -59,8 +60,9 @@ export function weightedEndpoints(
 }
 
 /**
- * The ports on which the proxy found another process, for as long as the host's report lists them. The proxy would
- * otherwise take a port while its process restarts. Ports 80 and 443 are taken as soon as they are free.
+ * Returns the ports that the proxy found in use by a host process, each with its error message. A port stays in the
+ * result while the node's host report lists it, so that the proxy does not take the port while that process restarts.
+ * Ports 80 and 443 are excluded: the proxy takes them as soon as they are free.
  */
 export function portsOfHostProcesses(node: Observed<Node> | undefined): Map<number, string> {
   if (node === undefined) return new Map();

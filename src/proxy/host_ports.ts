@@ -1,4 +1,4 @@
-/** Host ports: ports of the node that are forwarded to its pods. Pure. */
+/** Computes the listeners for pods' host ports (`hostPort`). */
 
 import { isHeldForHttp } from "../additions/wherry_api/networking/held_ports.ts";
 import type { Pod } from "../kinds/core/pod.ts";
@@ -17,7 +17,10 @@ export interface HostPortOptions {
   readonly serviceCidr: string;
   /** The TCP ports on which this server listens. */
   readonly serverPorts?: readonly number[] | undefined;
-  /** The port record of the `kubernetes` Service. Undefined on a node that serves no Ingresses or Gateways. */
+  /**
+   * The reserved ports that are recorded on the `kubernetes` Service, including those of Ingresses and Gateways.
+   * Undefined on a node that serves no Ingresses or Gateways.
+   */
   readonly httpRecord?: ReadonlySet<string> | undefined;
   readonly listeningPorts?: readonly HostListeningPort[] | undefined;
   /** Service listeners on all addresses of the node. Host processes take precedence over them. */
@@ -36,7 +39,10 @@ export interface HostPorts {
   readonly listeners: Listener[];
   /** The host ports that are not forwarded. */
   readonly rejected: RejectedHostPort[];
-  /** Host-local sockets on a forwarded port. Connections to their addresses are exempt from forwarding. */
+  /**
+   * Host processes' sockets that share a port number with a forwarded port. Connections to these sockets' addresses are
+   * not forwarded.
+   */
   readonly kept: HostListeningPort[];
 }
 
@@ -108,8 +114,8 @@ export function hostPorts(
 }
 
 /**
- * Whether the host port conflicts with a host process. A process on a loopback or link-local address does not conflict
- * with a wildcard host port: it is exempted instead (`kept`).
+ * Whether a host port conflicts with a host process's socket. A socket on a loopback or link-local address does not
+ * conflict with a wildcard host port. It is exempted from forwarding instead (see `HostPorts.kept`).
  */
 function conflicts({ address }: HostListeningPort, hostIP: string): boolean {
   if (address === "0.0.0.0" || address === hostIP) return true;

@@ -5,7 +5,7 @@ export interface HttpMetrics {
   readonly requests: number;
   /** Request counts by the first digit of the status. Index 0 counts clients that disconnected before the response. */
   readonly classes: readonly number[];
-  /** Body bytes only. */
+  /** The bytes received in request bodies. Like `sentBytes`, it excludes headers. */
   readonly receivedBytes: number;
   readonly sentBytes: number;
   /** The total duration of all requests. */

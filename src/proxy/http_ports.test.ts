@@ -13,7 +13,7 @@ const stateWith = (...ports: number[]) =>
     http: { listeners: ports.map((port) => ({ port, tls: port === 443, hosts: [] })), certificates: [] },
   });
 
-test("a node condition reports the HTTP ports that another process holds, until they are released", () =>
+test("a node condition reports HTTP ports while another process holds them", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     const { client, clock, log, informers } = cluster;
@@ -55,7 +55,7 @@ test("a node condition reports the HTTP ports that another process holds, until 
     await clock.runUntil(() => condition() === "True PortsOpen", 60_000, "both are served");
   }));
 
-test("the proxy's own HTTP ports do not count as host process ports, so another Ingress controller can use them", async () => {
+test("the proxy's own HTTP ports do not count as host process ports", async () => {
   const listeners = [{ port: 80 }, { port: 443, problem: "port 443 is in use by apache2" }];
   const link: ProxyLink = { apply: async () => {}, status: async () => ({ http: { listeners } }) };
   const portOf = (port: number): HostListeningPort => ({ protocol: "TCP", address: "0.0.0.0", port });

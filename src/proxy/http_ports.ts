@@ -16,12 +16,16 @@ export interface HttpPortsOptions {
   readonly nodeName: string;
 }
 
-/** The ports are polled, because there is no notification when another process binds or releases one. */
+/**
+ * How often to check the ports. Polling is needed because there is no notification when another process binds or
+ * releases a port.
+ */
 const pollIntervalMs = 30_000;
 
 /**
- * Wraps the link, and maintains a node condition that reports which HTTP ports are open and which are held by another
- * process, until `signal` is aborted. The condition is absent until a state has an HTTP port.
+ * Wraps the link to the proxy process, and maintains the node's IngressReady condition until `signal` is aborted. The
+ * condition reports whether the HTTP ports are open or held by another process. It is absent until the proxy has an
+ * HTTP port.
  */
 export function withHttpPortStatus(link: ProxyLink, options: HttpPortsOptions, signal: AbortSignal): ProxyLink {
   const { log, clock } = options;
@@ -62,15 +66,16 @@ export function withHttpPortStatus(link: ProxyLink, options: HttpPortsOptions, s
       const now = [...listeners.map(({ port }) => port), ...(hasForwardedPorts ? ["forwarded"] : [])].join();
       if (now === ports) return;
       ports = now;
-      // A check that is in flight may have read the status before this state.
+      // A check that is already in flight may have read the status before this state was applied, so check again after
+      // it.
       void (inFlight?.then(tryCheck) ?? tryCheck());
     },
   };
 }
 
 /**
- * Lists the ports of host processes, excluding the proxy's own HTTP ports. A pod or Service may take those over, which
- * is how another Ingress controller is run.
+ * Returns a function that lists the ports of host processes, excluding the proxy's own HTTP ports. A pod or Service may
+ * take over the proxy's ports, so that users can run another Ingress controller.
  */
 export function portsOfOtherProcesses(
   listeningPorts: () => Promise<readonly HostListeningPort[]>,

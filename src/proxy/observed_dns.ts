@@ -25,7 +25,7 @@ export interface DnsOptions {
   readonly forwards: readonly ForwardedZone[];
   readonly namespaces: Informer<Namespace>;
   readonly nodes: Informer<Node>;
-  /** Informers that together cover the ConfigMaps `dnsConfigMapNames` in kube-system. */
+  /** Informers that together cover the kube-system ConfigMaps listed in `dnsConfigMapNames`. */
   readonly configMaps: readonly Informer<ConfigMap>[];
   readonly log: Log;
   readonly events?: EventRecorder | undefined;
@@ -40,7 +40,7 @@ export class ObservedDns {
   readonly synced: Promise<unknown>;
   #staticRecords = noRecords;
   #last: ClusterRecords | undefined;
-  /** The last records without the Services, as JSON for comparison. */
+  /** The last records, excluding Services, as JSON. Used to detect changes. */
   #rest = "";
   /** Whether a namespace, node or ConfigMap has changed since the records were last built. */
   #isStale = true;
@@ -68,11 +68,14 @@ export class ObservedDns {
     for (const informer of configMaps) informer.on({ add: read, update: read, delete: read });
   }
 
-  /** `nodeAddresses` are this node's additional DNS server addresses. Returns the same object if nothing changed. */
+  /**
+   * Returns the current DNS records, as the same object if nothing has changed. `nodeAddresses` are this node's
+   * additional DNS server addresses.
+   */
   current(services: readonly NamedService[], nodeAddresses: readonly string[]): ClusterRecords {
     const { domain, address, namespaces, nodes, forwards } = this.#options;
     const addresses = [address, ...nodeAddresses];
-    // Nearly all changes affect only endpoints, and their cost must not grow with the number of nodes.
+    // Fast path: nearly all changes affect only endpoints, so avoid rebuilding the records of every node.
     if (!this.#isStale && this.#last?.addresses.join() === addresses.join()) {
       if (this.#last.services !== services) this.#last = { ...this.#last, services };
       return this.#last;
@@ -102,7 +105,7 @@ export class ObservedDns {
     );
     const parts = read.map((configMap) => ({ configMap, names: recordsIn(configMap) }));
     this.#staticRecords = joined(parts.map(({ names }) => names));
-    // Compiled together, as the proxy does, because all regular expressions share one size limit.
+    // Compile all rules together, as the proxy does, because their regular expressions share one size limit.
     const { rejected } = new CustomRules(this.#staticRecords.rules);
     for (const { configMap, names } of parts) {
       const own = new Set(names.rules.flatMap(({ directives }) => directives));
@@ -131,7 +134,7 @@ function recordsIn({ data = {} }: Observed<ConfigMap>): StaticRecords {
   return joined(parts);
 }
 
-/** A node's name resolves to its IP, as on k3s. */
+/** Returns the record that resolves a node's name to its IP, as k3s provides. */
 function nodeHost({ metadata, status }: Observed<Node>): HostEntry | undefined {
   const address = status.addresses?.find(({ type }) => type === "InternalIP")?.address;
   return address === undefined ? undefined : { address, names: [metadata.name] };

@@ -15,7 +15,7 @@ import {
 import { parseProxyAnnotations } from "./service_annotations.ts";
 import type { HealthCheck, Listener } from "./state.ts";
 
-/** The combined result for all Services. An unchanged part is the same object as before. */
+/** The proxy configuration that is derived from all Services. An unchanged field keeps its object identity. */
 export interface ServicesView {
   readonly listeners: readonly Listener[];
   /** Additional listeners on all addresses of the node. Host processes take precedence over them. */
@@ -34,7 +34,7 @@ export interface ServiceProblem {
   readonly message: string;
 }
 
-/** The result for one Service. */
+/** The proxy configuration that is derived from one Service. */
 interface ServiceResult {
   readonly listeners: readonly Listener[];
   readonly onAllAddresses: readonly Listener[];
@@ -103,7 +103,10 @@ export class ObservedServices {
     this.#changed.add(key);
   }
 
-  /** Call when the set of restricted pods has changed. That affects only Services that use the userspace proxy. */
+  /**
+   * Call when the set of pods that NetworkPolicies restrict has changed. Recomputes only the Services that use the
+   * userspace proxy, because no others are affected.
+   */
   recomputeRelayed(): void {
     for (const service of this.#services.list())
       if (parseProxyAnnotations(service).relay !== undefined)

@@ -1,12 +1,12 @@
 /**
- * The addresses and ports at which the kernel forwards to pods that have a NetworkPolicy. Policies always admit the
- * node, so the ingress proxy must not connect there on behalf of a client that it has not checked. Pure.
+ * Finds the Service addresses and node ports that forward to pods with a NetworkPolicy. Policies always admit traffic
+ * from the node, so the ingress proxy could bypass a policy by connecting there without checking the client first.
  */
 import type { RestrictedFrontends } from "../ingress/http_state.ts";
 import type { EndpointAddress, Listener } from "./state.ts";
 
 export class Frontends {
-  /** By "ADDRESS:PORT", or by "PORT" for all addresses of the nodes. */
+  /** The pods behind each frontend, keyed by "ADDRESS:PORT", or by "PORT" for a node port. */
   readonly #pods = new Map<string, readonly EndpointAddress[]>();
   readonly #nodeAddresses: ReadonlySet<string>;
   readonly forProxy: RestrictedFrontends;
@@ -21,7 +21,7 @@ export class Frontends {
         this.#pods.set(`${frontend.address}:${frontend.port}`, inside);
       } else {
         nodePorts.push(frontend.port);
-        // Other nodes forward a host port to other pods, or not at all.
+        // Record only node ports. On other nodes, a host port forwards to different pods or is not forwarded.
         if (key.endsWith("/node")) this.#pods.set(`${frontend.port}`, inside);
       }
     }

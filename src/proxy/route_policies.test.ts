@@ -50,7 +50,7 @@ test("an authentication service is subject to its own pods' policies", () => {
   expect(route?.filters).toMatchObject([{ backend: { filters: [only("192.0.2.0/24")] } }]);
 });
 
-test("a backend at a node port, a load balancer or an external IP is subject to the policies of the pods behind it", () => {
+test("applies the pods' policies to a backend at a node port, load balancer or external IP", () => {
   const endpoints = [{ address: "office", port: 8080 }];
   const listeners: Listener[] = [
     { key: "a/a:/TCP/node", protocol: "TCP", frontend: { type: "nodePort", port: 30080 }, endpoints },

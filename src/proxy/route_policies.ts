@@ -1,4 +1,4 @@
-/** Restricts each route to the clients that the NetworkPolicies of its pods admit. Others get 403. Pure. */
+/** Restricts each route to the clients that its pods' NetworkPolicies admit. Other clients get 403. */
 
 import type { HttpBackend, HttpFilter, HttpRoute, HttpState } from "../ingress/http_state.ts";
 import type { Frontends } from "./restricted_frontends.ts";
@@ -11,13 +11,17 @@ export function applyRoutePolicies(state: HttpState, admitted: AdmittedClients, 
     endpoints.flatMap((endpoint) => frontends?.podsBehind(endpoint) ?? endpoint);
   const restrictFilter = (filter: HttpFilter): HttpFilter => {
     if (!("backend" in filter)) return filter;
-    // An authentication subrequest is sent on the client's behalf, so auth-url cannot bypass a pod's policy.
+    // An authentication subrequest is sent on the client's behalf. Check the client, so that auth-url cannot bypass a
+    // pod's policy.
     if (filter.type !== "mirror") return { ...filter, backend: restrictBackend(filter.backend) };
-    // A mirrored request has no client to check.
+    // The client is not checked for a mirrored request, so mirror only to pods without a policy.
     const endpoints = podsOf(filter.backend).filter(({ address, port }) => admitted(address, port) === undefined);
     return { ...filter, backend: { ...filter.backend, endpoints } };
   };
-  /** A request can go to any pod, so every pod must admit the client. Pods that admit no client are left out. */
+  /**
+   * Adds source filters to a backend. A request can go to any of its pods, so every pod must admit the client. Pods
+   * that admit no client at all are removed from the backend, unless that would remove every pod.
+   */
   const restrictBackend = (backend: HttpBackend): HttpBackend => {
     const all = podsOf(backend).map((endpoint) => ({ endpoint, allowed: admitted(endpoint.address, endpoint.port) }));
     const open = all.filter(({ allowed }) => allowed?.length !== 0);

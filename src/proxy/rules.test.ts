@@ -95,7 +95,7 @@ describe("proxyListeners", () => {
     ]);
   });
 
-  test("pods whose named target port has different numbers are all reached", () => {
+  test("a named target port can have a different number on each pod", () => {
     const slices = [
       slice("web", [endpoint("10.42.0.5")], [{ port: 1 }]),
       slice("web", [endpoint("10.42.0.6")], [{ port: 2 }]),
@@ -130,7 +130,7 @@ describe("proxyListeners", () => {
     expect(proxyListeners([service("web", {})], slices)[0]?.endpoints).toEqual([{ address: "10.42.0.5", port: 8080 }]);
   });
 
-  test("an endpoint in two slices is used once, and is ready if either lists it as ready", () => {
+  test("an endpoint that is in several slices is used once", () => {
     const slices = [
       slice("web", [endpoint("10.42.0.5", terminating)]),
       slice("web", [endpoint("10.42.0.5")]),
@@ -139,7 +139,7 @@ describe("proxyListeners", () => {
     expect(proxyListeners([service("web", {})], slices)[0]?.endpoints).toEqual([{ address: "10.42.0.5", port: 8080 }]);
   });
 
-  test("headless, ExternalName, IPv6-only and SCTP Services and those of another proxy have no listener", () => {
+  test("unsupported Services and Services of another proxy have no listener", () => {
     const other = service("other", {});
     other.metadata.labels = { "service.kubernetes.io/service-proxy-name": "mine" };
     const services = [
@@ -184,7 +184,7 @@ describe("proxyListeners", () => {
     expect(proxyListeners([internal], slices, { nodeName: "c" })[0]?.endpoints).toEqual([]);
   });
 
-  test("with policy Local, external clients reach only this node's endpoints, and internal clients reach all", () => {
+  test("externalTrafficPolicy Local restricts only external clients to this node's endpoints", () => {
     const spec = {
       type: "LoadBalancer",
       externalTrafficPolicy: "Local",
@@ -203,7 +203,7 @@ describe("proxyListeners", () => {
     expect(healthCheckOf(service("web", { ...spec, externalTrafficPolicy: "Cluster" }), slices, {})).toBeUndefined();
   });
 
-  test("external IPs and load balancer IPs have listeners, and source ranges apply only to the latter", () => {
+  test("loadBalancerSourceRanges applies to load balancer IPs but not to external IPs", () => {
     const balanced = service("web", {
       type: "LoadBalancer",
       externalIPs: ["198.51.100.7", "2001:db8::7"],
@@ -233,7 +233,7 @@ describe("proxyListeners", () => {
     expect(keys).toEqual(["/TCP", "b/TCP", "b/TCP/at/192.0.2.7", "b/TCP/at/192.0.2.8"]);
   });
 
-  test("a node port on a port of Ingresses or Gateways is forwarded only if its namespace was there first", () => {
+  test("a node port that an Ingress or Gateway also uses is forwarded only for the namespace that holds it", () => {
     const web = service("web", { type: "NodePort", ports: [{ port: 80, nodePort: 30080 }] });
     const isForwarded = (...record: string[]) =>
       proxyListeners([web], [], { recordedServerPorts: new Set(record) }).some(({ key }) => key.endsWith("/node"));
@@ -241,7 +241,7 @@ describe("proxyListeners", () => {
     expect(isForwarded("http:30080/TCP", "http:30080/TCP@default")).toBe(true);
   });
 
-  test("an agent exempts the servers' ports, and forwards only the ports that a Service holds", () => {
+  test("an agent forwards only the external ports that the leader granted to the Service", () => {
     const web = service("web", {
       type: "LoadBalancer",
       externalIPs: ["192.0.2.8"],
@@ -262,7 +262,7 @@ describe("proxyListeners", () => {
     expect(forwarded("192.0.2.8:6443/TCP, 192.0.2.8:80/TCP")).toEqual(["192.0.2.8:80"]);
   });
 
-  test("node hints, then zone hints, apply if every ready endpoint has one and at least one matches this node", () => {
+  test("prefers node hints to zone hints, and ignores incomplete hints", () => {
     const hinted = (address: string, zone?: string, node?: string): Endpoint => ({
       ...endpoint(address),
       hints: { ...(zone && { forZones: [{ name: zone }] }), ...(node && { forNodes: [{ name: node }] }) },
@@ -333,7 +333,7 @@ describe("proxyListeners", () => {
     ).toEqual([]);
   });
 
-  test("the result does not depend on the order of its input, keys are unique, endpoints are unique", () => {
+  test("produces the same unique listeners and endpoints for any input order", () => {
     const names = fc.constantFrom("a", "b", "c");
     const conditions = fc.record(
       { ready: fc.boolean(), serving: fc.boolean(), terminating: fc.boolean() },
@@ -377,7 +377,7 @@ describe("proxyListeners", () => {
   });
 });
 
-test("a running pod's host ports are forwarded on one or all addresses, except for server ports and Service IPs", () => {
+test("forwards a running pod's host ports unless they conflict with a server port or Service IP", () => {
   type Parts = { ports: ContainerPort[]; status?: Pod["status"]; hostNetwork?: boolean };
   const pod = (name: string, { ports, status, hostNetwork = false }: Parts): Live<Pod> => ({
     apiVersion: "v1",
@@ -454,7 +454,7 @@ test("a host port is rejected if a host process listens on it, unless that proce
   expect(outcomeFor("127.0.0.1", "127.0.0.1")).toEqual(conflict);
 });
 
-test("an address counts as offered only while a slice lists it as ready and not terminating", () => {
+test("offersAsReady requires an endpoint that is ready and not terminating", () => {
   expect(offersAsReady([slice("web", [endpoint("10.42.0.5")])], "10.42.0.5")).toBe(true);
   expect(offersAsReady([slice("web", [endpoint("10.42.0.5")])], "10.42.0.6")).toBe(false);
   expect(offersAsReady([slice("web", [endpoint("10.42.0.5", { ready: false })])], "10.42.0.5")).toBe(false);
@@ -485,7 +485,7 @@ describe("a load balancer on all addresses", () => {
     expect(listenersOf("192.0.2.1", ["a", "b"])).toMatchObject([{ exposure: "outside" }]);
   });
 
-  test("needs this node's IP, an endpoint and unrestricted clients", () => {
+  test("requires this node's IP, at least one endpoint and no source ranges", () => {
     expect(listenersOf("192.0.2.2", ["a"])).toEqual([]);
     expect(listenersOf("192.0.2.1", [])).toEqual([]);
     expect(listenersOf("192.0.2.1", ["a"], { loadBalancerSourceRanges: ["192.0.2.0/24"] })).toEqual([]);

@@ -1,6 +1,4 @@
-/**
- * Computes the proxy's listeners from Services and their endpoints. Pure, and independent of the order of its input.
- */
+/** Computes the proxy's listeners from Services and their endpoints. The result does not depend on the input order. */
 
 import { frontendName, heldPortsOf, isHeldForHttp, portName } from "../additions/wherry_api/networking/held_ports.ts";
 import { hasAllAddresses, hasAllPorts } from "../kinds/core/service/annotations.ts";
@@ -25,8 +23,8 @@ export interface RuleOptions extends NodeTopology {
   /** The server's TCP ports on this node. A Service that intercepted them would make the API unreachable. */
   readonly serverPorts?: readonly number[] | undefined;
   /**
-   * The servers' ports, from the record on the `kubernetes` Service. Undefined until the leader has written all
-   * records.
+   * The ports of all Wherry servers, as the leader recorded them on the `kubernetes` Service. Undefined until the
+   * leader has recorded the ports of all Services.
    */
   readonly recordedServerPorts?: ReadonlySet<string> | undefined;
   /** The address of the built-in DNS server. A Service with this address and a selector replaces that server. */
@@ -34,7 +32,10 @@ export interface RuleOptions extends NodeTopology {
   readonly nodeIp?: string | undefined;
   /** Whether NetworkPolicies restrict ingress to the pod at `address`. */
   readonly restricts?: ((address: string) => boolean) | undefined;
-  /** The backends of a TCPRoute or UDPRoute, if the Service holds this port ("53/UDP") for a Gateway's listener. */
+  /**
+   * Returns the backends of a TCPRoute or UDPRoute, if this Service port (such as "53/UDP") belongs to a Gateway's
+   * listener.
+   */
   readonly routedEndpoints?: ((service: string, port: string) => readonly EndpointAddress[] | undefined) | undefined;
 }
 
@@ -75,9 +76,9 @@ export function serviceListeners(
 }
 
 /**
- * The Service's ports on all addresses of this node, as Docker publishes them. The load balancer must have this node's
- * IP, which proves that the ports are free here. A port without endpoints is left out, because the kernel would also
- * reject the clients of a process that listens only on loopback.
+ * Returns listeners that publish the Service's ports on all addresses of this node, as Docker does. This requires that
+ * the load balancer has this node's IP, which proves that the ports are free here. A port without endpoints is omitted,
+ * because its reject rule would also block a host process that listens on that port on loopback.
  */
 export function allAddressListeners(
   service: Observed<Service>,
@@ -94,7 +95,10 @@ export function allAddressListeners(
     }));
 }
 
-/** The discard port. The proxy of an earlier release can still read a saved state that contains it. */
+/**
+ * The placeholder port of an `otherPorts` listener. It is a valid port number (discard), so that the proxy of an
+ * earlier release can still read the saved state.
+ */
 const placeholder = { port: 9 };
 
 function otherPortsListener(
@@ -159,10 +163,13 @@ function portListeners(
   const affinitySeconds = affinityOf(service);
   const key = `${id}:${port.name ?? ""}/${protocol}`;
   const shared = { protocol, ...(affinitySeconds === undefined ? {} : { affinitySeconds }) } as const;
-  /** If only other nodes have endpoints, drop instead of rejecting: the client's retry may reach another node. */
+  /**
+   * The endpoints for traffic policy Local. If only other nodes have endpoints, packets are dropped instead of
+   * rejected, because the client's retry may reach another node.
+   */
   const localOnly =
     local.length === 0 && cluster.length > 0 ? ({ endpoints: local, isSilent: true } as const) : { endpoints: local };
-  // If all endpoints are local, replies pass this node anyway, so the source IP can be preserved as in Docker.
+  // If all endpoints are local, replies pass through this node anyway, so the source IP can be preserved as in Docker.
   const isAllLocal = cluster.every(({ address }) => local.some((own) => own.address === address));
   const fromOutside =
     spec.externalTrafficPolicy === "Local" && routed === undefined
@@ -213,7 +220,10 @@ const isFreeNodePort = ({ metadata }: Observed<Service>, name: string, options: 
 
 type IsGranted = (address: string, port: DeepReadonly<ServicePort>) => boolean;
 
-/** Which ports of its external IPs and load balancer addresses the Service holds (control/services/port_owners.ts). */
+/**
+ * Returns a function that checks whether the leader has granted the Service a port on one of its external IPs or load
+ * balancer IPs (see control/services/port_owners.ts).
+ */
 function grantedFrontends(service: Observed<Service>, options: RuleOptions): IsGranted {
   const { apiServer, recordedServerPorts } = options;
   const held = heldPortsOf(service);
@@ -221,7 +231,7 @@ function grantedFrontends(service: Observed<Service>, options: RuleOptions): IsG
   return (address, port) => {
     const [name, isLoadBalancerIp] = [portName(port), loadBalancerIps.includes(address)];
     if (isServerPort(name, options) && (!isLoadBalancerIp || address === apiServer?.address)) return false;
-    // A leader of an earlier release writes no records.
+    // The Service has no record of granted ports. A leader that runs an earlier release does not write these records.
     if (held === undefined) return isLoadBalancerIp || recordedServerPorts === undefined;
     return held.has(frontendName(address, name)) || (isLoadBalancerIp && held.has(name));
   };
@@ -246,8 +256,8 @@ export function healthCheckOf(
 const keyOf = ({ metadata }: Observed<Service>) => `${metadata.namespace ?? "default"}/${metadata.name}`;
 
 /**
- * The load balancer IPs that nodes forward themselves. IPs with ipMode Proxy are excluded: that load balancer uses the
- * node ports, and traffic from inside the cluster must pass through it too.
+ * Returns the load balancer IPs that nodes forward themselves. IPs with ipMode Proxy are excluded, because such a load
+ * balancer connects to the node ports, and in-cluster traffic must also pass through it.
  */
 function loadBalancerAddresses({ spec, status }: Observed<Service>): string[] {
   if (spec.type !== "LoadBalancer") return [];

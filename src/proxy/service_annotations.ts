@@ -1,4 +1,4 @@
-/** Parses the Service annotations that select features of the userspace proxy. Pure. */
+/** Parses the Service annotations that select features of the userspace proxy. */
 import type { Service } from "../kinds/core/service.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { RelayOptions } from "./state.ts";

@@ -1,11 +1,11 @@
-/** Finds the endpoints of a Service port, and selects those that a node uses. Pure. */
+/** Finds the endpoints of a Service port, and selects the endpoints that a node uses. */
 import type { ServicePort } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 import type { EndpointAddress } from "./state.ts";
 
-/** The proxy's node. Without `nodeName`, every endpoint counts as local. */
+/** The node that the proxy runs on. Without `nodeName`, every endpoint counts as local. */
 export interface NodeTopology {
   readonly nodeName?: string | undefined;
   readonly zone?: string | undefined;
@@ -63,9 +63,9 @@ export interface UsableEndpoints {
 }
 
 /**
- * Selects, for each traffic policy, the ready endpoints, or the serving terminating ones if none is ready (KEP-1669).
- * `cluster` applies the trafficDistribution hints for this node, or else for its zone, if every ready endpoint has such
- * a hint and at least one hint matches.
+ * Selects the endpoints for each traffic policy: the ready endpoints or, if none is ready, the terminating endpoints
+ * that still serve (KEP-1669). For `cluster`, the trafficDistribution hints also apply: node hints first, then zone
+ * hints. Hints are used only if every ready endpoint has one and at least one matches this node.
  */
 export function usableEndpoints(candidates: readonly Candidate[], topology: NodeTopology): UsableEndpoints {
   const ready = candidates.filter(({ state }) => state === "ready");

@@ -3,10 +3,9 @@ import type { HttpState } from "../ingress/http_state.ts";
 import type { HttpMetrics } from "./http_metrics.ts";
 
 /**
- * The desired state that the control plane sends to the proxy process. It is always complete, so there are no deltas to
- * lose, and it is small, because a cluster has one to three servers. It is versioned, because a running proxy outlives
- * an upgrade of the control plane. The proxy saves the last state in a file, so that it can restart without the control
- * plane.
+ * The complete desired state of the proxy process, which the control plane sends either in full or as a change to the
+ * previous state. The format is versioned, because a running proxy outlives an upgrade of the control plane. The proxy
+ * saves the last state in a file, so that it can restart without the control plane.
  */
 export interface ProxyState {
   readonly version: 1;
@@ -20,11 +19,16 @@ export interface ProxyState {
   readonly otherClusterIps?: readonly string[];
   readonly clusterCidr: string;
   readonly nodePortRange: { readonly from: number; readonly to: number };
-  /** An unchanged listener is the same object as in the previous state. */
+  /** The Service and host port listeners. An unchanged listener is the same object as in the previous state. */
   readonly listeners: readonly Listener[];
-  /** The endpoints on this node. If one reaches itself through its Service (hairpin), it must be masqueraded. */
+  /**
+   * The IPs of the endpoints on this node. A connection from such an endpoint to itself through its Service (hairpin)
+   * must be masqueraded.
+   */
   readonly ownEndpoints?: readonly string[];
-  /** Sockets of host processes that are exempt from forwarding, although a listener has their port on all addresses. */
+  /**
+   * Host processes' sockets that are exempt from forwarding, even though a listener uses their port on all addresses.
+   */
   readonly keptPorts?: readonly HostListeningPort[];
   /** The node ports at which load balancers check whether this node has endpoints. */
   readonly healthChecks?: readonly HealthCheck[];
@@ -63,7 +67,10 @@ export interface Listener {
   readonly frontend:
     | { readonly type: "clusterIP"; readonly address: string; readonly port: number }
     | { readonly type: "nodePort"; readonly port: number };
-  /** States from earlier versions omit it. The default is "cluster" for one address, and "outside" for all. */
+  /**
+   * Determines the source IP that endpoints see. Absent in states from earlier versions. The default is "cluster" for a
+   * "clusterIP" frontend and "outside" for a "nodePort" frontend.
+   */
   readonly exposure?: Exposure;
   /** The endpoints that get new connections. Connections to a removed endpoint drain. */
   readonly endpoints: readonly EndpointAddress[];
@@ -76,8 +83,8 @@ export interface Listener {
   /** The IPv4 CIDRs of the allowed clients. Other clients are dropped. If absent, all are allowed. */
   readonly sources?: readonly string[];
   /**
-   * Forwards every protocol and port of the address that no other listener has, to the same port of an endpoint. The
-   * listener's protocol and ports are placeholders. Only the kernel can do this.
+   * If set, this listener forwards all traffic to its address that no other listener matches, on any protocol and port,
+   * to the same port of an endpoint. Its own protocol and ports are placeholders. Requires in-kernel forwarding.
    */
   readonly otherPorts?: true;
   /** Features that require the userspace proxy. If absent, the kernel forwards the traffic where it can. */

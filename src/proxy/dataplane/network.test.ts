@@ -30,7 +30,10 @@ const deno = join(import.meta.dirname, `../../../node_modules/@deno/linux-${proc
 const inside = (namespace: string) => ["netns", "exec", namespace, process.execPath];
 const proxyCommand = ["ip", ...inside(host), proxyMain, "data-plane"];
 
-/** A long timeout, because most conditions here start a process and wait for the proxy's next periodic check. */
+/**
+ * Waits for a condition. The timeout is long, because most conditions start a process and depend on the proxy's next
+ * periodic check.
+ */
 const until = (condition: () => boolean) => untilWithin(condition, 20, 60_000);
 
 function ip(...args: string[]): string {
@@ -71,7 +74,10 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     return execFileSync("ip", args, { encoding: "utf8" }).trim();
   }
 
-  /** A datagram that the sending host itself rejects fails in send() with EPERM, not with an ICMP error. */
+  /**
+   * The expected error for a rejected UDP datagram. On the host itself, send() fails with EPERM instead of an ICMP
+   * error.
+   */
   const refusedUdp = (from: string) => (from === host ? "EPERM" : "ECONNREFUSED");
   const vip = (n: number, port: number, protocol: "TCP" | "UDP", endpoints: EndpointAddress[]): Listener => ({
     key: `default/svc-${n}:${port}/${protocol}`,
@@ -157,7 +163,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     }
   }, 120_000);
 
-  test("wildcard listeners on the same port do not interfere, whether they start before or after the Service", async () => {
+  test("wildcard listeners on a Service's port do not interfere with the Service", async () => {
     for (const from of [host, pod]) {
       await start(from, "listen", "tcp", "0.0.0.0", "80", `wildcard-${from}`);
       await start(from, "listen", "udp", "0.0.0.0", "53", `wildcard-${from}`);
@@ -174,7 +180,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     for (const from of [host, pod]) expect(request(from, "tcp", "10.43.0.11", 80)).toBe("web hello");
   }, 120_000);
 
-  test("unused Service IPs and ports are refused immediately, and no packet for the Service CIDR leaves the host", async () => {
+  test("unused Service IPs and ports are refused without any packet leaving the host", async () => {
     await apply(...standard, vip(12, 80, "TCP", []), nodePort(30099, "TCP", []));
     for (const from of [host, pod]) {
       expect(request(from, "tcp", "10.43.0.9", 81)).toBe("ECONNREFUSED");
@@ -202,7 +208,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     await apply(...standard);
   }, 120_000);
 
-  test("a host process on loopback keeps its connections, while other addresses of that port reach the pod", async () => {
+  test("a host process keeps its loopback port when a node port has the same number", async () => {
     await start(host, "listen", "tcp", "127.0.0.1", "6379", "local");
     const state = stateOf([...standard, nodePort(6379, "TCP", [web])]);
     await link.apply(state);
@@ -225,7 +231,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     }
   }, 120_000);
 
-  test("DNS is served at the cluster DNS address and the node's address, until a Service has endpoints there", async () => {
+  test("serves DNS at the cluster DNS address and the node's address unless a Service takes them over", async () => {
     const lookup = (from: string, server: string, name: string) =>
       execFileSync("ip", [...inside(from), tool, "lookup", server, name], { encoding: "utf8" }).trim();
     const members = Array.from({ length: 100 }, (_, n) => ({ address: `10.42.0.${n + 100}` }));
@@ -273,7 +279,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     for (const from of [outside, pod]) expect(request(from, "tcp", "169.254.43.1", port, 500)).toBe("TIMEOUT");
   }, 120_000);
 
-  test("an endpoint change modifies only that element in the kernel, and open connections keep their endpoint", async () => {
+  test("an endpoint change updates only its nftables element and keeps open connections", async () => {
     await start(pod, "listen", "tcp", "10.42.0.5", "8081", "other");
     await apply(...standard);
     const persistent = await start(pod, "keep", "10.43.0.9", "80");
@@ -341,7 +347,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     await apply(...standard);
   }, 120_000);
 
-  test("connections survive kill -9 of the control plane, and its successor connects to the same proxy", async () => {
+  test("connections survive kill -9 of the control plane", async () => {
     const args = ["control", directory, "0.0.0-test"];
     const state = stateOf([...standard, vip(20, 80, "TCP", [web])]);
     link.close();
@@ -364,7 +370,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     persistent.child.kill();
   }, 120_000);
 
-  test("a killed proxy is restarted with the same state, and an active UDP client recovers", async () => {
+  test("a killed proxy is restarted with the same state", async () => {
     const client = await start(pod, "keep-udp", "10.43.0.10", "53");
     expect(await client.send("before")).toBe("echo before");
     const before = link.pid;
@@ -393,7 +399,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     expect(link.pid).toBe(alone.pid ?? 0);
   }, 120_000);
 
-  test("a directory that was copied to another disk gets a new proxy, which replaces the original's", async () => {
+  test("a copied data directory gets a new proxy that replaces the original proxy", async () => {
     const leftovers: string[] = [];
     for (const isGone of [false, true]) {
       leftovers.push(directory, `${directory}.gone`);
@@ -419,7 +425,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     for (const path of leftovers) rmSync(path, { recursive: true, force: true });
   }, 120_000);
 
-  test("a newer proxy takes over, and the old one keeps its connections until they close", async () => {
+  test("an upgrade keeps the old proxy's connections open until they close", async () => {
     await apply(...standard);
     const old = link.pid;
     const client = await start(pod, "keep-udp", "10.43.0.10", "53");
@@ -458,7 +464,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
       link.close();
       const control = await connectControl(join(directory, "control.sock"), realClock);
       await control.request({ type: "retire" });
-      // Longer than the 5 s for which it keeps serving after a successor has started.
+      // Wait longer than the 5 s that a retired proxy keeps serving once its successor has started.
       await sleep(realClock, 5500);
       expect(request(pod, "tcp", "10.43.0.9", 80)).toBe("web hello");
       link = await connect();
@@ -468,7 +474,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     120_000,
   );
 
-  test("files and the socket are private to their owner, and the process has its own session and no inherited pipes", () => {
+  test("the proxy runs detached and keeps its files private", () => {
     expect(statSync(directory).mode & 0o777).toBe(0o700);
     for (const name of ["control.sock", "state.json", "proxy.pid", "proxy.log"])
       expect([name, statSync(join(directory, name)).mode & 0o777]).toEqual([name, 0o600]);
@@ -504,7 +510,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
   }, 120_000);
 
   test.skipIf(!conntrack)(
-    "a UDP client that sends before a node port exists is served once it does, also after re-creation (needs conntrack)",
+    "a UDP client that was refused is served once the node port is created (needs conntrack)",
     async () => {
       await apply(vip(10, 53, "UDP", [echo]));
       const [near, far] = await Promise.all([
@@ -540,7 +546,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
   }
 
   test.skipIf(!iptables)(
-    "a firewall that closes INPUT lets Services through, and nothing more (needs iptables)",
+    "Services work behind a firewall that drops INPUT traffic (needs iptables)",
     async () => {
       const input = (...args: string[]) => ip("netns", "exec", host, "iptables", ...args);
       input("-A", "INPUT", "-i", "lo", "-j", "ACCEPT");
@@ -557,7 +563,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
   );
 
   test.skipIf(spawnSync("iptables-legacy", ["--version"]).status !== 0)(
-    "an iptables-legacy firewall that closes INPUT also lets only Services through (needs iptables-legacy)",
+    "Services work behind an iptables-legacy firewall that drops INPUT traffic (needs iptables-legacy)",
     async () => {
       // The legacy tables have one host-wide lock, which the proxy takes as soon as the first rule exists.
       const input = (...args: string[]) => ip("netns", "exec", host, "iptables-legacy", "--wait", ...args);
@@ -573,7 +579,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
   );
 
   test.skipIf(!conntrack)(
-    "an active UDP client moves to the current endpoints, and is refused if there are none (needs conntrack)",
+    "an active UDP client follows endpoint changes (needs conntrack)",
     async () => {
       await start(pod, "listen", "udp", "10.42.0.5", "5354", "other");
       const client = await start(pod, "keep-udp", "10.43.0.10", "53");
@@ -590,7 +596,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
   );
 
   test.skipIf(!usesKernel || !conntrack)(
-    "a connection to an unresponsive endpoint moves to another once that endpoint is removed (needs in-kernel forwarding and conntrack)",
+    "a pending connection moves to another endpoint when its unresponsive endpoint is removed (needs in-kernel forwarding and conntrack)",
     async () => {
       // Packets to this address are silently dropped.
       const lost = { address: "10.42.0.66", port: 8080 };

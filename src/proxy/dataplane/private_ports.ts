@@ -1,6 +1,7 @@
 /**
- * The current or most recent private port of each frontend. Conntrack sends the datagrams of a UDP flow to the old port
- * for as long as the flow lasts, so a frontend should get the same port again.
+ * Remembers the local port of the userspace proxy's socket for each frontend (a Service address and port). A frontend
+ * should get the same port again after a restart, because conntrack keeps sending an existing UDP flow's datagrams to
+ * the old port.
  */
 export class PrivatePorts {
   readonly #ports: Map<string, number>;
@@ -32,7 +33,7 @@ export class PrivatePorts {
     }
   }
 
-  /** Returns undefined if nothing has changed since the last call. */
+  /** Returns all entries if any has changed since the last call, and undefined otherwise. */
   changedEntries(): [string, number][] | undefined {
     if (!this.#hasChanged) return undefined;
     this.#hasChanged = false;

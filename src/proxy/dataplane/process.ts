@@ -25,28 +25,37 @@ export interface ProxyProcessOptions {
   readonly directory: string;
   /** The version of the executable. */
   readonly version: string;
-  /** The path of the executable's entry point, for the thread (relay/thread/DESIGN.md). If absent, none is started. */
+  /**
+   * The path of the executable's entry point, used to start the forwarding thread (relay/thread/DESIGN.md). If it is
+   * absent, no thread is started.
+   */
   readonly entry?: string;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
   /** The host's current DNS servers, which resolve names outside the cluster. */
   readonly dnsServers: () => readonly ServerAddress[];
-  /** Aborted on SIGTERM. The proxy then exits immediately, and leaves its rules and state.json for the next one. */
+  /**
+   * Aborted on SIGTERM. The proxy then exits immediately, and leaves its rules and state.json for the next proxy
+   * process.
+   */
   readonly signal?: AbortSignal;
-  /** For tests without root. */
+  /** Replaces the real kernel configuration, for tests without root. */
   readonly network?: HostNetwork;
   readonly privateAddress?: string;
-  /** The interval of the check for rules and routes that another process has removed. The default is 5 s. */
+  /** How often to check for rules and routes that another process has removed. The default is 5 s. */
   readonly restoreIntervalMs?: number;
 }
 
-/** How long this proxy keeps accepting after its successor has started, until the kernel redirects to the successor. */
+/**
+ * How long to keep accepting connections after the next proxy process has started, which gives the kernel's rules time
+ * to switch to that process.
+ */
 const handoverMs = 5000;
-/** How long a retired proxy waits for its successor to start. */
+/** How long a retired proxy waits for the next proxy process to start. */
 const successorTimeoutMs = 20_000;
 
-/** Runs the proxy process. Resolves when it should exit, and rejects if it cannot start. */
+/** Runs the proxy until the process should exit. Throws if the proxy cannot start. */
 export async function runProxyProcess(options: ProxyProcessOptions): Promise<void> {
   const { clock, log, version } = options;
   const directory = new ProxyDirectory(options.directory);
@@ -126,7 +135,10 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
     done.resolve();
   };
 
-  /** A successor can take seconds to start on a slow host. It creates its control socket once it is serving. */
+  /**
+   * Waits until the next proxy process is serving, which it signals by creating its control socket, and then for
+   * `handoverMs`. Starting can take seconds on a slow host.
+   */
   const waitForSuccessor = async () => {
     const deadlineMs = clock.monotonicMs() + successorTimeoutMs;
     do await sleep(clock, 50, options.signal);
@@ -209,7 +221,10 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
   log.info("proxy stopped");
 }
 
-/** A connection uses two file descriptors and a UDP flow one. The rest are for listeners, files and tools. */
+/**
+ * Derives the connection and UDP flow limits from the file descriptor limit. A connection uses two descriptors and a
+ * flow uses one. The remaining descriptors are reserved for listeners, files and child processes.
+ */
 function limits(): { maxConnections: number; maxFlows: number } {
   let descriptors = 1024;
   try {

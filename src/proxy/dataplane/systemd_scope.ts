@@ -1,6 +1,6 @@
 /**
- * Moves the proxy out of its parent's cgroup. When a unit stops, systemd kills all of its processes, even those in a
- * separate session. A transient scope (systemd.scope(5)) is a separate unit. Pure.
+ * Builds a command that runs the proxy in a transient systemd scope (systemd.scope(5)), outside its parent's cgroup.
+ * Without a scope, stopping the parent's unit would kill the proxy, even though it runs in a separate session.
  */
 
 export interface Command {
@@ -15,8 +15,9 @@ export const bootedPath = "/run/systemd/system";
 export const scopePrefix = "wherry-proxy-";
 
 /**
- * Wraps the command in a scope. systemd-run registers its own process and then executes the command, so the PID, output
- * and environment are the command's. `id` must be unique, because an older scope may still hold the previous proxy.
+ * Wraps the command in a scope. systemd-run registers its own process and then execs the command, so the command keeps
+ * the same PID, output and environment. `id` must be unique, because the previous proxy may still be running in an
+ * older scope.
  */
 export function inScope({ executable, args }: Command, id: string, directory: string): Command {
   const options = [

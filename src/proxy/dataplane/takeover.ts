@@ -3,14 +3,14 @@ import type { Log } from "../../env/log.ts";
 import { connectControl } from "./control/client.ts";
 import type { ProxyDirectory } from "./directory.ts";
 
-/** A responsive proxy hands over immediately. */
+/** How long to wait for the old proxy to hand over or exit. A responsive proxy hands over immediately. */
 const handoverTimeoutMs = 3000;
 const pollMs = 20;
 
 /**
- * Replaces the proxy of the directory that this one was copied from, which may still be running. If that proxy responds
- * on the old control socket, it hands over as in an upgrade and keeps its connections. Otherwise, for example if the
- * old directory is gone, it is killed.
+ * If the proxy directory is a copy and the original directory's proxy is still running, replaces that proxy. If the old
+ * proxy responds on its control socket, it hands over as in an upgrade and keeps its connections. Otherwise, for
+ * example if the original directory is gone, the old proxy is killed.
  */
 export async function takeOver(copy: ProxyDirectory, { clock, log }: { readonly clock: Clock; readonly log: Log }) {
   const predecessor = copy.predecessor();

@@ -14,7 +14,7 @@ describe("private keys", () => {
   const directory = new ProxyDirectory(proxyPath);
   afterEach(() => directory.remove());
 
-  test("are restored with the state, and appear in no file of the proxy's directory", () => {
+  test("are restored with the state without being written to the proxy's directory", () => {
     const pair = (name: string) => ({ hosts: [name], certificate: `certificate of ${name}`, key: `secret of ${name}` });
     const state = proxyState({ http: { listeners: [], certificates: [pair("a"), pair("b")] } });
     directory.writeState(state);
@@ -27,7 +27,7 @@ describe("private keys", () => {
     expect(directory.readState(silent)?.http?.certificates).toEqual([]);
   });
 
-  test("are private to their owner, and stored only in memory", () => {
+  test("are stored in an in-memory file system with owner-only permissions", () => {
     // The first directory is normally on disk, and the second in memory.
     const store = new TlsKeyStore("of-this-test", [proxyPath, "/dev/shm"]);
     store.save({ listeners: [], certificates: [{ hosts: [], certificate: "c", key: "secret" }] });

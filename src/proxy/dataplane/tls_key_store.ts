@@ -18,9 +18,9 @@ const memoryTypes: ReadonlySet<number> = new Set([0x01021994, 0x858458f6]);
 const candidates = ["/run", "/dev/shm"];
 
 /**
- * Stores private keys so that they survive a restart of the proxy, but not a reboot. They are never written to a disk,
- * which may be sold, copied or backed up. Without an in-memory file system they are not stored, and a restarted proxy
- * waits for the control plane to send them.
+ * Stores TLS private keys in an in-memory file system, so that they survive a restart of the proxy but not a reboot.
+ * They are never written to disk, because a disk may be sold, copied or backed up. If there is no in-memory file
+ * system, the keys are not stored, and a restarted proxy waits for the control plane to send them.
  */
 export class TlsKeyStore {
   readonly #directory: string | undefined;

@@ -2,7 +2,9 @@ import type { HttpState } from "../../ingress/http_state.ts";
 import type { HttpMetrics } from "../http_metrics.ts";
 import type { ProxyLink } from "../state.ts";
 
-/** Wraps the link, and calls `observe` with the HTTP part of each state. */
+/**
+ * Wraps the link to the proxy process, and calls `observe` with the HTTP configuration of each state that is applied.
+ */
 export function withHttpObserver(link: ProxyLink, observe: (http: HttpState | undefined) => void): ProxyLink {
   return {
     apply(state) {
@@ -20,8 +22,8 @@ export interface ServiceRequests {
 }
 
 /**
- * The totals since the proxy started, by "namespace/service". A route's totals are split among its Services by weight,
- * like its requests.
+ * Returns the HTTP request and byte totals since the proxy started, by "namespace/service". A route's totals are
+ * divided among its Services in proportion to their weights.
  */
 export function requestsByService(
   http: HttpState | undefined,

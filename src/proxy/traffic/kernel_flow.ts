@@ -1,14 +1,19 @@
-/** Parses conntrack entries (<linux/netfilter/nfnetlink_conntrack.h>), of which there may be 100,000. Pure. */
+/**
+ * Parses conntrack entries (<linux/netfilter/nfnetlink_conntrack.h>). It must be fast, because there may be 100,000.
+ */
 
 export interface KernelFlow {
   /** The conntrack ID. */
   readonly id: number;
-  /** The original source and destination, as numbers. `replyFrom` differs from `to` if a Service forwarded the flow. */
+  /**
+   * The original source IP, as a number. `to` is the original destination, and `replyFrom` is the source of replies.
+   * These two differ if the flow was forwarded to a Service's endpoint.
+   */
   readonly from: number;
   readonly to: number;
   readonly port: number;
   readonly replyFrom: number;
-  /** The total of both directions since the flow began. */
+  /** The bytes transferred in both directions since the flow began. */
   readonly bytes: number;
 }
 

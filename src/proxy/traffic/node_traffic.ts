@@ -66,7 +66,7 @@ class Sampler {
   async sample(nowMs: number): Promise<NodeTraffic> {
     const { readFlows, http, httpMetrics } = this.#options;
     await this.#counter.sample(readFlows(), nowMs);
-    // A proxy that is being replaced has no metrics for a moment.
+    // Metrics are briefly unavailable while the proxy process is being replaced.
     const totals = requestsByService(http(), await httpMetrics().catch(() => ({})));
     const last = this.#last;
     if (last !== undefined) {
@@ -93,7 +93,7 @@ class Sampler {
   }
 }
 
-/** The increase of a counter. A counter that decreased was reset. */
+/** Returns the increase of a counter. If the counter decreased, it was reset, so its current value is the increase. */
 function growth<T>(select: (item: T) => number, now: T, before: T | undefined): number {
   const increase = select(now) - (before === undefined ? 0 : select(before));
   return increase < 0 ? select(now) : increase;

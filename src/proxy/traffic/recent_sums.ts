@@ -1,4 +1,4 @@
-/** Sums of recently added values, by key. Pure. */
+/** Sums values by key over a sliding time window. */
 export class RecentSums {
   readonly #windowMs: number;
   readonly #steps: { readonly fromMs: number; readonly toMs: number; readonly added: ReadonlyMap<string, number> }[] =

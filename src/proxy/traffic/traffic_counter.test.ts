@@ -20,13 +20,13 @@ async function* pieces(...flows: readonly KernelFlow[]) {
 const reported = (counter: TrafficCounter) =>
   counter.report().calls.map(({ from, to, endpoint, connections, bytes }) => [from, to, endpoint, connections, bytes]);
 
-test("each connection is counted by one node, and probes and the nodes' own connections are not counted", async () => {
+test("counts only the application connections that this node is responsible for", async () => {
   const counter = new TrafficCounter(networks);
   const flows = [
     "10.42.1.5 10.43.0.9 10.42.2.7",
     "10.42.1.5 10.43.0.9 10.42.2.7",
     "10.42.1.5 10.42.2.8",
-    // From a pod on another node, which counts it.
+    // This connection comes from a pod on another node, so that node counts it.
     "10.42.2.7 10.42.1.5",
     "192.0.2.99 192.0.2.11 10.42.2.7",
     "192.0.2.11 10.43.0.9 10.42.2.7",
@@ -34,7 +34,7 @@ test("each connection is counted by one node, and probes and the nodes' own conn
     "10.42.1.1 10.42.1.5",
     "192.0.2.12 192.0.2.11",
     "10.42.1.5 198.51.100.1",
-    // Through a private socket of the proxy.
+    // This connection goes through the userspace proxy.
     "10.42.1.5 10.43.0.10 169.254.43.1",
   ];
   await counter.sample(pieces(...flows.map((addresses, id) => flow(id, addresses))), 0);
@@ -47,7 +47,7 @@ test("each connection is counted by one node, and probes and the nodes' own conn
   ]);
 });
 
-test("bytes are counted from the first sample, in full for later connections, and for two minutes", async () => {
+test("counts the bytes transferred since the first sample, over a two-minute window", async () => {
   const counter = new TrafficCounter(networks);
   const addresses = "10.42.1.5 10.43.0.9 10.42.2.7";
   await counter.sample(pieces(flow(1, addresses, 5000)), 0);

@@ -1,7 +1,7 @@
 /**
  * Counts connections by source and destination, from samples of conntrack. Conntrack retains closed connections for two
- * minutes, so samples a few seconds apart miss none. One node counts each connection: the client's node if the client
- * is a pod, or else the node that forwarded it to a Service's pod. Pure.
+ * minutes, so samples a few seconds apart miss none. Each connection is counted by exactly one node: the client's node
+ * if the client is a pod, and otherwise the node that forwarded the connection to a Service's pod.
  */
 
 import type { NodeTraffic } from "../../additions/wherry_api/metrics/traffic_report.ts";
@@ -70,7 +70,10 @@ export class TrafficCounter {
   }
 }
 
-/** The classifier returns undefined for a flow that is not between applications, or that another node counts. */
+/**
+ * Returns a function that classifies a flow by source and destination. That function returns undefined if the flow is
+ * not application traffic or if another node counts it.
+ */
 function flowClassifier(networks: TrafficNetworks): (flow: KernelFlow) => Call | undefined {
   const isOwnPod = isInside(networks.podCidr);
   const isPod = isInside(networks.clusterCidr);
@@ -94,7 +97,7 @@ function flowClassifier(networks: TrafficNetworks): (flow: KernelFlow) => Call |
   };
 }
 
-/** `network` is a CIDR or a single address. */
+/** Returns a function that tests whether an address is in `network`, which is a CIDR or a single address. */
 function isInside(network: string): (address: number) => boolean {
   const { value, length } = parseCidr(network.includes("/") ? network : `${network}/32`) ?? { value: -1n, length: 32 };
   const size = 2 ** (32 - length);

@@ -64,7 +64,7 @@ describe.each([
   ["Bun", bunWires],
   ["Node", nodeWires],
 ])("with the sockets of %s", (_, wires) => {
-  test("one port passes TLS through, terminates it or serves HTTPS, depending on the most specific server name", async () => {
+  test("selects passthrough, termination or HTTPS on one port by server name", async () => {
     bench = new HttpBench(wires);
     const secure = backendAt([await listening(tls.createServer(podPair, echo))]);
     const plain = backendAt([await listening(net.createServer(echo))]);
@@ -83,7 +83,7 @@ describe.each([
     expect(await roundTrip("empty.example.com", "hello")).toBe("closed");
   });
 
-  test("a TLSRoute skips a dead endpoint, and rejects unknown names and clients that a NetworkPolicy denies", async () => {
+  test("a TLSRoute skips dead endpoints and rejects unknown or denied clients", async () => {
     bench = new HttpBench(wires);
     const closed = net.createServer();
     const dead = await listening(closed);
@@ -103,7 +103,7 @@ describe.each([
     expect(replies).toEqual(["pod.internal - hi", "pod.internal - hi", "closed", "closed"]);
   });
 
-  test("a backend is verified by its alternative names, and gets the Gateway's client certificate", async () => {
+  test("verifies a backend's alternative names and presents the Gateway's client certificate", async () => {
     bench = new HttpBench(wires);
     const pod = await listening(tls.createServer({ ...podPair, ca: clientPair.cert, requestCert: true }, echo));
     const to = (value: string, identity: object) => {
@@ -156,7 +156,7 @@ test("a Gateway's client validation does not disconnect the clients of another G
   expect(replies.map((reply) => reply.split(" ").at(-1))).toEqual(["200", "400", "400"]);
 });
 
-test("a ClientHello is parsed however it is split into packets and records, and corrupt input never throws", async () => {
+test("parses split ClientHellos and never throws on corrupt input", async () => {
   bench = new HttpBench();
   const first = Promise.withResolvers<Buffer>();
   const { port } = await listening(

@@ -20,13 +20,16 @@ export type TlsRouteTable = ReadonlyMap<string, LiveTlsRoute>;
 
 /** The entry for the exact name, or else for the closest wildcard, or else the default entry. */
 export function findByServerName<T>(table: ReadonlyMap<string, T>, serverName: string): T | undefined {
-  // The maximum length of a DNS name. It bounds the search.
+  // Truncate to the maximum length of a DNS name, to bound the number of wildcard lookups.
   const name = serverName.slice(-253);
   const wildcards = [...name.matchAll(/(?<=.)\./g)].map(({ index }) => `*${name.slice(index)}`);
   return table.get([name, ...wildcards].find((candidate) => table.has(candidate)) ?? "");
 }
 
-/** Chooses by weight. Undefined if the NetworkPolicies of the backend's pods do not admit the client. */
+/**
+ * Chooses a backend by weight. Returns undefined if that backend has no endpoints or its NetworkPolicies deny the
+ * client.
+ */
 export function backendFor(
   { backends }: LiveTlsRoute,
   client: string,
@@ -48,7 +51,7 @@ export class TlsStream implements ClientConnection, StreamEvents, TunnelOwner {
   readonly #link: ClientLink;
   readonly #backend: LiveBackend;
   readonly #tried = new Set<Endpoint>();
-  /** The bytes that the client sent before the backend was connected. The wire is paused meanwhile. */
+  /** The bytes that the client sent before the backend was connected. Reading is paused until the backend connects. */
   #early: Uint8Array[];
   #hasEnded = false;
   #connecting: { readonly endpoint: Endpoint; cancel(): void } | undefined;
@@ -114,7 +117,7 @@ export class TlsStream implements ClientConnection, StreamEvents, TunnelOwner {
     }
   }
 
-  /** The protocol is unknown, so the connection stays with this process until one side closes it. */
+  /** Does nothing: an opaque stream has no safe point to stop at, so it stays open until one side closes it. */
   drain(): void {}
 
   tunnelActive(isBuffered: boolean): void {
@@ -124,7 +127,7 @@ export class TlsStream implements ClientConnection, StreamEvents, TunnelOwner {
 
   tunnelClosed(): void {}
 
-  // The client's events until the backend is connected.
+  // Socket events from the client. These handlers apply only until the backend is connected.
 
   data(chunk: Uint8Array): void {
     this.#early.push(chunk);

@@ -5,7 +5,7 @@ import type { Wire } from "./transport/wire.ts";
 export interface TunnelOwner {
   /** Called when bytes pass in either direction. `isBuffered` is true if the receiver has not accepted them all. */
   tunnelActive(isBuffered: boolean): void;
-  /** Called once. */
+  /** Called once, when either connection closes. */
   tunnelClosed(): void;
 }
 

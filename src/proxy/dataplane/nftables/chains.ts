@@ -1,7 +1,8 @@
 /**
- * The chains that map elements jump to. A chain's name determines its rules. There are few chains, and all Services
- * share them: the exposure selects the first ("local"), and the number of endpoints the second ("pick_3"). Adding or
- * removing an endpoint therefore changes only map elements, never a rule. Pure.
+ * Generates the nftables chains that map elements jump to. A chain's name determines its rules, and all Services share
+ * a few chains. A packet passes through two of them: first the chain for the Service's exposure (who can reach it, such
+ * as "local"), then the chain for its number of endpoints (such as "pick_3"). Adding or removing an endpoint therefore
+ * changes only map elements, never a rule.
  */
 import { externalIndexOffset } from "./forwarding.ts";
 
@@ -18,8 +19,8 @@ export interface ChainOptions {
 export const forwardedMark = "0x8000";
 export const masqueradeMark = "0x4000";
 /**
- * Marks connections from outside the cluster to a pod or Service IP, for which firewalls are not opened
- * (node/network/source_rules.ts).
+ * Marks connections from outside the cluster to a pod IP or Service IP. Wherry does not open host firewalls for these
+ * connections (see node/network/source_rules.ts).
  */
 export const outsiderMark = "0x1000";
 
@@ -35,11 +36,14 @@ const forward = [
 ];
 const masquerade = `ct mark set ct mark | ${masqueradeMark}`;
 
-/** "" for frontends on one address, "node_" for node ports, whose address does not matter. */
+/**
+ * The prefix of chain and map names: "" for frontends with a specific address, and "node_" for node ports, which match
+ * any address.
+ */
 export type ChainPrefix = "" | "node_";
 const frontendOf = (prefix: ChainPrefix) => `${prefix === "" ? "ip daddr . " : ""}meta l4proto . th dport`;
 
-/** The chain for each exposure. Every table has these. */
+/** Returns the rules of each exposure's chain, by chain name. These chains always exist. */
 export function exposureChains(
   prefix: ChainPrefix,
   { clusterCidr, privateAddress }: ChainOptions,
@@ -82,12 +86,15 @@ export function chainRules(name: string): string[] {
   return [`${translate} ${frontendOf(prefix)} . numgen random mod ${count}${from} map @${prefix}endpoints`];
 }
 
-/** Whether nft can add the chain to an existing table. Some versions cannot read the endpoint maps back. */
+/**
+ * Whether nft can add the chain to an existing table. The "pick" chains cannot be added, because they refer to the
+ * endpoint maps, which some nft versions cannot read back from the kernel.
+ */
 export const canBeAddedLater = (name: string) => name.startsWith("remember_");
 
 const minEndpointCount = 16;
 
-/** The chains that elements jump to, plus spare chains for Services that gain endpoints. */
+/** Returns the given chain names plus spare "pick" chains, so that Services can gain endpoints without new chains. */
 export function chainsWithSpares(names: Iterable<string>): Set<string> {
   const all = new Set(names);
   for (const kind of ["pick", "node_pick", "outsiders_pick", "node_outsiders_pick"]) {

@@ -1,6 +1,6 @@
 /**
- * Encodes changes to the table's elements as one netlink transaction (<linux/netfilter/nf_tables.h>). It is equivalent
- * to the nft script from table.ts, at a hundredth of the cost. Pure.
+ * Encodes changes to the nftables table's elements as one netlink transaction (<linux/netfilter/nf_tables.h>). This has
+ * the same effect as the nft script from table.ts and is about 100 times faster.
  */
 import { type Attribute, ackFlag, createFlag, netlinkMessage } from "../../../env/real/net/netlink_message.ts";
 import { ipv4ToNumber } from "../../../lib/ipv4.ts";
@@ -13,10 +13,12 @@ const [batchBegin, batchEnd] = [0x10, 0x11];
 const [newElements, deleteElements] = [12, 14].map((message) => nfTables * 256 + message);
 const verdicts: Readonly<Record<string, number>> = { drop: 0, jump: -3, goto: -4 };
 const protocols: Readonly<Record<string, number>> = { tcp: 6, udp: 17 };
-/** A netlink attribute holds at most 64 KiB. */
+/** The maximum number of elements per message, because a netlink attribute holds at most 64 KiB. */
 const elementsPerMessage = 200;
 
-/** Larger changes go through the nft tool, because the socket limits the size of a batch. */
+/**
+ * The maximum number of elements per batch, which the netlink socket limits. Larger changes go through the nft tool.
+ */
 export const maxBatchElements = 1000;
 
 export function elementBatch(
@@ -69,7 +71,10 @@ function elementOf({ setName, key, value }: Element, withValue: boolean): Attrib
   return attributes;
 }
 
-/** Each part of a key takes four bytes. Addresses and ports are in network byte order, and indexes in host order. */
+/**
+ * Encodes a concatenated key. Each part takes four bytes. Addresses and ports are in network byte order, and indexes
+ * are in host byte order.
+ */
 function keyBytes(key: string, edge?: "first" | "last" | "", isPortless = false): Uint8Array {
   const parts = key.split(" . ");
   const bytes = new Uint8Array(parts.length * 4);

@@ -1,10 +1,12 @@
 /**
- * Accept rules in iptables for connections that the proxy's table has translated. A closed INPUT chain (ufw, or a DROP
- * policy) would drop connections to the private address and to endpoints on the host. A closed FORWARD chain (Docker)
- * would drop node port traffic to another node. The rules do not match external connections to Service IPs.
+ * Adds iptables accept rules for connections that the proxy's nftables table has DNATed. Without them, a restrictive
+ * INPUT chain (ufw, or a DROP policy) would drop connections to the proxy's private address and to endpoints on the
+ * host. A restrictive FORWARD chain (Docker) would drop node port traffic to another node. The rules do not match
+ * external connections to Service IPs.
  *
- * They are added only to chains that can drop. The iptables tool adds them, because it refuses to list a table that has
- * a rule created by nft. Firewalls written in nft are opened by the kubelet, which can report those it cannot change.
+ * Rules are added only to chains that can drop packets. They are added with the iptables tool, because iptables refuses
+ * to list a table that contains a rule created by nft. Native nftables firewalls are handled by the kubelet instead,
+ * because it can report the firewalls that it cannot change.
  */
 import {
   blockingForwardChain,
@@ -18,15 +20,18 @@ import { forwardedMark, outsiderMark } from "./chains.ts";
 
 const ruleSuffix = "-m comment --comment wherry-proxy -j ACCEPT";
 const bothMarks = `0x${(Number(forwardedMark) | Number(outsiderMark)).toString(16)}`;
-/** Forwarded to an endpoint by the kernel, in both directions. */
+/** Accepts both directions of a connection that the kernel forwarded to an endpoint. */
 const forwarded = `-m connmark --mark ${forwardedMark}/${bothMarks} ${ruleSuffix}`;
-/** Forwarded to the proxy's own sockets. */
+/** Accepts a connection that was redirected to the userspace proxy's sockets. */
 const relayed = (address: string) =>
   `-d ${address}/32 -m conntrack --ctstate DNAT -m connmark --mark 0x0/${outsiderMark} ${ruleSuffix}`;
 
 const ownRules = (saved: string): string[] => saved.match(/(?<=^-A ).*--comment wherry-proxy .*/gm) ?? [];
 
-/** The rules that `iptables-save -t filter` lacks, as "CHAIN rule". Omit `address` for ip6tables. Pure. */
+/**
+ * Returns the accept rules, as "CHAIN rule", that are missing from `saved` (the output of `iptables-save -t filter`).
+ * Omit `address` for ip6tables.
+ */
 export function missingRules(saved: string, address?: string): string[] {
   const lines = saved.split("\n");
   const isOurs = (line: string) => line.includes("--comment wherry-proxy ");
@@ -42,16 +47,19 @@ export function missingRules(saved: string, address?: string): string[] {
   return wanted.filter((rule) => !lines.includes(`-A ${rule}`));
 }
 
-/** Rules of earlier versions, which accepted any source. Pure. */
+/** Returns the rules from earlier Wherry versions, which accepted any source. */
 function outdatedRules(saved: string): string[] {
   return ownRules(saved).filter((rule) => !rule.includes(`/${outsiderMark} `) && !rule.includes(`/${bothMarks} `));
 }
 
-/** Inserts the missing rules first in their chains, and deletes outdated ones. Returns the chains, for the log. */
+/**
+ * Inserts the missing rules at the start of their chains, and deletes outdated rules. Returns a description of each
+ * changed chain, for the log.
+ */
 export async function addAcceptRules(address: string, withIpv6: boolean): Promise<string[]> {
   const opened = new Set<string>();
   const open = async (tool: IptablesTool, family: string, to?: string) => {
-    // If the tool is not installed, it has no chain that drops.
+    // If the tool is not installed, treat its ruleset as empty.
     const saved = (await savedRules(tool)) ?? "";
     const [missing, outdated] = [missingRules(saved, to), outdatedRules(saved)];
     if (missing.length > 0 && (await changeRules(tool, "-I", missing).catch(() => undefined)) === undefined) return;
@@ -63,7 +71,7 @@ export async function addAcceptRules(address: string, withIpv6: boolean): Promis
   return [...opened];
 }
 
-/** Succeeds if there are no such rules. */
+/** Removes all of the proxy's accept rules. Succeeds if there are none. */
 export async function removeAcceptRules(): Promise<void> {
   for (const tool of [...(await iptablesTools()), ...(await ip6tablesTools())]) {
     const rules = ownRules((await savedRules(tool)) ?? "");

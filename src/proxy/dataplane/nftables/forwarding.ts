@@ -1,14 +1,14 @@
 /**
- * Decides whether the kernel, the userspace proxy or both forward a listener's traffic, and computes its elements in
- * the nftables maps. Pure. DESIGN.md explains the table.
+ * Decides whether the kernel, the userspace proxy or both forward a listener's traffic, and computes the listener's
+ * elements in the nftables maps. Does no I/O. DESIGN.md explains the table.
  */
 import type { HttpState } from "../../../ingress/http_state.ts";
 import { formatIpv4, ipv4ToNumber } from "../../../lib/ipv4.ts";
 import type { EndpointAddress, Exposure, Listener } from "../../state.ts";
 
-/** A private socket of the proxy. */
+/** A listening socket of the userspace proxy (a "private socket"), to which nftables redirects traffic. */
 export interface Relay {
-  /** The clients that it serves. "" means all clients, or only internal ones if there is an "/outsiders" socket too. */
+  /** The clients that the socket serves. "/outsiders" means clients outside the cluster. "" means all other clients. */
   readonly audience: "" | "/outsiders";
   readonly endpoints: readonly EndpointAddress[];
 }
@@ -48,10 +48,13 @@ export type SetName =
   | "other_ports"
   | "other_ports_targets";
 
-/** Each address in `other_ports` has this many targets. Up to 4, 6 or 12 endpoints get equal shares. */
+/**
+ * The number of target slots for each address in the `other_ports` map. With 12 slots, 1, 2, 3, 4, 6 or 12 endpoints
+ * get equal shares.
+ */
 export const otherPortsSlots = 12;
 
-/** Endpoints for external clients are stored in the same map as the others, starting at this index. */
+/** The first index of the endpoints for external clients. They share a map with the endpoints for internal clients. */
 export const externalIndexOffset = 65_536;
 
 const isLoopback = (address: string) => address.startsWith("127.");
@@ -60,7 +63,10 @@ export function exposureOf({ exposure, frontend }: Listener): Exposure {
   return exposure ?? (frontend.type === "nodePort" ? "outside" : "cluster");
 }
 
-/** Whether the listener needs the userspace proxy: on request, or because the kernel does not forward 127.0.0.0/8. */
+/**
+ * Whether the listener needs the userspace proxy, either because its Service requests it or because it involves a
+ * loopback address, which the kernel does not forward.
+ */
 export function isRelayed({ relay, frontend, endpoints, inside = [] }: Listener): boolean {
   return (
     relay !== undefined ||
@@ -150,9 +156,10 @@ function otherPortsElements({ frontend, endpoints }: Listener): Element[] {
 }
 
 /**
- * The elements for the proxy's own HTTP ports, by frontend. Connections are DNATed to the same port of the private
- * address, because host firewalls accept that traffic. A port is skipped if another process holds it, or if a Service
- * forwards to it from another port, because that traffic is already accepted.
+ * Returns the nftables elements for the ingress proxy's HTTP ports, by frontend. They DNAT connections to the same port
+ * on the private address, because Wherry's firewall rules accept that traffic. A port is skipped if another process
+ * holds it. It is also skipped if a Service forwards a different public port to it, because that traffic is already
+ * accepted.
  */
 export function httpElements(
   http: HttpState | undefined,
@@ -166,7 +173,10 @@ export function httpElements(
   return elements;
 }
 
-/** Drops networks that lie within another, because the kernel rejects overlapping ranges for one frontend. */
+/**
+ * Removes networks that are contained in another network, because the kernel rejects overlapping ranges for one
+ * frontend.
+ */
 function outermost(networks: readonly string[]): string[] {
   const parsed = networks.map((text) => {
     const [address = "", bits = "32"] = text.split("/");

@@ -24,7 +24,8 @@ import {
 } from "./table.ts";
 
 /**
- * The interface to the kernel's part of the proxy. Tests without root use an implementation that only records calls.
+ * Manages the proxy's kernel configuration: the nftables table, the route and the private address. Unprivileged tests
+ * use a fake that only records calls.
  */
 export interface HostNetwork {
   /** Whether the kernel and nft support in-kernel forwarding. If not, all traffic goes through private sockets. */
@@ -41,15 +42,21 @@ export interface HostNetwork {
 
 /** The routing protocol number that identifies the proxy's route in `ip route`. */
 export const routeProtocol = 243;
-/** Link-local, so it conflicts with no real address. It has host scope, so it is never an outgoing source address. */
+/**
+ * The address that the userspace proxy's sockets bind to. It is link-local, so it conflicts with no real address. It is
+ * added with host scope, so it is never the source address of outgoing traffic.
+ */
 export const defaultPrivateAddress = "169.254.43.1";
 
-/** The rules are checked after any ruleset change, and also on every Nth call of `restore`. */
+/** `restore` checks the nftables rules once in this many calls, and also after any ruleset change. */
 const ruleCheckRounds = 12;
-/** Legacy iptables has no change notifications, so it is checked more often if it is in use. */
+/**
+ * `restore` checks legacy iptables once in this many calls, if it is in use. This is more frequent because legacy
+ * iptables has no change notifications.
+ */
 const legacyCheckRounds = 3;
 
-/** Uses nft and ip, and also conntrack and iptables if they are installed. */
+/** Implements `HostNetwork` with nft and ip, and also with conntrack and iptables if they are installed. */
 export class LinuxNetwork implements HostNetwork {
   #current: KernelView | undefined;
   /** The chains in the table, including those that no element jumps to any more. */
@@ -185,7 +192,7 @@ export async function removeFromHost(serviceCidr: string, privateAddress = defau
   await nft(removeTable(serviceCidr));
   await publishIpv6Ports(serviceCidr, []);
   await removeRoute(serviceCidr);
-  // Another proxy in this network namespace uses the address too.
+  // Keep the private address and the accept rules if another proxy in this network namespace still uses them.
   const others = await runOrThrow("ip", ["-4", "route", "show", "proto", String(routeProtocol)]);
   if (others.trim() !== "") return;
   await runOrThrow("ip", ["address", "del", `${privateAddress}/32`, "dev", "lo"]).catch(() => {});

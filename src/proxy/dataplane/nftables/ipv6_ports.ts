@@ -1,15 +1,16 @@
 /**
- * The proxy's HTTP ports over IPv6. IPv4 connections pass the host's firewall because they are DNATed to the private
- * address. IPv6 connections get the mark of forwarded Service traffic instead, which the same accept rules match.
- * Real I/O.
+ * Opens the host's firewall for the ingress proxy's HTTP ports over IPv6. IPv4 connections pass the firewall because
+ * they are DNATed to the proxy's private address. IPv6 connections instead get the conntrack mark of forwarded Service
+ * traffic, which the same accept rules match.
  */
 import { run } from "../../../env/real/host/run_tool.ts";
 import { forwardedMark } from "./chains.ts";
 import { tableName } from "./table.ts";
 
 /**
- * Replaces the table, or removes it if there are no ports. The kubelet reads the set `published`
- * (node/network/real/pod_firewall.ts). Never rejects: a kernel that cannot load the table has no IPv6 filter either.
+ * Replaces the IPv6 table, or removes it if there are no ports. The kubelet reads the table's `published` set
+ * (node/network/real/pod_firewall.ts). Returns false on failure instead of throwing, because a kernel that cannot load
+ * the table has no IPv6 firewall to open.
  */
 export async function publishIpv6Ports(serviceCidr: string, ports: readonly number[]): Promise<boolean> {
   const table = `table ip6 ${tableName(serviceCidr)}`;

@@ -37,7 +37,7 @@ const describeElements = (listener: Listener, kernelForwards = true) =>
   elementsFor(listener, kernelForwards).map(({ setName, key, value }) => `${setName} ${key}${value && ` : ${value}`}`);
 
 describe("a listener's elements", () => {
-  test("are a chain for the number of endpoints, and one element per endpoint", () => {
+  test("consist of a jump to the chain for the endpoint count, and one element per endpoint", () => {
     expect(describeElements(listenerAt("10.43.0.5", [pod(5), pod(6)]))).toEqual([
       "services 10.43.0.5 . tcp . 80 : goto cluster",
       "picks 10.43.0.5 . tcp . 80 : goto pick_2",
@@ -46,7 +46,7 @@ describe("a listener's elements", () => {
     ]);
   });
 
-  test("include a private port for a node port, for loopback connections", () => {
+  test("include a userspace proxy port for loopback connections to a node port", () => {
     expect(describeElements(node())).toEqual([
       "node_relays tcp . 30080 : 40001",
       "node_services tcp . 30080 : goto node_outside",
@@ -72,7 +72,7 @@ describe("a listener's elements", () => {
     ]);
   });
 
-  test("are only a private port if the kernel cannot forward or the Service requests the userspace proxy", () => {
+  test("consist only of a userspace proxy port if the kernel does not forward the Service", () => {
     const relayed = ["relays 10.43.0.5 . tcp . 80 : 40001"];
     expect(describeElements(listenerAt("10.43.0.5"), false)).toEqual(relayed);
     expect(describeElements(listenerAt("10.43.0.5", [pod(5)], { relay: {} }))).toEqual(relayed);
@@ -112,7 +112,7 @@ describe("the kernel's table", () => {
   });
 
   test.skipIf(spawnSync("unshare", ["-n", "nft", "list", "ruleset"]).status !== 0)(
-    "is accepted by this host's kernel, and has no byteorder expressions, some of which newer kernels reject (needs root and nft)",
+    "loads into this host's kernel without byteorder expressions (needs root and nft)",
     () => {
       const command = ["-n", "sh", "-c", "cat | nft --debug=netlink -f -"];
       const { status, stdout, stderr } = spawnSync("unshare", command, { input: probeTable(), encoding: "utf8" });
@@ -131,7 +131,7 @@ describe("the kernel's table", () => {
     expect(text).toContain("192.0.2.9 . tcp . 80 : goto relay");
   });
 
-  test("changes only the elements that differ, and skips a list that is the same object", () => {
+  test("updates only the elements that changed", () => {
     const [before, after] = [
       [pod(5), pod(6)],
       [pod(6), pod(7)],
@@ -148,7 +148,7 @@ add element ip wherry-proxy-10.43.0.0-16 endpoints { 10.43.0.5 . tcp . 80 . 0 : 
     expect([...chainsOf([before ?? []])]).toEqual(["pick_2"]);
   });
 
-  test("a change between any two views removes only existing elements and yields the target", () => {
+  test("a diff between any two views transforms the first into the second", () => {
     const setName = fc.constantFrom<SetName>("services", "closed");
     const element = fc.record({ setName, key: fc.constantFrom("a", "b", "c"), value: fc.constantFrom("1", "2") });
     const part = fc.uniqueArray(element, { selector: ({ setName: set, key }) => `${set} ${key}`, maxLength: 4 });
@@ -206,14 +206,14 @@ describe("stale kernel entries", () => {
     expect(flows(relayed, udp())).toEqual([{ ...frontend, endpoint: "169.254.43.1 . 40001" }]);
   });
 
-  test("include UDP flows from before the frontend existed, also to node ports", () => {
+  test("include UDP flows that started before the frontend existed", () => {
     expect(flows([], udp())).toEqual([frontend]);
     const nodes = elementsFor(node([pod(5)], { protocol: "UDP" }));
     expect(flows([], nodes)).toEqual([{ protocol: "udp", port: 30080 }]);
     expect(flows([], elementsFor(listenerAt("10.43.0.5")))).toEqual([]);
   });
 
-  test("include the affinities of a removed endpoint, and all affinities when session affinity is disabled", () => {
+  test("include the session affinities of removed endpoints and of Services that disable affinity", () => {
     const sticky = (endpoints = [pod(5)], overrides: Partial<Listener> = { affinitySeconds: 60 }) =>
       elementsFor(listenerAt("10.43.0.5", endpoints, overrides));
     const affinities = (from: readonly Element[], to: readonly Element[]) => {

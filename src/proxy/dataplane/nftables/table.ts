@@ -1,6 +1,6 @@
 /**
- * Generates the nft script for one table: maps and sets that follow the state, and the chains that their elements jump
- * to. Pure; host_network.ts applies it. DESIGN.md explains the table.
+ * Generates the nft script for the proxy's table: the maps and sets that hold the Services, and the chains that their
+ * elements jump to. host_network.ts applies the script. DESIGN.md explains the table.
  */
 
 import {
@@ -15,18 +15,25 @@ import {
 } from "./chains.ts";
 import { type Element, otherPortsSlots, type SetName } from "./forwarding.ts";
 
+/** The desired contents of the nftables table. */
 export interface KernelView extends ChainOptions {
   /** Whether the kernel forwards to endpoints. If not, the table uses only features that every nft version has. */
   readonly kernelForwards: boolean;
   readonly serviceCidr: string;
-  /** The proxy's own HTTP ports that are opened in the host's IPv6 firewall. For IPv4, `parts` covers them. */
+  /**
+   * The ingress proxy's HTTP ports to open in the host's IPv6 firewall. For IPv4, they are among the elements in
+   * `parts`.
+   */
   readonly ipv6Ports?: readonly number[];
-  /** The elements, grouped by frontend or other purpose. Groups are disjoint. An unchanged group is the same object. */
+  /**
+   * The elements, in disjoint groups such as one per frontend. An unchanged group keeps its object identity, so that
+   * diffs can skip it.
+   */
   readonly parts: ReadonlyMap<string, readonly Element[]>;
 }
 
 export interface ElementChange {
-  /** Includes elements that are in `added` with a new value. */
+  /** The elements to delete. An element whose value changed is in both `removed` and `added`. */
   readonly removed: readonly Element[];
   readonly added: readonly Element[];
   /** The old and new contents of each group that changed. */
@@ -35,7 +42,7 @@ export interface ElementChange {
 
 const tablePrefix = "wherry-proxy-";
 
-/** There is one table per Service CIDR. Proxies that share a network namespace must have different CIDRs anyway. */
+/** Returns the table's name. It contains the Service CIDR, which is unique among the proxies in a network namespace. */
 export function tableName(serviceCidr: string): string {
   return `${tablePrefix}${serviceCidr.replace("/", "-")}`;
 }
@@ -92,7 +99,7 @@ export function fullTable(view: KernelView): string {
     ([setName]) => view.kernelForwards || !needsKernelForwarding(setName),
   );
   const declared = known.map(([setName, declaration]) => {
-    // The cast is sound, because the keys of `setDeclarations` are set names.
+    // Safe cast: the keys of `setDeclarations` are set names.
     const list = elements.get(setName as SetName);
     return `  ${declaration}\n${list === undefined ? "" : `    elements = { ${list.join(", ")} }\n`}  }\n`;
   });
@@ -108,8 +115,8 @@ export function fullTable(view: KernelView): string {
   const frontendKey = "ip daddr . meta l4proto . th dport";
   const toRelay = (key: string, map: string) => `meta l4proto { tcp, udp } dnat to ${address}:${key} map @${map}`;
   const rejectRules = `    ip daddr ${cidr} jump refuse\n    ip daddr @cluster_ips jump refuse\n    ct state new ${frontendKey} @closed jump refuse`;
-  // Uses `ip protocol`, because for an interval set nft 1.0 byte-swaps `meta l4proto` as if it had two bytes, which
-  // Linux 7.3 rejects.
+  // This rule uses `ip protocol` instead of `meta l4proto`. For an interval set, nft 1.0 byte-swaps `meta l4proto` as
+  // if it had two bytes, and Linux 7.3 rejects that.
   const guard = `    ct state new ${frontendKey} @guarded ip daddr . ip protocol . th dport . ip saddr != @sources drop`;
   const remember = ["tcp", "udp"].flatMap((protocol) => [
     `    meta l4proto ${protocol} ct original ip daddr . meta l4proto . ct original proto-dst vmap @sticky`,
@@ -121,8 +128,8 @@ export function fullTable(view: KernelView): string {
     size 262144
   }
 `;
-  // No nat chain runs after one that has translated, as the NetworkPolicy chain does at srcnat - 10. The chain
-  // `leaving` therefore records session affinity earlier.
+  // Once a nat chain has translated a connection, later nat chains on that hook do not run. The NetworkPolicy chain
+  // translates at priority srcnat - 10, so the chain `leaving` records session affinity before it, at srcnat - 15.
   const forwardingChains = `  chain other_ports {
     ip saddr != ${view.clusterCidr} ct mark set ct mark | ${masqueradeMark}
     ct mark set ct mark | ${forwardedMark}
@@ -223,7 +230,7 @@ export function changedElements(from: KernelView, to: KernelView): ElementChange
   return { removed, added, parts };
 }
 
-/** The chains that elements jump to, except those that every table has. */
+/** Returns the names of the chains that elements jump to, excluding the fixed chains that always exist. */
 export function chainsOf(parts: Iterable<readonly Element[]>): Set<string> {
   const names = new Set<string>();
   for (const part of parts)

@@ -1,8 +1,11 @@
-/** Helpers for both users of node:net: listening, and opening a connection that can be cancelled. */
+/** node:net helpers shared by tcp_node.ts and wire_node.ts: listening, and opening a cancellable connection. */
 import type net from "node:net";
 import type { Listening } from "./stream.ts";
 
-/** Rejects if the port cannot be bound. Later errors, which concern connections not yet accepted, are ignored. */
+/**
+ * Starts listening. Throws if the port cannot be bound. Later errors are ignored, because they concern only connections
+ * that have not been accepted yet.
+ */
 export function listening(server: net.Server, options: net.ListenOptions): Promise<Listening> {
   return new Promise((resolve, reject) => {
     server.once("error", reject);
@@ -18,7 +21,10 @@ export function listening(server: net.Server, options: net.ListenOptions): Promi
   });
 }
 
-/** Calls either `opened`, on `event`, or `failed`. Calls neither after `cancel`. */
+/**
+ * Waits for a socket to connect. Calls `opened` when `event` fires, or `failed` on an error. Calls neither after
+ * `cancel`.
+ */
 export function opening(
   socket: net.Socket,
   event: "connect" | "secureConnect",

@@ -1,10 +1,12 @@
-/** The header of HAProxy's PROXY protocol, which gives the backend the client's address. Pure. */
+/** Encodes the header of HAProxy's PROXY protocol, which gives the backend the client's address. */
 
 import { ipv4Octets } from "../../../lib/ipv4.ts";
 import type { EndpointAddress } from "../../state.ts";
 
 const signature = [0x0d, 0x0a, 0x0d, 0x0a, 0x00, 0x0d, 0x0a, 0x51, 0x55, 0x49, 0x54, 0x0a];
-/** The bytes for version 2 with the PROXY command, for TCP over IPv4, and for the length of the addresses. */
+/**
+ * The fixed bytes of a version 2 header: the version and PROXY command, TCP over IPv4, and the address block's length.
+ */
 const [proxied, tcpOverIpv4, addressBytes] = [0x21, 0x11, 12];
 
 export function proxyProtocolHeader(version: 1 | 2, client: EndpointAddress, server: EndpointAddress): Uint8Array {

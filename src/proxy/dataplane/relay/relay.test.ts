@@ -68,7 +68,7 @@ function relay(count: number) {
 const text = (value: string) => new TextEncoder().encode(value);
 
 describe("Relay", () => {
-  test("early client data and its FIN go, in order, to the backend that accepts", () => {
+  test("forwards early client data and FIN in order after a failed attempt", () => {
     const { fromClient, attempts, open, backend } = relay(2);
     fromClient.data(text("one"));
     attempts[0]?.outcome.failed(new Error("refused"));
@@ -79,7 +79,7 @@ describe("Relay", () => {
     expect(backend.calls).toEqual(["write one", "write two", "finish"]);
   });
 
-  test("a client that sends more than 64 KiB early is paused, and resumed when the backend connects", () => {
+  test("pauses a client that sends over 64 KiB until the backend connects", () => {
     const { fromClient, client, open } = relay(1);
     fromClient.data(new Uint8Array(64 * 1024));
     expect(client.calls).toEqual([]);
@@ -110,7 +110,7 @@ describe("Relay", () => {
     expect(client.calls).toEqual([]);
   });
 
-  test("at most eight endpoints are tried, then the client is reset, once", async () => {
+  test("resets the client after eight endpoints have failed", async () => {
     const { attempts, clock, client, state } = relay(20);
     for (let n = 0; n < 8; n++) attempts[n]?.outcome.failed(new Error("refused"));
     await clock.advance(1);
@@ -128,7 +128,7 @@ describe("Relay", () => {
     expect(state.finished).toBe(1);
   });
 
-  test("two FINs, in either order, close both sides, and the relay finishes when both are closed", () => {
+  test("closes both sides after two FINs, in either order", () => {
     for (const clientFirst of [true, false]) {
       const { fromClient, client, backend, open, state } = relay(1);
       const fromBackend = open();
@@ -147,7 +147,7 @@ describe("Relay", () => {
     }
   });
 
-  test("a side that closes without an end event counts as ended", () => {
+  test("treats a close without an end event as a FIN", () => {
     const { fromClient, client, backend, open, state } = relay(1);
     const fromBackend = open();
     fromClient.ended();

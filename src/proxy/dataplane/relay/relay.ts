@@ -7,7 +7,7 @@ export interface RelayOptions {
   readonly sockets: TcpSockets;
   readonly balancer: Balancer;
   readonly clock: Clock;
-  /** Applies to each endpoint that is tried. */
+  /** The connect timeout for each endpoint that is tried. */
   readonly connectTimeoutMs: number;
   readonly maxAttempts: number;
   /** Bytes that are sent to the endpoint before the client's first byte. */
@@ -48,7 +48,10 @@ export class Relay {
     return this.#client;
   }
 
-  /** Called only for long-lived connections, to save short ones the system calls. */
+  /**
+   * Enables TCP keepalive on both sides. Called only for long-lived connections, so that short connections avoid the
+   * system calls.
+   */
   keepAlive(): void {
     if (this.#keptAlive || this.#backend === undefined) return;
     this.#keptAlive = true;
@@ -185,7 +188,7 @@ class Side implements StreamEvents {
       this.#relay.abort();
       return;
     }
-    // Both FINs have passed, but the runtime may have reported the last one only as a close.
+    // Treat a clean close as a FIN, because the runtime may report the second FIN only as a close.
     this.ended();
     this.#relay.sideClosed();
   }

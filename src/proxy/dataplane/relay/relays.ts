@@ -1,6 +1,6 @@
 /**
- * Private sockets with their load balancers: the data plane's interface to them, and the implementation that runs in
- * the calling thread.
+ * A relay is a listening socket of the userspace proxy together with its load balancer. This file has the interface to
+ * relays, and the implementation that runs in the calling thread.
  */
 import type { Clock } from "../../../env/clock.ts";
 import { Balancer } from "../../balancer.ts";
@@ -9,9 +9,9 @@ import type { TcpSockets } from "./stream.ts";
 import { type ConnectionBudget, listenTcp, type TcpListener } from "./tcp.ts";
 import { listenUdp, type UdpListenerOptions } from "./udp.ts";
 
-/** The address that a private socket binds. With port 0, the kernel chooses. */
+/** The address that a relay binds to. If the port is 0, the kernel chooses a free port. */
 export interface RelayAddress extends EndpointAddress {
-  /** The address that its clients connect to. */
+  /** The Service address that clients connect to, before nftables redirects them to the relay. */
   readonly frontend: EndpointAddress;
 }
 
@@ -25,17 +25,17 @@ export interface RelayTargets {
 export interface LiveRelay {
   readonly port: number;
   /**
-   * Resolves once the targets are in effect. If an endpoint was removed, the result is the time of the last pick.
-   * Otherwise it is -Infinity.
+   * Replaces the targets, and resolves once they are in effect. If an endpoint was removed, returns the time at which
+   * the load balancer last picked an endpoint. Otherwise returns -Infinity.
    */
   setTargets(targets: RelayTargets): Promise<number>;
-  /** Stops accepting connections. Open connections continue until they close. Never rejects. */
+  /** Stops accepting connections. Open connections continue until they close. Never throws. */
   stop(): Promise<void>;
 }
 
 export interface TcpRelays {
   open(bind: RelayAddress, targets: RelayTargets): Promise<LiveRelay>;
-  /** Resets every connection, including those of stopped relays. Never rejects. */
+  /** Resets every connection, including those of stopped relays. Never throws. */
   abort(): Promise<void>;
 }
 

@@ -8,7 +8,7 @@ const shares = { main: 0, thread: 1 } as const;
  */
 export class SharedBudget implements ConnectionBudget {
   readonly total: number;
-  /** The open connections of each thread, followed by the refused connections of each thread. */
+  /** Shared counters: the open connections of each thread, followed by the refused connections of each thread. */
   readonly counts: Int32Array;
   readonly #own: number;
 

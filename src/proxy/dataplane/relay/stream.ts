@@ -1,8 +1,8 @@
 import type { EndpointAddress } from "../../state.ts";
 
-/** One TCP connection as the relay sees it: the few operations that Bun's sockets and node:net share. */
+/** A TCP connection in the userspace proxy, reduced to the operations that both Bun's sockets and node:net support. */
 export interface Stream {
-  /** Always accepts the whole chunk. If it returns false, stop writing until `drained`. */
+  /** Writes a chunk, buffering it if necessary. If it returns false, stop writing until `drained`. */
   write(chunk: Uint8Array): boolean;
   pause(): void;
   resume(): void;
@@ -45,8 +45,8 @@ export interface Listening {
  */
 export interface TcpSockets {
   /**
-   * `accept` returns the handlers for the stream's events. Getting the client's address or port costs a system call.
-   * With port 0, the kernel chooses.
+   * Listens on a port, or on a free port if `port` is 0. `accept` returns the handlers for each new stream's events.
+   * The client's address and port are passed as functions, because getting them costs a system call.
    */
   listen(
     address: string,

@@ -17,7 +17,7 @@ export interface TcpListenerOptions {
   readonly sockets: TcpSockets;
   readonly clock: Clock;
   readonly address: string;
-  /** With 0, the kernel chooses. */
+  /** The port to listen on. If it is 0, the kernel chooses a free port. */
   readonly port: number;
   readonly balancer: Balancer;
   readonly budget: ConnectionBudget;
@@ -39,7 +39,10 @@ export interface TcpListener {
   abort(): void;
 }
 
-/** TCP keepalive is enabled for open connections at this interval, so most short connections never need it. */
+/**
+ * How often to enable TCP keepalive on the connections that are open. Most short connections close before then, which
+ * saves them the system calls.
+ */
 const keepAliveAfterMs = 30_000;
 
 export async function listenTcp(options: TcpListenerOptions): Promise<TcpListener> {

@@ -85,7 +85,10 @@ class BunStream implements Stream {
   }
 }
 
-/** Copies a small remainder, so that a slow reader does not cause the whole chunk (up to 512 KiB) to be retained. */
+/**
+ * Returns the unwritten part of a chunk. A small remainder is copied, so that a slow reader does not keep the entire
+ * chunk (up to 512 KiB) in memory.
+ */
 function unwritten(chunk: Uint8Array, written: number): Uint8Array {
   return written * 2 > chunk.length ? chunk.slice(written) : chunk.subarray(written);
 }

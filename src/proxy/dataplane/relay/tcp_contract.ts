@@ -9,7 +9,7 @@ import { type ConnectionBudget, listenTcp, type TcpListener } from "./tcp.ts";
 
 const address = "127.0.0.1";
 
-/** The contract of every TCP implementation. Clients and backends always use node:net. */
+/** Defines the tests that every `TcpSockets` implementation must pass. Clients and backends always use node:net. */
 export function tcpContract(name: string, sockets: TcpSockets): void {
   const cleanUps: (() => void)[] = [];
   afterEach(() => {
@@ -66,7 +66,7 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
     });
   }
 
-  /** Returns the error code of a connection. The RST may arrive before the client's connect event. */
+  /** Connects to a port and returns the resulting error code. The RST may arrive before the client's connect event. */
   function connectionErrorAt(port: number): Promise<string> {
     const socket = net.connect({ port, host: address, allowHalfOpen: true });
     cleanUps.push(() => socket.destroy());
@@ -110,7 +110,7 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
       await until(() => listener.connections === 0);
     });
 
-    test("48 MiB each way at the same time arrive unchanged", async () => {
+    test("transfers 48 MiB in both directions at once without corruption", async () => {
       const bytes = 48 * 1024 * 1024;
       const fromClient = Promise.withResolvers<string>();
       const endpoint = await backend((socket) => {
@@ -192,7 +192,7 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
       await until(() => listener.connections === 0);
     }, 30_000);
 
-    test("a client that does not read pauses the backend, and gets everything once it reads", async () => {
+    test("a client that does not read pauses the backend without losing data", async () => {
       const bytes = 64 * 1024 * 1024;
       let backendSocket: net.Socket | undefined;
       const endpoint = await backend((socket) => {
@@ -239,7 +239,7 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
       expect(await digest).toBe(digestFor(bytes, 5));
     }, 30_000);
 
-    test("a connection survives the removal of its endpoint, and new connections go to the remaining endpoints", async () => {
+    test("removing an endpoint affects only new connections", async () => {
       const old = await backend((socket) => socket.on("data", (chunk) => socket.write(`old ${chunk}`)));
       const next = await backend((socket) => socket.on("data", (chunk) => socket.write(`new ${chunk}`)));
       const listener = await proxy([old]);
@@ -267,7 +267,7 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
       await until(() => listener.connections === 0);
     });
 
-    test("connections over the limit are reset and counted, and freed capacity is reused", async () => {
+    test("resets connections while the connection limit is reached", async () => {
       const endpoint = await backend((socket) => socket.pipe(socket));
       const budget = { limit: 2, open: 0, refused: 0 };
       const listener = await proxy([endpoint], { budget });
@@ -319,7 +319,7 @@ function errorOf(socket: net.Socket): Promise<string> {
 
 const blockBytes = 64 * 1024;
 
-/** Block `n` of a stream: bytes that differ from block to block and from seed to seed. */
+/** Generates block `n` of a test stream: pseudo-random bytes that depend on `seed` and `n`. */
 function block(seed: number, n: number): Uint8Array {
   const bytes = new Uint8Array(blockBytes);
   let state = (seed * 2654435761 + n * 40503) >>> 0;

@@ -39,7 +39,7 @@ class NodeStream implements Stream {
     this.#socket.end();
   }
 
-  /** node destroys a socket by itself once both directions have ended. */
+  /** Only sends FIN, because node:net destroys a socket by itself once both directions have ended. */
   close(): void {
     this.#socket.end();
   }

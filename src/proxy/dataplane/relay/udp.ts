@@ -3,7 +3,7 @@ import type { Balancer } from "../../balancer.ts";
 import type { EndpointAddress } from "../../state.ts";
 import type { UdpSocket, UdpSockets } from "./udp_sockets.ts";
 
-/** How many flows the process may have, over all listeners; each costs one file descriptor. */
+/** The process-wide limit on UDP flows. Each flow costs one file descriptor. */
 export interface FlowBudget {
   readonly limit: number;
   open: number;
@@ -13,13 +13,13 @@ export interface UdpListenerOptions {
   readonly sockets: UdpSockets;
   readonly clock: Clock;
   readonly address: string;
-  /** With 0, the kernel chooses. */
+  /** The port to listen on. If it is 0, the kernel chooses a free port. */
   readonly port: number;
   readonly balancer: Balancer;
   /** A flow expires after this time without a datagram in either direction. */
   readonly idleTimeoutMs?: number;
   readonly budget: FlowBudget;
-  /** The limit of concurrent clients. At the limit, the flow that has been idle longest is evicted. */
+  /** The maximum number of concurrent flows. At the limit, the flow that has been idle longest is evicted. */
   readonly maxFlows?: number;
 }
 
@@ -31,12 +31,13 @@ export interface UdpListener {
   close(): void;
 }
 
-/** The limit of datagrams that are queued for a flow while its socket is being opened. */
+/** The maximum number of datagrams to queue for a flow while its socket is being opened. */
 const maxWaiting = 32;
 
 /**
- * One client of a UDP listener. It has a dedicated socket connected to the endpoint, which identifies the client for
- * replies. Replies are sent from the listener's socket, so they come from the address that the client used.
+ * One client of a UDP listener. Each flow has a dedicated socket to its endpoint, so the socket on which a reply
+ * arrives identifies the client. Replies are forwarded from the listener's socket, so that they come from the address
+ * that the client used.
  */
 class Flow {
   readonly client: EndpointAddress;
@@ -85,7 +86,8 @@ export async function listenUdp(options: UdpListenerOptions): Promise<UdpListene
     if (flows.size >= maxFlows || budget.open >= budget.limit) {
       let oldest: [string, Flow] | undefined;
       for (const entry of flows) if (oldest === undefined || entry[1].lastMs < oldest[1].lastMs) oldest = entry;
-      // Other listeners use the whole budget. Drop the datagram, because UDP clients retry.
+      // This listener has no flow to evict, because other listeners use the entire budget. Drop the datagram: UDP
+      // clients retry.
       if (oldest === undefined) return undefined;
       end(...oldest);
     }
@@ -122,10 +124,10 @@ export async function listenUdp(options: UdpListenerOptions): Promise<UdpListene
       if (flow === undefined) return;
       flow.lastMs = clock.monotonicMs();
       if (flow.socket !== undefined) flow.socket.send(datagram);
-      // Copy it, because the runtime may reuse its buffer.
+      // Copy the datagram, because the runtime may reuse its buffer.
       else if (flow.waiting.length < maxWaiting) flow.waiting.push(datagram.slice());
     },
-    // A client closed its socket before the reply arrived. Its flow expires once it is idle.
+    // An error means that a client closed its socket before the reply arrived. Its flow expires once it is idle.
     error: () => {},
   });
 

@@ -10,7 +10,7 @@ import type { UdpSockets } from "./udp_sockets.ts";
 
 const address = "127.0.0.1";
 
-/** The contract of every UDP implementation. Clients and backends always use node:dgram. */
+/** Defines the tests that every `UdpSockets` implementation must pass. Clients and backends always use node:dgram. */
 export function udpContract(name: string, sockets: UdpSockets): void {
   const cleanUps: (() => void)[] = [];
   afterEach(() => {
@@ -32,7 +32,7 @@ export function udpContract(name: string, sockets: UdpSockets): void {
     );
   }
 
-  /** Replies with `label` followed by the datagram, and records the source ports. */
+  /** Starts a server that replies with `label` followed by the datagram, and records the source ports. */
   async function echo(label: string) {
     const clients = new Set<number>();
     const bound = await socketOf((text, from, socket) => {
@@ -124,9 +124,10 @@ export function udpContract(name: string, sockets: UdpSockets): void {
       expect(await sender.request(subject.port, "")).toBe("b");
     });
 
-    test("a dead endpoint loses a datagram, and the client then moves to another endpoint", async () => {
+    test("a client moves to another endpoint after sending to a dead endpoint", async () => {
       const alive = await echo("alive");
-      // Use a port below the ephemeral range. A flow's socket could get a freed port, and would then reply to itself.
+      // Use a port below the ephemeral range. A freed ephemeral port could be assigned to the flow's own socket, which
+      // would then send datagrams to itself.
       const dead = { ...alive.endpoint, port: 4 };
       const subject = await proxy([dead, alive.endpoint]);
       const sender = await client();
@@ -187,7 +188,7 @@ export function udpContract(name: string, sockets: UdpSockets): void {
       expect(await quiet.request(subject.port, "again")).toBe("again");
     });
 
-    test("listeners share a budget: each evicts only its own flows, and closing a listener frees its share", async () => {
+    test("listeners share a flow limit but evict only their own flows", async () => {
       const budget = { limit: 2, open: 0 };
       const server = await echo("");
       const [first, second] = [await proxy([server.endpoint], { budget }), await proxy([server.endpoint], { budget })];

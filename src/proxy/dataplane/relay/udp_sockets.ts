@@ -2,14 +2,19 @@ import type { EndpointAddress } from "../../state.ts";
 
 export interface UdpSocket {
   readonly port: number;
-  /** Best effort: returns false if the kernel did not accept the datagram. An unconnected socket needs `to`. */
+  /**
+   * Sends a datagram. Returns false if the kernel did not accept it. `to` is required if the socket is not connected.
+   */
   send(datagram: Uint8Array, to?: EndpointAddress): boolean;
   close(): void;
 }
 
 export interface UdpEvents {
   message(datagram: Uint8Array, from: EndpointAddress): void;
-  /** An ICMP error caused by an earlier datagram. On a connected socket, it concerns the peer. */
+  /**
+   * Reports an ICMP error that an earlier datagram caused. On a connected socket, the error is about the connected
+   * peer.
+   */
   error(error: Error): void;
 }
 
@@ -53,7 +58,7 @@ export const bunUdp: UdpSockets = {
   },
 };
 
-/** A pending ICMP error is thrown by the next send. */
+/** Calls `send`, and passes any exception to `events.error`. Bun throws a pending ICMP error from the next send. */
 function attempt(send: () => boolean, events: UdpEvents): boolean {
   try {
     return send();

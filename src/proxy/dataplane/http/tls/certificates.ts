@@ -4,8 +4,8 @@ import type { HttpCertificate } from "../../../../ingress/http_state.ts";
 import type { KeyPair } from "../transport/wire.ts";
 
 /**
- * Caches valid and invalid key pairs. A pair stays the same object while the state contains it, so the runtime's TLS
- * context for it stays valid too.
+ * Validates key pairs and caches the results. An unchanged pair keeps its object identity across configuration updates,
+ * so that its cached TLS context can be reused.
  */
 export class KeyPairs {
   readonly #onInvalid: (hosts: readonly string[], reason: string) => void;
@@ -32,7 +32,7 @@ export class KeyPairs {
   }
 
   #check(pair: KeyPair, hosts: readonly string[]): KeyPair | undefined {
-    // The state was restored without its keys.
+    // The key is empty if the saved state was restored without its private keys.
     if (pair.key === "") return undefined;
     try {
       if (new X509Certificate(pair.certificate).checkPrivateKey(createPrivateKey(pair.key))) return pair;
@@ -68,7 +68,7 @@ export class Certificates {
     pairs.commit();
   }
 
-  /** A certificate that is presented to backends. */
+  /** Looks up a client certificate that the proxy presents to backends. */
   byId(id: string): KeyPair | undefined {
     return this.#byId.get(id);
   }

@@ -1,16 +1,20 @@
-/** Reads the server name (RFC 6066) from a TLS ClientHello without taking part in the handshake. Pure. */
+/** Reads the server name (RFC 6066) from a TLS ClientHello without taking part in the handshake. Does no I/O. */
 import { Buffer } from "node:buffer";
 
 const handshakeRecord = 22;
 const clientHello = 1;
 const serverNameExtension = 0;
 const recordHeaderBytes = 5;
-/** The size limit of all records that contain the ClientHello. Real ones take 2 KiB with post-quantum key shares. */
+/**
+ * The maximum total size of the ClientHello's records. A real ClientHello is about 2 KiB with post-quantum key shares.
+ */
 const maxBytes = 32 << 10;
-/** Bounds the work for a client that sends one byte at a time. */
+/** The maximum number of records. It bounds the work for a client that sends one byte per record. */
 const maxRecords = 64;
 
-/** `serverName` is in lower case, and "" if the client sent none. The message may span several records. */
+/**
+ * Parses a ClientHello, which may span several records. `serverName` is in lower case, or "" if the client sent none.
+ */
 export function parseClientHello(bytes: Buffer): { readonly serverName: string } | "incomplete" | "invalid" {
   const fragments: Buffer[] = [];
   for (let at = 0; at < bytes.length; ) {
@@ -30,7 +34,7 @@ export function parseClientHello(bytes: Buffer): { readonly serverName: string }
   return "incomplete";
 }
 
-/** The content of a vector whose length takes `size` bytes, and what follows it. */
+/** Reads a TLS vector with a length prefix of `size` bytes. Returns its content and the bytes that follow it. */
 function vector(
   bytes: Buffer | undefined,
   size: 1 | 2,

@@ -4,7 +4,9 @@ import type { KeyPair, TlsHost } from "../transport/wire.ts";
 /** The cache key for a host that requests no client certificate. */
 const noTrust = {};
 
-/** TLS contexts take 20 kB each, so one is created only when a client requests its host. */
+/**
+ * Creates and caches TLS contexts. Each takes 20 kB, so a host's context is created only when a client first needs it.
+ */
 export class SecureContexts {
   readonly #contexts = new WeakMap<KeyPair, WeakMap<object, SecureContext>>();
 
@@ -19,7 +21,10 @@ export class SecureContexts {
   }
 }
 
-/** If the TLS library cannot load the CAs, the handshake names none, so that one route's CA cannot break the others. */
+/**
+ * Creates a TLS context. If the TLS library cannot load the client CAs, the context advertises no CA names instead of
+ * failing, so that one route's bad CA cannot break other routes.
+ */
 function createContext({ certificate, key }: KeyPair, advertisedCas: string | undefined): SecureContext {
   const server = { cert: certificate, key, minVersion: "TLSv1.2" } as const;
   if (advertisedCas === undefined) return createSecureContext(server);

@@ -2,9 +2,9 @@ import { generateKeyPairSync, randomBytes, sign } from "node:crypto";
 import type { KeyPair } from "../transport/wire.ts";
 
 /**
- * A self-signed certificate for hosts that have no certificate. Clients that verify it get an error, and the others are
- * served. It is encoded by hand (RFC 5280), because a certificate library would use more memory than the rest of this
- * process.
+ * Generates the self-signed fallback certificate for hosts without a certificate. Only clients that skip verification
+ * can use it. The DER is encoded by hand (RFC 5280), because a certificate library would use more memory than the rest
+ * of this process.
  */
 
 type Der = Buffer;
@@ -25,7 +25,7 @@ const alternativeNames = hex("551d11");
 const timeText = (epochMs: number) =>
   Buffer.from(`${new Date(epochMs).toISOString().replace(/\D/g, "").slice(0, 14)}Z`);
 
-/** Valid for ten years from the day before `nowMs`. */
+/** Generates a key pair whose certificate is valid for ten years, starting one day before `nowMs`. */
 export function selfSigned(name: string, nowMs: number): KeyPair {
   const dayMs = 86_400_000;
   const { privateKey, publicKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });

@@ -1,4 +1,7 @@
-/** In-memory wires, with which a test controls how bytes are split and can run thousands of connections a second. */
+/**
+ * In-memory connections for tests. They let a test control how bytes are split, and run thousands of connections per
+ * second.
+ */
 import { type AcceptedWire, noEvents, notRequested, type Wires } from "./wire.ts";
 
 export class MemoryWire implements AcceptedWire {
@@ -113,7 +116,10 @@ export class MemoryWires implements Wires {
     return wire;
   }
 
-  /** Runs until there is no more activity. `serve` may feed a backend connection. Errors of the proxy propagate. */
+  /**
+   * Delivers events until there is no more activity. `serve` is called for each backend connection and may feed it a
+   * response. Errors thrown by the proxy propagate to the caller.
+   */
   async settle(serve: (backend: MemoryWire) => void = () => {}): Promise<void> {
     for (let quiet = 0; quiet < 30; quiet++) {
       const callbacks = this.#pending.splice(0);

@@ -3,13 +3,16 @@ import type { BackendVerification } from "../../../../ingress/http_state.ts";
 import type { EndpointAddress } from "../../../state.ts";
 import type { StreamEvents } from "../../relay/stream.ts";
 
-/** A TCP or TLS connection for HTTP. Writes made while handling one socket event are sent together. */
+/**
+ * A runtime-independent TCP or TLS socket for the ingress proxy. Writes made while handling one socket event are sent
+ * together.
+ */
 export interface Wire {
-  /** May be replaced at any time, for example when a connection switches protocols. */
+  /** The event handlers. They may be replaced at any time, for example when a connection switches protocols. */
   events: StreamEvents;
   /** Writes one byte per character (Latin-1). */
   writeText(text: string): void;
-  /** Always accepts the bytes, and may retain them. If it returns false, stop writing until `drained`. */
+  /** Writes bytes, buffering them if necessary without copying. If it returns false, stop writing until `drained`. */
   write(bytes: Uint8Array, from: number, to: number): boolean;
   /** The bytes that were accepted but not yet passed to the kernel. */
   readonly unwrittenBytes: number;
@@ -30,15 +33,19 @@ export interface Wire {
 
 export const closeTimeoutMs = 60_000;
 
-/** A connection that a listener accepted. On a TLS listener it carries no HTTP before `startTls` has called back. */
+/**
+ * A connection that a listener accepted. On a TLS listener, it cannot be used for HTTP until `startTls` has called
+ * `secured`.
+ */
 export interface AcceptedWire extends Wire {
   /** The peer's address. Costs a system call. */
   address(): string;
   /** Called after `events.closed`, even if `events` has been replaced. */
   whenClosed: (() => void) | undefined;
   /**
-   * `first` has the handshake bytes that were already read, which requires a listener with `hasPreamble`. If the
-   * handshake fails, the wire closes and `secured` is not called. Without `offersHttp`, ALPN is not offered.
+   * Runs the server's TLS handshake and calls `secured` when it succeeds. If it fails, the wire closes instead. `first`
+   * holds handshake bytes that were already read, which is possible only on a listener with `hasPreamble`. If
+   * `offersHttp` is false, no ALPN protocols are offered.
    */
   startTls(first: Uint8Array, secured: () => void, options?: { readonly offersHttp: boolean }): void;
   /** Verifies the client's certificate against this CA, if the handshake requested a certificate for it. */
@@ -70,7 +77,10 @@ export interface ClientTrust {
 }
 
 export type PeerCertificate =
-  /** Plain HTTP, a handshake for another host or an earlier CA, or a runtime that cannot request certificates. */
+  /**
+   * The handshake did not request a certificate for this CA. Either the connection is plain HTTP, or the handshake was
+   * for another host or a previous CA, or the runtime cannot request certificates.
+   */
   | { readonly status: "notRequested" }
   | { readonly status: "none" }
   | { readonly status: "verified"; readonly certificate: X509Certificate }
@@ -84,13 +94,19 @@ export interface TlsHost {
 }
 
 export interface WireListenOptions {
-  /** "::" is every IPv6 address, and no IPv4 address. */
+  /** The address to listen on. "::" means all IPv6 addresses but no IPv4 address. */
   readonly address: string;
-  /** With 0, the kernel chooses. */
+  /** The port to listen on. If it is 0, the kernel chooses a free port. */
   readonly port: number;
-  /** Called for every handshake with the SNI name in lower case, or "" if there is none. Omit it for plain TCP. */
+  /**
+   * Selects the certificates for a handshake. `serverName` is the SNI name in lower case, or "" if there is none. Omit
+   * this option for plain TCP.
+   */
   readonly tlsHost?: (serverName: string) => TlsHost;
-  /** Bytes may precede the handshake: they arrive as `data` until `startTls`. Such a listener is slower. */
+  /**
+   * If true, bytes arrive as `data` events until `startTls` is called, so that a PROXY header or the ClientHello can be
+   * read first. This makes the listener slower.
+   */
   readonly hasPreamble?: boolean;
 }
 
@@ -105,10 +121,11 @@ export interface WireConnectOptions extends EndpointAddress {
     readonly serverName: string;
     readonly protocols: readonly string[];
     /**
-     * If absent, any certificate is accepted, because pods use self-signed ones. Without `ca`, public CAs are trusted.
+     * How to verify the backend's certificate. If absent, any certificate is accepted, because pods use self-signed
+     * certificates. If it has no `ca`, the public CAs are trusted.
      */
     readonly verify?: BackendVerification | undefined;
-    /** Presented if the backend requests a client certificate. */
+    /** The client certificate to present if the backend requests one. */
     readonly pair?: KeyPair | undefined;
   };
 }

@@ -34,8 +34,8 @@ import {
 const keepAliveMs = 60_000;
 
 /**
- * Collects one wire's writes during an event. It is flushed when the event ends or another wire writes. A head, a chunk
- * size and a chunk then take one system call and one TLS record instead of three.
+ * A shared buffer that collects one wire's writes during an event. It is flushed when the event ends or another wire
+ * writes. A message head, a chunk size and a chunk then need one system call and one TLS record instead of three.
  */
 const batch = Buffer.allocUnsafeSlow(64 << 10);
 /** Larger writes bypass the batch. */
@@ -331,14 +331,17 @@ function serverTls(tlsHost: (serverName: string) => TlsHost) {
     },
   };
   const secureContext = contexts.of({ pair: tlsHost("").pair, clientTrust: undefined }).context;
-  // The cast is sound: Bun accepts the native context of node:tls, although its types omit it.
+  // Safe cast: Bun accepts the native context of node:tls, although its types omit it.
   const tls = { secureContext, ALPNProtocols: protocolList(["h2", "http/1.1"]) } as TLSOptions;
   return { tls, withoutAlpn: { secureContext } as TLSOptions, socket };
 }
 
 const maxUnsentBytes = 512 << 10;
 
-/** Otherwise the kernel holds 4 MB for each client that reads nothing. Accepted sockets inherit the option. */
+/**
+ * Limits the unsent bytes in the kernel's socket buffer. Without the limit, the kernel buffers 4 MB for each client
+ * that stops reading. Accepted sockets inherit the option from the listener.
+ */
 function limitUnsentBytes(libc: Libc, listener: number): void {
   libc.setsockopt(
     listener,
@@ -364,7 +367,7 @@ export const bunWires: Wires = {
         isServer: true,
         ...(initialData.length > 0 ? { initialData } : {}),
       };
-      // The cast is sound: node:tls passes `isServer` and `initialData` too.
+      // Safe cast: Bun accepts `isServer` and `initialData`, which its own node:tls passes too.
       const [raw, encrypted] = plain.upgradeTLS(options as TLSUpgradeOptions<BunWire>);
       (raw as Socket<BunWire | undefined>).data = undefined;
       wire.socket = encrypted;
@@ -380,7 +383,7 @@ export const bunWires: Wires = {
       secure === undefined || hasPreamble
         ? Bun.listen<BunWire>({ ...common, socket: { ...handlers, open } })
         : Bun.listen<BunWire>({ ...common, tls: secure.tls, socket: { ...secure.socket, open } });
-    // The cast is sound: a listener has `fd`, although Bun's types omit it.
+    // Safe cast: a listener has `fd`, although Bun's types omit it.
     if (libc !== undefined) limitUnsentBytes(libc, (server as unknown as { readonly fd: number }).fd);
     return { port: server.port, stop: () => server.stop(false) };
   },
@@ -455,13 +458,13 @@ export const bunWires: Wires = {
   afterEvents: (callback) => void setImmediate(callback),
 };
 
-/** Without `verify`, any certificate is accepted. */
+/** Returns the error of a backend handshake, or undefined on success. Without `verify`, any certificate is accepted. */
 function handshakeProblem(
   socket: Socket<BunWire>,
   error: Error | null,
   verify: BackendVerification | undefined,
 ): Error | undefined {
-  // Bun also reports a failure for a certificate that it does not trust, so the cipher decides.
+  // Bun also reports failure for an untrusted certificate, so check for a negotiated cipher to detect real failures.
   if (!socket.getCipher()?.name) return new Error("the TLS handshake failed");
   if (verify === undefined) return undefined;
   // Bun compares the certificate with the SNI name after verifying the chain, but the expected name may differ.

@@ -2,7 +2,7 @@ import type { ByteDuplex, Http2Connection } from "../../../../protocols/http2/co
 import type { StreamEvents } from "../../relay/stream.ts";
 import type { Wire } from "./wire.ts";
 
-/** Adapts a wire for an HTTP/2 connection. */
+/** Adapts a `Wire` (a socket) to the byte stream interface that `Http2Connection` needs. */
 export class WireBytes implements ByteDuplex, StreamEvents {
   readonly #wire: Wire;
   #http2: Http2Connection | undefined;

@@ -14,7 +14,7 @@ import {
   type Wires,
 } from "./wire.ts";
 
-/** node:net and node:tls, for Deno and Node. They buffer unwritten data and batch the writes of one event-loop tick. */
+/** Implements `Wires` with node:net and node:tls, for Deno and Node. Writes within one event-loop tick are batched. */
 
 const keepAliveMs = 60_000;
 
@@ -152,7 +152,7 @@ class NodeWire implements AcceptedWire {
   }
 }
 
-/** Runs server handshakes on sockets that are already accepted. */
+/** Returns a function that runs the server's TLS handshake on an already accepted socket. */
 function handshakes(tlsHost: (serverName: string) => TlsHost, offersHttp: boolean): Handshake {
   const contexts = new SecureContexts();
   const { certificate, key } = tlsHost("").pair;

@@ -6,15 +6,17 @@ import { expand, type RequestContext } from "../routing/nginx_variables.ts";
 import { headerValue } from "../routing/route_table.ts";
 import type { Endpoint } from "./endpoints.ts";
 
-/** Ties one request to an endpoint. */
+/** Session affinity for one request, based on a cookie or a hash. */
 export interface Affinity {
-  /** Undefined leaves the choice to the balancer. */
+  /** Returns the preferred endpoint, or undefined to let the load balancer choose. */
   pick(tried: ReadonlySet<Endpoint> | undefined): Endpoint | undefined;
   /** The response headers, with a cookie for `endpoint` if the client needs one. */
   withCookie(headers: Headers, endpoint: Endpoint | undefined): Headers;
 }
 
-/** As in ingress-nginx, a cookie takes precedence over a hash. */
+/**
+ * Returns the request's affinity, if the backend has any. As in ingress-nginx, a cookie takes precedence over a hash.
+ */
 export function affinityOf(backend: LiveBackend, context: RequestContext, nowMs: () => number): Affinity | undefined {
   const { affinityCookie, hashBy } = backend.state;
   if (affinityCookie !== undefined) {
@@ -52,13 +54,16 @@ function setCookie(cookie: AffinityCookie, value: string, { client, request }: R
   return parts.join("; ");
 }
 
-/** Chrome 40 to 69, iOS 12, and Safari on macOS 10.14. */
+/** Whether a browser mishandles SameSite=None: Chrome 40 to 69, iOS 12, and Safari on macOS 10.14. */
 function rejectsSameSiteNone(userAgent: string): boolean {
   if (/Chrome\/[456]|CPU iPhone OS 12|iPad; CPU OS 12/.test(userAgent)) return true;
   return userAgent.includes("Intel Mac OS X 10_14") && userAgent.includes("Safari") && !userAgent.includes("Chrome");
 }
 
-/** Rendezvous hashing: every node picks the same endpoint, and a change of one endpoint moves only its own keys. */
+/**
+ * Picks an endpoint by rendezvous hashing. Every node picks the same endpoint for a key, and adding or removing an
+ * endpoint remaps only that endpoint's keys.
+ */
 function highestScoring(
   endpoints: readonly Endpoint[],
   key: number,

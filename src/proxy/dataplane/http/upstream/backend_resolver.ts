@@ -18,7 +18,10 @@ export class BackendResolver {
     this.#options = options;
   }
 
-  /** Sorted, so that callers can rotate through them. Logs a warning and returns none if no address is usable. */
+  /**
+   * Returns the usable addresses of a name, sorted so that callers can rotate through them. If there are none, logs a
+   * warning and returns an empty list.
+   */
   async addressesOf(name: string): Promise<readonly string[]> {
     const { lookup, clusterNetworks, warn } = this.#options;
     const { addresses } = await lookup(name);

@@ -16,7 +16,10 @@ export interface Http1EndpointOwner {
 
 /** These methods usually have a body, so Content-Length is sent even if it is 0. */
 const bodyMethods: ReadonlySet<string> = new Set(["POST", "PUT", "PATCH"]);
-/** nginx's capitalisation, for names that the proxy adds or that arrived by HTTP/2. */
+/**
+ * The capitalisation that nginx uses for header names. It applies to headers that the proxy adds and to headers that
+ * arrived over HTTP/2.
+ */
 const defaultSpellings = new Map(
   [
     "Connection",
@@ -93,7 +96,7 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
     return this;
   }
 
-  // The request in flight.
+  // `UpstreamRequest` methods, which act on the request in flight.
 
   send(bytes: Uint8Array, from: number, to: number): boolean {
     if (this.#isClosed) return true;
@@ -149,7 +152,10 @@ export class Http1Endpoint implements StreamEvents, UpstreamRequest, BodySink {
     this.#fail(error === undefined ? "the connection was closed" : describeError(error));
   }
 
-  /** Reads at most one response, because the connection may be given to another request as soon as that ends. */
+  /**
+   * Processes received bytes. Reads at most one response, because another request may reuse the connection as soon as
+   * the response ends.
+   */
   #read(chunk: Uint8Array): void {
     const events = this.#events;
     let at = 0;

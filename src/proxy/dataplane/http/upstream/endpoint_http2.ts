@@ -15,12 +15,15 @@ import { maxHeadBytes } from "../messages/head_reader.ts";
 import type { Wire, Wires } from "../transport/wire.ts";
 import { WireBytes } from "../transport/wire_bytes.ts";
 
-/** Only streams are limited: a full connection window would let a few slow clients stall all others. */
+/**
+ * Flow-control windows. The connection window is effectively unlimited, because otherwise a few slow clients could
+ * exhaust it and stall all other streams.
+ */
 const limits = { streamWindowBytes: 256 << 10, connectionWindowBytes: 1 << 30 };
 
 /** An HTTP/2 connection to an endpoint, which multiplexes requests. */
 export class Http2Endpoint implements Http2ConnectionOwner {
-  /** When it last had a request, on its owner's clock. */
+  /** When the connection was last picked for a request, in monotonic time. */
   usedMs = 0;
   readonly http2: Http2Connection;
   readonly #onLost: (connection: Http2Endpoint) => void;
@@ -172,7 +175,7 @@ class Http2Call implements StreamOwner, UpstreamRequest {
       return;
     }
     this.#isFinished = true;
-    // The backend may respond before it has read the whole request. The rest is then not needed.
+    // The backend may respond before it has read the entire request. In that case, stop sending the request.
     if (!this.#stream.localEnded) this.#http2.reset(this.#stream, errorCode.cancel);
     this.#events.responseEnded(trailers);
   }
@@ -200,7 +203,7 @@ interface Http2Response {
   readonly length: number;
 }
 
-/** Returns undefined if the response is malformed. */
+/** Parses a response's header list. Returns undefined if the response is malformed. */
 function readHttp2Response(list: HeaderList, method: string, isEnd: boolean): Http2Response | undefined {
   if (list === oversizedHeaders || list[0] !== ":status" || !/^[1-9]\d\d$/.test(list[1] ?? "")) return undefined;
   const status = Number(list[1]);

@@ -30,19 +30,21 @@ export interface EndpointOptions {
   readonly isRestricted: (address: string, port: number) => boolean;
 }
 
-/** The limits on each endpoint's idle connections. Servers usually close theirs after 5 s or more. */
+/**
+ * The limits on each endpoint's idle connections. Backends often close idle connections sooner, after as little as 5 s.
+ */
 const maxIdleConnections = 256;
 const idleTimeoutMs = 60_000;
 /**
- * The endpoint may close an idle connection just as a request is sent on it. An idempotent request is then resent.
- * Other requests do not use a connection that has been idle for longer than this. Gunicorn's idle timeout is 2 s.
+ * The maximum idle time of a pooled connection for a request that cannot be resent. A backend may close an idle
+ * connection just as a request is sent on it, so this must be below common idle timeouts, such as Gunicorn's 2 s.
  */
 const maxIdleWithoutRetryMs = 1000;
 const sweepIntervalMs = 10_000;
 
 /** How to reach an endpoint. */
 interface EndpointTarget extends EndpointAddress, Pick<HttpBackend, "protocol" | "tls"> {
-  /** `address` is a DNS name. */
+  /** Whether `address` is a DNS name rather than an IP address. */
   readonly isNamed: boolean;
 }
 
@@ -51,7 +53,7 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
   readonly address: string;
   readonly port: number;
   readonly protocol: EndpointProtocol;
-  /** If false, the endpoint gets no new requests and pools no connections. */
+  /** Whether the endpoint is still configured. If false, it gets no new requests and pools no connections. */
   isPresent = true;
   readonly #target: EndpointTarget;
   readonly #options: EndpointOptions;
@@ -64,9 +66,9 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
   #waiting: EndpointOutcome[] | undefined;
   #sharedAttempt: { cancel(): void } | undefined;
   #token: string | undefined;
-  /** The index into the addresses of a DNS name. It advances unless a connection succeeds. */
+  /** For a DNS name, the index of the resolved address to try next. It stays on an address that works. */
   #nextAddress = 0;
-  /** The addresses that it has connected to. */
+  /** The IP addresses that this endpoint has connected to. */
   readonly #dialed = new Set<string>();
 
   constructor(target: EndpointTarget, options: EndpointOptions, onIdle: () => void) {
@@ -94,7 +96,7 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
     return last;
   }
 
-  /** Whether it may have a connection that was opened before a NetworkPolicy restricted its target. */
+  /** Whether the endpoint may have an open connection to an address that a NetworkPolicy now restricts. */
   get bypassesPolicy(): boolean {
     return [...this.#dialed].some((address) => this.#options.isRestricted(address, this.port));
   }
@@ -168,7 +170,8 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
     const cancel = () => {
       const at = waiting.indexOf(outcome);
       if (at >= 0) waiting.splice(at, 1);
-      // Cancel the attempt with its last waiter. Otherwise a handshake that hangs would block every later request.
+      // Cancel the connection attempt once no request is waiting for it. Otherwise a stalled handshake would block
+      // every later request.
       if (waiting.length > 0 || this.#waiting !== waiting) return;
       this.#waiting = undefined;
       this.#sharedAttempt?.cancel();

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { RestrictedTargets } from "./restricted_targets.ts";
 
-test("a restricted node port is recognised on every address of the host and of the nodes, however it is spelled", () => {
+test("recognises a restricted node port on every host and node address", () => {
   const targets = new RestrictedTargets(() => ["172.17.0.1"]);
   expect(targets.has("192.0.2.1", 30080)).toBe(false);
   targets.configure({ addressed: ["192.0.2.9:81"], nodePorts: [30080], nodeAddresses: ["192.0.2.1"] });

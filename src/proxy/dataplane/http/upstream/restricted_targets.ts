@@ -2,8 +2,9 @@ import { parseBackendHost } from "../../../../ingress/backend_hosts.ts";
 import type { RestrictedFrontends } from "../../../../ingress/http_state.ts";
 
 /**
- * Detects connections that the kernel would forward to a pod, bypassing its NetworkPolicy. The control plane replaces
- * such backends with the pods, but it cannot resolve DNS names and does not have all addresses of the host.
+ * Detects backend addresses, such as node ports, that the kernel would forward to a pod while bypassing the pod's
+ * NetworkPolicy. The control plane normally replaces such backends with the pods' own addresses. This check covers the
+ * cases that it misses: DNS names, and host addresses that it has no record of.
  */
 export class RestrictedTargets {
   readonly #localAddresses: () => readonly string[];

@@ -1,10 +1,13 @@
-/** The messages between the proxy and its thread. Each command gets a response, in order. */
+/** The messages between the proxy's main thread and its forwarding thread. Each command gets a response, in order. */
 import type { MessagePort } from "node:worker_threads";
 import type { RelayAddress, RelayTargets } from "../relays.ts";
 
 export interface ThreadSetup {
   readonly port: MessagePort;
-  /** An eventfd that is signalled after each command, because the thread waits only for file descriptors. */
+  /**
+   * An eventfd that the main thread signals after each command. The forwarding thread blocks in epoll, so a message
+   * alone would not wake it.
+   */
   readonly wakeFd: number;
   readonly budget: { readonly limit: number; readonly counts: Int32Array };
 }

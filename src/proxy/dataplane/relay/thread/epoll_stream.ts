@@ -15,12 +15,13 @@ import { keepAlive, resetOnClose } from "./socket_options.ts";
 import { errno, lastError, system } from "./system_calls.ts";
 
 /**
- * The read buffer of all streams in the thread. One stream's data is written or copied before the next stream reads.
+ * The read buffer that all streams in the thread share. Sharing is safe because each stream's data is written or copied
+ * before the next stream reads.
  */
 const buffer = new ArrayBuffer(256 * 1024);
 const bufferPointer = ptr(buffer);
 
-/** A connected socket. Events are edge-triggered, so it tracks whether there is more to read. */
+/** A connected socket. epoll events are edge-triggered, so this class tracks whether there is more to read. */
 export class EpollStream implements Stream, Watcher {
   events: StreamEvents | undefined;
   hasWritten = false;
@@ -30,7 +31,8 @@ export class EpollStream implements Stream, Watcher {
   #queue: Uint8Array[] | undefined;
   #hasInput = false;
   /**
-   * A short read normally means that the socket is drained, but not if a FIN, an error or an urgent byte stopped it.
+   * Whether to keep reading after a short read. A short read normally means that the socket is drained, but a FIN, an
+   * error or an urgent byte can also cut a read short.
    */
   #mustReadUntilEmpty = false;
   #hasEnded = false;
@@ -49,7 +51,7 @@ export class EpollStream implements Stream, Watcher {
     if (events & writable && this.#queue !== undefined) this.#flush(this.#queue);
     this.#read();
     if (!(events & failed)) return;
-    // Forward the data that arrived before the RST, as far as the other side accepts it.
+    // Forward the data that arrived before the RST, until the other side applies back-pressure.
     while (this.#mayRead) this.#read();
     this.#end(new Error("the connection was reset"));
   }
@@ -58,7 +60,10 @@ export class EpollStream implements Stream, Watcher {
     return this.#hasInput && !this.#isPaused && !this.#hasEnded && this.#fd >= 0;
   }
 
-  /** Reads only once, so that a continuous sender cannot starve other connections. */
+  /**
+   * Reads one chunk. Further reads wait for the next loop iteration, so that a continuous sender cannot starve other
+   * connections.
+   */
   #read(): void {
     if (!this.#mayRead) return;
     const count = system.recv(this.#fd, bufferPointer, buffer.byteLength, 0);

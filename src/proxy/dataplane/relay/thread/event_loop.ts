@@ -10,7 +10,7 @@ export const { EPOLLERR: failed, EPOLLHUP: hungUp, EPOLLRDHUP: peerFinished } = 
 /** Events are edge-triggered (EPOLLET), so each descriptor is registered only once. */
 const allEvents = readable | urgent | writable | peerFinished | abi.EPOLLET;
 const batchSize = 256;
-/** In elements of an Int32Array. */
+/** The size of `struct epoll_event`, in 32-bit words. */
 const eventSize = abi["sizeof(struct epoll_event)"] / 4;
 const dataAt = abi["offsetof(struct epoll_event, data)"] / 4;
 
@@ -28,11 +28,17 @@ export class EventLoop implements Clock {
   readonly #events = new Int32Array(batchSize * eventSize);
   readonly #eventsPointer = ptr(this.#events);
   readonly #interest = new Int32Array(eventSize);
-  /** By descriptor. A descriptor number can be reused within one batch, so events also contain a serial number. */
+  /**
+   * The watchers, indexed by file descriptor. A descriptor number can be reused within one batch of events, so each
+   * event also has a serial number that is checked against `#serials`.
+   */
   readonly #watchers: (Watcher | undefined)[] = [];
   readonly #serials: number[] = [];
   #serial = 0;
-  /** Grouped by delay, so each set is ordered by due time. There are only two or three different delays. */
+  /**
+   * The timers, grouped by delay, so that each set's insertion order is also its firing order. There are only two or
+   * three different delays.
+   */
   readonly #timers = new Map<number, Set<Pending>>();
   #later: (() => void)[] = [];
 

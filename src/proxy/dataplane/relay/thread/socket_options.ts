@@ -1,7 +1,7 @@
 import { abi } from "../../../../env/real/linux_abi.ts";
 import { system } from "./system_calls.ts";
 
-/** TCP keepalive: the idle time before the first probe, then ten probes one second apart, as on Bun's sockets. */
+/** The TCP keepalive settings, which match Bun's sockets: after 60 s of idle time, ten probes one second apart. */
 const probes = { idleSeconds: 60, intervalSeconds: 1, count: 10 };
 
 const value = new Int32Array(2);

@@ -1,6 +1,6 @@
 /**
- * Linux sockets and epoll through the C library, on Bun. A negative result is a failure, and `errno` holds the cause
- * until the thread's next call.
+ * Bun FFI bindings for the C library's socket and epoll functions. A negative result means failure, and `errno` then
+ * holds the cause until the thread's next call.
  */
 import { dlopen, toArrayBuffer } from "bun:ffi";
 import { getSystemErrorName } from "node:util";

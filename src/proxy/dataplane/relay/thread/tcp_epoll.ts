@@ -1,4 +1,7 @@
-/** TCP over IPv4 with raw system calls: two for each forwarded chunk, and no promise per connection. */
+/**
+ * Implements TCP over IPv4 with raw system calls. Forwarding a chunk takes two system calls, and connections allocate
+ * no promises.
+ */
 import { abi } from "../../../../env/real/linux_abi.ts";
 import { formatIpv4, ipv4Octets } from "../../../../lib/ipv4.ts";
 import type { EndpointAddress } from "../../../state.ts";
@@ -9,9 +12,12 @@ import { resetOnClose, reuseAddress, setNoDelay, setQuickAck } from "./socket_op
 import { errno, lastError, system } from "./system_calls.ts";
 
 const socketFlags = abi.SOCK_NONBLOCK | abi.SOCK_CLOEXEC;
-/** The kernel caps this at net.core.somaxconn. */
+/** The listen backlog. The kernel caps it at net.core.somaxconn. */
 const backlog = 65_535;
-/** The limit per loop iteration, so that open connections are not starved. */
+/**
+ * The maximum number of connections to accept per loop iteration, so that a flood of new connections does not starve
+ * the open ones.
+ */
 const maxAccepts = 64;
 /** The retry delay after accept fails for lack of descriptors or memory. Clients wait in the kernel's queue. */
 const acceptRetryMs = 100;
@@ -20,7 +26,7 @@ const acceptRetryMs = 100;
 const sockaddr = new Uint8Array(abi["sizeof(struct sockaddr_in)"]);
 const sockaddrView = new DataView(sockaddr.buffer);
 const sockaddrLength = Int32Array.of(sockaddr.length);
-/** A cache, because many connections use the same endpoint object. */
+/** The encoded `sockaddr_in` of each endpoint, cached because many connections use the same endpoint object. */
 const sockaddrs = new WeakMap<EndpointAddress, Uint8Array>();
 
 function sockaddrOf(endpoint: EndpointAddress): Uint8Array {
@@ -115,7 +121,8 @@ class Attempt implements Watcher {
     const fd = this.#fd;
     if (fd >= 0) {
       setNoDelay(fd);
-      // Most clients have sent data by the time the endpoint accepts, so delaying the ACK saves a packet.
+      // Delay the handshake's final ACK. Most clients have sent data by the time the endpoint accepts, so the ACK can
+      // go with that data and save a packet.
       setQuickAck(fd, false);
       const hasBegun = system.connect(fd, sockaddrOf(endpoint), sockaddr.length) === 0 || errno() === abi.EINPROGRESS;
       if (hasBegun && loop.watch(fd, this)) return;
@@ -124,7 +131,7 @@ class Attempt implements Watcher {
     loop.later(() => this.#fail(error));
   }
 
-  /** The first event of a connecting socket is the result of the attempt. */
+  /** Handles the first event on the connecting socket, which reports whether the connection succeeded. */
   handleEvents(events: number): void {
     if (this.#isSettled) return;
     if (events & (failed | hungUp)) {

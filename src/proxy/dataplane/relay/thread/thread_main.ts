@@ -1,4 +1,7 @@
-/** The thread's entry point. It runs the same relays as the main thread, on its own sockets and event loop. */
+/**
+ * The entry point of the forwarding thread. It runs the same relay code as the main thread, with its own sockets and
+ * event loop.
+ */
 import { receiveMessageOnPort, workerData } from "node:worker_threads";
 import type { Clock } from "../../../../env/clock.ts";
 import { describeError } from "../../../../env/log.ts";
@@ -14,8 +17,8 @@ const maxWaitMs = 2 ** 31 - 1;
 const idleCheckMs = 10_000;
 
 /**
- * Collects garbage once when the thread becomes idle, because the runtime does not while nothing is allocated. Returns
- * a function to call after each piece of work.
+ * Runs the garbage collector once when the thread becomes idle, because the runtime collects only when something is
+ * allocated. Returns a function to call after each piece of work.
  */
 function collectWhenIdle(clock: Clock): () => void {
   let state: "idle" | "working" | "quiet" = "idle";

@@ -69,7 +69,7 @@ test("both threads share one connection limit", async () => {
   expect(await roundTrip(port)).toBe("x");
 });
 
-test("a port that is in use gives a descriptive error, and the next command still runs", async () => {
+test("reports a port that is in use and keeps accepting commands", async () => {
   const { relays } = await start();
   const { endpoint } = backend();
   expect(await relays.open({ ...bind, ...endpoint }, targets()).catch(String)).toEndWith(
@@ -79,7 +79,7 @@ test("a port that is in use gives a descriptive error, and the next command stil
 });
 
 test("an endpoint that never accepts is skipped after two seconds", async () => {
-  // One client fills its accept queue, and it never accepts.
+  // Create a listening socket that never accepts, and fill its accept queue with one client.
   const silent = system.socket(2, 1, 0);
   cleanUps.push(() => system.close(silent));
   const at = Uint8Array.of(2, 0, 0, 0, 127, 0, 0, 1, ...new Uint8Array(8));
@@ -122,7 +122,7 @@ test("data after an urgent byte is forwarded without waiting for more data", asy
   expect(received.text).toBe("before after");
 }, 30_000);
 
-test("a thread's failure is reported once, and pending commands do not hang", async () => {
+test("reports a failed thread once and rejects its pending commands", async () => {
   const { relays, failures } = await start("../../testdata/failing_thread.ts");
   expect(await relays.open(bind, targets()).catch(String)).toEndWith("The proxy's thread has failed");
   await relays.abort();

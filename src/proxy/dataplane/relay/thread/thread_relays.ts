@@ -29,7 +29,7 @@ export class ThreadRelays implements TcpRelays {
   #failed: ThreadOptions["failed"] | undefined;
   #exitError: Error | undefined;
 
-  /** Resolves when the thread accepts commands. */
+  /** Starts the thread, and resolves when it accepts commands. */
   static async start(options: ThreadOptions): Promise<ThreadRelays> {
     const relays = new ThreadRelays(options);
     await relays.#request({ type: "abort" });
