@@ -29,12 +29,12 @@ const reference = /\$(?:\{(\w+)\}|(\w*))/g;
 const isAuthVariable = (name: string): name is AuthVariable =>
   names.some((known) => known === name) || /^(http|cookie|arg)_\w/.test(name);
 
-/** The first variable of a template that is not supported, as it is written. */
+/** Returns the first unsupported variable in a template, exactly as it is written there. */
 export function unsupportedVariable(template: string): string | undefined {
   return [...template.matchAll(reference)].find(([, a, b]) => !isAuthVariable((a ?? b ?? "").toLowerCase()))?.[0];
 }
 
-/** Replaces each variable once: a value that contains "$" stays as it is. */
+/** Replaces each variable with its value. Values are not expanded again, even if they contain "$". */
 export function expandVariables(template: string, valueOfVariable: (name: AuthVariable) => string): string {
   return template.replace(reference, (_, a: string | undefined, b: string | undefined) => {
     const name = (a ?? b ?? "").toLowerCase();

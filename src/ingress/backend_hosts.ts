@@ -3,15 +3,18 @@ import { formatIp, type IpNumber, parseCidr, parseIp } from "../lib/ip.ts";
 
 export type BackendHost =
   | { readonly type: "address"; readonly address: string }
-  /** With `hostname`, it refers to one pod of the Service. */
+  /** A Service's DNS name. If `hostname` is set, the name refers to one pod of the Service. */
   | { readonly type: "service"; readonly namespace: string; readonly name: string; readonly hostname?: string }
-  /** In lower case, without a trailing dot. */
+  /** Any other DNS name, in lower case and without a trailing dot. */
   | { readonly type: "name"; readonly name: string }
   | { readonly type: "rejected"; readonly problem: string };
 
 const defaultClusterDomain = "cluster.local";
 
-/** The proxy runs on the host's network, where these reach the node's private services or the cloud's metadata. */
+/**
+ * The networks that a backend must not be in. The proxy runs on the host's network, where these addresses reach the
+ * node's private services or the cloud's metadata service.
+ */
 const forbiddenNetworks = [
   { cidr: "127.0.0.0/8", kind: "a loopback address" },
   { cidr: "::1/128", kind: "a loopback address" },
@@ -37,7 +40,7 @@ function unmapped(ip: IpNumber): IpNumber {
   return ip.family === "IPv6" && ip.value >> 32n === 0xffffn ? { family: "IPv4", value: ip.value & 0xffffffffn } : ip;
 }
 
-/** `host` is a DNS name or an IP address. An IPv6 address may be in brackets. */
+/** Classifies `host`, which is a DNS name or an IP address. An IPv6 address may be in brackets. */
 export function parseBackendHost(host: string, clusterDomain = defaultClusterDomain): BackendHost {
   const name = host
     .toLowerCase()
@@ -46,10 +49,10 @@ export function parseBackendHost(host: string, clusterDomain = defaultClusterDom
   const ip = parseIp(name);
   if (ip !== undefined) return addressHost(formatIp(unmapped(ip)));
   if (/(^|\.)localhost$/.test(name)) return forbidden(name, "a loopback name");
-  // Resolvers read "127.1", "0x7f000001" and "0177.0.0.1" as addresses.
+  // Reject names that end in a number, because resolvers treat "127.1", "0x7f000001" and "0177.0.0.1" as IP addresses.
   if (!/^[a-z0-9_-]+(\.[a-z0-9_-]+)*$/.test(name) || /(^|\.)(\d+|0x[0-9a-f]*)$/.test(name))
     return { type: "rejected", problem: `${JSON.stringify(host)} is neither a DNS name nor an IP address` };
-  // Manifests spell out "cluster.local" even where the cluster has another domain.
+  // Also accept "cluster.local", because manifests often hard-code it even if the cluster has a different domain.
   const domain = [clusterDomain.toLowerCase(), defaultClusterDomain].find((candidate) =>
     name.endsWith(`.${candidate}`),
   );

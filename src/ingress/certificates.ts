@@ -16,7 +16,10 @@ export interface ServedCertificate {
 
 export type ReadCertificate = ServedCertificate | { readonly problem: string };
 
-/** Parsed once for each version of a Secret, because routes are translated at every change of an endpoint. */
+/**
+ * Caches the parsed certificate for each version of a Secret, because routes are recomputed whenever an endpoint
+ * changes.
+ */
 const parsed = new WeakMap<Observed<Secret>, ReadCertificate>();
 
 export function certificateIn(secret: Observed<Secret>): ReadCertificate {
@@ -60,7 +63,10 @@ function namesOf({ subjectAltName = "", subject }: X509Certificate): string[] {
   return (names.length > 0 || common === undefined ? names : [common]).map((name) => name.toLowerCase());
 }
 
-/** Whether one of the names matches the host. "*.example.com" matches one label, and also itself. */
+/**
+ * Whether one of the names matches the host. "*.example.com" matches any single label in place of "*", and also the
+ * literal host "*.example.com".
+ */
 export function matchesHost(names: readonly string[], host: string): boolean {
   return names.some((name) => name === host || (name.startsWith("*.") && name.slice(1) === host.replace(/^[^.]+/, "")));
 }

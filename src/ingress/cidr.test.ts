@@ -18,7 +18,7 @@ test.each(["", "all", "10.0.0.0/", "10.0.0.0/33", "10.0.0.256", "010.0.0.1", "10
   },
 );
 
-test("a range matches only its own family; mapped addresses are IPv4", () => {
+test("a range matches only its own family, and IPv4-mapped addresses count as IPv4", () => {
   const addresses = ["192.0.2.1", "::ffff:192.0.2.1", "2001:db8::1", "fe80::1%eth0", "", "192.0.2.0/24"];
   const matching = (cidr: string) => addresses.filter((address) => new CidrSet([cidr]).has(address));
   expect(matching("0.0.0.0/0")).toEqual(["192.0.2.1", "::ffff:192.0.2.1"]);

@@ -16,14 +16,17 @@ import { ingressReady } from "./node_condition.ts";
 import { ingressClaims } from "./owners/host_claims.ts";
 import { HostOwners } from "./owners/host_owners.ts";
 
-/** Both methods reject with StatusError, for example if the user lacks the permission. */
+/** Reads objects from the API. Both methods throw StatusError on failure, for example if the user lacks permission. */
 export interface ObjectReader {
   /** An undefined namespace means all namespaces. */
   list<T extends KubeObject>(kind: Kind<T>, namespace: string | undefined): Promise<readonly Observed<T>[]>;
   get<T extends KubeObject>(kind: Kind<T>, namespace: string, name: string): Promise<Observed<T>>;
 }
 
-/** Computes the routes as the nodes do, because the events about closed routes expire. */
+/**
+ * Lists the Ingresses that return 503. It recomputes the routes in the same way as the nodes, instead of reading the
+ * warning events, because events expire.
+ */
 export async function findClosedRoutes(
   reader: ObjectReader,
   onlyNamespace: string | undefined,
@@ -73,7 +76,7 @@ function servicesOf({ spec: { rules = [], defaultBackend } }: Observed<Ingress>)
   return backends.flatMap((backend) => backend?.service?.name ?? []);
 }
 
-/** Loads only the objects that were requested with `get`. */
+/** A lazy cache of objects. `get` records a missing object as pending, and `load` fetches the pending objects. */
 class NamedObjects<T extends KubeObject> {
   readonly #reader: ObjectReader;
   readonly #kind: Kind<T>;
@@ -94,7 +97,7 @@ class NamedObjects<T extends KubeObject> {
     return this.#known.get(key);
   }
 
-  /** Resolves to whether there was anything to read. */
+  /** Fetches the pending objects. Returns false if there were none. */
   async load(): Promise<boolean> {
     const pending = this.#pending;
     this.#pending = [];

@@ -43,7 +43,7 @@ function routesOf(ingresses: readonly Observed<Ingress>[], { servers = ["192.0.2
   return ingressRoutes(objects, 0);
 }
 
-test("the console's host goes to verified API servers over HTTPS only", () => {
+test("the console's host is proxied to the API servers over verified HTTPS", () => {
   const { plain, secure } = routesOf([published(undefined, { [`${nginx}/ssl-redirect`]: "false" })]);
   expect(responseFor(plain, host, "/console/")).toBe("308");
   expect(routeFor(secure, host, "/console/")?.backends).toMatchObject([
@@ -56,12 +56,12 @@ test("the console's host goes to verified API servers over HTTPS only", () => {
   ]);
 });
 
-test("the console's backend is unavailable without the CA, and to an Ingress in another namespace", () => {
+test("the console returns 503 if the CA is missing or the Ingress is in another namespace", () => {
   expect(responseFor(routesOf([published()], { hasCa: false }).secure, host, "/")).toBe("503");
   expect(responseFor(routesOf([published("shop")]).secure, host, "/")).toBe("503");
 });
 
-test("older Ingresses cannot add a path, a canary or a restriction to the console's host, or get its certificate", () => {
+test("other Ingresses cannot change the routes or get the certificate of the console's host", () => {
   const tenants = [
     ingressOf("root", { paths: [{ host, to: "web" }], annotations: { "wherry.io/tls": "auto" } }),
     ingressOf("path", { paths: [{ host, path: "/console/app.js", type: "Exact", to: "web" }] }),
@@ -103,7 +103,7 @@ test("a Gateway cannot serve the console's host on any port", () => {
   ]);
 });
 
-test("a sign-in request reaches the server that it names, behind the same access control", () => {
+test("a sign-in request is routed to the server named in its query, with the same access control", () => {
   const ingress = published(undefined, { [`${nginx}/whitelist-source-range`]: "198.51.100.0/24" });
   const routes = routesOf([ingress], { servers: ["192.0.2.11", "192.0.2.12"] }).secure.at(-1)?.routes ?? [];
   expect(

@@ -9,10 +9,13 @@ import type { Report } from "./report.ts";
 import { findServicePort } from "./service_backends.ts";
 
 const key = "default/kubernetes:443";
-/** Every server's certificate has this name. */
+/** The name to verify. Every API server's certificate includes it. */
 const name = "kubernetes.default.svc";
 
-/** The API servers. The proxy verifies them against the cluster CA, and has no client certificate to present. */
+/**
+ * Returns the backend for the API servers. The proxy verifies them against the cluster CA, and presents no client
+ * certificate.
+ */
 export function apiServerBackend({ objects, report }: Pick<AnnotationContext, "objects" | "report">): HttpBackend {
   const ca = objects.configMap?.("kube-system", "kube-root-ca.crt")?.data?.["ca.crt"];
   const found = findServicePort(objects, "default", "kubernetes", 443);
@@ -24,7 +27,7 @@ export function apiServerBackend({ objects, report }: Pick<AnnotationContext, "o
     protocol: "https",
     endpoints: found.target.endpoints,
     tls: { serverName: name, verify: { name, ca } },
-    // A browser stays with one server, so that it reads its own writes and loads the files of one release.
+    // Pin each browser to one server, so that it reads its own writes and loads all files from the same release.
     hashBy: [{ variable: "remote_addr" }],
     filters: [
       { type: "requestHeaders", change: { set: [{ name: consoleHostHeader, value: "1" }], remove: ["authorization"] } },
@@ -32,7 +35,10 @@ export function apiServerBackend({ objects, report }: Pick<AnnotationContext, "o
   };
 }
 
-/** Replaces the tables of `reserved` hosts with those in `own`, which has only the routes of the console's Ingress. */
+/**
+ * Replaces the routing tables of the `reserved` hosts with the tables in `own`, which contain only the routes of the
+ * console's Ingress.
+ */
 export function withConsoleHosts(
   hosts: readonly HttpHost[],
   reserved: readonly string[],
@@ -45,7 +51,10 @@ export function withConsoleHosts(
   ];
 }
 
-/** A sign-in code is valid only on the server that created it, so the page names that server. */
+/**
+ * Adds a sign-in route for each API server. A sign-in code is valid only on the server that created it, so the sign-in
+ * page names that server in a query parameter.
+ */
 export function withSignInRoutes(host: HttpHost): HttpHost {
   const toEachServer = (route: HttpRoute): HttpRoute[] => {
     const [backend] = route.backends;

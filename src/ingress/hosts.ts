@@ -31,8 +31,9 @@ function compareRegexes({ path: a }: HttpRoute, { path: b }: HttpRoute): number 
 }
 
 /**
- * Builds one table for each host. The proxy consults only the most specific table, so each table ends with the rules of
- * the less specific ones, if the host's owner admits their namespaces. `fallbacks` come after all rules.
+ * Builds one routing table for each host. The proxy consults only the most specific table, so the rules of matching
+ * wildcard and host-less tables are appended to it, unless the namespace that owns the host excludes their namespace.
+ * `fallbacks` come after all rules.
  */
 export function ingressHosts(
   rules: readonly HostRoute[],
@@ -48,7 +49,8 @@ export function ingressHosts(
   for (const { host } of fallbacks) if (!byHost.has(host)) byHost.set(host, []);
   for (const routes of byHost.values()) routes.sort((a, b) => compareRoutes(a, b) || compareRegexes(a, b));
   const fallbacksByHost = Map.groupBy(fallbacks, ({ host }) => host);
-  // Hosts without Ingress rules are included, so that a table with another namespace's routes does not serve them.
+  // Also consider owned hosts that have no Ingress rules. They get a table of their own if their requests would
+  // otherwise fall through to another namespace's routes.
   return [...new Set([...byHost.keys(), ...owners.hosts()])].sort().flatMap((name) => {
     const candidates = [...new Set([name, name.replace(/^[^.]+/, "*"), ""])];
     const routes = [
@@ -64,7 +66,7 @@ export function ingressHosts(
   });
 }
 
-/** Drops the routes after one that matches every request, because they are unreachable. */
+/** Drops all routes after the first catch-all route, because they are unreachable. */
 function reachable(routes: readonly HttpRoute[]): readonly HttpRoute[] {
   const last = routes.findIndex(
     ({ path, method, headers, query }) =>

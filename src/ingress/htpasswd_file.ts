@@ -13,11 +13,14 @@ const formats: readonly (readonly [HashScheme, RegExp])[] = [
   ["plain", /^\{PLAIN\}/],
 ];
 
-/** Each of these takes several seconds for one password. 17 is also the highest cost that htpasswd accepts. */
+/**
+ * The limits on hashing work. At these limits, checking one password takes several seconds. 17 is also the highest
+ * bcrypt cost that htpasswd accepts.
+ */
 const maxBcryptCost = 17;
 const maxShaRounds = 1_000_000;
 
-/** The scheme of a hash, or why no password can be checked against it. The reason never contains the hash. */
+/** Returns the scheme of a hash, or the reason why the hash is unusable. The reason never contains the hash. */
 export function hashScheme(hash: string): HashScheme | { readonly problem: string } {
   const [scheme] = formats.find(([, format]) => format.test(hash)) ?? [];
   if (scheme === undefined) {
@@ -33,7 +36,7 @@ export function hashScheme(hash: string): HashScheme | { readonly problem: strin
   return scheme;
 }
 
-/** The lines of a file that describe a user. */
+/** Returns the user entries of an htpasswd file, without comments and blank lines. */
 export function htpasswdLines(text: string): string[] {
   return text
     .replace(/^\uFEFF/, "")

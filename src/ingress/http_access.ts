@@ -24,7 +24,9 @@ export interface DeniedSources {
   readonly denied: readonly string[];
 }
 
-/** 401 without a valid user name and password. The Authorization header is not forwarded. */
+/**
+ * Responds with 401 unless the request has a valid user name and password. The Authorization header is not forwarded.
+ */
 export interface BasicAuth {
   readonly type: "basicAuth";
   readonly realm: string;
@@ -64,9 +66,12 @@ export interface AuthSubrequest {
   readonly method: string;
   /** Template: path and query. */
   readonly target: string;
-  /** Names in lower case, values are templates. They replace the default headers; an empty value removes a header. */
+  /**
+   * Headers for the subrequest, with lower-case names and template values. They replace the default headers, and an
+   * empty value removes a header.
+   */
   readonly headers: readonly { readonly name: string; readonly value: string }[];
-  /** Copied from the service's response to the request. Names in lower case. */
+  /** The lower-case names of the headers to copy from the authentication service's response to the original request. */
   readonly responseHeaders: readonly string[];
   /** Template: where a client is redirected instead of getting 401. */
   readonly signInUrl?: string;
@@ -77,9 +82,12 @@ export interface AuthSubrequest {
 }
 
 export interface AuthCacheSettings {
-  /** Template. */
+  /** Template: the cache key. */
   readonly key: string;
-  /** The first that matches applies. Without `statuses`, it matches every status. */
+  /**
+   * How long to cache a response, by status. The first matching entry applies, and an entry without `statuses` matches
+   * every status.
+   */
   readonly durations: readonly { readonly statuses?: readonly number[]; readonly ms: number }[];
 }
 
@@ -91,7 +99,7 @@ interface Alternatives {
   readonly basicAuth?: BasicAuth;
 }
 
-/** A request is served if its source, its password or the authentication service admits it. */
+/** A request is served if it passes any one of the checks: source address, password or authentication service. */
 export type SatisfyAny = Alternatives | (Alternatives & AuthService);
 
 /** Limits for each client address. A request over a limit gets 503. */
@@ -99,24 +107,27 @@ export interface RateLimit {
   readonly type: "rateLimit";
   /** Routes with the same zone share their counters. */
   readonly zone: string;
-  /** `burst`: how many requests may be ahead of the rate. */
+  /** The rate limits. `burst` is the number of requests that may exceed the rate. */
   readonly rates: readonly { readonly requests: number; readonly perMs: number; readonly burst: number }[];
-  /** Requests in flight. */
+  /** The maximum number of requests in flight. */
   readonly connections?: number;
-  /** CIDRs of clients without limits. */
+  /** The CIDRs of clients that are exempt from the limits. */
   readonly exempt: readonly string[];
 }
 
 /** Verifies the client's TLS certificate and describes it in the ssl-client-* request headers. */
 export interface ClientCertificate {
   readonly type: "clientCertificate";
-  /** PEM. */
+  /** The trusted CA certificates, in PEM format. */
   readonly ca: string;
-  /** PEM. */
+  /** The certificate revocation lists, in PEM format. */
   readonly crl?: string;
   /** "any" admits every client, and only reports the result to the backend. */
   readonly verify: "on" | "optional" | "optional_no_ca" | "any";
-  /** If every route of the host has this and the same CA, a client without a valid certificate is disconnected. */
+  /**
+   * Disconnects a client without a valid certificate at the TLS handshake. Takes effect only if every route of the host
+   * sets it and has the same CA.
+   */
   readonly inHandshake?: true;
   /** The maximum number of intermediate CAs. */
   readonly depth: number;

@@ -5,12 +5,15 @@ export type HttpTemplate = readonly (string | HttpVariable)[];
 
 export type HttpVariable =
   | { readonly variable: RequestVariable }
-  /** A group of the route's regular expression. */
+  /** A capture group of the route's regular expression. */
   | { readonly variable: "capture"; readonly group: number }
-  /** The name is in lower case. */
+  /** A request header, cookie or query argument. The name is in lower case. */
   | { readonly variable: "header" | "cookie" | "arg"; readonly name: string };
 
-/** nginx's variables of the same names. "host_port" is the ":8080" of the Host header, or empty. */
+/**
+ * Variables with the same meaning as in nginx. The extra variable "host_port" is the Host header's port, such as
+ * ":8080", or empty.
+ */
 export type RequestVariable =
   | "uri"
   | "request_uri"
@@ -32,7 +35,7 @@ export interface NginxQuery {
 
 export interface NginxRewrite extends NginxQuery {
   readonly type: "nginxRewrite";
-  /** Decoded. */
+  /** The new path, not percent-encoded. */
   readonly path: HttpTemplate;
 }
 
@@ -51,7 +54,7 @@ export interface NginxRequestHeader {
 
 export interface NginxCors {
   readonly type: "nginxCors";
-  /** In lower case. "*" allows every origin. */
+  /** The allowed origins, in lower case. "*" allows every origin. */
   readonly origins: readonly string[];
   /** Set on every response to an allowed origin, besides Access-Control-Allow-Origin. */
   readonly headers: readonly { readonly name: string; readonly value: string }[];
@@ -61,15 +64,18 @@ export type NginxFilter = NginxRewrite | NginxRedirect | NginxRequestHeader | Ng
 
 /** Which requests go to a canary backend. */
 export interface HttpCanary {
-  /** Without `value` and `pattern`, the values "always" and "never" decide. The name is in lower case. */
+  /**
+   * A header that selects the canary. Its name is in lower case. If neither `value` nor `pattern` is set, "always"
+   * selects the canary and "never" selects the main backend.
+   */
   readonly header?: { readonly name: string; readonly value?: string; readonly pattern?: string };
-  /** A cookie whose values "always" and "never" decide. */
+  /** The name of a cookie. The value "always" selects the canary, and "never" selects the main backend. */
   readonly cookie?: string;
-  /** The share of the remaining requests, from 0 to 1. */
+  /** The share of the remaining requests that goes to the canary, from 0 to 1. */
   readonly share: number;
 }
 
-/** A client that sends this cookie reaches the same endpoint again. */
+/** A session affinity cookie. A client that sends it is routed to the same endpoint again. */
 export interface AffinityCookie {
   readonly name: string;
   /** Default: "/". */

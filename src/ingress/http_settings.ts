@@ -4,7 +4,10 @@ export interface HttpSettings {
   readonly trustedProxies: readonly string[];
   /** CIDRs of the peers that start every connection with a PROXY protocol header. */
   readonly proxyProtocolFrom: readonly string[];
-  /** Pod and Service CIDRs. A DNS name of a backend must not resolve into them, which would bypass NetworkPolicies. */
+  /**
+   * The pod and Service CIDRs. A backend's DNS name must not resolve to an address in them, because that would bypass
+   * NetworkPolicies.
+   */
   readonly clusterNetworks: readonly string[];
   /** The timeout for a connection without a request. */
   readonly idleTimeoutMs: number;
@@ -16,7 +19,10 @@ export interface HttpSettings {
   readonly backendTimeoutMs: number;
   /** The timeout for a WebSocket, a gRPC call or a started response with no traffic in either direction. */
   readonly streamTimeoutMs: number;
-  /** Each concurrent HTTP/2 request after the first of its connection counts as one connection. */
+  /**
+   * The maximum number of client connections. On an HTTP/2 connection, each concurrent request after the first counts
+   * as another connection.
+   */
   readonly maxConnections: number;
   readonly maxConnectionsPerClient: number;
   readonly maxBufferedBytes: number;

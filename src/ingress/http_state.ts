@@ -3,27 +3,30 @@ import type { AffinityCookie, HttpCanary, HttpTemplate, NginxFilter } from "./ht
 import type { HttpSettings } from "./http_settings.ts";
 
 /**
- * The desired state of a node's ingress proxy: Ingresses and Gateways, fully resolved. It is always complete.
- * `ingress/` computes it from API objects (pure), and `proxy/dataplane/http/` applies it in the proxy process, which
- * outlives the control plane.
+ * The complete desired state of a node's ingress proxy, with Ingresses and Gateways fully resolved. `ingress/` computes
+ * it from API objects, and `proxy/dataplane/http/` applies it in the proxy process, which keeps running while the
+ * control plane restarts.
  */
 export interface HttpState {
   readonly listeners: readonly HttpListener[];
-  /** For TLS listeners. The first certificate that matches the SNI name is used, or else a self-signed one. */
+  /**
+   * The certificates for TLS listeners. The first certificate that matches the SNI name is used, or else a self-signed
+   * one.
+   */
   readonly certificates: readonly HttpCertificate[];
   /** If a setting is absent, its default applies. */
   readonly settings?: Partial<HttpSettings>;
-  /** A Gateway has a TCP or UDP listener. The node then reports IngressReady even without a port for HTTP. */
+  /** Set if a Gateway has a TCP or UDP listener. The node then reports IngressReady even if it has no HTTP port. */
   readonly hasForwardedPorts?: true;
-  /** The proxy never connects to these. */
+  /** The Service addresses and ports that the proxy must never connect to. */
   readonly restrictedFrontends?: RestrictedFrontends;
 }
 
-/** The frontends at which the kernel forwards TCP to pods that have a NetworkPolicy. */
+/** The Service addresses and ports (frontends) from which the kernel forwards TCP to pods that have a NetworkPolicy. */
 export interface RestrictedFrontends {
-  /** "ADDRESS:PORT" */
+  /** Frontends with a specific address, as "ADDRESS:PORT". */
   readonly addressed: readonly string[];
-  /** On every address of this host, and on `nodeAddresses`. */
+  /** Ports that are frontends on every address of this host, and on `nodeAddresses`. */
   readonly nodePorts: readonly number[];
   readonly nodeAddresses: readonly string[];
 }
@@ -31,12 +34,15 @@ export interface RestrictedFrontends {
 /** A port of the node, on all of its addresses or on one. */
 export interface HttpListener {
   readonly port: number;
-  /** If absent, every IPv4 and IPv6 address. */
+  /** The address to listen on. Defaults to every IPv4 and IPv6 address. */
   readonly address?: string;
   /** The port that clients connect to, if a Service forwards them here from another port. The default is `port`. */
   readonly publicPort?: number;
   readonly tls: boolean;
-  /** Names are unique. Only the most specific match is used: "shop.example.com", then "*.example.com", then "". */
+  /**
+   * The routing tables, one per hostname. Only the most specific match is used: "shop.example.com", then
+   * "*.example.com", then "".
+   */
   readonly hosts: readonly HttpHost[];
   /** The TLSRoutes of a port with `tls`. The most specific name that matches the client's SNI applies. */
   readonly tlsRoutes?: readonly TlsRoute[];
@@ -48,18 +54,21 @@ export interface HttpListener {
 }
 
 export interface TlsRoute {
-  /** In lower case. "*.example.com" matches one label or more. */
+  /** The SNI name, in lower case. "*.example.com" matches one or more labels. */
   readonly name: string;
-  /** "https" exempts the name from a wildcard's route: `hosts` serves it. */
+  /** "https" exempts the name from a wildcard TLSRoute, so that the listener's `hosts` serve it instead. */
   readonly mode: "passthrough" | "terminate" | "https";
-  /** Chosen by weight. The connection is reset if that backend has no endpoint. Their only filter type is "sources". */
+  /**
+   * The backends, chosen by weight. The connection is reset if the chosen backend has no endpoints. These backends
+   * support only the "sources" filter.
+   */
   readonly backends: readonly HttpBackend[];
 }
 
 export interface HttpCertificate {
   /** Set if the proxy presents the certificate to backends. It then has no hosts. */
   readonly id?: string;
-  /** In lower case. "*.example.com" matches one label. */
+  /** The hostnames, in lower case. "*.example.com" matches one label. */
   readonly hosts: readonly string[];
   /** The full chain, in PEM format. */
   readonly certificate: string;
@@ -68,8 +77,8 @@ export interface HttpCertificate {
 
 export interface HttpHost {
   /**
-   * In lower case. "" matches every host. "*.example.com" matches one or more labels, or exactly one, as for Ingresses,
-   * if `wildcardLabels` is "one".
+   * The hostname, in lower case. "" matches every host. "*.example.com" matches one or more labels, or exactly one
+   * label if `wildcardLabels` is "one" (as for Ingresses).
    */
   readonly name: string;
   readonly wildcardLabels?: "one" | "many";
@@ -83,25 +92,30 @@ export interface HttpRoute {
   readonly path: HttpPathMatch;
   /** If absent, every method matches. */
   readonly method?: string;
-  /** All must match. Names are in lower case. */
+  /** The header conditions, all of which must match. Names are in lower case. */
   readonly headers?: readonly HttpValueMatch[];
   readonly query?: readonly HttpValueMatch[];
   /** Applied in this order, before the request is forwarded. */
   readonly filters?: readonly HttpFilter[];
   /**
-   * Chosen by weight. With no backends, the response is 500 (as in the Gateway API) unless a filter responds. A backend
-   * without endpoints gives 503.
+   * The backends, chosen by weight. With no backends, the response is 500 (as in the Gateway API) unless a filter
+   * responds. If the chosen backend has no endpoints, the response is 503.
    */
   readonly backends: readonly HttpBackend[];
   /** A larger request body gets 413. If absent, there is no limit. */
   readonly maxBodyBytes?: number;
-  /** The timeout between two reads from the backend, from the end of the request on. It also limits idle WebSockets. */
+  /**
+   * The timeout between two reads from the backend, which starts once the request is sent. It also limits idle
+   * WebSockets.
+   */
   readonly readTimeoutMs?: number;
   /** The timeout for a backend that stops reading the request body. */
   readonly sendTimeoutMs?: number;
-  /** Limits on trying other endpoints. A non-idempotent request is never resent once a byte of it was written. */
+  /**
+   * Limits on retrying with other endpoints. A non-idempotent request is never resent once any of it has been written.
+   */
   readonly retries?: { readonly maxAttempts?: number; readonly timeoutMs?: number };
-  /** The Gateway API's retries, which replace `retries`. `attempts` does not count the first. */
+  /** The Gateway API's retry policy, which replaces `retries`. `attempts` does not include the initial attempt. */
   readonly retryPolicy?: { readonly attempts: number; readonly codes: readonly number[]; readonly backoffMs: number };
   /** The timeout from the start of an attempt until the response headers. Exceeding it gives 504. */
   readonly responseTimeoutMs?: number;
@@ -133,7 +147,7 @@ export interface HttpBackend {
   readonly endpoints: readonly { readonly address: string; readonly port: number }[];
   /** A host outside the cluster, in place of `endpoints`. The proxy resolves the name and follows changes. */
   readonly dnsName?: { readonly name: string; readonly port: number };
-  /** For "https" and "h2". Without `verify`, any certificate is accepted. */
+  /** The TLS settings for the protocols "https" and "h2". Without `verify`, any certificate is accepted. */
   readonly tls?: {
     /** Sent as SNI. */
     readonly serverName?: string;
@@ -141,13 +155,16 @@ export interface HttpBackend {
     /** The `id` of the certificate to present. */
     readonly clientCertificate?: string;
   };
-  /** The protocol of its pods. gRPC uses "h2c". */
+  /** The protocol that the backend's pods speak. gRPC uses "h2c". */
   readonly protocol: "http" | "https" | "h2c" | "h2";
   readonly filters?: readonly HttpFilter[];
   readonly affinityCookie?: AffinityCookie;
-  /** Requests with the same key reach the same endpoint. */
+  /** The template for a hash key. Requests with the same key go to the same endpoint. */
   readonly hashBy?: HttpTemplate;
-  /** Selects the requests that this backend gets instead of the route's first backend. Its weight is 0. */
+  /**
+   * Set on a canary backend, whose weight is 0. Selects the requests that go to this backend instead of the route's
+   * first backend.
+   */
   readonly canary?: HttpCanary;
 }
 
@@ -155,7 +172,7 @@ export interface HttpBackend {
 export interface BackendVerification {
   readonly name: string;
   readonly ca?: string;
-  /** If present, one of these must match instead of `name`. */
+  /** If present, the certificate must match one of these subject alternative names instead of `name`. */
   readonly altNames?: readonly { readonly type: "DNS" | "URI"; readonly value: string }[];
 }
 
@@ -196,10 +213,13 @@ export type HttpFilter =
   /** Sends a fixed response, such as for an ACME challenge or a closed route. */
   | { readonly type: "answer"; readonly status: number; readonly body?: string; readonly contentType?: string };
 
-/** The value is percent-encoded. */
+/** A change to the request's path. `value` is percent-encoded. */
 export type HttpPathChange =
   | { readonly type: "full"; readonly value: string }
   /** Replaces the part that the route's prefix matched. */
   | { readonly type: "prefix"; readonly value: string }
-  /** May contain groups of the route's regular expression, such as $1. Only in state files of earlier releases. */
+  /**
+   * The value may refer to capture groups of the route's regular expression, such as $1. This type appears only in
+   * state files from earlier releases.
+   */
   | { readonly type: "regex"; readonly value: string };

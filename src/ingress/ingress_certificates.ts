@@ -7,12 +7,12 @@ import type { HostOwners } from "./owners/host_owners.ts";
 import type { OfferedCertificate } from "./owners/owned_certificates.ts";
 import type { Report } from "./report.ts";
 
-/** The certificates that Ingresses offer. owners/owned_certificates.ts chooses among them. */
+/** Collects the certificates that Ingresses refer to. owners/owned_certificates.ts then chooses one for each host. */
 export class HostCertificates {
   readonly offers: OfferedCertificate[] = [];
   /** The namespaces that offer a certificate, by host. */
   readonly #byHost = new Map<string, Set<string>>();
-  /** The hosts that list themselves under `tls`, with or without a Secret. */
+  /** The hosts that an Ingress lists under `tls`, with or without a Secret. */
   readonly #wanted = new Set<string>();
   readonly #nowMs: number;
   readonly #owners: HostOwners;
@@ -64,7 +64,10 @@ export class HostCertificates {
     }
   }
 
-  /** Another namespace's wildcard counts only if the host requests TLS, because this enables the redirect to HTTPS. */
+  /**
+   * Whether the host has a certificate, which enables the redirect to HTTPS. Another namespace's wildcard certificate
+   * therefore counts only if the host is listed under `tls`.
+   */
   has(host: string): boolean {
     const [exact = [], wildcard = []] = [host, host.replace(/^[^.]+/, "*")].map((name) => [
       ...(this.#byHost.get(name) ?? []),

@@ -8,7 +8,10 @@ export const ownClassName = "wherry";
 const defaultClassAnnotation = "ingressclass.kubernetes.io/is-default-class";
 /** The deprecated annotation for the class name. */
 const classAnnotation = "kubernetes.io/ingress.class";
-/** Classes that users migrate from. Wherry serves an Ingress that names one, unless that IngressClass exists. */
+/**
+ * The classes of controllers that users commonly migrate from. Wherry serves an Ingress with one of these classes,
+ * unless an IngressClass of that name exists.
+ */
 const adoptedClassNames: ReadonlySet<string> = new Set(["nginx", "traefik"]);
 
 /** Wherry's IngressClass. It is the default class, unless the cluster already has one. */
@@ -19,7 +22,7 @@ export function ownIngressClass(others: readonly Observed<IngressClass>[]): Ingr
 
 const isDefault = ({ metadata }: Observed<IngressClass>) => metadata.annotations?.[defaultClassAnnotation] === "true";
 
-/** Returns undefined if the Ingress names no class. */
+/** Returns the Ingress's class name, or undefined if it has none. */
 export function classNameOf({ metadata, spec }: Observed<Ingress>): string | undefined {
   return spec.ingressClassName ?? metadata.annotations?.[classAnnotation];
 }
@@ -30,7 +33,10 @@ export function classNameOf({ metadata, spec }: Observed<Ingress>): string | und
  */
 export type Serving = "own" | "adopted" | undefined;
 
-/** Returns a function that decides whether Wherry serves an Ingress. Those of other installed controllers are not. */
+/**
+ * Returns a function that decides whether Wherry serves an Ingress. Ingresses that belong to another installed
+ * controller are not served.
+ */
 export function servedIngresses(classes: Iterable<Observed<IngressClass>>): (ingress: Observed<Ingress>) => Serving {
   const controllers = new Map<string, string | undefined>();
   let hasOtherDefault = false;

@@ -3,8 +3,8 @@ import type { IngressRoutes } from "./ingress_routes.ts";
 import { isChallengePath, tlsOf } from "./managed_tls.ts";
 
 /**
- * A wildcard TLSRoute does not get the hosts in `all`, and no TLSRoute gets those in `withTls`. An Ingress contributes
- * only the hosts that it may use.
+ * Returns all Ingress hosts (`all`), which a wildcard TLSRoute must not capture, and the HTTPS hosts (`withTls`), which
+ * no TLSRoute may capture. Hosts that an Ingress's namespace is not allowed to use are left out.
  */
 export function ingressHostsOf({ served, owners, reservedHosts, certificates }: IngressRoutes) {
   const certified = new Set(certificates.flatMap(({ hosts }) => hosts));
@@ -20,7 +20,8 @@ export function ingressHostsOf({ served, owners, reservedHosts, certificates }: 
     const tls = tlsOf(ingress);
     for (const { hosts = [] } of tls) for (const host of hosts) add(host, true);
     for (const { host = "", http } of ingress.spec.rules ?? []) {
-      // An HTTP-01 solver needs only port 80, and must not interrupt the passthrough whose certificate it renews.
+      // Ignore ACME HTTP-01 solver rules. They need only port 80, and must not interrupt a TLS passthrough route while
+      // its certificate is renewed.
       const hasPaths = http?.paths.some(({ path = "" }) => !isChallengePath(path)) === true;
       const isServed = hasPaths || ingress.spec.defaultBackend !== undefined;
       const hasCertificate = certified.has(host) || certified.has(host.replace(/^[^.]+/, "*"));

@@ -54,7 +54,7 @@ test("paths match as Kubernetes defines: exact paths first, then the longest pre
   });
 });
 
-test("an exact host wins over a wildcard, which matches one label, and a rule without a host applies to all hosts", () => {
+test("an exact host wins over a wildcard, which wins over a rule without a host", () => {
   const paths = [
     { host: "*.example.com", path: "/a", to: "wild" },
     { host: "Shop.Example.com", path: "/", to: "shop" },
@@ -86,7 +86,7 @@ test("an unmatched request goes to its Ingress's default backend, or else to the
   });
 });
 
-test("Ingresses can share a host; the older one wins a contested path, and the other gets an event", () => {
+test("the older Ingress wins a path conflict on a shared host, and the newer one gets an event", () => {
   const older = ingressOf("older", { paths: [{ host, path: "/a", to: "older" }] });
   const younger = ingressOf("younger", {
     paths: [
@@ -117,7 +117,7 @@ test("a backend port is found by number or name, and a missing one gives 503 and
   ]);
 });
 
-test("Wherry serves its own classes, Ingresses without a class, and nginx and traefik unless those classes exist", () => {
+test("the IngressClasses determine which Ingresses Wherry serves", () => {
   const classOf = (name: string, controller: string, isDefault = false): Observed<IngressClass> =>
     stored<IngressClass>({
       metadata: { name, annotations: { "ingressclass.kubernetes.io/is-default-class": `${isDefault}` } },
@@ -160,7 +160,7 @@ test("certificates are served by host, exact names first, and their problems are
   expect(reason(withTls("shop", ["other.example.com"]))).toContain(`is for ${host}, not for other.example.com`);
 });
 
-test("plain HTTP is served alongside HTTPS, but redirected if the Ingress is written for ingress-nginx", () => {
+test("plain HTTP is redirected to HTTPS only for Ingresses written for ingress-nginx", () => {
   const secrets = [certificateSecret("tls", host)];
   const plainResponse = (specs: IngressSpecs, path = "/") => {
     const ingress = ingressOf("web", { tls: [{ secretName: "tls", hosts: [host] }], ...specs });
@@ -192,7 +192,7 @@ test("a rewrite can use the groups of a regular expression", () => {
   ]);
 });
 
-test("use-regex turns the host's other paths into regular expressions, but only in Ingresses for ingress-nginx", () => {
+test("use-regex also applies to the host's other ingress-nginx Ingresses", () => {
   const annotations = { "nginx.ingress.kubernetes.io/use-regex": "true" };
   const ingresses = [
     ingressOf("regex", { annotations, paths: [{ host, path: "/v[0-9]", to: "regex" }] }),
@@ -217,7 +217,7 @@ test("an ImplementationSpecific path with a trailing slash also handles the path
   expectResponses([ingressOf("web", { paths, className: "nginx" })], { [`${host} /docs`]: "301" });
 });
 
-test("an Ingress that only redirects needs no paths, and other rules of its host come first", () => {
+test("a redirect-only Ingress without paths handles the requests that no other rule matches", () => {
   for (const [name, status] of [
     ["permanent-redirect", "301"],
     ["temporal-redirect", "302"],

@@ -47,7 +47,10 @@ export interface IngressFinding {
 export interface IngressRoutes {
   /** The Ingresses that Wherry serves, the oldest first. */
   readonly served: readonly Observed<Ingress>[];
-  /** The UIDs of Ingresses that get no routes, because another namespace owns their hosts or theirs is at its limit. */
+  /**
+   * The UIDs of Ingresses that get no routes, because another namespace owns their hosts, or because their namespace
+   * has reached its route limit.
+   */
   readonly rejected: ReadonlySet<string>;
   readonly owners: HostOwners;
   /** The hosts for plain HTTP and for HTTPS. */
@@ -61,7 +64,8 @@ export interface IngressRoutes {
 
 /**
  * Translates Ingresses to routes. The order of the input does not matter. `nowMs` decides which certificates have
- * expired. By default, `owners` are those of a cluster without records.
+ * expired. `owners` tells which namespace owns each hostname, and by default is computed from `objects` alone, without
+ * recorded ownership.
  */
 export function ingressRoutes(
   objects: IngressObjects,
@@ -70,7 +74,7 @@ export function ingressRoutes(
 ): IngressRoutes {
   const servingOf = servedIngresses(objects.classes);
   const served = objects.ingresses.filter((ingress) => servingOf(ingress) !== undefined).sort(olderFirst);
-  // A rule is read once for each listener, but its problems are reported once.
+  // Findings are deduplicated by key, because each rule is processed once per listener.
   const findings = new Map<string, IngressFinding>();
   const reporter = (ingress: Observed<Ingress>, type: IngressFinding["type"] = "Warning"): Report => {
     const { namespace, name } = ingress.metadata;
@@ -122,7 +126,8 @@ export function ingressRoutes(
     return tables;
   };
   const shared = tablesOf(others);
-  // Translated alone, so that no other Ingress can add a path, a canary or a host-wide annotation to it.
+  // Translate the console's Ingress separately, so that no other Ingress can add a path, a canary or a host-wide
+  // annotation to its host.
   const own = tablesOf(consoleIngresses, { schemes: { http: false, https: true } });
   return {
     served,
@@ -136,7 +141,10 @@ export function ingressRoutes(
   };
 }
 
-/** An Ingress can name thousands of hosts, and each report is an event. */
+/**
+ * The maximum number of rejected hosts to report per Ingress. An Ingress can have thousands of hosts, and each report
+ * is an event.
+ */
 const maxReportedHosts = 5;
 const solverAdvice =
   ". Until then, this HTTP-01 challenge cannot succeed. You can also create the Certificate in that namespace, or use a DNS-01 solver";

@@ -3,12 +3,18 @@ import type { Observed } from "../kinds/kind.ts";
 import type { Ingress, IngressTLS } from "../kinds/networking/ingress.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 
-/** Undefined if the user or another controller provides the certificates. */
+/**
+ * Returns the mode in the wherry.io/tls annotation, or undefined if the user or another controller provides the
+ * certificates.
+ */
 export function tlsModeOf({ metadata }: Observed<Ingress>): TlsMode | undefined {
   return tlsModes.find((mode) => mode === metadata.annotations?.[tlsAnnotation]);
 }
 
-/** The Ingress's `spec.tls`. With the TLS annotation it is optional, and defaults to all hosts of the rules. */
+/**
+ * Returns the Ingress's effective `spec.tls`. With the wherry.io/tls annotation, `spec.tls` is optional and defaults to
+ * all hosts in the rules.
+ */
 export function tlsOf(ingress: Observed<Ingress>): readonly DeepReadonly<IngressTLS>[] {
   const { tls = [], rules = [] } = ingress.spec;
   if (tlsModeOf(ingress) === undefined) return tls;
@@ -24,9 +30,11 @@ export function tlsOf(ingress: Observed<Ingress>): readonly DeepReadonly<Ingress
 
 export { tlsRetryAnnotation } from "../additions/wherry_api/networking/tls_annotation.ts";
 
-/** Holds the responses to pending HTTP-01 challenges (RFC 8555, 8.3), each under the key "HOST_TOKEN". */
+/**
+ * The Secret that holds the responses to pending HTTP-01 challenges (RFC 8555, 8.3), each under the key "HOST_TOKEN".
+ */
 export const challengeSecret = { namespace: "kube-system", name: "wherry-acme-challenges" };
-/** Never redirected to HTTPS, because there may be no certificate yet. */
+/** The path prefix of ACME challenges. It is never redirected to HTTPS, because there may be no certificate yet. */
 export const challengePath = "/.well-known/acme-challenge/";
 
 /** Whether a rule's path is the directory of ACME challenges, or is below it. */

@@ -4,7 +4,7 @@ import { ingressRoutes } from "./ingress_routes.ts";
 import { mergedState } from "./merged_state.ts";
 import { clusterOf, ingressOf, routeFor } from "./objects.test_support.ts";
 
-test("an HTTPRoute on the same host does not move a rule without a host ahead of the host's own rules", () => {
+test("merging HTTPRoutes keeps a host's Ingress rules ahead of rules without a host", () => {
   const host = "shop.example.com";
   const ingresses = [
     ingressOf("own", { paths: [{ host, path: "/api", to: "web" }] }),

@@ -6,8 +6,8 @@ import type { IngressRoutes } from "./ingress_routes.ts";
 import { ownedCertificates } from "./owners/owned_certificates.ts";
 
 /**
- * Ingresses and Gateways share the node's ports and hosts. With `hasIngresses`, ports 80 and 443 are open even if no
- * Gateway uses them.
+ * Merges the Ingress and Gateway routes, which share the node's ports and hosts, into the proxy's state. If
+ * `hasIngresses` is set, ports 80 and 443 are open even if no Gateway uses them.
  */
 export function mergedState(
   { plain, secure, certificates, reservedHosts, owners }: IngressRoutes,
@@ -23,7 +23,7 @@ export function mergedState(
   for (const listener of gateways.listeners) {
     const before = listeners.get(listener.port);
     const hosts = before ? merged(before.hosts, listener.hosts) : listener.hosts;
-    // On every port, because a browser sends the console's cookie to all ports of its host.
+    // Reserve the console's host on every port, because a browser sends the console's cookie to all ports of that host.
     listeners.set(listener.port, {
       ...(before ?? listener),
       ...(listener.tlsRoutes && { tlsRoutes: listener.tlsRoutes }),
@@ -51,8 +51,8 @@ function merged(fromIngresses: readonly HttpHost[], fromGateways: readonly HttpH
 }
 
 /**
- * Each list keeps its order. Sorting them together would move a rule without a host ahead of the host's own rules, and
- * so past their access control.
+ * Merges two route lists while preserving the order of each. Sorting them together could move a rule without a host
+ * ahead of the host's own rules, and so bypass their access control.
  */
 function interleaved(fromIngresses: readonly HttpRoute[], fromGateways: readonly HttpRoute[]): HttpRoute[] {
   const routes: HttpRoute[] = [];

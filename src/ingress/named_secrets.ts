@@ -36,7 +36,10 @@ export class NamedObjects<T extends KubeObject> {
     this.#signal = signal;
   }
 
-  /** Undefined if the object does not exist or is not loaded yet. `changed` is called when it arrives. */
+  /**
+   * Returns the object, and starts watching it if needed. Returns undefined if it does not exist or is not loaded yet.
+   * `changed` is called when it arrives.
+   */
   get(namespace: string, name: string): Observed<T> | undefined {
     // An invalid name could be an invalid field selector, whose informer would never sync.
     if (dnsLabelProblems(namespace).length > 0 || dnsSubdomainProblems(name).length > 0) return undefined;

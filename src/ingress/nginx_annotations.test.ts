@@ -61,7 +61,7 @@ test("the annotations limit retries", () => {
   ).toBeUndefined();
 });
 
-test("a backend's certificate is verified against the Secret's CA, or the route is closed", () => {
+test("proxy-ssl-verify verifies the backend with the Secret's CA, and returns 503 if the Secret is unusable", () => {
   const verified = { "backend-protocol": "HTTPS", "proxy-ssl-verify": "on", "proxy-ssl-secret": "shop/ca" };
   expect(routeWith(verified)?.backends[0]?.tls).toEqual({ verify: { name: "web.shop.svc", ca: caPem } });
   expect(
@@ -117,7 +117,7 @@ test("a line break in a value never reaches a header", () => {
     expect(routeWith({ [name]: "/a\r\nx-injected: 1" })?.filters).toBeUndefined();
 });
 
-test("annotations that match Wherry's behaviour raise no event, and other unused ones are reported", () => {
+test("an unused annotation is reported unless it matches Wherry's own behaviour", () => {
   const { ignored, missingGuards } = settingsOf({
     "proxy-buffering": "off",
     "websocket-services": "web",
@@ -133,7 +133,7 @@ test("app-root redirects requests for / on every host", () => {
   expect([responseFor(plain, "x", "/"), responseFor(plain, "x", "/app")]).toEqual(["302", "web"]);
 });
 
-test("Traefik middlewares close an Ingress, because they may include authentication", () => {
+test("an Ingress with Traefik middlewares returns 503, because they may include authentication", () => {
   const annotations = { "traefik.ingress.kubernetes.io/router.middlewares": "default-auth@kubernetescrd" };
   const ingress = ingressOf("web", { annotations, className: "traefik", paths: [{ to: "web" }] });
   expect(responseFor(ingressRoutes(clusterOf([ingress]), 0).plain, "x", "/")).toBe("503");

@@ -18,7 +18,7 @@ export interface IngressSettings {
   readonly canary: CanarySettings | undefined;
 }
 
-/** Never throws. A value that cannot be honoured is recorded in `annotations`. */
+/** Parses the annotations. Never throws: a value that cannot be honoured is recorded in `annotations` instead. */
 export function ingressSettings(annotations: Annotations, context: AnnotationContext): IngressSettings {
   return {
     redirects: redirectSettings(annotations, context),

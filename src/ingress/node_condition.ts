@@ -15,7 +15,10 @@ export function portProblem({ metadata, status }: Observed<Node>): string | unde
 /** Appended to the problems in the condition's message. */
 export const portAdvice = ": stop that process, or start this node with --disable ingress";
 
-/** The ports that the node could not open, each with the cause. Every release has written the message in this form. */
+/**
+ * Parses the ports that the node could not open, and their causes, from the condition's message. All releases use the
+ * same message format.
+ */
 export function unavailablePorts({ status }: Observed<Node>): Map<number, string> {
   const condition = status.conditions?.find(({ type }) => type === ingressReady);
   const problems =

@@ -28,7 +28,7 @@ export function stored<T extends KubeObject>(object: T): Observed<T> {
     creationTimestamp,
     ...metadata,
   };
-  // The cast is sound, because tests supply every field that the code under test reads.
+  // Safe cast: tests supply every field that the code under test reads.
   return { status: {}, ...object, metadata: full } as unknown as Observed<T>;
 }
 
@@ -36,7 +36,7 @@ export interface PathSpec {
   readonly host?: string;
   readonly path?: string;
   readonly type?: "Exact" | "Prefix" | "ImplementationSpecific";
-  /** "web" or "web:8080" or "web:http" */
+  /** The backend Service and an optional port: "web", "web:8080" or "web:http". */
   readonly to: string;
 }
 
@@ -73,7 +73,10 @@ export function ingressOf(name: string, specs: IngressSpecs): Observed<Ingress> 
   });
 }
 
-/** Each Service has port 80, named http, and one pod on port 8080. */
+/**
+ * Builds a fake cluster in which every Service exists, unless its name starts with "no-". Each Service has port 80,
+ * named http, and one pod on port 8080.
+ */
 export function clusterOf(
   ingresses: readonly Observed<Ingress>[],
   extra: { readonly classes?: readonly Observed<IngressClass>[]; readonly secrets?: readonly Observed<Secret>[] } = {},

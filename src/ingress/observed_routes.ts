@@ -21,7 +21,7 @@ import { dataFor, type SecretUse } from "./secret_uses.ts";
 const serviceNameLabel = "kubernetes.io/service-name";
 const byService = "service";
 
-/** The caller starts the informers. */
+/** The sources of the objects that routes are computed from. The caller must start the informers. */
 export interface RouteSources extends WatchOptions {
   /** For Ingresses, Gateways and related kinds. */
   readonly informers: Informers;
@@ -35,7 +35,10 @@ export interface RoutesOptions extends RouteSources {
   readonly slices?: Informer<EndpointSlice>;
   readonly portProblem?: NonNullable<GatewayObjects["portProblem"]>;
   readonly outdatedNodes?: () => readonly string[];
-  /** The default is the value that the leader has recorded. */
+  /**
+   * Whether there is a load balancer address pool. Defaults to the value that the leader has recorded on the API
+   * server's Service.
+   */
   readonly hasAddressPool?: boolean;
 }
 
@@ -44,7 +47,7 @@ export class ObservedRoutes {
   readonly #options: RoutesOptions;
   readonly hosts: ObservedHosts;
   readonly #secrets: NamedSecrets;
-  /** By "NAMESPACE/NAME", as of the last call of `routes`. */
+  /** How each Secret was used in the last call of `routes`, keyed by "NAMESPACE/NAME". */
   readonly #secretUses = new Map<string, Set<SecretUse>>();
   readonly #configMaps: NamedObjects<ConfigMap>;
   readonly synced: Promise<unknown>;
@@ -62,7 +65,8 @@ export class ObservedRoutes {
       `${metadata.namespace}/${metadata.labels?.[serviceNameLabel] ?? ""}`,
     ]);
     const caches = [this.hosts, services, ...(slices ? [slices] : [])];
-    // A state built from partially synced caches would remove certificates that still work from before the restart.
+    // Wait for all caches, because a state built from partially synced caches would remove certificates that the proxy
+    // still serves from before the restart.
     this.synced = Promise.all(caches.map((cache) => cache.synced)).then(() => {
       this.routes();
       return Promise.all([this.#secrets.synced(), this.#configMaps.synced()]);
@@ -71,7 +75,7 @@ export class ObservedRoutes {
 
   #hasAddressPool(): boolean {
     const { hasAddressPool, services } = this.#options;
-    // The last record stays in force while that Service is re-created.
+    // Keep the last recorded value while the API server's Service is being re-created.
     this.#record = heldPortsOf(services.get(apiService.namespace, apiService.name)) ?? this.#record;
     return hasAddressPool ?? this.#record?.has(addressPoolEntry) === true;
   }

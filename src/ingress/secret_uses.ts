@@ -12,7 +12,10 @@ const decoded = (base64: string) => Buffer.from(base64, "base64").toString();
 const firstHash = (text: string) => /^\s*([^:\r\n]*)/.exec(text)?.[1]?.trim() ?? "";
 const isHash = (hash: string) => typeof hashScheme(hash) === "string";
 
-/** Returns only data that is valid for this use, so naming an unrelated Secret reveals none of its contents. */
+/**
+ * Returns only the Secret data that is valid for this use, so that referring to an unrelated Secret reveals none of its
+ * contents.
+ */
 export function dataFor(use: SecretUse, secret: Observed<Secret>): Data {
   const { data = {} } = secret;
   const where = (isNeeded: (key: string, value: string) => boolean): Data =>

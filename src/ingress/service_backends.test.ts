@@ -65,7 +65,7 @@ describe("an ExternalName backend", () => {
     ["example.com.", "dns example.com:80"],
     ["web.blog.", "dns web.blog:80"],
     ["web.blog.svc.example.com", "dns web.blog.svc.example.com:80"],
-  ])("for %s goes to %s", (name, expected) => {
+  ])("resolves %s to %s", (name, expected) => {
     expect(resolve(alias(name))).toBe(expected);
   });
 
@@ -87,7 +87,7 @@ describe("an ExternalName backend", () => {
     expect(resolve(first, 80, { "shop/next": alias("far.shop.svc") })).toContain("shop/far -> shop/next -> shop/far");
   });
 
-  test("names a missing Service or port", () => {
+  test("reports a missing Service or port", () => {
     expect(resolve(alias("gone.blog.svc.cluster.local"))).toContain('there is no Service "gone" in namespace "blog"');
     expect(resolve(alias("web.blog.svc"), 81)).toContain('Service "web" has no TCP port 81');
   });

@@ -21,7 +21,7 @@ export interface ServiceObjects {
 /** The part of a backend that the Service determines. */
 export type BackendTarget = Pick<HttpBackend, "endpoints" | "dnsName"> & Partial<Pick<HttpBackend, "protocol">>;
 
-/** `problem` is the text of an event. */
+/** The resolved target, or a `problem` to report in an event. */
 export type FoundTarget = { readonly target: BackendTarget } | { readonly problem: string };
 
 export type FoundPort =
@@ -33,7 +33,7 @@ export type FoundPort =
     }
   | { readonly problem: string };
 
-/** The same limit as in the cluster DNS server. */
+/** The maximum length of a chain of ExternalName Services. The cluster DNS server has the same limit. */
 const maxAliases = 8;
 
 /** Finds a Service's port by name or number, and where its requests go. Follows ExternalName Services. */
@@ -51,7 +51,8 @@ export function findServicePort(
     if (listed === undefined) return { problem: noSuchPort(service, wanted, protocol) };
     return { service, port: listed, target: { endpoints: endpointsOfPort(objects, service, listed) } };
   }
-  // As in ingress-nginx, an ExternalName need not list a numeric port, and its targetPort applies if it does.
+  // As in ingress-nginx, an ExternalName Service does not have to list a port that is requested by number. If it does
+  // list the port, its targetPort applies.
   const port = listed ?? (typeof wanted === "number" && wanted > 0 ? { port: wanted } : undefined);
   if (port === undefined) return { problem: noSuchPort(service, wanted) };
   const host = service.spec.externalName ?? "";
@@ -100,7 +101,7 @@ function resolveHost(
   }
 }
 
-/** Where a client ends up that resolves the Service's DNS name and connects to `port`. */
+/** Returns the endpoints that a client would reach by resolving the Service's DNS name and connecting to `port`. */
 function resolveService(
   objects: ServiceObjects,
   service: Observed<Service>,
@@ -159,7 +160,10 @@ function podsAt(objects: ServiceObjects, { metadata }: Observed<Service>, port: 
   return usableEndpoints(slices, () => port);
 }
 
-/** The ready endpoints, sorted and unique. If none is ready, the terminating ones that still serve (KEP-1669). */
+/**
+ * Returns the ready endpoints, sorted and deduplicated. If none is ready, returns the terminating endpoints that are
+ * still serving (KEP-1669).
+ */
 function usableEndpoints(
   slices: readonly Observed<EndpointSlice>[],
   portOf: (slice: Observed<EndpointSlice>) => number | undefined,
@@ -170,7 +174,7 @@ function usableEndpoints(
     const port = portOf(slice);
     if (slice.addressType !== "IPv4" || !port) continue;
     for (const { addresses, conditions = {} } of slice.endpoints) {
-      // The addresses of one endpoint are the same pod: consumers use the first.
+      // All addresses of one endpoint belong to the same pod, so use only the first.
       const [address] = addresses;
       if (address === undefined) continue;
       const found = { address, port };

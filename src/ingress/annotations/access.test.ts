@@ -88,7 +88,7 @@ test.each<[Texts, string]>([
   [{ "auth-tls-secret": "shop/keyless" }, '"ca.crt"'],
   [{ "auth-tls-verify-client": "on" }, "auth-tls-secret is missing"],
   [{ "auth-tls-secret": "shop/none", "auth-tls-match-cn": "CN=(" }, '"CN=("'],
-])("%j closes the route", (annotations, reason) => {
+])("returns 503 for the annotations %j", (annotations, reason) => {
   const { response, events } = served(annotations);
   expect(response).toBe("503");
   expect(events.filter((event) => event.startsWith("NotServed"))).toEqual([expect.stringContaining(reason)]);
@@ -107,7 +107,7 @@ test.each<[Texts, string]>([
   [{ ...url, "auth-signin": "https://sso.example.com/$nothing" }, "$nothing"],
   [{ ...url, "auth-cache-key": "$nothing" }, "$nothing"],
   [{ ...url, "auth-cache-key": "$remote_user", "auth-cache-duration": "200" }, '"200"'],
-])("%j is served, with an event", (annotations, reason) => {
+])("serves the annotations %j and reports an event", (annotations, reason) => {
   const { response, events } = served(annotations);
   expect([response, events]).toEqual(["web", [expect.stringContaining(reason)]]);
 });
@@ -121,14 +121,14 @@ test.each<Texts>([
   expect(served(annotations)).toEqual({ response: "web", filters: [], events: [] });
 });
 
-test("an event names each user whose hash is unusable, but never the hash", () => {
+test("an event names the users with unusable password hashes without revealing the hashes", () => {
   const { response, events } = served({ ...basic, "auth-secret": "mixed" });
   expect(response).toBe("web");
   expect(events).toEqual([expect.stringMatching(/"bob" has plain text.*"cy" has .* \$y\$ hash.*"di" has .* cost/)]);
   expect(events.join()).not.toMatch(/hunter2|salt|"ann"/);
 });
 
-test("an htpasswd file of another namespace still applies, but its users are not named", () => {
+test("an htpasswd file in another namespace is used without naming its users in events", () => {
   const { filters, events } = served({ ...basic, "auth-secret": "other/staff" });
   expect(filters).toMatchObject([{ type: "basicAuth", users: ["eve:hunter2"] }]);
   expect(events[0]).toStartWith("SecretInOtherNamespace");

@@ -10,7 +10,7 @@ import { commaSeparated, defined, wholeNumber } from "./values.ts";
 
 const defaultBurstMultiplier = 5;
 
-/** The filters that decide which clients an Ingress serves, in the order in which nginx runs them. */
+/** Returns an Ingress's access-control filters, in the order in which nginx runs them. */
 export function accessFilters(annotations: Annotations, context: AnnotationContext): HttpFilter[] {
   const before = [clientCertificateFilter(annotations, context), rateLimitOf(annotations, context)];
   const checks = combined(annotations, {
@@ -58,7 +58,10 @@ function rangesOf(annotations: Annotations, name: string): { valid: string[]; pr
   return invalid.length === 0 ? { valid } : { valid, problem: `not an IP address or CIDR: ${invalid.join(", ")}` };
 }
 
-/** The spelling that applies. As in ingress-nginx, "allowlist" wins over "whitelist" unless it is empty. */
+/**
+ * Returns the name of the annotation that applies, out of its two spellings. As in ingress-nginx, "allowlist" wins over
+ * "whitelist" unless it is empty.
+ */
 function spellingOf(annotations: Annotations, allowlist: string, whitelist: string): string | undefined {
   const present = [allowlist, whitelist].filter((name) => annotations.has(name));
   const used = present.find((name) => annotations.peek(name) !== undefined) ?? present[0];
@@ -70,7 +73,10 @@ function spellingOf(annotations: Annotations, allowlist: string, whitelist: stri
   return used;
 }
 
-/** Omitting an invalid allowlist entry admits no additional client, so the valid entries still apply. */
+/**
+ * Reads the allowlist. Invalid entries are skipped and the valid ones still apply, because skipping an entry cannot
+ * admit an additional client.
+ */
 function allowedRanges(annotations: Annotations): string[] | undefined {
   const name = spellingOf(annotations, "allowlist-source-range", "whitelist-source-range");
   if (name === undefined) return undefined;
@@ -104,7 +110,7 @@ function rateLimitOf(annotations: Annotations, { ingress }: AnnotationContext): 
 
 const count = (text: string): number | undefined => (text.length <= 9 ? wholeNumber(text) : undefined);
 
-/** Undefined if there is no limit. A value of 0 also means no limit. */
+/** Reads a limit annotation. Returns undefined if it is absent or 0, which both mean no limit. */
 function limitOf(annotations: Annotations, name: string): number | undefined {
   const text = annotations.take(name);
   if (text === undefined) return undefined;

@@ -1,4 +1,4 @@
-/** The annotations that choose an endpoint: cookie affinity and hashing. */
+/** Parses the load-balancing annotations: cookie affinity and hashing. */
 import type { AffinityCookie } from "../http_nginx.ts";
 import type { HttpBackend } from "../http_state.ts";
 import type { AnnotationContext } from "./context.ts";
@@ -33,12 +33,16 @@ export function balancingOf(
   rule: RuleVariables,
 ): Pick<HttpBackend, "affinityCookie" | "hashBy"> {
   if (cookie === undefined) return defined("hashBy", hashBy === undefined ? undefined : templateOf(hashBy, rule));
-  // A browser would never send a cookie whose path is a regular expression.
+  // Default the cookie's path to the rule's path, unless that is a regular expression: a browser would never send such
+  // a cookie.
   const rulePath = /[\\^$*+?()[\]{}|]/.test(rule.location_path) ? undefined : cookiePath(rule.location_path);
   return { affinityCookie: { path: rulePath ?? "/", ...cookie } };
 }
 
-/** As in ingress-nginx, the session-cookie-* annotations do nothing without affinity. */
+/**
+ * Reads the affinity cookie's settings. As in ingress-nginx, the session-cookie-* annotations have no effect unless
+ * `affinity` is set.
+ */
 function cookieOf(annotations: Annotations): AffinityCookie | undefined {
   const isEnabled = annotations.read("affinity", matching(/^cookie$/)) !== undefined;
   const mode = annotations.read("affinity-mode", matching(/^(?:balanced|persistent)$/));

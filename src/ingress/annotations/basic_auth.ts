@@ -6,7 +6,10 @@ import { decoded, foreignProblem, parseReference, type Reference } from "./refer
 
 const maxReportedUsers = 10;
 
-/** Undefined if the Ingress has no basic authentication, or is closed because it cannot be enforced. */
+/**
+ * Returns the basic authentication filter, or undefined if none is configured. If the configuration cannot be enforced,
+ * also returns undefined and marks the Ingress to return 503.
+ */
 export function basicAuthOf(annotations: Annotations, context: AnnotationContext): BasicAuth | undefined {
   const type = annotations.take("auth-type");
   const secret = annotations.take("auth-secret");
@@ -23,7 +26,8 @@ export function basicAuthOf(annotations: Annotations, context: AnnotationContext
   if (secret === undefined) return close("auth-type", "auth-secret is missing");
   const reference = parseReference(secret, context);
   if ("problem" in reference) return close("auth-secret", reference.problem);
-  // A map would turn any key of any Secret into a password. Files in other namespaces stay valid for compatibility.
+  // Reject an auth-map in another namespace, because it would turn every key of an arbitrary Secret into a password. An
+  // auth-file in another namespace is still accepted for compatibility.
   if (reference.isForeign && secretType === "auth-map")
     return close("auth-secret", foreignProblem("Secret", reference));
   const use = secretType === "auth-map" ? "auth-map" : "auth-file";
@@ -37,7 +41,9 @@ export function basicAuthOf(annotations: Annotations, context: AnnotationContext
   return { type: "basicAuth", realm, users };
 }
 
-/** Each key is a user and each value a hash. */
+/**
+ * Converts an auth-map Secret, in which each key is a user name and each value is a password hash, to an htpasswd file.
+ */
 function mapAsFile(data: Readonly<Record<string, string>>): string {
   const hashOf = (value: string) => /^\uFEFF?([^\r\n]*)/.exec(decoded(value))?.[1];
   return Object.entries(data)

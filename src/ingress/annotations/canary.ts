@@ -11,7 +11,7 @@ export interface CanarySettings {
 
 const ruleNames = ["weight", "weight-total", "by-header", "by-header-value", "by-header-pattern", "by-cookie"];
 
-/** Undefined if the Ingress is not a canary. */
+/** Reads the canary annotations. Returns undefined if the Ingress is not a canary. */
 export function canarySettings(annotations: Annotations): CanarySettings | undefined {
   const isSticky = annotations.read("affinity-canary-behavior", matching(/^(?:sticky|legacy)$/)) !== "legacy";
   // If the flag is invalid, treat the Ingress as a canary, so that it cannot replace the main Ingress.

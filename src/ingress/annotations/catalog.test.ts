@@ -22,12 +22,15 @@ const enabling = {
   canary: "false",
 };
 
-/** The keys that the parsers take from Ingresses and a Service that have every annotation of the table. */
+/**
+ * Translates Ingresses and a Service that have every annotation in the catalog, and returns the keys that the parsers
+ * read with `take`.
+ */
 function takenKeys(): Set<string> {
   const every = Object.fromEntries(entries.map(({ key }) => [key, "true"]));
   const ingresses = [{}, { canary: "true" }, { "auth-url": "" }].map((variant, index) => {
     const values = Object.entries({ ...enabling, ...variant }).map(([name, value]) => [nginxPrefix + name, value]);
-    // Without the waiver the Ingress would be closed, and its Service would not be read.
+    // Without wherry.io/serve-without, the Ingress would return 503 and its Service would not be read.
     const annotations = {
       ...every,
       ...Object.fromEntries(values),
@@ -51,9 +54,9 @@ function takenKeys(): Set<string> {
   }
 }
 
-test("the table marks an annotation as implemented if and only if a parser takes it", () => {
+test("the catalog marks an annotation as implemented if and only if a parser reads it", () => {
   const taken = takenKeys();
-  // It is taken only because auth-url replaces it.
+  // This annotation is not implemented. The parser reads it only because auth-url overrides it.
   taken.delete(`${nginxPrefix}enable-global-auth`);
   const implemented = entries.flatMap(({ key, implemented, sameAs }) =>
     implemented ? [sameAs === undefined ? key : nginxPrefix + sameAs] : [],

@@ -10,22 +10,28 @@ import { commaSeparated } from "./values.ts";
 export interface Classification {
   /** Whether ignoring the annotation could admit a request that it is meant to block. */
   readonly restricts: boolean;
-  /** Whether a parser takes it. If none does, for example because it is incomplete, the other fields apply. */
+  /**
+   * Whether a parser handles the annotation. The other fields apply only if no parser consumes it, for example because
+   * a related annotation is missing.
+   */
   readonly implemented?: boolean;
-  /** Completes "name (...)" in events, and appears in the docs. */
+  /** An explanation, shown in parentheses after the annotation's name in events, and in the docs. */
   readonly note?: string;
   /** Values that match Wherry's own behaviour. They raise no event. */
   readonly noop?: RegExp;
   /** Returns why this value restricts access, or undefined if it is harmless. */
   readonly risk?: (value: string) => string | undefined;
-  /** It restricts access only together with this ingress-nginx annotation. */
+  /** The name of an ingress-nginx annotation that must also be set for this annotation to restrict access. */
   readonly needs?: string;
-  /** "host": it applies to all Ingresses of the host. "paths": it changes which paths the Ingress matches. */
+  /** "host": the annotation affects all Ingresses of the host. "paths": it changes which paths the Ingress matches. */
   readonly scope?: "host" | "paths";
-  /** Parsers see it under this ingress-nginx name, with its value translated by `values`. */
+  /**
+   * The name of the equivalent ingress-nginx annotation. Parsers see this annotation under that name, with its value
+   * translated by `values`.
+   */
   readonly sameAs?: string;
   readonly values?: Readonly<Record<string, string>>;
-  /** It is set on the Service, not on the Ingress. */
+  /** Whether the annotation is set on the Service instead of the Ingress. */
   readonly onService?: boolean;
 }
 
@@ -379,7 +385,10 @@ const byName: ReadonlyMap<string, Classification> = new Map(
   ),
 );
 
-/** Traefik ignores the case of its keys, and numbers its domains. */
+/**
+ * Normalizes an annotation key. Traefik's keys are case-insensitive, and the index in ".domains.0." is replaced with
+ * "n".
+ */
 export function canonicalName(key: string): string {
   return key.startsWith("traefik.") ? key.toLowerCase().replace(/\.domains\.\d+\./, ".domains.n.") : key;
 }
@@ -387,7 +396,7 @@ export function canonicalName(key: string): string {
 const suggestsAccessControl =
   /auth|allow|deny|block|whitelist|blacklist|source|cidr|acl|limit|snippet|config|waf|secur|protect|jwt|oidc|key|secret|passw|verify|polic|middleware|entry-?point|tls|internal|private|restrict/i;
 
-/** Returns undefined for an annotation that belongs to none of these controllers. */
+/** Looks up an annotation in the catalog. Returns undefined if it belongs to none of the listed controllers. */
 export function classify(key: string): Classification | undefined {
   const name = canonicalName(key);
   const known = byName.get(name);

@@ -1,6 +1,7 @@
 /**
- * As in ingress-nginx, client certificates apply to every route of a host, whichever Ingress it comes from. Only the
- * host's owner can require them for the routes of other namespaces.
+ * Applies client certificate requirements per host. As in ingress-nginx, a requirement covers every route of the host,
+ * whichever Ingress the route comes from. It extends to other namespaces' routes only if it comes from the namespace
+ * that owns the host.
  */
 
 import type { Observed } from "../../kinds/kind.ts";
@@ -17,7 +18,7 @@ import { Annotations } from "./reader.ts";
 
 interface Requirement {
   readonly cause: Observed<Ingress>;
-  /** `closed` if the requirement cannot be enforced. */
+  /** The filter to add to the host's routes. It is the `closed` (503) filter if the requirement cannot be enforced. */
   readonly filter: HttpFilter;
 }
 
@@ -30,7 +31,8 @@ export function certificateHosts(
 ): (hosts: readonly HttpHost[], isSecure: boolean) => readonly HttpHost[] {
   const requirements = new Map<string, Requirement>();
   const filters = new Map(served.map((ingress) => [ingress, filterOf(ingress, objects)]));
-  // The oldest Ingress decides, but any Ingress that cannot be enforced closes the host.
+  // The oldest Ingress's requirement wins. However, if any Ingress's requirement cannot be enforced, the host returns
+  // 503.
   for (const [cause, filter] of filters)
     if (filter !== undefined)
       for (const key of hostsOf(cause).map((host) => `${cause.metadata.namespace} ${host}`))
@@ -50,7 +52,10 @@ export function certificateHosts(
   return (hosts, isSecure) => protect(hosts, requirementsOf, isSecure);
 }
 
-/** Returns the requirements of the namespace itself, followed by those of the host's owner. */
+/**
+ * Returns the requirements that the namespace sets for the host, followed by those set by the namespace that owns the
+ * host.
+ */
 type RequirementsOf = (namespace: string | undefined, host: string) => Requirement[];
 
 function filterOf(ingress: Observed<Ingress>, objects: AnnotationContext["objects"]): HttpFilter | undefined {
@@ -98,7 +103,8 @@ function protect(hosts: readonly HttpHost[], requirementsOf: RequirementsOf, isS
       if (!isSecure && isOpenOverHttp(route)) return route;
       const namespace = namespaceOfRoute(route);
       const ofHost = requirementsOf(namespace, host.name);
-      // Only the route's namespace can replace what the route inherits, because any namespace can share a host with it.
+      // An inherited requirement is replaced only by a requirement from the route's own namespace. Otherwise any
+      // namespace that shares the host could remove it.
       const isReplaced = ofHost.some(({ cause }) => cause.metadata.namespace === namespace);
       const all = isReplaced ? ofHost : [...(inherited.get(route.key) ?? []), ...ofHost];
       return all.reduce((guarded, { filter }) => withFilter(guarded, filter), route);
@@ -106,12 +112,18 @@ function protect(hosts: readonly HttpHost[], requirementsOf: RequirementsOf, isS
   }));
 }
 
-/** Whether the route is an ACME challenge or a redirect, such as the one to HTTPS. */
+/**
+ * Whether the route needs no client certificate over plain HTTP: an ACME challenge, or a redirect such as the one to
+ * HTTPS.
+ */
 function isOpenOverHttp({ key, path, backends }: HttpRoute): boolean {
   return key.startsWith("acme/") || backends.length === 0 || isChallengePath(path.value);
 }
 
-/** The filter goes first, because the route's own filter must be the last one to set the ssl-client-* headers. */
+/**
+ * Adds the host's filter to a route. It goes first, so that the route's own filter is the last to set the ssl-client-*
+ * headers.
+ */
 function withFilter(route: HttpRoute, filter: HttpFilter): HttpRoute {
   if (filter === closed) return { key: route.key, path: route.path, filters: [closed], backends: [] };
   return { ...route, filters: [filter, ...(route.filters ?? []).filter((own) => !isSame(own, filter))] };

@@ -16,7 +16,7 @@ const options = [
   "auth-tls-pass-certificate-to-upstream",
 ];
 
-/** A header name with every combination of "-" and "_". */
+/** Returns every spelling of a header name, with each "-" either kept or replaced by "_". */
 function spellings(name: string): string[] {
   const [first = "", ...rest] = name.split("-");
   return rest.length === 0
@@ -24,13 +24,19 @@ function spellings(name: string): string[] {
     : spellings(rest.join("-")).flatMap((tail) => [`${first}-${tail}`, `${first}_${tail}`]);
 }
 
-/** A backend that trusts the ssl-client-* headers must not get a client's own, even if verification is off. */
+/**
+ * Removes the ssl-client-* headers that a client sent. A backend may trust these headers, so they must not be passed on
+ * even if verification is off.
+ */
 const withoutCertificate: HttpFilter = {
   type: "requestHeaders",
   change: { remove: clientCertificateHeaders.flatMap(spellings), set: [{ name: "ssl-client-verify", value: "NONE" }] },
 };
 
-/** Undefined if the Ingress has no client certificates, or is closed because they cannot be enforced. */
+/**
+ * Returns the filter for the auth-tls-* annotations, or undefined if none is needed. If the configuration cannot be
+ * enforced, the Ingress is marked to return 503.
+ */
 export function clientCertificateFilter(annotations: Annotations, context: AnnotationContext): HttpFilter | undefined {
   const mode = annotations.take("auth-tls-verify-client");
   const secret = annotations.take("auth-tls-secret");

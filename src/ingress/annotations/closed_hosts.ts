@@ -1,4 +1,7 @@
-/** Closes every route of a host if one of its Ingresses restricts the whole host in a way that cannot be enforced. */
+/**
+ * Closes a host (all its routes return 503) if one of its Ingresses has a host-wide access restriction that cannot be
+ * enforced.
+ */
 
 import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
@@ -11,15 +14,15 @@ import { closed, closedReason } from "./closing.ts";
 import { Annotations, isWaived, waiverAnnotation } from "./reader.ts";
 
 /**
- * Reports the affected Ingresses, and returns a function that closes their hosts in a listener's table. Only a host's
- * owner closes the routes of other namespaces.
+ * Reports the affected Ingresses, and returns a function that closes their hosts in a listener's routing table. Other
+ * namespaces' routes are closed only if the restriction comes from the namespace that owns the host.
  */
 export function closedHosts(
   served: readonly Observed<Ingress>[],
   owners: HostOwners,
   reporter: (ingress: Observed<Ingress>) => Report,
 ): (hosts: readonly HttpHost[]) => readonly HttpHost[] {
-  /** The closed hosts and affected Ingresses, by the namespace that closes them. */
+  /** The closed hosts and affected Ingresses, keyed by the namespace of the Ingress that caused the closure. */
   const closures = new Map<string, { readonly names: Set<string>; readonly affected: Set<Observed<Ingress>> }>();
   let byHost: ReadonlyMap<string, readonly { readonly ingress: Observed<Ingress> }[]> | undefined;
   for (const cause of served) {
@@ -86,6 +89,7 @@ function closeTables(
   }));
 }
 
+/** Returns the keys of the access-control annotations that cannot be enforced and that affect the whole host. */
 function hostWideGuards({ metadata: { annotations = {} } }: Observed<Ingress>): string[] {
   const guards = new Annotations(annotations)
     .omissions()
@@ -94,7 +98,8 @@ function hostWideGuards({ metadata: { annotations = {} } }: Observed<Ingress>): 
   const isMaster = annotations["nginx.org/mergeable-ingress-type"]?.trim() === "master";
   return guards.flatMap(({ key }) => {
     const { scope, implemented } = classify(key) ?? {};
-    // If the paths that another guard protects are not understood, any route of the host might serve them.
+    // If an unsupported annotation changes path matching, the paths that another access-control annotation protects are
+    // unknown, and any route of the host might serve them.
     const hidesGuardedPaths = scope === "paths" && guards.length > 1;
     return scope === "host" || hidesGuardedPaths || (isMaster && !implemented) ? [key] : [];
   });

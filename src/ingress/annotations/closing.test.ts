@@ -39,7 +39,7 @@ describe("an annotation that is not implemented", () => {
     ["nginx.org/rewrites", "serviceName=a rewrite=/;serviceName=web rewrite=/public/"],
     ["nginx.com/jwt-key", "keys"],
     ["appprotect.f5.com/app-protect-enable", "True"],
-  ])("%s: %j closes the route until it is waived", (key, value) => {
+  ])("%s: %j returns 503 unless it is listed in wherry.io/serve-without", (key, value) => {
     const { response, events } = served({ [key]: value });
     expect(response).toBe("503");
     expect(events).toEqual([expect.stringMatching(/^NotServed: /)]);
@@ -81,7 +81,7 @@ describe("an annotation that is not implemented", () => {
   });
 });
 
-test("a waiver applies only to the annotations that it names", () => {
+test("wherry.io/serve-without waives only the annotations that it lists", () => {
   const guards = {
     "nginx.com/jwt-key": "keys",
     "nginx.org/policies": "acl",
@@ -133,15 +133,15 @@ describe("an annotation for the whole host", () => {
     { "nginx.org/server-snippets": "deny all;" },
     { "nginx.org/mergeable-ingress-type": "master", "nginx.org/basic-auth-secret": "users" },
     { [`${traefik}router.pathmatcher`]: "PathRegexp", [`${traefik}router.middlewares`]: "auth" },
-  ])("%j closes the other Ingresses of that host", (annotations) => {
+  ])("%j makes the host's other Ingresses return 503", (annotations) => {
     expect(responses(annotations)).toEqual(["503", "404", "c", "neighbour"]);
   });
 
-  test.each(["", "*.test"])("closes the rules for the host %j under every host that they match", (host) => {
+  test.each(["", "*.test"])("on the host %j returns 503 for every hostname that it matches", (host) => {
     expect(responses(snippet, host)).toEqual(["503", "503", "c", "neighbour"]);
   });
 
-  test("leaves a neighbour's other hosts open, but not its default backend under a foreign host", () => {
+  test("blocks another Ingress's default backend, but not its rules for other hosts", () => {
     const paths = ["shop.test", "blog.test"].map((host) => ({ host, path: "/b", to: "b" }));
     const guarded = ingressOf("guarded", { annotations: snippet, paths: [{ host: "shop.test", to: "a" }] });
     const { secure } = ingressRoutes(clusterOf([guarded, ingressOf("neighbour", { paths, defaultBackend: "b" })]), 0);
@@ -153,7 +153,7 @@ describe("an annotation for the whole host", () => {
     { ...snippet, "wherry.io/serve-without": "server-snippet" },
     { [`${nginx}server-snippet`]: "gzip on;" },
     { [`${nginx}configuration-snippet`]: "deny all;" },
-  ])("%j leaves them open", (annotations) => {
+  ])("%j does not affect the host's other Ingresses", (annotations) => {
     expect(responses(annotations)).toEqual(["b", "404", "c"]);
   });
 });

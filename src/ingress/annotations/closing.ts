@@ -2,7 +2,10 @@ import type { HttpFilter } from "../http_state.ts";
 import type { AnnotationContext } from "./context.ts";
 import { type Annotations, waiverAnnotation } from "./reader.ts";
 
-/** Responds 503 to every request. */
+/**
+ * The filter of a closed route, which responds with 503 to every request. A route is closed if its access control
+ * cannot be enforced.
+ */
 export const closed: HttpFilter = {
   type: "answer",
   status: 503,
@@ -10,12 +13,13 @@ export const closed: HttpFilter = {
   contentType: "text/plain",
 };
 
-/** The reason of every event about a closed route. `wherry doctor` lists them. */
+/** The event reason for a closed route. `wherry doctor` lists these routes. */
 export const closedReason = "NotServed";
 
 /**
- * Reports the annotations that have no effect. Call it after every parser has run. If it returns true, no route of the
- * Ingress may be served. If `annotations` belong to a backend's Service, `serviceName` names it.
+ * Reports the annotations that have no effect, and returns true if the Ingress must return 503 because its access
+ * control cannot be enforced. Call this after every parser has run. If `annotations` belong to a backend Service, pass
+ * its name as `serviceName`.
  */
 export function mustClose(
   annotations: Annotations,

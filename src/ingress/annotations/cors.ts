@@ -7,7 +7,7 @@ const defaultHeaders =
   "DNT,Keep-Alive,User-Agent,X-Requested-With,If-Modified-Since,Cache-Control,Content-Type,Range,Authorization";
 const originPattern = /^(?:[a-z][a-z0-9+.-]*:\/\/(?:(?:\*\.)?[\w.-]+|\[[0-9a-f:]+\])(?::\d+)?|\*|null)$/i;
 
-/** As in ingress-nginx, the cors-* annotations do nothing without enable-cors. */
+/** Returns the CORS filter. As in ingress-nginx, the cors-* annotations have no effect without enable-cors. */
 export function corsFilter(annotations: Annotations): NginxCors | undefined {
   const isEnabled = annotations.flag("enable-cors") === true;
   const origins = originsOf(annotations);
@@ -24,7 +24,10 @@ export function corsFilter(annotations: Annotations): NginxCors | undefined {
   return isEnabled ? { type: "nginxCors", origins, headers } : undefined;
 }
 
-/** ingress-nginx allows every origin if one is invalid. Wherry only omits the invalid origin. */
+/**
+ * Reads the allowed origins, skipping invalid entries. This differs from ingress-nginx, which allows every origin if an
+ * entry is invalid.
+ */
 function originsOf(annotations: Annotations): string[] {
   const listed = commaSeparated(annotations.take("cors-allow-origin") ?? "*");
   const invalid = listed.filter((origin) => !originPattern.test(origin));

@@ -12,7 +12,7 @@ type Header = AuthSubrequest["headers"][number];
 const timeoutMs = 30_000;
 const methods = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "TRACE"];
 const headerName = /^[\w-]+$/;
-/** The proxy writes these itself, from the framing of a message. */
+/** The framing and hop-by-hop headers. They cannot be configured, because the proxy sets them itself. */
 const framingHeader = /^(connection|content-length|expect|keep-alive|te|trailer|transfer-encoding|upgrade)$/;
 const dependents = [
   "auth-method",
@@ -26,11 +26,15 @@ const dependents = [
   "auth-snippet",
 ];
 
-/** Undefined if the Ingress has no forward authentication, or is closed because it cannot be enforced. */
+/**
+ * Returns the forward authentication settings, or undefined if auth-url is not set. If the configuration cannot be
+ * enforced, the Ingress is marked to return 503.
+ */
 export function authServiceOf(annotations: Annotations, context: AnnotationContext): AuthService | undefined {
   const global = annotations.take("enable-global-auth");
   if (!annotations.has("auth-url")) {
-    // These rely on the global-auth-url of ingress-nginx's ConfigMap.
+    // Without auth-url, the next two annotations would rely on global-auth-url in ingress-nginx's ConfigMap, which
+    // Wherry does not have.
     const reason = "there is no global authentication service; set auth-url";
     if (global !== undefined && !/^(false|f|0|off)$/i.test(global)) annotations.guard("enable-global-auth", reason);
     if (annotations.take("auth-signin") !== undefined) annotations.guard("auth-signin", reason);
@@ -62,7 +66,7 @@ function templateProblem(template: string): string | undefined {
 
 interface AuthUrl {
   readonly isSecure: boolean;
-  /** Undefined for the host of the request. */
+  /** The authentication service's host. Undefined if the URL uses the request's own host ($host). */
   readonly host: string | undefined;
   readonly port: number;
   readonly target: string;
@@ -94,7 +98,8 @@ function locate(
   const ownHosts = [...new Set((ingress.spec.rules ?? []).map((rule) => rule.host?.toLowerCase() ?? ""))];
   if (host === undefined) return { subrequest, ownHosts, isSecure };
   const isDefaultPort = port === (isSecure ? 443 : 80);
-  // Only for the Ingress's own hosts: any namespace could claim another name, and then approve these requests.
+  // Route the subrequest through the proxy's own routes only for this Ingress's hosts. Any namespace could claim a
+  // different hostname, and could then approve these requests.
   if (isDefaultPort && ownHosts.includes(host)) return { subrequest, ownHosts, fixedHost: host, isSecure };
   const found = findBackendForHost(objects, host, port);
   if ("problem" in found) return found;
@@ -148,7 +153,10 @@ function responseHeadersOf(annotations: Annotations): string[] {
   return names.filter(isValid);
 }
 
-/** The service may base its decision on these headers, so a problem with one of them closes the Ingress. */
+/**
+ * Reads and validates the headers to send to the authentication service. The service may base its decision on them, so
+ * an invalid header makes the Ingress return 503.
+ */
 function checkedHeaders(
   annotations: Annotations,
   annotation: string,
@@ -194,7 +202,10 @@ function snippetHeaders(text: string): Header[] | { problem: string } {
   return directives.map(({ args: [name = "", value = ""] }) => ({ name, value }));
 }
 
-/** Adds the URL of the request as a query parameter, unless the sign-in URL already has that parameter. */
+/**
+ * Returns the sign-in URL with the original request's URL added as a query parameter, unless that parameter is already
+ * present.
+ */
 function signInUrlOf(annotations: Annotations, context: AnnotationContext): string | undefined {
   const parameter = annotations.read("auth-signin-redirect-param", (text) => /^[\w.~-]+$/.exec(text)?.[0]) ?? "rd";
   const template = harmlessTemplate(annotations, "auth-signin", context);
@@ -222,7 +233,7 @@ function cacheOf(annotations: Annotations, context: AnnotationContext): AuthCach
 const dayMs = 86_400_000;
 const unitMs = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: dayMs, w: 7 * dayMs, M: 30 * dayMs, y: 365 * dayMs };
 
-/** The arguments of nginx's `proxy_cache_valid`. */
+/** Parses one cache duration, in the syntax of nginx's `proxy_cache_valid`. */
 function cacheDuration(text: string): AuthCacheSettings["durations"][number] | undefined {
   const [, codes = "", digits, unit] = /^((?:(?:\d{3}|any) +)*)(\d{1,9})(\w+)$/.exec(text) ?? [];
   const factor = Object.entries(unitMs).find(([name]) => name === unit)?.[1];

@@ -1,10 +1,16 @@
 import { nginxPrefix } from "../ingress_classes.ts";
 import { canonicalName, classify, legacyPrefix } from "./catalog.ts";
 
-/** Lists access-control annotations that cannot be enforced, and that the Ingress may be served without. */
+/**
+ * The waiver annotation. It lists access-control annotations that may be skipped if they cannot be enforced, so that
+ * the Ingress is served instead of returning 503.
+ */
 export const waiverAnnotation = "wherry.io/serve-without";
 
-/** Each entry is an annotation's key, followed by the reason in parentheses if there is one. */
+/**
+ * The annotations that are not honoured. Each entry is an annotation's key, followed by the reason in parentheses if
+ * there is one.
+ */
 export interface UnusedAnnotations {
   /** Annotations that have no effect. */
   readonly ignored: readonly string[];
@@ -30,12 +36,15 @@ export function isWaived(key: string, waiver = ""): boolean {
 }
 
 /**
- * The annotations of one object. A name without a dot refers to an ingress-nginx annotation without its prefix, or to
- * another controller's equivalent. `rest` classifies the annotations that no parser took.
+ * Reads one object's annotations, and tracks which of them the parsers have consumed with `take`. A name without a dot
+ * refers to an ingress-nginx annotation without its prefix, or to another controller's equivalent. `rest` classifies
+ * the annotations that were not honoured.
  */
 export class Annotations {
   readonly #values: Readonly<Record<string, string>>;
-  /** For each name that parsers use, the keys that spell it. The first one applies. */
+  /**
+   * Maps each name that parsers use to the annotation keys that are spellings of it. The first key takes precedence.
+   */
   readonly #keys = new Map<string, string[]>();
   readonly #untaken = new Set<string>();
   readonly #omissions: Omission[] = [];
@@ -54,7 +63,7 @@ export class Annotations {
     }
   }
 
-  /** Also true if the value is empty. */
+  /** Whether the annotation is present, even with an empty value. */
   has(name: string): boolean {
     return this.#keys.has(name);
   }
@@ -64,12 +73,15 @@ export class Annotations {
     return [...this.#keys.keys()];
   }
 
-  /** Returns undefined for an empty value. */
+  /** Returns the value without consuming the annotation. An empty value is returned as undefined. */
   peek(name: string): string | undefined {
     return this.#valueOf(this.#keyOf(name)) || undefined;
   }
 
-  /** Marks the annotation as honoured. Another spelling of it with a different value is left for `rest`. */
+  /**
+   * Returns the value and marks the annotation as honoured. If another spelling has a different value, it stays
+   * unconsumed, and `rest` reports it.
+   */
   take(name: string): string | undefined {
     const value = this.peek(name);
     for (const key of this.#keys.get(name) ?? []) if (this.#valueOf(key) === (value ?? "")) this.#untaken.delete(key);
@@ -84,7 +96,7 @@ export class Annotations {
     return value;
   }
 
-  /** Accepts the spellings of Go's `strconv.ParseBool`, in any case. */
+  /** Reads a boolean. Accepts the same values as Go's `strconv.ParseBool`, case-insensitively. */
   flag(name: string): boolean | undefined {
     return this.read(name, (text) =>
       /^(true|t|1)$/i.test(text) ? true : /^(false|f|0)$/i.test(text) ? false : undefined,
@@ -103,12 +115,13 @@ export class Annotations {
     this.#omissions.push({ key: this.#keyOf(name), restricts: true, reason });
   }
 
-  /** Everything that is not honoured so far, sorted by key. */
+  /** Returns the annotations that have not been honoured so far, sorted by key. */
   omissions(): Omission[] {
     const untaken = [...this.#untaken].flatMap((key) => this.#omissionOf(key) ?? []);
     return [...this.#omissions, ...untaken].sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0));
   }
 
+  /** Groups the annotations that were not honoured by their consequence. */
   rest(waiver = this.#values[waiverAnnotation]): UnusedAnnotations {
     const omissions = this.omissions();
     const guards = omissions.filter(({ restricts }) => restricts);

@@ -8,7 +8,7 @@ import { type RuleVariables, takeTemplate, templateOf } from "./templates.ts";
 export interface RedirectSettings {
   /** "withTls": HTTP is redirected to HTTPS for hosts that have a certificate. */
   readonly https: "never" | "withTls" | "always";
-  /** Replaces every backend of the Ingress. */
+  /** The redirect for all requests. It replaces every backend of the Ingress. */
   readonly everything: Redirect | undefined;
   /** The redirect for requests to "/". */
   readonly appRoot: Redirect | undefined;
@@ -42,13 +42,16 @@ export function redirectSettings(annotations: Annotations, context: AnnotationCo
   };
 }
 
-/** Like nginx's `return`, it does not append the client's query. */
+/** Builds the filter for a redirect. Like nginx's `return`, it does not append the client's query. */
 export function redirectFilter({ url, status }: Redirect, rule: RuleVariables, isRelative = false): NginxRedirect {
   const start = url.startsWith("//") ? "$scheme:" : url.startsWith("/") && !isRelative ? sameOrigin : "";
   return { type: "nginxRedirect", status, url: templateOf(start + url, rule), keepsQuery: false };
 }
 
-/** The host that from-to-www-redirect redirects to `host`. Undefined unless `host` is a full hostname. */
+/**
+ * Returns the alias that from-to-www-redirect redirects to `host`, by adding or removing "www.". Returns undefined for
+ * an empty or wildcard host.
+ */
 export function wwwAlias(host: string): string | undefined {
   if (host === "" || host.startsWith("*.")) return undefined;
   return host.startsWith("www.") ? host.slice(4) : `www.${host}`;

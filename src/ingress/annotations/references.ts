@@ -4,7 +4,7 @@ import type { AnnotationContext } from "./context.ts";
 export interface Reference {
   readonly namespace: string;
   readonly name: string;
-  /** Whether the object is in another namespace than the Ingress. */
+  /** Whether the object is in a different namespace from the Ingress. */
   readonly isForeign: boolean;
 }
 

@@ -32,7 +32,10 @@ export function needsRegex({ useRegex, requestedTarget }: RewriteSettings, path:
   return useRegex || (requestedTarget !== undefined && requestedTarget !== path);
 }
 
-/** As in ingress-nginx, a path that equals the target is not rewritten, and a target that is a URL redirects. */
+/**
+ * Builds the filter for rewrite-target. As in ingress-nginx, there is no rewrite if the rule's path equals the target,
+ * and a target that is a URL causes a redirect.
+ */
 export function rewriteFilter(
   { target }: RewriteSettings,
   rule: RuleVariables,

@@ -1,16 +1,25 @@
-/** Parses snippets of nginx configuration, and decides whether one can be left out without opening access. Pure. */
+/**
+ * Parses snippets of nginx configuration, and decides whether a snippet can be ignored without weakening access
+ * control.
+ */
 
 export interface Directive {
   readonly name: string;
-  /** Without their quotes. */
+  /** The arguments, with quotes removed. */
   readonly args: readonly string[];
   readonly block?: readonly Directive[];
 }
 
-/** As in nginx, quotes, "#" and "}" are special only at the start of a token, and "${name}" does not open a block. */
+/**
+ * Matches one token. As in nginx, quotes, "#" and "}" are special only at the start of a token, and "${name}" does not
+ * open a block.
+ */
 const token = /\s+|#[^\n]*|([;{}])|"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)'|((?!["'])(?:\$\{|\\.|[^\s;{\\])+)/gsy;
 
-/** Returns undefined if quotes or braces are unbalanced. The last semicolon may be missing. */
+/**
+ * Parses a snippet into directives. Returns undefined if quotes or braces are unbalanced. The last semicolon is
+ * optional.
+ */
 export function parseSnippet(text: string): Directive[] | undefined {
   const top: Directive[] = [];
   const open = [top];
@@ -41,7 +50,10 @@ export function parseSnippet(text: string): Directive[] | undefined {
 
 const maxDepth = 32;
 
-/** These change headers, logging, compression, caching or tuning, but not which requests reach the backend. */
+/**
+ * The directives that are safe to ignore. They change headers, logging, compression, caching or tuning, but not which
+ * requests reach the backend.
+ */
 export const harmlessDirectives: readonly string[] = `
   access_log add_header add_trailer brotli brotli_* charset chunked_transfer_encoding client_body_buffer_size
   client_body_timeout client_header_buffer_size client_header_timeout client_max_body_size default_type error_log etag
@@ -68,7 +80,8 @@ export function isSecurityHeader(name: string, value: string): boolean {
 }
 
 function isHarmless({ name, args, block }: Directive): boolean {
-  // A `location` is never harmless: even an empty one takes its path away from the backend.
+  // A `location` block is never harmless, because even an empty block stops requests for its path from reaching the
+  // backend.
   if (block !== undefined) return name === "if" && block.every(isHarmless);
   const [first = "", second = ""] = args;
   if (name === "proxy_set_header" || name === "grpc_set_header") return !isSecurityHeader(first, second);

@@ -1,4 +1,4 @@
-/** nginx variables in annotation values. */
+/** Parses nginx variables in annotation values. */
 import type { HttpTemplate, HttpVariable, RequestVariable } from "../http_nginx.ts";
 import { planRegex } from "../regex/regex_plan.ts";
 import type { AnnotationContext } from "./context.ts";
@@ -31,7 +31,10 @@ const requestVariables = new Map<string, RequestVariable>([
 const variablePattern = /(\$(?:\d|\{\w+\}|\w*))/;
 const nameOf = (variable: string) => variable.replace(/[${}]/g, "").toLowerCase();
 
-/** Takes an annotation whose value may contain variables. If one of them is not supported, the value is ignored. */
+/**
+ * Reads an annotation whose value may contain variables. If a variable is not supported, the annotation is ignored and
+ * undefined is returned.
+ */
 export function takeTemplate(
   annotations: Annotations,
   name: string,

@@ -72,7 +72,7 @@ test("the backend's protocol follows the Service's annotation, or else its port"
   expect(backendOf({ "service.serversscheme": "ftp" }).events).toEqual([expect.stringContaining('"ftp"')]);
 });
 
-test("port 443 means HTTPS only for an Ingress of Traefik that names no protocol", () => {
+test("port 443 implies HTTPS only for a Traefik Ingress without a backend protocol", () => {
   const secure = { name: "https", port: 443 };
   expect(backendOf({}, secure, "wherry").protocol).toBeUndefined();
   expect(backendOf({}, secure, "nginx").protocol).toBeUndefined();
@@ -91,7 +91,7 @@ test("a sticky cookie is read from the Service", () => {
   expect(backendOf({ "service.sticky.cookie.name": "a; b" }).events).toEqual([expect.stringContaining('"a; b"')]);
 });
 
-test("a middleware on the Service closes its backend unless the Ingress waives it", () => {
+test("a middleware on the Service makes its backend return 503 unless it is waived", () => {
   const middleware = { "service.middlewares": "default-auth@kubernetescrd" };
   expect(backendOf(middleware)).toMatchObject({
     filters: [{ type: "answer", status: 503 }],

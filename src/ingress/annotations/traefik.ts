@@ -1,4 +1,4 @@
-/** Traefik's annotations on an Ingress that choose between HTTP and HTTPS. */
+/** Parses the Traefik annotations that decide whether an Ingress is served over HTTP, HTTPS or both. */
 import { traefikPrefix } from "../ingress_classes.ts";
 import type { Annotations } from "./reader.ts";
 import { commaSeparated } from "./values.ts";
@@ -8,7 +8,9 @@ export interface Schemes {
   readonly https: boolean;
 }
 
-/** The names in Traefik's Helm chart and in k3s, and those of Traefik 1. */
+/**
+ * The entry point names used by Traefik's Helm chart and k3s ("web", "websecure") and by Traefik 1 ("http", "https").
+ */
 const httpEntryPoints = ["web", "http"];
 const httpsEntryPoints = ["websecure", "https"];
 
@@ -20,7 +22,10 @@ const entryPointNames = [
 const redirectNames = spellings("redirect-entry-point", "traefik.frontend.redirect.entrypoint");
 const tlsName = `${traefikPrefix}router.tls`;
 
-/** At least one scheme is true, so that a closed Ingress still has routes that keep its paths from other Ingresses. */
+/**
+ * Returns the schemes on which the Ingress is served. At least one is always true, so that an Ingress that returns 503
+ * still has routes, and its paths do not fall through to other Ingresses.
+ */
 export function servedSchemes(annotations: Annotations): Schemes {
   let schemes = { http: !requiresTls(annotations), https: true };
   for (const name of entryPointNames) {
@@ -47,7 +52,10 @@ export function servedSchemes(annotations: Annotations): Schemes {
   return schemes;
 }
 
-/** In Traefik, any `router.tls.*` option makes a router accept only TLS. An unreadable value counts as true. */
+/**
+ * Whether the Ingress accepts only TLS. In Traefik, any `router.tls.*` option implies this. An invalid `router.tls`
+ * value counts as true.
+ */
 function requiresTls(annotations: Annotations): boolean {
   const hasOption = annotations
     .names()

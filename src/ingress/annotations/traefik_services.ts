@@ -1,4 +1,4 @@
-/** Traefik's annotations on the Service behind an Ingress, and its default for the backend's protocol. */
+/** Parses Traefik's annotations on an Ingress's backend Service, and applies Traefik's default backend protocol. */
 import { createHash } from "node:crypto";
 import type { HttpBackend } from "../http_state.ts";
 import { classNameOf, isForTraefik, traefikPrefix } from "../ingress_classes.ts";
@@ -37,7 +37,9 @@ export function traefikBackend({ service, port }: Found, context: AnnotationCont
 
 const isTraefikKey = (key: string) => key.startsWith("traefik.");
 
-/** Any option of the cookie enables it. */
+/**
+ * Reads the sticky cookie's settings. Setting any cookie option enables the cookie, unless it is explicitly disabled.
+ */
 function stickyCookie(reader: Annotations, serviceKey: string): HttpBackend["affinityCookie"] {
   const hasOption = reader.names().some((name) => name.startsWith(`${sticky}.`));
   if (!(reader.flag(sticky) ?? hasOption)) return undefined;

@@ -8,7 +8,7 @@ import { bytes, defined, matching, milliseconds, wholeNumber } from "./values.ts
 
 export interface UpstreamSettings {
   readonly limits: Pick<HttpRoute, "maxBodyBytes" | "readTimeoutMs" | "sendTimeoutMs" | "connectTimeoutMs" | "retries">;
-  /** "auto" is the scheme that the client used. */
+  /** The protocol to the backend. "auto" means the same scheme as the client's request. */
   readonly protocol: HttpBackend["protocol"] | "auto";
   readonly tls: { readonly name: string | undefined; readonly sendsName: boolean; readonly ca: string | undefined };
 }
@@ -53,7 +53,7 @@ export function connectionOf(
   };
 }
 
-/** In nginx, 0 means no limit for both the tries and the timeout. */
+/** Reads the proxy-next-upstream annotations. As in nginx, 0 means no limit for both the tries and the timeout. */
 function retriesOf(annotations: Annotations): HttpRoute["retries"] {
   const text = annotations.take("proxy-next-upstream") ?? "error timeout";
   const conditions = new Set(text.split(/\s+/));

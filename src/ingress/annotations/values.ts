@@ -22,8 +22,9 @@ export function milliseconds(text: string): number | undefined {
   return digits === undefined || factor === undefined ? undefined : Number(digits) * factor;
 }
 
+/** Returns `{ [name]: value }`, or an empty object if the value is undefined. Spread it to set an optional property. */
 export function defined<K extends string, T>(name: K, value: T | undefined): { readonly [P in K]?: T } {
-  // The cast is sound, because the only key is K.
+  // Safe cast: the only key is K.
   return (value === undefined ? {} : { [name]: value }) as { readonly [P in K]?: T };
 }
 
@@ -33,5 +34,5 @@ export const matching =
   (text: string): string | undefined =>
     pattern.test(text) ? text : undefined;
 
-/** The name of a header or a cookie (RFC 9110, 5.6.2). */
+/** Accepts an HTTP token, such as a header or cookie name (RFC 9110, 5.6.2). */
 export const token = matching(/^[\w!#$%&'*+.^`|~-]+$/);

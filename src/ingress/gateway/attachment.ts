@@ -21,7 +21,10 @@ import {
 import { type LiveListener, listenersOf } from "./listeners.ts";
 
 export interface Attachment {
-  /** The listeners, with the hosts that each has in common with the route. "" means every host. */
+  /**
+   * The listeners that the route attaches to, each with the hostnames that match both the listener and the route. ""
+   * means every host.
+   */
   readonly listeners: readonly { readonly listener: LiveListener; readonly hosts: readonly string[] }[];
   readonly accepted: GatewayCondition;
 }
@@ -33,7 +36,7 @@ export function servedGateways(objects: GatewayObjects, owners?: HostOwners) {
   const setsByParent = Map.groupBy((objects.listenerSets ?? []).toSorted(olderFirst), ({ metadata, spec }) =>
     referredKey(spec.parentRef, metadata.namespace),
   );
-  /** By the key of the Gateway or ListenerSet that declares them. */
+  /** The listeners, keyed by the Gateway or ListenerSet that declares them. */
   const listeners = new Map<string, readonly LiveListener[]>();
   const served = objects.gateways.filter(({ spec }) => classNames.has(spec.gatewayClassName)).sort(olderFirst);
   const gateways = served.map((gateway): ServedGateway => {
@@ -73,11 +76,14 @@ type TypedRoute =
   | { readonly kind: "TLSRoute" | "TCPRoute" | "UDPRoute"; readonly route: Observed<StreamRoute> };
 
 export type AttachedRoute = TypedRoute & {
-  /** Only the Gateways that Wherry serves. */
+  /** The route's parents. Only parents that Wherry serves are included. */
   readonly parents: readonly (Attachment & { readonly parentRef: DeepReadonly<ParentRef> })[];
 };
 
-/** Attaches every route, the older ones first, until its namespace reaches the limit. */
+/**
+ * Attaches the routes to their listeners, oldest first. A route is rejected if it would exceed its namespace's route
+ * limit.
+ */
 export function attachments(
   objects: GatewayObjects,
   listeners: ReadonlyMap<string, readonly LiveListener[]>,

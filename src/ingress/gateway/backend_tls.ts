@@ -45,13 +45,13 @@ const maxAncestors = 16;
 export class BackendTlsPolicies {
   readonly #objects: GatewayObjects;
   readonly #all: readonly Policy[];
-  /** By "NAMESPACE/SERVICE", the oldest first. */
+  /** The policies, oldest first, keyed by "NAMESPACE/SERVICE". */
   readonly #byService: ReadonlyMap<
     string,
     readonly { readonly policy: Policy; readonly sectionName: string | undefined }[]
   >;
   readonly #resolved = new Map<Policy, Resolved>();
-  /** For each Gateway: whether any of its routes applies the policy, and whether any cannot. */
+  /** For each policy and Gateway, the `isApplied` values that were passed to `noteUse`. */
   readonly #uses = new Map<Policy, Map<Observed<Gateway>, Set<boolean>>>();
 
   constructor(objects: GatewayObjects) {
@@ -63,7 +63,10 @@ export class BackendTlsPolicies {
     this.#byService = Map.groupBy(targets, ({ policy, name }) => `${policy.metadata.namespace}/${name}`);
   }
 
-  /** Undefined without a policy. "invalid": the backend must not be called, because it cannot be verified. */
+  /**
+   * Returns the TLS settings for a Service port, or undefined if no policy applies. "invalid" means that the policy is
+   * invalid, so the backend cannot be verified and must not be called.
+   */
   tlsFor({ namespace, name, portName }: PolicyTarget): HttpBackend["tls"] | "invalid" {
     const candidates = this.#byService.get(`${namespace}/${name}`) ?? [];
     const found =
@@ -72,7 +75,10 @@ export class BackendTlsPolicies {
     return found && (this.#resolve(found.policy).tls ?? "invalid");
   }
 
-  /** `isApplied` is false for a route that forwards the client's bytes unchanged. */
+  /**
+   * Records that a route of `gateway` uses the target. `isApplied` is false if the route forwards the client's bytes
+   * unchanged, so that no policy applies.
+   */
   noteUse({ namespace, name }: PolicyTarget, gateway: Observed<Gateway>, isApplied: boolean): void {
     for (const { policy } of this.#byService.get(`${namespace}/${name}`) ?? []) {
       const uses = this.#uses.get(policy) ?? new Map<Observed<Gateway>, Set<boolean>>();
@@ -80,7 +86,10 @@ export class BackendTlsPolicies {
     }
   }
 
-  /** Reports on every policy. One without ancestors is included, because its status may still list some. */
+  /**
+   * Returns a report for every policy. Policies without ancestors are included, so that stale ancestors can be removed
+   * from their status.
+   */
   reports(): PolicyReport[] {
     const unapplied = outdatedNodesMessage(this.#objects, "connects to the backend without this policy");
     const outdated = unapplied === undefined ? undefined : falseCondition("Accepted", "Pending", unapplied);

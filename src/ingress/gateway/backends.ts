@@ -12,7 +12,7 @@ export interface ReferringRoute {
   readonly kind: string;
   readonly namespace: string;
   readonly protocol: HttpBackend["protocol"];
-  /** The result of the BackendTLSPolicies for a Service's port. */
+  /** Returns the TLS settings that the BackendTLSPolicies specify for a Service port. */
   tlsFor(target: PolicyTarget): HttpBackend["tls"] | "invalid";
   /** Called for each invalid reference. */
   report(problem: GatewayCondition): void;
@@ -27,7 +27,7 @@ const protocols: ReadonlyMap<string, HttpBackend["protocol"]> = new Map([
   ["h2c", "h2c"],
 ]);
 
-/** The response to the share of requests that goes to an invalid reference. */
+/** Responds with 500. It handles the share of requests that is weighted to an invalid backend reference. */
 const invalidBackend: HttpFilter = {
   type: "answer",
   status: 500,
@@ -35,7 +35,7 @@ const invalidBackend: HttpFilter = {
   contentType: "text/plain",
 };
 
-/** Returns undefined if the Service does not exist, or if this route cannot use it. */
+/** Resolves a backend reference. Returns undefined if the Service does not exist, or if this route may not use it. */
 export function backendOf(
   { group = "", kind = "Service", name, namespace, port }: DeepReadonly<ServiceRef>,
   weight: number,

@@ -7,7 +7,8 @@ import { falseCondition, type GatewayObjects } from "./gateway_objects.ts";
 type Filter = DeepReadonly<RouteFilter>;
 
 /**
- * Undefined if a filter cannot be applied; the rule must then return 500. A mirror without a valid backend is omitted.
+ * Converts a rule's filters. Returns undefined if a filter is not supported, in which case the rule must return 500. A
+ * mirror filter without a valid backend is omitted.
  */
 export function filtersOf(
   filters: readonly Filter[],

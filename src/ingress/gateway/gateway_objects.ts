@@ -32,10 +32,14 @@ export interface GatewayObjects extends ServiceObjects {
   readonly backendTlsPolicies?: readonly Observed<BackendTLSPolicy>[];
   /** The hosts for which Ingresses terminate TLS on port 443. */
   readonly ingressTlsHosts?: ReadonlySet<string>;
-  /** Why clients cannot reach the port. Available only on the leader, and affects only statuses. */
+  /**
+   * Returns why clients cannot reach the port, if they cannot. It is available only on the leader, and affects only
+   * statuses.
+   */
   portProblem?(port: GatewayPort): PortProblem | undefined;
   /**
-   * The nodes whose release serves only HTTP and HTTPS listeners, without their TLS settings. Affects only statuses.
+   * The nodes that run an older release, which serves only HTTP and HTTPS listeners and ignores their TLS settings.
+   * This affects only statuses.
    */
   readonly outdatedNodes?: readonly string[];
   /** If true, Gateways are served only through their Services, and not on the listeners' ports of the nodes. */
@@ -51,17 +55,23 @@ export interface GatewayPort {
   readonly gateway: Observed<Gateway>;
   readonly port: number;
   readonly transport: "TCP" | "UDP";
-  /** Where the ingress proxy listens for it. Undefined for a TCP or UDP listener, which the kernel forwards. */
+  /**
+   * The port on which the ingress proxy listens for this Gateway port. Undefined for a TCP or UDP listener, which the
+   * kernel forwards.
+   */
   readonly nodePort: number | undefined;
 }
 
 export interface PortProblem {
-  /** "partial": some nodes serve the port. */
+  /** "partial" means that only some nodes serve the port. */
   readonly state: "pending" | "unavailable" | "partial";
   readonly message: string;
 }
 
-/** A message about the `outdatedNodes`, if there are any. `effect` completes "an earlier release, which". */
+/**
+ * Returns a message of the form "these nodes run an earlier release, which EFFECT: ...", or undefined if there are no
+ * `outdatedNodes`.
+ */
 export function outdatedNodesMessage({ outdatedNodes = [] }: GatewayObjects, effect: string): string | undefined {
   if (outdatedNodes.length === 0) return undefined;
   return `these nodes run an earlier release, which ${effect}: ${outdatedNodes.join(", ")}. Upgrade them`;

@@ -62,7 +62,7 @@ const summarise = (conditions: readonly GatewayCondition[]) =>
 const parentsOf = ({ routes }: GatewayRoutes) =>
   routes.map(({ parents }) => parents.map((parent) => summarise(parent.conditions)));
 
-test("a route serves the hosts that it shares with a listener, and the best-matching listener applies", () => {
+test("a request is routed through the listener with the most specific matching hostname", () => {
   const found = translate({
     gateways: [gatewayOf("edge", { hostname: "*.example.com" }, { hostname: "shop.example.com" })],
     httpRoutes: [
@@ -200,7 +200,7 @@ test("gRPC calls are matched by service and method, and forwarded over HTTP/2", 
   expect(routeFor(hosts, "x", "/a.B/C")?.backends[0]?.protocol).toBe("h2c");
 });
 
-test("a regular expression that cannot be used is named in the route's status", () => {
+test("a route's status reports an unsupported regular expression", () => {
   const matches = [{ path: { type: "RegularExpression", value: "/(?>a)" } }];
   const found = translate({ httpRoutes: [routeOf("web", [to("web", "/", { matches })])] });
   expect(found.routes[0]?.parents[0]?.conditions[0]).toMatchObject({

@@ -21,9 +21,15 @@ import { gatewayHosts, tlsRoutesOf } from "./port_table.ts";
 import { type GatewayReport, gatewayReport } from "./reports.ts";
 import { resolveCertificate } from "./tls_references.ts";
 
-/** A TCP or UDP listener. The Service that holds its port forwards to `backends` instead of its own endpoints. */
+/**
+ * A TCP or UDP listener. The Service that exposes its port forwards to `backends` instead of to the Service's own
+ * endpoints.
+ */
 export interface ForwardedPort {
-  /** "NAMESPACE/NAME" of the Service with an address pool, and of the one without. */
+  /**
+   * The two Services that may expose the port, as "NAMESPACE/NAME". The first is used if there is a load balancer
+   * address pool, and the second otherwise.
+   */
   readonly services: readonly string[];
   readonly port: number;
   readonly protocol: "TCP" | "UDP";
@@ -34,19 +40,23 @@ export interface GatewayRoutes {
   readonly listeners: readonly HttpListener[];
   readonly forwardedPorts: readonly ForwardedPort[];
   readonly certificates: readonly OfferedCertificate[];
-  /** Presented to backends. */
+  /** The client certificates that the proxy presents to backends. */
   readonly clientCertificates: readonly HttpCertificate[];
   /** The GatewayClasses that Wherry serves. */
   readonly classes: readonly Observed<GatewayClass>[];
   readonly gateways: readonly GatewayReport[];
-  /** Every route. One without a parent here is included, because its status may still list one. */
+  /**
+   * A report for every route. Routes without a served parent are included, so that stale parents can be removed from
+   * their status.
+   */
   readonly routes: readonly RouteReport[];
   readonly policies: readonly PolicyReport[];
 }
 
 /**
- * Translates Gateways and their routes to ports and statuses. The order of the input does not matter. By default,
- * `owners` are those of a cluster without records. `ingressHosts` are the hosts of Ingresses.
+ * Translates Gateways and their routes to ports and statuses. The order of the input does not matter. `owners` tells
+ * which namespace owns each hostname, and by default is computed from `objects` alone, without recorded ownership.
+ * `ingressHosts` are the hostnames that Ingresses use.
  */
 export function gatewayRoutes(
   objects: GatewayObjects,
@@ -116,7 +126,10 @@ function proxyListener(
   };
 }
 
-/** If a listener has several routes, the oldest gets all traffic. */
+/**
+ * Builds the forwarding entry for a TCP or UDP listener. If the listener has several routes, the oldest gets all
+ * traffic.
+ */
 function forwardedPort(listener: LiveListener, { streams }: Placements): ForwardedPort {
   const { gateway, port, transport } = listener;
   const names = [gatewayServiceName(gateway), portServiceName(gateway, port, transport)];
@@ -128,7 +141,11 @@ function forwardedPort(listener: LiveListener, { streams }: Placements): Forward
   };
 }
 
-/** The Gateways share the ingress proxy's ports, also with Ingresses: a port has the older Gateway's protocol. */
+/**
+ * Groups listeners by the ingress proxy's port, which Gateways share with each other and with Ingresses. Ports 80 and
+ * 443 are always HTTP and HTTPS, and any other port has the protocol of its oldest Gateway. Listeners with a different
+ * protocol are rejected.
+ */
 function portsOf(listeners: readonly LiveListener[]) {
   const open = new Map<number, LiveListener[]>();
   const rejected = new Map<LiveListener, PortProblem>();
@@ -161,7 +178,8 @@ function clientCertificatesOf(gateways: readonly ServedGateway[], objects: Gatew
       problems.set(gateway, found);
       continue;
     }
-    // A renewed certificate has another ID, so connections that used the old one are not reused.
+    // The ID is a hash of the certificate, so that connections opened with the old certificate are not reused after a
+    // renewal.
     const id = createHash("sha256").update(found.certificate).digest("hex");
     ids.set(gateway, id);
     certificates.set(id, { id, hosts: [], certificate: found.certificate, key: found.key });
@@ -179,6 +197,6 @@ function certificatesOf(listeners: readonly LiveListener[]): OfferedCertificate[
       namespace: parent.metadata.namespace ?? "",
       listener: id,
     }));
-  // A listener with a hostname has precedence over one for every host.
+  // A listener with a hostname takes precedence over a listener for all hosts.
   return listeners.toSorted((a, b) => Number(a.hostname === "") - Number(b.hostname === "")).flatMap(offersOf);
 }

@@ -2,12 +2,18 @@ import type { Gateway } from "../../kinds/gateway/gateway.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { ServiceObjects } from "../service_backends.ts";
 
-/** The LoadBalancer Service that gives a Gateway a dedicated address, if there is an address pool. */
+/**
+ * The name of the LoadBalancer Service that gives a Gateway a dedicated address. It is used if there is an address
+ * pool.
+ */
 export function gatewayServiceName({ metadata: { name, uid } }: Observed<Gateway>): string {
   return `gateway-${name.slice(0, 40).replace(/[^a-z0-9]+/g, "-")}-${uid.slice(0, 8)}`;
 }
 
-/** The LoadBalancer Service that holds a TCP or UDP listener's port on the nodes, if there is no address pool. */
+/**
+ * The name of the LoadBalancer Service that exposes a TCP or UDP listener's port on the nodes. It is used if there is
+ * no address pool.
+ */
 export function portServiceName(
   { metadata: { name, uid } }: Observed<Gateway>,
   port: number,
@@ -17,7 +23,7 @@ export function portServiceName(
   return `gateway-${stem}-${uid.slice(0, 8)}-${transport.toLowerCase()}-${port}`;
 }
 
-/** The node port that the Gateway's Service has for a TCP port of the Gateway. */
+/** Returns a function that maps a TCP port of the Gateway to the node port of the Gateway's Service. */
 export function nodePortsOf(
   gateway: Observed<Gateway>,
   { service }: Pick<ServiceObjects, "service">,

@@ -21,27 +21,28 @@ type Spec = DeepReadonly<GatewayListener>;
 
 /** A listener of a Gateway or of one of its ListenerSets, with its status. */
 export interface LiveListener extends GatewayPort {
-  /** Unique in the cluster. */
+  /** An ID that is unique in the cluster. */
   readonly id: string;
-  /** The object that declares it. */
+  /** The Gateway or ListenerSet that declares the listener. */
   readonly parent: Observed<Gateway> | Observed<ListenerSet>;
   readonly spec: Spec;
-  /** In lower case; "" for every host. */
+  /** The hostname in lower case, or "" for every host. */
   readonly hostname: string;
   readonly isPassthrough: boolean;
   /**
-   * There is an address pool, but the Gateway's Service lacks the port. The listener stays closed, because `nodePort`
-   * would open on every address of the nodes, and may be the node port of another Gateway.
+   * True if there is an address pool, but the Gateway's Service has no node port for this listener yet. The listener
+   * then stays closed, because its fallback `nodePort` would open on every address of the nodes, and may belong to
+   * another Gateway.
    */
   readonly awaitsService: boolean;
   /** The route kinds that it accepts. */
   readonly kinds: readonly RouteKind[];
   readonly certificates: readonly ServedCertificate[];
-  /** Precedes the filters of each of its routes. */
+  /** The filter that verifies client certificates. It runs before each route's own filters. */
   readonly clientValidation: ClientCertificate | undefined;
-  /** Routes may attach to it. */
+  /** Whether routes may attach to the listener. */
   readonly isAccepted: boolean;
-  /** Its configuration is complete. Its port may still be unavailable. */
+  /** Whether the listener's configuration is complete. Its port may still be unavailable. */
   readonly isProgrammed: boolean;
   readonly conditions: readonly GatewayCondition[];
 }
@@ -54,7 +55,10 @@ const routeKinds: ReadonlyMap<string, readonly string[]> = new Map([
   ["UDP", ["UDPRoute"]],
 ]);
 
-/** Listeners can share a port if this value is equal. HTTPS and TLS are distinguished by the client's SNI. */
+/**
+ * Maps a protocol to the value that listeners must have in common to share a port. HTTPS and TLS can share a port,
+ * because the client's SNI distinguishes them.
+ */
 export const portProtocol = (protocol: string): string => (protocol === "TLS" ? "HTTPS" : protocol);
 
 /** The listeners of a Gateway, followed by those of `sets`. In a conflict, the earlier listener wins. */
@@ -107,7 +111,8 @@ export function listenersOf(
       kinds,
       certificates,
       clientValidation: filter,
-      // A missing CA is ignored here, because the owners of hosts are computed without reading ConfigMaps.
+      // A missing CA does not affect this field, because hostname ownership depends on it and is computed without
+      // reading ConfigMaps.
       isAccepted: (unsupported ?? conflict) === undefined,
       isProgrammed,
       conditions: [
@@ -188,10 +193,16 @@ function certificatesOf(
   return { certificates: found.filter((item) => "key" in item), problem: found.find((item) => "reason" in item) };
 }
 
-/** The Gateway API sets no limit, so this only bounds the work. */
+/**
+ * The maximum depth of a client certificate chain. The Gateway API sets no limit, so this only bounds the verification
+ * work.
+ */
 const maxIntermediateCas = 8;
 
-/** The Gateway's `tls.frontend`, which applies to its HTTPS listeners and those of its ListenerSets. */
+/**
+ * Builds the client certificate filter from the Gateway's `tls.frontend`, which applies to the HTTPS listeners of the
+ * Gateway and its ListenerSets.
+ */
 function clientValidationOf(
   { metadata: { namespace = "" }, spec: { tls } }: Observed<Gateway>,
   { protocol, port }: Spec,

@@ -10,25 +10,27 @@ import { ObservedGateways } from "./observed_gateways.ts";
 
 const newer = ["tlsroutes", "tcproutes", "udproutes", "listenersets", "backendtlspolicies"];
 
-test.each([403, 404])("routes do not wait for kinds that a server rejects with %i, and find them later", (code) =>
-  simulate(1, async (sim) => {
-    const cluster = testCluster(sim);
-    const { api, clock } = cluster;
-    let isUpgraded = false;
-    const transport: Transport = {
-      async send(call) {
-        if (!isUpgraded && newer.includes(call.resource.plural)) throw new StatusError(code, "NotFound", "no", {});
-        return api.send(call);
-      },
-      watch: (call, signal) => api.watch(call, signal),
-    };
-    const informers = new Informers({ ...cluster, client: new Client(transport) });
-    const observed = new ObservedGateways(informers, () => {});
-    informers.start(sim.signal);
-    await clock.complete(observed.synced, 1000);
-    await cluster.client.create(tcpRouteKind, { metadata: { namespace: "default", name: "db" }, spec: {} });
-    isUpgraded = true;
-    await clock.advance(60_000);
-    expect(observed.objects().tcpRoutes).toHaveLength(1);
-  }),
+test.each([403, 404])(
+  "syncs without the kinds that an older server rejects with %i, and picks them up after an upgrade",
+  (code) =>
+    simulate(1, async (sim) => {
+      const cluster = testCluster(sim);
+      const { api, clock } = cluster;
+      let isUpgraded = false;
+      const transport: Transport = {
+        async send(call) {
+          if (!isUpgraded && newer.includes(call.resource.plural)) throw new StatusError(code, "NotFound", "no", {});
+          return api.send(call);
+        },
+        watch: (call, signal) => api.watch(call, signal),
+      };
+      const informers = new Informers({ ...cluster, client: new Client(transport) });
+      const observed = new ObservedGateways(informers, () => {});
+      informers.start(sim.signal);
+      await clock.complete(observed.synced, 1000);
+      await cluster.client.create(tcpRouteKind, { metadata: { namespace: "default", name: "db" }, spec: {} });
+      isUpgraded = true;
+      await clock.advance(60_000);
+      expect(observed.objects().tcpRoutes).toHaveLength(1);
+    }),
 );

@@ -41,7 +41,8 @@ export class ObservedGateways {
     this.#httpRoutes = watch(httpRouteKind);
     this.#grpcRoutes = watch(grpcRouteKind);
     this.#grants = watch(referenceGrantKind);
-    // Earlier releases do not serve these kinds, and older CRDs have no v1. Other routes must not wait for them.
+    // These kinds are optional, so that other routes do not wait for them: earlier releases do not serve them, and
+    // older CRDs have no v1.
     this.#tlsRoutes = watch(tlsRouteKind).makeOptional();
     this.#tcpRoutes = watch(tcpRouteKind).makeOptional();
     this.#udpRoutes = watch(udpRouteKind).makeOptional();

@@ -1,4 +1,4 @@
-/** Places each route's rules at the listeners that it is attached to, and computes the routes' statuses. Pure. */
+/** Assigns each route's rules to the listeners that the route is attached to, and computes the routes' statuses. */
 
 import { hostTakenReason } from "../../additions/wherry_api/networking/host_record.ts";
 import type { Gateway } from "../../kinds/gateway/gateway.ts";
@@ -25,7 +25,7 @@ import { grpcRules, httpRules, type ParsedRules, streamRules } from "./rules.ts"
 export interface RouteReport {
   readonly kind: AttachedRoute["kind"];
   readonly route: Observed<Route<unknown>>;
-  /** Only the Gateways that Wherry serves, and their ListenerSets. */
+  /** The status for each parent. Only the Gateways that Wherry serves, and their ListenerSets, are included. */
   readonly parents: readonly {
     readonly parentRef: DeepReadonly<ParentRef>;
     readonly conditions: readonly GatewayCondition[];
@@ -34,7 +34,10 @@ export interface RouteReport {
 
 type Parent = AttachedRoute["parents"][number];
 
-/** Routes must be added in their order of precedence, and HTTPRoutes and GRPCRoutes before TLSRoutes. */
+/**
+ * Collects the rules for each listener and host. Add routes in order of precedence, and add HTTPRoutes and GRPCRoutes
+ * before TLSRoutes.
+ */
 export class Placements {
   readonly routes: ListenerRoute[] = [];
   readonly streams: ListenerStream[] = [];
@@ -42,7 +45,7 @@ export class Placements {
   readonly #attached = new Map<LiveListener, Set<string>>();
   /** The hosts of the HTTP routes, as "NODE-PORT HOST". */
   readonly #httpHosts = new Set<string>();
-  /** The UID of the route that gets the traffic, by "LISTENER DECLARED-HOST". */
+  /** The UID of the TLS, TCP or UDP route that gets the traffic, keyed by "LISTENER DECLARED-HOST". */
   readonly #streamOwners = new Map<string, string>();
   readonly #objects: GatewayObjects;
   readonly #owners: HostOwners;
@@ -65,7 +68,7 @@ export class Placements {
       parentRef: parent.parentRef,
       conditions: this.#place(attached, parent),
     }));
-    // The cast is sound, because the type of the rules does not matter for the status.
+    // Safe cast: the type of the rules does not matter for the status.
     return { kind: attached.kind, route: attached.route as Observed<Route<unknown>>, parents };
   }
 
@@ -120,9 +123,12 @@ export class Placements {
     ];
   }
 
-  /** The claim of another namespace that a rule without a host would take requests from. */
+  /**
+   * For a rule without a host, returns the path claim of another namespace whose requests the rule would capture, if
+   * there is one. See owners/hostless_paths.ts.
+   */
   #foreignPath(namespace: string, { gateway, nodePort: port }: LiveListener, { path }: HttpRoute): string | undefined {
-    // A Gateway with a dedicated address shares its port with no other.
+    // With an address pool, each Gateway has a dedicated address, so its paths cannot conflict with another Gateway's.
     if (this.#objects.hasAddressPool || port === undefined) return undefined;
     if (path.type !== "regex" && isChallengePath(path.value)) return undefined;
     const claim = pathClaim(path.value, port);
@@ -137,7 +143,8 @@ export class Placements {
     if (!this.#owners.allows(namespace, host, id))
       return { reason: hostTakenReason, message: this.#owners.rejectionMessage(namespace, host) };
     if (kind !== "TLSRoute") return undefined;
-    // The TLSRoute would bypass their access control.
+    // Reject a TLSRoute for a host that an Ingress or HTTP route serves over HTTPS, because it would bypass their
+    // access control.
     const isHttps =
       this.#httpHosts.has(`${nodePort} ${host}`) || (nodePort === 443 && this.#objects.ingressTlsHosts?.has(host));
     if (!isHttps) return undefined;
@@ -147,7 +154,7 @@ export class Placements {
     };
   }
 
-  /** Without a listener, only the `problems` of the result are meaningful. */
+  /** Parses the route's rules for a listener. Without a listener, only the `problems` of the result are meaningful. */
   #read(attached: AttachedRoute, listener?: LiveListener): ParsedRules {
     const isOpaque = listener === undefined || listener.nodePort === undefined || listener.isPassthrough;
     const tlsFor = (target: PolicyTarget) => {

@@ -4,11 +4,11 @@ import { type HostOwners, namespaceOfRoute } from "../owners/host_owners.ts";
 import { coversHost } from "./attachment.ts";
 import type { LiveListener } from "./listeners.ts";
 
-/** A route at a listener, for one of the hosts that they have in common. */
+/** The assignment of a route to a listener, for one hostname that both match. */
 export interface Placement {
   readonly listener: LiveListener;
   readonly host: string;
-  /** The route's own hostname that matched `host`. A more specific one has precedence. */
+  /** The hostname in the route's spec that matched `host`. A more specific hostname takes precedence. */
   readonly declaredHost: string;
 }
 
@@ -26,8 +26,9 @@ const width = (host: string) => (host === "" ? 2 : host.startsWith("*.") ? 1 : 0
 export const bySpecificity = (a: string, b: string) => width(a) - width(b) || b.length - a.length;
 
 /**
- * For each Gateway, the listener whose hostname matches `name` best. The wildcard of another namespace's ListenerSet is
- * ignored for a host that it may not serve, because it would hide the owner's routes.
+ * Returns, for each Gateway, the listener whose hostname best matches `name`. A wildcard listener from another
+ * namespace's ListenerSet is skipped if that namespace may not serve the host, because the listener would hide the host
+ * owner's routes.
  */
 function bestListeners(listeners: readonly LiveListener[], name: string, owners: HostOwners): Set<LiveListener> {
   const bestOf = new Map<string, LiveListener>();
@@ -43,8 +44,8 @@ function bestListeners(listeners: readonly LiveListener[], name: string, owners:
 }
 
 /**
- * The hosts of one port. For each host, only a Gateway's best-matching listener applies. Gateways share the node's
- * address, so their routes are merged into one table. `placed` has the older routes first.
+ * Builds the per-host routing tables for one port. For each host, only a Gateway's best-matching listener applies.
+ * Gateways share the node's address, so their routes are merged into one table. `placed` must be sorted oldest first.
  */
 export function gatewayHosts(
   listeners: readonly LiveListener[],
@@ -60,7 +61,8 @@ export function gatewayHosts(
     placed.filter((placement) => !isBroad(placement)),
     ({ host }) => host,
   );
-  // Hosts without routes here are included, so that a table with another namespace's routes does not serve them.
+  // Also consider owned hosts that have no routes on this port. They get a table of their own if their requests would
+  // otherwise fall through to another namespace's wildcard routes.
   return [...new Set([...names, ...owners.hosts()])].sort().flatMap((name) => {
     const applicable = bestListeners(httpListeners, name, owners);
     const covering = [...(exact.get(name) ?? []), ...broad].filter(
@@ -83,8 +85,8 @@ const byPrecedence = (a: Placement, b: Placement) =>
   bySpecificity(a.host, b.host) || bySpecificity(a.declaredHost, b.declaredHost);
 
 /**
- * The TLSRoutes of one port. `placed` has the older routes first. The table also lists the names that a wildcard's
- * route must not get: those of other listeners, and those of other namespaces.
+ * Builds the SNI table for one port's TLSRoutes. `placed` must be sorted oldest first. The table also has entries for
+ * the hostnames of other listeners and namespaces, so that a wildcard route does not capture them.
  */
 export function tlsRoutesOf(
   listeners: readonly LiveListener[],

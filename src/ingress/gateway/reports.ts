@@ -35,7 +35,7 @@ export interface GatewayReport extends ParentReport {
 export interface ReportSources {
   attachedRoutes(listener: LiveListener): number;
   portProblem(listener: LiveListener): PortProblem | undefined;
-  /** Why the certificate for backends cannot be used. */
+  /** Why the client certificate that the Gateway presents to backends cannot be used. */
   readonly clientCertificateProblem: GatewayCondition | undefined;
 }
 
@@ -81,7 +81,10 @@ export function gatewayReport({ gateway, sets, listeners }: ServedGateway, sourc
   };
 }
 
-/** A condition that is present only while it is true. */
+/**
+ * The type of the condition that warns that clients without a valid certificate are admitted. It is omitted instead of
+ * being set to False.
+ */
 export const insecureValidation = "InsecureFrontendValidationMode";
 
 const isPending = ({ conditions }: ListenerReport) => conditions.some(({ reason }) => reason === "Pending");

@@ -14,9 +14,9 @@ import { falseCondition, type GatewayCondition, type GatewayObjects, trueConditi
 export interface ParsedRules {
   /** The routes of an HTTPRoute or a GRPCRoute. */
   readonly routes: readonly HttpRoute[];
-  /** The backends of the other route kinds. An invalid reference keeps its weight, and has no endpoints. */
+  /** The backends of a TLSRoute, TCPRoute or UDPRoute. An invalid reference keeps its weight, and has no endpoints. */
   readonly backends: readonly HttpBackend[];
-  /** The problems with its references and filters. */
+  /** The problems with the route's references and filters. */
   readonly problems: readonly GatewayCondition[];
 }
 
@@ -26,7 +26,10 @@ type TlsFor = ReferringRoute["tlsFor"];
 
 /** The delay between retries if the rule specifies none. */
 const defaultBackoffMs = 25;
-/** The API sets no limit, so one request could otherwise load a failing backend for as long as its client waits. */
+/**
+ * The maximum number of retries. The Gateway API sets no limit, so one request could otherwise keep hitting a failing
+ * backend for as long as its client waits.
+ */
 const maxRetries = 10;
 
 /** A backend with an unsupported filter responds with 500, rather than being served without that filter. */
@@ -117,7 +120,7 @@ function retryPolicyOf({ attempts = 1, codes = [], backoff }: NonNullable<Rule["
   return { attempts: Math.min(attempts, maxRetries), codes, backoffMs };
 }
 
-/** A regular expression that cannot be used matches no request. */
+/** Returns a condition for each regular expression that cannot be used. Such an expression matches no request. */
 function regexProblems({ path, headers = [], query = [] }: Matched): GatewayCondition[] {
   return [path, ...headers, ...query].flatMap((match) => {
     if (match.type !== "regex") return [];
@@ -148,7 +151,7 @@ function pathMatch(type = "PathPrefix", value: string): HttpPathMatch {
   return { type: "prefix", value: value.replace(/(?<=.)\/+$/, "") };
 }
 
-/** A gRPC call is a POST to /package.Service/Method. */
+/** Converts a gRPC match to an HTTP match. A gRPC call is a POST to /package.Service/Method. */
 function grpcMatch({ method: methodMatch = {}, headers }: DeepReadonly<GrpcRouteMatch>): Matched {
   const { type, service, method } = methodMatch;
   const path = (): HttpPathMatch => {
@@ -163,7 +166,7 @@ function grpcMatch({ method: methodMatch = {}, headers }: DeepReadonly<GrpcRoute
   return { path: path(), ...(headers?.length ? { headers: valueMatches(headers, true) } : {}) };
 }
 
-/** If several matches have the same name, the first one applies. */
+/** Converts header or query matches. If several have the same name, only the first applies. */
 function valueMatches(matches: readonly DeepReadonly<ValueMatch>[], inLowerCase: boolean): HttpValueMatch[] {
   const found = new Map<string, HttpValueMatch>();
   for (const { name: written, type, value } of matches) {

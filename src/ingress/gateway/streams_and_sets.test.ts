@@ -66,7 +66,8 @@ function translate(objects: Partial<GatewayObjects>, ingressHosts: string[] = []
     configMap: (_namespace, name) => (name === "ca" ? ca : undefined),
     ...objects,
   };
-  // This marker record ends the upgrade phase, in which namespaces keep the hosts that they shared before.
+  // Write the marker record, which ends the upgrade phase. Without it, namespaces would keep sharing hosts as they did
+  // in earlier releases.
   const annotations = { [hostRecordAnnotation]: formatHostRecord("uid", new Map()) };
   const marker = stored<Namespace>({ metadata: { name: markerNamespace, uid: "uid", annotations } });
   return gatewayRoutes(all, new HostOwners(gatewayClaims(all), [marker]), ingressHosts);
@@ -100,24 +101,27 @@ test("the oldest TCPRoute gets a listener's traffic, and a UDPRoute needs a UDP 
   expect(found.gateways[0]?.listeners.map(failures)).toEqual(["", "", "ProtocolConflict,ProtocolConflict"]);
 });
 
-test.each(["TCPRoute", "TLSRoute", "HTTPRoute"])("a grant for %s opens another namespace only to that kind", (kind) => {
-  const grant = stored<ReferenceGrant>({
-    metadata: { namespace: "bank", name: "grant" },
-    spec: {
-      from: [{ group: "gateway.networking.k8s.io", kind, namespace: "shop" }],
-      to: [{ group: "", kind: "Service" }],
-    },
-  });
-  const route = () => [routeOf("shop", { namespace: "bank", name: "db", port: 80 }, ["db.test"])];
-  const gateways = [gatewayOf("shop", [passthrough, { port: 5432, protocol: "TCP" }])];
-  const found = translate({ gateways, grants: [grant], tlsRoutes: route(), tcpRoutes: route() });
-  const isGranted = [kind === "TLSRoute", kind === "TCPRoute"];
-  expect(routeFailures(found)).toEqual(isGranted.map((is) => (is ? "" : "RefNotPermitted")));
-  const backends = [found.listeners[0]?.tlsRoutes?.[0]?.backends[0], found.forwardedPorts[0]?.backends[0]];
-  expect(backends.map((item) => item?.endpoints.length === 1)).toEqual(isGranted);
-});
+test.each(["TCPRoute", "TLSRoute", "HTTPRoute"])(
+  "a ReferenceGrant for %s allows cross-namespace references only from that kind",
+  (kind) => {
+    const grant = stored<ReferenceGrant>({
+      metadata: { namespace: "bank", name: "grant" },
+      spec: {
+        from: [{ group: "gateway.networking.k8s.io", kind, namespace: "shop" }],
+        to: [{ group: "", kind: "Service" }],
+      },
+    });
+    const route = () => [routeOf("shop", { namespace: "bank", name: "db", port: 80 }, ["db.test"])];
+    const gateways = [gatewayOf("shop", [passthrough, { port: 5432, protocol: "TCP" }])];
+    const found = translate({ gateways, grants: [grant], tlsRoutes: route(), tcpRoutes: route() });
+    const isGranted = [kind === "TLSRoute", kind === "TCPRoute"];
+    expect(routeFailures(found)).toEqual(isGranted.map((is) => (is ? "" : "RefNotPermitted")));
+    const backends = [found.listeners[0]?.tlsRoutes?.[0]?.backends[0], found.forwardedPorts[0]?.backends[0]];
+    expect(backends.map((item) => item?.endpoints.length === 1)).toEqual(isGranted);
+  },
+);
 
-test("a TLSRoute gets neither another namespace's host nor one that is served with HTTPS, even by a wildcard", () => {
+test("a TLSRoute cannot capture another namespace's host or an HTTPS host, even with a wildcard", () => {
   const found = translate(
     {
       gateways: [
@@ -143,7 +147,7 @@ test("a TLSRoute gets neither another namespace's host nor one that is served wi
   expect(routeFailures(found).map(Boolean)).toEqual([false, true, false, true]);
 });
 
-test("a ListenerSet needs the Gateway's permission, and takes no port or host that is in use", () => {
+test("a ListenerSet must be allowed by the Gateway, and cannot take a port or host that is in use", () => {
   const allowedListeners = { namespaces: { from: "Selector", selector: { matchLabels: { name: "team" } } } };
   const owned = gatewayOf("bank", [{ hostname: "bank.test" }]);
   const found = translate({
@@ -174,7 +178,7 @@ test("a ListenerSet needs the Gateway's permission, and takes no port or host th
   expect(responses).toEqual(["team", "404", "404", "404"]);
 });
 
-test("a BackendTLSPolicy encrypts its Service's traffic, and an invalid one stops it", () => {
+test("a valid BackendTLSPolicy enables TLS to its Service, and an invalid policy blocks the traffic", () => {
   const policyOf = (service: string, caName: string) =>
     stored<BackendTLSPolicy>({
       metadata: { name: service },
@@ -213,7 +217,7 @@ test("a BackendTLSPolicy encrypts its Service's traffic, and an invalid one stop
   ]);
 });
 
-test("client validation guards every route of an HTTPS listener, which is not served without its CA", () => {
+test("client certificate validation applies to every route of an HTTPS listener and requires a valid CA", () => {
   const frontend = {
     default: { validation: { caCertificateRefs: caRef("ca") } },
     perPort: [{ port: 8443, tls: { validation: { caCertificateRefs: caRef("none") } } }],
@@ -247,7 +251,7 @@ test("a ListenerSet's wildcard does not hide the routes of another namespace's h
   expect(responses).toEqual(["shop", "team"]);
 });
 
-test("statuses name the nodes whose release does not verify certificates or serve a listener", () => {
+test("statuses list the nodes that run a release too old for a feature", () => {
   const frontend = { default: { validation: { caCertificateRefs: caRef("ca") } } };
   const spec = {
     targetRefs: [{ group: "", kind: "Service", name: "web" }],
@@ -270,7 +274,8 @@ test("statuses name the nodes whose release does not verify certificates or serv
 });
 
 test.each([true, false])("a Gateway does not get another Gateway's node port (pool: %p)", (hasAddressPool) => {
-  // With a pool, the Service of "team" is missing. Without one, "shop" has created a Service under that name itself.
+  // With a pool, the Service of Gateway "team" does not exist yet. Without a pool, namespace "shop" has created its own
+  // Service with the name that its Gateway's Service would have.
   const [shop, team] = [gatewayOf("shop", [{}]), gatewayOf("team", [{ port: 31000 }, { port: 8088 }])];
   const service = stored<Service>({ metadata: { name: "any" }, spec: { ports: [{ port: 80, nodePort: 31000 }] } });
   const cluster = clusterOf([]);
@@ -286,7 +291,7 @@ test.each([true, false])("a Gateway does not get another Gateway's node port (po
   expect(responses).toEqual(hasAddressPool ? ["31000 shop"] : ["31000 team", "8088 team"]);
 });
 
-test("with an address pool, routes without hostnames claim no paths of the nodes", () => {
+test("routes without hostnames claim no paths if there is an address pool", () => {
   const claimsOf = (hasAddressPool: boolean) =>
     gatewayClaims({
       hasAddressPool,

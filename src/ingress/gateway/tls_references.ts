@@ -24,7 +24,7 @@ function missingGrant(from: Referrer, kind: string, ref: Ref, objects: GatewayOb
   return falseCondition("ResolvedRefs", "RefNotPermitted", message);
 }
 
-/** `reason` is the condition's reason if the reference is invalid. */
+/** Resolves a reference to a TLS Secret. If the reference is invalid, returns a condition with `reason` instead. */
 export function resolveCertificate(
   from: Referrer,
   ref: Ref,
@@ -41,7 +41,10 @@ export function resolveCertificate(
   return "problem" in found ? falseCondition("ResolvedRefs", reason, `Secret "${name}" ${found.problem}`) : found;
 }
 
-/** `ca` is the PEM of the valid references, and "" if there is none. `problem` describes the first invalid one. */
+/**
+ * Resolves references to CA ConfigMaps. `ca` is the concatenated PEM of the valid references, or "" if there are none.
+ * `problem` describes the first invalid reference.
+ */
 export function resolveCas(
   from: Referrer,
   refs: readonly Ref[],
@@ -71,7 +74,7 @@ export function resolveCas(
   };
 }
 
-/** Parsed once for each version of a ConfigMap, because routes are translated at every change of an endpoint. */
+/** Caches the parsed CA for each version of a ConfigMap, because routes are recomputed whenever an endpoint changes. */
 const parsed = new WeakMap<Observed<ConfigMap>, string>();
 
 function caIn(configMap: Observed<ConfigMap>): string {

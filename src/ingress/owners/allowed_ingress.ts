@@ -7,13 +7,16 @@ import { pathClaim, staysInSegment } from "./hostless_paths.ts";
 export interface AllowedIngress {
   /** The Ingress without the rules for rejected hosts. Undefined if no rule is left. */
   readonly allowed: Observed<Ingress> | undefined;
-  /** Hosts, and the claims of paths without a host. */
+  /** The rejected hosts, and the rejected path claims of rules without a host (see hostless_paths.ts). */
   readonly rejectedRules: readonly string[];
-  /** Hosts that are named only for a certificate. */
+  /** The rejected hosts that appear only under `tls`. */
   readonly rejectedCertificates: readonly string[];
 }
 
-/** Removes the hosts of other namespaces before translation, so that none of the Ingress's settings reaches them. */
+/**
+ * Removes the rules for hosts that other namespaces own. This happens before translation, so that none of the Ingress's
+ * settings can affect those hosts.
+ */
 export function allowedIngress(ingress: Observed<Ingress>, owners: HostOwners): AllowedIngress {
   const { namespace = "" } = ingress.metadata;
   const { rules = [] } = ingress.spec;
@@ -40,7 +43,7 @@ export function allowedIngress(ingress: Observed<Ingress>, owners: HostOwners): 
   return {
     allowed: inRules.size === 0 ? ingress : reduced,
     rejectedRules: [...inRules],
-    // A wildcard certificate still serves the namespace's own hosts.
+    // Do not report wildcards, because a wildcard certificate is still served for the namespace's own hosts.
     rejectedCertificates: [...inTls.difference(inRules)].filter((host) => !host.startsWith("*.")),
   };
 }

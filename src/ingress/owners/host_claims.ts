@@ -66,8 +66,8 @@ function claimsOfIngress(ingress: Observed<Ingress>): HostClaim[] {
 }
 
 /**
- * A listener's hostname is claimed by its Gateway or ListenerSet. A narrower hostname is claimed by the route that
- * names it.
+ * Returns the hostname claims of Gateway API objects. A listener's hostname is claimed by its Gateway or ListenerSet. A
+ * narrower hostname is claimed by the route that specifies it.
  */
 export function gatewayClaims(objects: Omit<GatewayObjects, "service" | "slices" | "secret">): HostClaim[] {
   const unresolved = { ...objects, service: () => undefined, slices: () => [], secret: () => undefined };
@@ -84,7 +84,8 @@ export function gatewayClaims(objects: Omit<GatewayObjects, "service" | "slices"
       for (const host of hosts) {
         const kind = host === listener.hostname ? "secondary" : "route";
         claims.push({ ...claim(host, kind), isDeep: true, listener: listener.id });
-        // All listeners of a Gateway share its paths, so that a redirect to HTTPS does not reserve them.
+        // Attribute path claims to the Gateway instead of the listener. Otherwise a redirect to HTTPS on one listener
+        // would reserve the paths against routes on the Gateway's other listeners.
         for (const path of host === "" && !objects.hasAddressPool ? pathsOf(attached, unresolved) : [])
           claims.push({ ...claim(pathClaim(path, listener.port), "route"), listener: listener.gateway.metadata.uid });
       }

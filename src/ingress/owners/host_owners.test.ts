@@ -33,7 +33,10 @@ const host = "shop.example.com";
 const share = (value: string) => ({ [shareHostsAnnotation]: value });
 const canary = nginxAnnotations({ canary: "true", "canary-weight": "100" });
 
-/** Each namespace's Service has the namespace's name. */
+/**
+ * A fake cluster. Each namespace's backend Service is named after the namespace, so a response shows which namespace
+ * served it.
+ */
 class Cluster {
   readonly ingresses = new Map<string, Observed<Ingress>>();
   readonly gateways: Observed<Gateway>[] = [];
@@ -43,12 +46,14 @@ class Cluster {
     stored<Namespace>({ metadata: { name } }),
   );
 
-  /** Writes the initial records, unless the cluster is being upgraded. */
+  /** Writes the initial host ownership records, unless the test simulates an upgrade from a release without them. */
   constructor(isUpgrade = false) {
     if (!isUpgrade) this.record();
   }
 
-  /** The thief's objects are the oldest. */
+  /**
+   * Builds an object's metadata. Objects in the namespace "thief" are backdated, so that they are always the oldest.
+   */
   #metadata(namespace: string) {
     return { namespace, ...(namespace === "thief" && { creationTimestamp: "2000-01-01T00:00:00Z" }) };
   }
@@ -87,7 +92,7 @@ class Cluster {
     return this;
   }
 
-  /** Returns the PEM of a new Secret "tls". */
+  /** Creates a Secret named "tls" with a new certificate, and returns the certificate's PEM. */
   certificate(namespace: string, name: string): string {
     const secret = certificateSecret("tls", name);
     this.secrets.push({ ...secret, metadata: { ...secret.metadata, namespace } });
@@ -191,7 +196,7 @@ describe("an older object of another namespace does not change the owner's route
   });
 });
 
-test("a rejection names the owner's namespace and the next step, and the Ingress's other hosts are served", () => {
+test("a rejected host gets an event that names its owner, and the Ingress's other hosts are still served", () => {
   const cluster = new Cluster().put("shop", [`${host}/`], {}, "secret-name").record();
   cluster.put("blog", [`${host}/blog`, "blog.test/"]).expect({ [`${host}/blog`]: "shop", "blog.test/": "blog" });
   expect(cluster.translate().ingresses.findings.map(({ reason, message }) => `${reason}: ${message}`)).toEqual([
@@ -199,7 +204,7 @@ test("a rejection names the owner's namespace and the next step, and the Ingress
   ]);
 });
 
-test("the owner allows and revokes guests, and its paths come first", () => {
+test("the owner of a host can share it with other namespaces and revoke that access", () => {
   const cluster = new Cluster().put("shop", [`${host}/`], { annotations: share("blog, thief") }).record();
   cluster
     .put("blog", [`${host}/blog`])
@@ -208,7 +213,7 @@ test("the owner allows and revokes guests, and its paths come first", () => {
   cluster.put("shop", [`${host}/`]).expect({ [`${host}/blog`]: "shop" });
 });
 
-test("a guest's host-wide annotations stay in its namespace, and the owner's apply to the guest", () => {
+test("host-wide annotations affect other namespaces only if they come from the host's owner", () => {
   const responses = { [`${host}/`]: "shop", [`${host}/blog`]: "503" };
   for (const annotations of [
     nginxAnnotations({ "auth-tls-secret": "none" }),
@@ -220,12 +225,12 @@ test("a guest's host-wide annotations stay in its namespace, and the owner's app
       .expect(responses);
     cluster.put("blog", [`${host}/blog`]).put("shop", [`${host}/`], { annotations: { ...annotations, ...share("*") } });
     cluster.expect({ ...responses, [`${host}/`]: "503" });
-    // Rules without a host have no common owner, so there the annotations never leave their namespace.
+    // Rules without a host have no single owner, so their annotations never affect another namespace.
     new Cluster().put("shop", ["/"]).put("thief", ["/x"], { annotations }).expect({ "any/": "shop", "any/x": "503" });
   }
 });
 
-test("a canary of another namespace needs the owner's annotation", () => {
+test("a canary in another namespace applies only if the owner shares the host", () => {
   const backends = (cluster: Cluster) => routeFor(cluster.translate().plain, host, "/")?.backends.length;
   const cluster = new Cluster(true)
     .put("shop", [`${host}/`])
@@ -236,7 +241,7 @@ test("a canary of another namespace needs the owner's annotation", () => {
   expect(backends(new Cluster().put("shop", ["/"]).put("thief", ["/"], { annotations: canary }))).toBe(1);
 });
 
-test("an upgrade preserves existing sharing, until the owner lists its guests", () => {
+test("an upgrade preserves existing host sharing until the owner sets the sharing annotation", () => {
   const cluster = new Cluster(true).put("shop", [`${host}/app`]).put("blog", [`${host}/blog`]);
   cluster.put("infra", ["*.example.com/status"], { defaultBackend: "infra" });
   const responses = {
@@ -261,7 +266,7 @@ test("an upgrade preserves existing sharing, until the owner lists its guests", 
     .expect({ [`${host}/blog`]: "404", [`${host}/x`]: "404" });
 });
 
-test("a host stays reserved while its owner re-creates its Ingress, and moves once it is released", () => {
+test("a host stays reserved for its owner until it is released", () => {
   const cluster = new Cluster()
     .put("shop", [`${host}/`])
     .record()
@@ -280,7 +285,7 @@ test("a host stays reserved while its owner re-creates its Ingress, and moves on
   cluster.put("shop", [`${host}/`]).expect({ [`${host}/`]: "blog" });
 });
 
-test("guests are served while the owner re-creates its Ingress, and no other namespace gets the host meanwhile", () => {
+test("a shared host stays reserved and keeps serving other namespaces while the owner re-creates its Ingress", () => {
   const cluster = new Cluster().put("shop", [`${host}/`], { annotations: share("blog") }).record();
   cluster
     .put("blog", [`${host}/blog`])
@@ -300,7 +305,7 @@ test("guests are served while the owner re-creates its Ingress, and no other nam
   cluster.expect({ [`${host}/`]: "404", [`${host}/blog`]: "blog" });
 });
 
-test("a copied record gives a namespace no rights, but it still gets a free host", () => {
+test("an ownership record copied to a re-created namespace grants no rights", () => {
   const cluster = new Cluster(true)
     .put("shop", [`${host}/`])
     .put("blog", [`${host}/blog`, "blog.test/"])
@@ -344,7 +349,7 @@ test("a rejected listener and a rejected route report the owner in their status"
   expect(routes[0]?.parents[0]?.conditions[0]).toMatchObject(rejection);
 });
 
-test("a namespace's route limit drops only its own largest Ingresses, and exposes no guarded path", () => {
+test("the route limit drops a namespace's largest Ingresses without exposing their protected paths", () => {
   const many = (count: number, text: (at: number) => string) => Array.from({ length: count }, (_, at) => text(at));
   const cluster = new Cluster().put("shop", [`${host}/`]).put("thief", ["thief.test/"]);
   cluster.put("thief", [...many(101, (at) => `h${at}.test/`), ...many(100, (at) => `/p${at}`)], {}, "product");
@@ -363,7 +368,7 @@ test("a namespace's route limit drops only its own largest Ingresses, and expose
   ]);
 });
 
-test("paths without a host belong to the first namespace, by their first segment", () => {
+test("a path without a host belongs to the first namespace that uses its first segment", () => {
   const cluster = new Cluster().put("shop", ["/app"]).record();
   cluster
     .put("thief", ["/app", "/app/login", "/own"])
@@ -397,25 +402,25 @@ test("the events for a rejected HTTP-01 solver and a narrowed wildcard certifica
   expect(messages(cluster)).toContain('*.example.com would cover a host of namespace "shop"');
 });
 
-describe("HTTPRoutes without hostnames own their paths as Ingress rules do", () => {
+describe("path ownership for HTTPRoutes without hostnames", () => {
   const ownGateway = (cluster: Cluster, namespace: string, path: string, port?: number) =>
     cluster.gateway(namespace, undefined, port).route(namespace, namespace, path).record();
 
-  test("against an Ingress, in either order", () => {
+  test("the first namespace keeps its path, whether it uses an Ingress or an HTTPRoute", () => {
     const cluster = ownGateway(new Cluster().put("shop", ["/app"]).record(), "thief", "/app/login");
     cluster.expect({ "ip/app/login": "shop" });
     expect(cluster.translate().gatewayResult.routes[0]?.parents[0]?.conditions[0]).toMatchObject({ status: "False" });
     ownGateway(new Cluster(), "shop", "/app").put("thief", ["/app/login"]).expect({ "ip/app/login": "shop" });
   });
 
-  test("against another Gateway on the same port, but not on another", () => {
+  test("Gateways compete for a path only if they use the same port", () => {
     const cluster = ownGateway(ownGateway(new Cluster(), "shop", "/", 8080), "thief", "/login", 8080);
     ownGateway(cluster, "blog", "/").expect({ "ip/login": "blog" });
     const hosts = cluster.translate().state.listeners.find(({ port }) => port === 8080)?.hosts ?? [];
     expect(responseFor(hosts, "ip", "/login")).toBe("shop");
   });
 
-  test("the routes of one Gateway share them, and an upgrade keeps what was served", () => {
+  test("paths are shared between the routes of one Gateway, and between routes that predate an upgrade", () => {
     const both = { "ip/": "shop", "ip/blog": "blog" };
     new Cluster().gateway("infra").route("shop", "infra", "/").record().route("blog", "infra", "/blog").expect(both);
     new Cluster(true).put("shop", ["/"]).gateway("blog").route("blog", "blog", "/blog").expect(both);

@@ -1,4 +1,7 @@
-/** Decides which namespace owns each hostname, and which others may use it. Pure. DESIGN.md has the rules. */
+/**
+ * Decides which namespace owns each hostname, and which other namespaces (guests) may use it. The leader records each
+ * namespace's roles in an annotation on the Namespace. DESIGN.md has the rules.
+ */
 
 import {
   type HostRole,
@@ -13,13 +16,16 @@ import { describePathClaim, isPathClaim, isPathClaimOn, rootPathClaim } from "./
 /** An object's use of a hostname. */
 export interface HostClaim {
   readonly namespace: string;
-  /** In lower case. "" means every host. Its paths have owners (hostless_paths.ts). */
+  /** The hostname, in lower case. "" means every host, in which case ownership is per path (see hostless_paths.ts). */
   readonly host: string;
-  /** Among new claims, an earlier kind in this list wins. A certificate alone never owns a host. */
+  /**
+   * The kind of use. If a host has no recorded owner, the kind that comes first in `claimKinds` wins. A certificate
+   * alone never owns a host.
+   */
   readonly kind: (typeof claimKinds)[number];
-  /** Sorts the claims of older objects first. */
+  /** A sort key that puts the claims of older objects first. */
   readonly since: string;
-  /** A wildcard of the Gateway API, which matches more than one label. */
+  /** Set for a Gateway API claim, whose wildcard can match more than one label. */
   readonly isDeep?: boolean;
   /** Identifies the Gateway listener through which the host is served. For a path, it identifies the Gateway. */
   readonly listener?: string;
@@ -31,19 +37,28 @@ const claimKinds = ["console", "route", "secondary", "certificate"] as const;
 /** The default backend for unknown hosts is claimed and recorded like a host with this name. */
 export const defaultBackendClaim = "(default backend)";
 
-/** Its record is written last, and shows that the sharing of an earlier release has been recorded. */
+/**
+ * The namespace whose record is written last. That record therefore shows that the host sharing from an earlier release
+ * has been fully recorded.
+ */
 export const markerNamespace = "kube-system";
 
 interface Ownership {
   readonly owner: string;
   readonly isDeep: boolean;
-  /** The listeners through which the owner serves the host. Any namespace that they admit may use the host there. */
+  /**
+   * The listeners through which the owner serves the host. Any namespace that such a listener admits may use the host
+   * on that listener.
+   */
   readonly listeners: ReadonlySet<string>;
-  /** Undefined if the owner has not listed its guests. */
+  /** The namespaces listed in the owner's sharing annotation. Undefined if the owner has no such annotation. */
   readonly sharedWith: ReadonlySet<string> | undefined;
-  /** The roles that namespaces keep without the owner's permission, by namespace. */
+  /**
+   * The roles that other namespaces retain without the owner's permission, such as from before an upgrade, keyed by
+   * namespace.
+   */
   readonly inherited: Map<string, HostRole>;
-  /** The recorded owner, if it does not use the host now and `owner` acts for it. */
+  /** The recorded owner, if it does not currently use the host. `owner` may then be a guest that stands in for it. */
   readonly absentOwner: string | undefined;
 }
 
@@ -56,7 +71,7 @@ export class HostOwners {
   readonly #unused = new Set<string>();
   readonly #claims: ReadonlyMap<string, readonly HostClaim[]>;
 
-  /** The order of the input does not matter. */
+  /** Computes ownership from the claims and the namespaces' records. The order of the input does not matter. */
   constructor(claims: readonly HostClaim[], namespaces: readonly Observed<Namespace>[]) {
     const rank = ({ kind }: HostClaim) => claimKinds.indexOf(kind);
     const inOrder = claims.toSorted((a, b) => rank(a) - rank(b) || compareText(a.since, b.since));
@@ -83,7 +98,7 @@ export class HostOwners {
     return this.#unused;
   }
 
-  /** A host that a certificate for `wildcard` would be valid for, and that `namespace` must not serve. */
+  /** Finds a host that a certificate for `wildcard` would cover, but that `namespace` must not serve. */
   foreignHostUnder(namespace: string, wildcard: string): string | undefined {
     if (!wildcard.startsWith("*.")) return undefined;
     return this.hostsUnder(wildcard).find((host) => !this.reaches(namespace, host));
@@ -93,14 +108,17 @@ export class HostOwners {
     return this.hosts().filter((host) => host !== wildcard && wildcardsOver(host)[0] === wildcard);
   }
 
-  /** The claim of a path without a host that a regular expression of `namespace` must not match. */
+  /**
+   * Finds a path claim on the port that belongs to another namespace. A host-less regular expression in `namespace`
+   * must not match such a path.
+   */
   foreignPath(namespace: string, port = 80, listener?: string): string | undefined {
     return [...this.#byHost.keys()].find(
       (name) => isPathClaimOn(name, port) && !this.reaches(namespace, name, listener),
     );
   }
 
-  /** The namespace that owns `host`, or else a wildcard that covers it. */
+  /** Returns the namespace that owns `host`, or else the namespace that owns a wildcard covering it. */
   ownerOf(host: string): string | undefined {
     return this.#ownership(host)?.owner;
   }
@@ -173,7 +191,7 @@ export class HostOwners {
     if (sharedWith !== undefined) return;
     for (const [other, role] of recorded) {
       if (role === "kept" || role === "fallback") inherited.set(other, role);
-      // The owner's annotation disappeared with its last object, which must not take its guests down.
+      // The owner has no objects left, so its sharing annotation is gone too. Keep serving its guests anyway.
       else if (role === "guest" && holder === undefined) inherited.set(other, "kept");
     }
   }
@@ -193,7 +211,10 @@ export class HostOwners {
     return ownership;
   }
 
-  /** Before the first records, every namespace keeps what an earlier release served for it. */
+  /**
+   * Preserves the host sharing of an earlier release, so that every namespace keeps the routes that were served for it.
+   * Used only until the first records are written.
+   */
   #keepSharing(claims: readonly HostClaim[]): void {
     const grant = (host: string | undefined, namespace: string, role: HostRole) => {
       const found = host === undefined || host === defaultBackendClaim ? undefined : this.#byHost.get(host);
@@ -224,7 +245,10 @@ export class HostOwners {
     return this.#byHost.get(host) ?? this.#byHost.get(broader() ?? "");
   }
 
-  /** The closest wildcard that reserves `host`. One for a top-level domain, such as "*.com", reserves nothing. */
+  /**
+   * Returns the closest owned wildcard that reserves `host`. A wildcard for a top-level domain, such as "*.com",
+   * reserves nothing.
+   */
   #wildcardOver(host: string): string | undefined {
     return wildcardsOver(host).find((wildcard, at) => {
       const found = wildcard === host || !wildcard.includes(".", 2) ? undefined : this.#byHost.get(wildcard);
@@ -233,7 +257,7 @@ export class HostOwners {
   }
 }
 
-/** For "a.example.com": "*.example.com" and "*.com". */
+/** Lists the wildcards that cover a host, closest first. For "a.example.com", these are "*.example.com" and "*.com". */
 function wildcardsOver(host: string): string[] {
   return [...host.matchAll(/\./g)].map(({ index }) => `*${host.slice(index)}`);
 }

@@ -1,7 +1,7 @@
 /**
- * Rules without a host are owned by the first segment of their path. Each segment is claimed and recorded like a host,
- * and "/" like the wildcard over those hosts. Ports 80 and 443 share their claims, and every other port has its own.
- * Pure.
+ * Ownership of Ingress and Gateway rules that have no host. Such a rule claims the first segment of its path. The claim
+ * is encoded as a pseudo-hostname, so that it is recorded like any other host, and "/" is encoded as the wildcard that
+ * covers all segments. Ports 80 and 443 share their claims, and every other port has separate claims.
  */
 const suffix = ".no-host.(path)";
 

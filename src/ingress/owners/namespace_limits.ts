@@ -1,18 +1,27 @@
-/** Limits what one namespace adds to the routing tables, which every node rebuilds at each change. Pure. */
+/**
+ * Limits how many routes one namespace can add to the routing tables, because every node rebuilds the tables on each
+ * change.
+ */
 import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
 import { classify } from "../annotations/catalog.ts";
 
-/** The limit for a namespace's Ingresses, and separately for its Gateway API routes. */
+/** The maximum number of routes per namespace. Ingresses and Gateway API routes are counted separately. */
 export const maxRoutes = 10_000;
-/** Each route has a copy of its Ingress's settings, so it counts once more for every 2 KiB of annotations. */
+/**
+ * A route counts as one extra route for every 2 KiB of annotations, because each route holds a copy of its Ingress's
+ * settings.
+ */
 const bytesPerRoute = 2048;
 
 export const limitMessage =
   `a namespace can have ${maxRoutes} routes, and this one has more. A rule without a host counts once for each ` +
   "host of the namespace. Remove rules, or move some hosts to another namespace";
 
-/** Counts routes. One without a host or with a wildcard is copied into the table of each host that it covers. */
+/**
+ * Counts a namespace's routes. A route without a host, or with a wildcard, counts once per host, because it is copied
+ * into each host's table.
+ */
 export class RouteCount {
   readonly #hosts = new Set<string>();
   #exact = 0;
@@ -33,7 +42,10 @@ export class RouteCount {
   }
 }
 
-/** The Ingresses that are not served because of the limit. The smaller and then the older ones are served first. */
+/**
+ * Returns the Ingresses that are not served because of the limit. Smaller Ingresses are served first, with ties going
+ * to the older Ingress.
+ */
 export function oversizedIngresses(served: readonly Observed<Ingress>[]): ReadonlySet<Observed<Ingress>> {
   const oversized = new Set<Observed<Ingress>>();
   for (const ingresses of Map.groupBy(served, ({ metadata }) => metadata.namespace).values()) {
@@ -41,7 +53,8 @@ export function oversizedIngresses(served: readonly Observed<Ingress>[]): Readon
     const sizes = ingresses.map(sizeOf).sort((a, b) => a.total - b.total || (a.since < b.since ? -1 : 1));
     const dropped = sizes.filter(({ rules }) => !count.tryAdd(rules));
     for (const { ingress } of dropped) oversized.add(ingress);
-    // The namespace's other routes must not serve a path whose access control was left out.
+    // If a dropped Ingress had access control, also drop the Ingresses that overlap its hosts. They could otherwise
+    // serve its paths unprotected.
     const guarded = new Set(
       dropped.flatMap(({ rules, hasGuards }) => (hasGuards ? rules.map(({ host }) => host) : [])),
     );
@@ -74,7 +87,7 @@ function sizeOf(ingress: Observed<Ingress>): Size {
     routes: http?.paths.reduce((sum, { path }) => sum + weight(path), 0) ?? weight(),
   }));
   if (spec.defaultBackend !== undefined) rules.push({ host: "", routes: weight() });
-  // Each Secret is watched by every node.
+  // TLS entries count as four routes each, because every node watches each Secret.
   if (spec.tls?.length) rules.push({ host: `(tls of ${metadata.name})`, routes: spec.tls.length * 4 });
   const size = {
     ingress,

@@ -10,7 +10,7 @@ import { onSpecChange } from "../spec_changes.ts";
 import { gatewayClaims, ingressClaims } from "./host_claims.ts";
 import { HostOwners } from "./host_owners.ts";
 
-/** Watches the objects that name hosts, and the records of their owners. */
+/** Watches the objects that use hostnames, and the ownership records on Namespaces. */
 export class ObservedHosts {
   readonly ingresses: Informer<Ingress>;
   readonly classes: Informer<IngressClass>;
@@ -42,7 +42,10 @@ export class ObservedHosts {
     );
   }
 
-  /** With an address pool, Gateways claim no paths. The owners of hosts are the same either way. */
+  /**
+   * Returns the current ownership. `hasAddressPool` affects only paths, not hostnames: with an address pool, Gateways
+   * claim no paths.
+   */
   owners(hasAddressPool = false): HostOwners {
     if (hasAddressPool !== this.#hadAddressPool) this.#owners = undefined;
     this.#hadAddressPool = hasAddressPool;

@@ -8,7 +8,10 @@ export interface OfferedCertificate extends HttpCertificate {
   readonly listener?: string;
 }
 
-/** The owner's certificate wins, and then the first offer. Exact names come before wildcards in the result. */
+/**
+ * Chooses a certificate for each host: the one from the namespace that owns the host, or else the first permitted
+ * offer. In the result, exact names come before wildcards.
+ */
 export function ownedCertificates(offers: readonly OfferedCertificate[], owners: HostOwners): HttpCertificate[] {
   const byHost = new Map<string, OfferedCertificate[]>();
   for (const offer of offers)
@@ -25,7 +28,8 @@ export function ownedCertificates(offers: readonly OfferedCertificate[], owners:
     const offer = best(host, candidates);
     if (offer !== undefined) chosen.set(host, offer);
   }
-  // Namespaces can offer the same wildcard. Each host then gets its own namespace's certificate.
+  // Several namespaces can offer the same wildcard. Each host then gets the certificate from the namespace that owns
+  // it.
   for (const host of owners.hosts()) {
     const wildcard = host.replace(/^[^.]+/, "*");
     const offer = chosen.has(host) ? undefined : best(host, byHost.get(wildcard));

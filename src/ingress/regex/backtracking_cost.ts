@@ -1,9 +1,9 @@
 import type { RegexNode } from "./pcre_parser.ts";
 
 interface Cost {
-  /** Steps to try every way in which the node can match at one position. */
+  /** The number of steps needed to try every possible match of the node at one position. */
   readonly steps: number;
-  /** How many such ways there are. Whatever follows the node is tried once for each. */
+  /** The number of possible matches. The rest of the pattern is tried once for each match. */
   readonly ways: number;
 }
 
@@ -14,7 +14,10 @@ export function backtrackingSteps(root: RegexNode, length: number): number {
   return costOf(withoutGreedyTail(root), length).steps;
 }
 
-/** Nothing can fail after a final `.*`, so the engine never backtracks into it. */
+/**
+ * Reduces a trailing repeat such as `.*` to its minimum. Nothing after it can fail, so the engine never backtracks into
+ * it.
+ */
 function withoutGreedyTail(node: RegexNode): RegexNode {
   if (node.kind === "repeat" && node.body.kind === "bytes") return { ...node, max: node.min };
   if (node.kind === "group") return { ...node, body: withoutGreedyTail(node.body) };

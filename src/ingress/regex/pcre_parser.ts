@@ -185,7 +185,7 @@ class Parser {
   #class(): RegexNode {
     const isNegated = this.#take(/^\^/) !== undefined;
     const members: number[] = [];
-    // A "]" that comes first is a member.
+    // A "]" in the first position is a literal, not the end of the class.
     do members.push(...this.#classMember());
     while (!this.#take(/^\]/));
     const bytes = this.#withBothCases(members);
@@ -207,7 +207,7 @@ class Parser {
     return allBytes.slice(from, to + 1);
   }
 
-  /** A literal or an escape: the bytes that it matches. */
+  /** Consumes a literal or an escape, and returns the bytes that it matches. */
   #character(): readonly number[] {
     const hex = this.#take(/^\\x(?:([0-9a-fA-F]{1,2})|\{([0-9a-fA-F]{1,2})\})/);
     if (hex !== undefined) return [Number.parseInt(hex[1] ?? hex[2] ?? "", 16)];
@@ -220,7 +220,10 @@ class Parser {
     return char === char.toLowerCase() ? bytesMatching(test) : complement(bytesMatching(test));
   }
 
-  /** Like PCRE without UTF mode, only ASCII letters have two cases. */
+  /**
+   * Adds the other case of each letter if case is ignored. As in PCRE without UTF mode, this applies only to ASCII
+   * letters.
+   */
   #withBothCases(bytes: readonly number[]): ReadonlySet<number> {
     if (!this.#flags.ignoreCase) return new Set(bytes);
     const isLetter = (byte: number) => (byte | 32) >= 97 && (byte | 32) <= 122;

@@ -8,9 +8,9 @@ export type Anchoring = "start" | "whole" | "anywhere";
 export interface RegexPlan {
   /** "native" is JavaScript's backtracking engine. "re2" runs in linear time, but has no lookaround. */
   readonly engine: "native" | "re2";
-  /** In the engine's syntax, anchored at the start. It needs no flags. */
+  /** The pattern in the engine's syntax, anchored at the start. It needs no flags. */
   readonly source: string;
-  /** The pattern must not be run on a longer input. */
+  /** The maximum input length. The pattern must not be run on a longer input. */
   readonly maxLength: number;
   readonly groupNames: ReadonlyMap<string, number>;
 }
@@ -18,12 +18,18 @@ export interface RegexPlan {
 /** nginx's limit for a request line and for a header. */
 const maxLength = 8192;
 const reducedLengths = [2048, 512, 256];
-/** About a millisecond. JavaScriptCore reports "no match" if it has to backtrack more often. */
+/**
+ * The maximum number of backtracking steps, which take about a millisecond. Beyond that, JavaScriptCore gives up and
+ * reports "no match".
+ */
 const maxSteps = 1_000_000;
 /** RE2's limit for counted repetition. */
 const maxRe2Size = 1000;
 
-/** The control plane uses the problem for events, and the proxy uses the plan. */
+/**
+ * Plans how to run a PCRE pattern safely, or returns why it cannot be used. The proxy runs the plan, and the control
+ * plane reports the problem in events.
+ */
 export function planRegex(
   pattern: string,
   anchoring: Anchoring,
@@ -66,7 +72,7 @@ function chooseEngine(root: RegexNode): Omit<RegexPlan, "groupNames"> {
   throw new RegexError("a request could make it backtrack for too long; use fewer repetitions, or no lookaround");
 }
 
-/** The size with counted repetitions written out. Infinite if RE2 cannot run the node. */
+/** The size of the pattern with counted repetitions expanded. Infinity if RE2 cannot run it. */
 function re2Size(node: RegexNode): number {
   switch (node.kind) {
     case "bytes":

@@ -8,20 +8,21 @@ export interface CanaryRule extends CanarySettings {
   readonly source: Rule;
 }
 
-/** A canary inherits every other annotation from the main Ingress. */
+/** The annotations that a canary sets for itself. It inherits all others from the main Ingress. */
 const ownAnnotation = /^(?:canary|affinity-canary-behavior$|load-balance$|upstream-hash-by$)/;
-/** These are inherited unless affinity-canary-behavior is "legacy". */
+/** The affinity annotations, which a canary inherits unless affinity-canary-behavior is "legacy". */
 const affinityAnnotation = /^(?:affinity|session-cookie-)/;
 
 /**
- * The rules of canary Ingresses, by the namespace, host and path of the main rule whose requests they share. A canary
- * applies to its own namespace, and to the host's owner if that has invited the canary's namespace.
+ * Indexes the rules of canary Ingresses by the namespace, host and path of their main rule. A canary applies to main
+ * rules in its own namespace. It also applies to the rules of the namespace that owns the host, if that namespace
+ * shares the host with the canary's.
  */
 export class Canaries {
   readonly #byLocation = new Map<string, CanaryRule>();
   readonly #used = new Set<CanaryRule>();
 
-  /** `ingresses` has the oldest first. A closed canary gets no requests. */
+  /** `ingresses` must be sorted oldest first. A canary whose access control cannot be enforced gets no requests. */
   constructor(ingresses: readonly ParsedIngress[], owners: HostOwners) {
     for (const parsed of ingresses) {
       const { canary } = parsed.settings;
@@ -60,7 +61,7 @@ export class Canaries {
     return canary;
   }
 
-  /** Call it after the routes of all main Ingresses have been built. */
+  /** Reports the canaries that have no main rule. Call this after the routes of all main Ingresses have been built. */
   reportUnused(): void {
     const used = new Set([...this.#used].map(({ parsed }) => parsed));
     for (const canary of this.#byLocation.values()) {

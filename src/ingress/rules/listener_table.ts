@@ -22,7 +22,10 @@ interface Claim {
   readonly rule: Rule;
 }
 
-/** The hosts of the HTTP or the HTTPS listener. `ingresses` has the oldest first, and no canaries. */
+/**
+ * Builds the per-host routing tables for the HTTP or HTTPS listener. `ingresses` must be sorted oldest first, and must
+ * not include canaries.
+ */
 export function listenerHosts(
   ingresses: readonly ParsedIngress[],
   challenges: readonly HostRoute[],
@@ -34,7 +37,10 @@ export function listenerHosts(
   const inOrder = [...ingresses.filter(isServed), ...redirected];
   const { owners } = listener;
   const table = new ListenerTable(listener, regexHosts(ingresses, owners), new Set(redirected));
-  /** The rules of a host's owner come before those of its guests, whatever their age. */
+  /**
+   * Orders rules so that the namespace that owns a host comes before the namespaces it shares the host with, regardless
+   * of age.
+   */
   const ownersFirst = (rulesOf: (parsed: ParsedIngress) => readonly Rule[]) => {
     const claims = inOrder.flatMap((parsed) => rulesOf(parsed).map((rule) => ({ parsed, rule })));
     const rank = ({ parsed, rule: { host, type } }: Claim) => {
@@ -52,14 +58,16 @@ export function listenerHosts(
   return ingressHosts([...challenges, ...table.rules, ...table.widenedExactRules], table.defaults, owners);
 }
 
-/** "the older Ingress shop/web", or "an Ingress in namespace shop". */
+/**
+ * Describes the Ingress that won a conflict, such as "the older Ingress shop/web" or "an Ingress in namespace shop".
+ */
 function describeWinner(winner: ParsedIngress, { namespace }: ParsedIngress): string {
   return `${winner.namespace === namespace ? "the older" : "an"} ${describeIngress(winner.ingress, namespace)}`;
 }
 
 class ListenerTable {
   readonly rules: HostRoute[] = [];
-  /** Exact paths as regular expressions. They come after other rules with the same path. */
+  /** Exact paths that are also matched as regular expressions. They come after other rules with the same path. */
   readonly widenedExactRules: HostRoute[] = [];
   readonly defaults: HostRoute[] = [];
   readonly #listener: ListenerContext;
@@ -76,8 +84,8 @@ class ListenerTable {
   }
 
   /**
-   * As in ingress-nginx, app-root applies to the whole host, before any rule. A guest's app-root is ignored if another
-   * namespace serves "/".
+   * Adds the app-root redirect. As in ingress-nginx, it applies to the whole host, before any rule. If the Ingress's
+   * namespace does not own the host and another namespace serves "/", app-root is ignored.
    */
   addAppRoot(parsed: ParsedIngress, all: readonly ParsedIngress[]): void {
     const { appRoot } = parsed.settings.redirects;
@@ -112,7 +120,8 @@ class ListenerTable {
         "PathTaken",
         `${describeLocation(rule)}: ${describeWinner(older.parsed, parsed)} has it. Remove it from one of the two`,
       );
-    // A text prefix also matches paths that a Prefix does not.
+    // An ImplementationSpecific path is matched as text, so it also matches paths that the same Prefix does not, and is
+    // still needed.
     const isWider = older?.rule.type === "Prefix" && rule.type === "ImplementationSpecific" && rule.path !== "/";
     if (older !== undefined && !isWider) return;
     const action = ruleAction(parsed, rule, this.#listener);
@@ -128,7 +137,10 @@ class ListenerTable {
       this.#directories.push({ parsed, rule });
   }
 
-  /** If only "/docs/" has a rule, nginx redirects "/docs" to it. Other Ingresses serve it like a Prefix would. */
+  /**
+   * Handles "/docs" if only "/docs/" has a rule. Ingresses for ingress-nginx redirect to "/docs/", as nginx does. Other
+   * Ingresses serve the request directly, as a Prefix path would.
+   */
   addPathsWithoutSlash(): void {
     for (const { parsed, rule } of this.#directories) {
       const redirects = isForNginx(parsed.ingress);
@@ -152,7 +164,7 @@ class ListenerTable {
       parsed.report("AnnotationIgnored", `from-to-www-redirect has no effect: ${reason}`);
     for (const to of parsed.hosts) {
       const from = wwwAlias(to);
-      // cert-manager's temporary Ingress for a challenge does not take the host.
+      // Ignore cert-manager's temporary ACME challenge Ingress, which does not really serve the host.
       const takesHost = ({ host, path }: Rule) => host === from && !path.startsWith(challengePath);
       const owner = all.find(({ rules, defaults }) => rules.some(takesHost) || defaults.some(takesHost));
       const { owners } = this.#listener;
@@ -179,7 +191,7 @@ class ListenerTable {
       parsed.report("DefaultBackendTaken", `the default backend of ${describeWinner(older, parsed)} applies`);
   }
 
-  /** Returns the earlier claim if there is one. */
+  /** Claims a location. If it is already claimed, returns the earlier claim instead. */
   #claim(location: string, claim: Claim): Claim | undefined {
     const older = this.#claims.get(location);
     if (older === undefined) this.#claims.set(location, claim);
@@ -192,8 +204,9 @@ class ListenerTable {
 }
 
 /**
- * An Ingress that guards the default backend's Service on one of `parsed`'s hosts. In ingress-nginx, the default
- * backend of an Ingress with rules serves only the hosts of those rules, so that guard would hold.
+ * Finds another Ingress that restricts access to the default backend's Service on one of `parsed`'s hosts. Serving the
+ * default backend on other hosts would bypass that restriction. ingress-nginx has no such bypass, because it serves the
+ * default backend of an Ingress with rules only on the hosts of those rules.
  */
 function bypassedIngress(parsed: ParsedIngress, { variables }: Rule, all: readonly ParsedIngress[]) {
   const isSameService = ({ host, variables: { namespace, service_name } }: Rule) =>

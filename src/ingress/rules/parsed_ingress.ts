@@ -16,11 +16,12 @@ export interface ParsedIngress extends AnnotationContext {
   readonly name: string;
   readonly annotations: Annotations;
   readonly settings: IngressSettings;
+  /** The access-control filters. */
   readonly guards: readonly HttpFilter[];
-  /** Every route responds 503. */
+  /** Whether every route responds with 503, because the Ingress's access control cannot be enforced. */
   readonly isClosed: boolean;
   readonly schemes: Schemes;
-  /** In lower case. "" represents rules without a host. */
+  /** The hosts of the rules, in lower case. "" represents rules without a host. */
   readonly hosts: readonly string[];
   readonly rules: readonly Rule[];
   /** The default backend, once for each of `hosts` and once for all other hosts. */
@@ -37,7 +38,7 @@ export interface Rule {
   readonly variables: RuleVariables;
 }
 
-/** Reports the annotations that are not honoured. */
+/** Parses an Ingress, and reports the annotations that are not honoured. */
 export function parseIngress(context: AnnotationContext): ParsedIngress {
   const { metadata, spec } = context.ingress;
   const { namespace = "" } = metadata;
@@ -80,7 +81,7 @@ export function parseIngress(context: AnnotationContext): ParsedIngress {
 
 export const withoutTrailingSlash = (path: string) => path.replace(/(?<=.)\/+$/, "");
 
-/** Rules with the same key conflict. As a Prefix, "/foo/" equals "/foo". */
+/** Returns a key that is equal for conflicting rules. For Prefix paths, "/foo/" equals "/foo". */
 export function locationKey({ host, path, type }: Pick<Rule, "host" | "path" | "type">): string {
   if (type === "Exact" || type === "Default") return `${host} ${type} ${path}`;
   return `${host} Prefix ${type === "Prefix" ? withoutTrailingSlash(path) : path}`;

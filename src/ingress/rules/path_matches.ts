@@ -8,8 +8,9 @@ import { type ParsedIngress, type Rule, withoutTrailingSlash } from "./parsed_in
 export type IsRegexHost = (namespace: string, host: string) => boolean;
 
 /**
- * In ingress-nginx, one path with use-regex or a rewrite turns every path of its host into a regular expression. Here
- * only the host's owner does that to other namespaces.
+ * Returns a function that tells whether a namespace's paths on a host are regular expressions. In ingress-nginx, one
+ * path with use-regex or a rewrite turns every path of its host into a regular expression. In Wherry, this extends to
+ * other namespaces only if the path belongs to the namespace that owns the host.
  */
 export function regexHosts(ingresses: readonly ParsedIngress[], owners: HostOwners): IsRegexHost {
   const found = new Set(

@@ -56,21 +56,29 @@ export function ruleAction(parsed: ParsedIngress, rule: Rule, listener: Listener
   };
 }
 
-/** A route whose last filter redirects. It keeps its guards, because they may apply to requests for other routes. */
+/**
+ * Builds a route whose last filter redirects. The route keeps its access-control filters, because they may also apply
+ * to requests for other routes.
+ */
 export function redirectAction(parsed: ParsedIngress, filters: HttpFilter[], listener: ListenerContext): RouteAction {
   if (parsed.isClosed) return closedAction;
   const isServed = listener.isSecure || parsed.schemes.http;
   return { filters: withGuards(parsed.guards, isServed ? filters : [httpsRedirect], listener), backends: [] };
 }
 
-/** As in ingress-nginx, a rule for ACME challenges needs no authentication. */
+/**
+ * Returns the rule's access-control filters. As in ingress-nginx, a rule for ACME challenges needs no authentication.
+ */
 function guardsOf({ guards }: ParsedIngress, rule: Rule, { isSecure }: ListenerContext): readonly HttpFilter[] {
   if (!isChallengePath(rule.path)) return guards;
   const skipped = ["basicAuth", "forwardAuth", "satisfyAny", ...(isSecure ? [] : ["clientCertificate"])];
   return guards.filter(({ type }) => !skipped.includes(type));
 }
 
-/** nginx verifies a client certificate before anything else. Other access control follows CORS and redirects. */
+/**
+ * Combines `filters` with the access-control filters in nginx's order: client certificates first, then CORS and
+ * redirects, then other access control.
+ */
 function withGuards(guards: readonly HttpFilter[], filters: HttpFilter[], { isSecure }: ListenerContext): HttpFilter[] {
   const comesFirst = ({ type }: HttpFilter) => isSecure && type === "clientCertificate";
   return [...guards.filter(comesFirst), ...filters, ...guards.filter((guard) => !comesFirst(guard))];
@@ -93,7 +101,10 @@ function canaryBackends(main: ParsedIngress, rule: Rule, listener: ListenerConte
   return backend.filters?.includes(closed) ? [] : [{ ...backend, weight: 0, canary: canary.rule }];
 }
 
-/** `owner` names the Service. `main` sets the protocol, and differs from `owner` for a canary. */
+/**
+ * Builds a rule's backend. `owner` is the Ingress that refers to the Service, and `main` is the Ingress that sets the
+ * protocol. They differ only for a canary.
+ */
 function backendOf(
   owner: ParsedIngress,
   { host, backend: { service, resource }, variables }: Rule,
