@@ -65,15 +65,20 @@ export async function must(command: string, args: readonly string[], options: Co
 /** Disables disk-pressure eviction, so that tests do not depend on how full the host's disk is. */
 export const noDiskEviction: readonly string[] = ["--eviction-hard", "memory.available<100Mi"];
 
-/** Polls until `condition` returns a value other than undefined or false. On timeout, its last error is the cause. */
+/**
+ * Polls until `condition` returns a value other than undefined or false. On timeout, its last error is the cause.
+ * Many conditions start a process, so polling at a fixed short interval would occupy a whole core. The pause therefore
+ * grows with the time that the condition takes and with the time waited so far, up to a second.
+ */
 export async function eventually<T>(
   description: string,
   condition: () => Promise<T | undefined | false> | T | undefined | false,
   timeoutMs = 30_000,
 ): Promise<T> {
-  const deadline = performance.now() + timeoutMs;
+  const startedAt = performance.now();
   let lastError: unknown;
   for (;;) {
+    const attemptedAt = performance.now();
     try {
       const value = await condition();
       if (value !== undefined && value !== false) return value;
@@ -81,8 +86,10 @@ export async function eventually<T>(
     } catch (error) {
       lastError = error;
     }
-    if (performance.now() > deadline)
+    const now = performance.now();
+    if (now - startedAt > timeoutMs)
       throw new Error(`Timed out after ${timeoutMs} ms waiting for ${description}`, { cause: lastError });
-    await new Promise((resolve) => setTimeout(resolve, 50));
+    const pauseMs = 50 + Math.min(950, 8 * (now - attemptedAt), (now - startedAt) / 2);
+    await new Promise((resolve) => setTimeout(resolve, pauseMs));
   }
 }
