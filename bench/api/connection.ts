@@ -48,7 +48,7 @@ export class ApiConnection {
 
   /** False after GOAWAY, which servers send to idle clients. */
   get isOpen(): boolean {
-    return this.#http2.takesStreams;
+    return this.#http2.acceptsStreams;
   }
 
   /**
@@ -56,7 +56,7 @@ export class ApiConnection {
    * PROTOCOL_ERROR.
    */
   get canOpenStream(): boolean {
-    return this.#http2.hasRoom;
+    return this.#http2.hasStreamCapacity;
   }
 
   /** Resolves with the size of the response. Rejects if the status is not 200 or 201. */

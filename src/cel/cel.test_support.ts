@@ -20,7 +20,7 @@ export function evaluate(
 /**
  * Evaluates an expression. Returns the result as JSON, or "!" followed by the message of a compile or run-time error.
  */
-export function shown(source: string, variables: Readonly<Record<string, Value>> = {}): unknown {
+export function evaluateToJson(source: string, variables: Readonly<Record<string, Value>> = {}): unknown {
   try {
     const outcome = evaluate(source, variables);
     const json = "error" in outcome ? new CelError(outcome.error) : toJson(outcome.value);

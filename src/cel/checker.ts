@@ -19,7 +19,7 @@ import {
   typeText,
   uint,
 } from "./types.ts";
-import { argumentsText, general, Unification } from "./unification.ts";
+import { argumentsText, moreGeneral, Unification } from "./unification.ts";
 import { Uint, type Value } from "./values.ts";
 
 /** A message type that `Name{field: value}` constructs. */
@@ -97,7 +97,7 @@ class Checker {
   /** The scopes of local variables, innermost last. */
   readonly #scopes: ReadonlyMap<string, Type>[] = [];
   /** True inside the arguments of `format`, where list literals may mix types. */
-  #mixed = false;
+  #allowsMixedTypes = false;
 
   constructor(declarations: Declarations) {
     this.#declarations = declarations;
@@ -114,7 +114,7 @@ class Checker {
     };
   }
 
-  #problem(at: number, message: string): Type {
+  #reportProblem(at: number, message: string): Type {
     this.problems.push({ at, message });
     return dyn;
   }
@@ -126,7 +126,7 @@ class Checker {
   }
 
   /** Type-checks `expr` and returns its type, with type parameters resolved as far as possible. */
-  #known(expr: Expr): Type {
+  #checkAndResolve(expr: Expr): Type {
     return this.#unification.resolved(this.check(expr));
   }
 
@@ -143,10 +143,10 @@ class Checker {
       case "list":
         return this.#list(expr);
       case "map": {
-        const mixed = this.#mixed;
-        const keys = expr.entries.map(({ key }) => [key, this.#known(key)] as const);
+        const mixed = this.#allowsMixedTypes;
+        const keys = expr.entries.map(({ key }) => [key, this.#checkAndResolve(key)] as const);
         const values = expr.entries.map((entry) => [entry.value, this.#item(entry.value, entry.optional)] as const);
-        this.#mixed = mixed;
+        this.#allowsMixedTypes = mixed;
         return mapOf(this.#commonType(keys), this.#commonType(values));
       }
       case "struct":
@@ -154,14 +154,14 @@ class Checker {
       case "fold":
         return this.#fold(expr);
       case "let": {
-        if (expr.written && !this.#declarations.bindings) return this.#undeclared(expr.at, "cel");
+        if (expr.isExplicitBind && !this.#declarations.bindings) return this.#undeclared(expr.at, "cel");
         const value = this.check(expr.value);
-        return this.#within(new Map([[expr.name, value]]), () => this.check(expr.body));
+        return this.#withScope(new Map([[expr.name, value]]), () => this.check(expr.body));
       }
     }
   }
 
-  #within<T>(scope: ReadonlyMap<string, Type>, run: () => T): T {
+  #withScope<T>(scope: ReadonlyMap<string, Type>, run: () => T): T {
     this.#scopes.push(scope);
     const result = run();
     this.#scopes.pop();
@@ -189,7 +189,7 @@ class Checker {
   }
 
   #undeclared(at: number, name: string): Type {
-    return this.#problem(at, `undeclared reference to '${name}' (in container '')`);
+    return this.#reportProblem(at, `undeclared reference to '${name}' (in container '')`);
   }
 
   #select(expr: Select): Type {
@@ -198,7 +198,7 @@ class Checker {
       const global = this.#global(expr, name);
       if (global !== undefined) return global;
     }
-    const operand = this.#known(expr.operand);
+    const operand = this.#checkAndResolve(expr.operand);
     const inner = optionalValue(operand);
     const field = this.#field(inner ?? operand, expr);
     if (expr.mode === "test") return bool;
@@ -213,9 +213,9 @@ class Checker {
       case "map":
         return operand.value;
       case "object":
-        return operand.fields.get(field)?.type ?? this.#problem(at, `undefined field '${field}'`);
+        return operand.fields.get(field)?.type ?? this.#reportProblem(at, `undefined field '${field}'`);
       default:
-        return this.#problem(at, `type '${typeText(operand)}' does not support field selection`);
+        return this.#reportProblem(at, `type '${typeText(operand)}' does not support field selection`);
     }
   }
 
@@ -228,51 +228,54 @@ class Checker {
       target !== undefined && (container === undefined || isLocal || !this.#declarations.functions.has(absolute));
     const found = this.#declarations.functions.get(member ? name : absolute);
     const operands = member && target !== undefined ? [target, ...args] : args;
-    const mixed = this.#mixed;
+    const mixed = this.#allowsMixedTypes;
     const types = operands.map((operand, index) => {
-      this.#mixed = mixed || (member && name === "format" && index > 0);
+      this.#allowsMixedTypes = mixed || (member && name === "format" && index > 0);
       return this.check(operand);
     });
-    this.#mixed = mixed;
+    this.#allowsMixedTypes = mixed;
     if (found === undefined) return this.#undeclared(at, name);
-    this.#literalArguments(expr, member);
+    this.#checkLiteralArguments(expr, member);
     return this.#resolve(expr, found, types, member);
   }
 
-  #resolve(expr: Call, named: readonly Overload[], types: readonly Type[], member: boolean): Type {
-    const fitting: Overload[] = [];
+  #resolve(expr: Call, candidates: readonly Overload[], types: readonly Type[], member: boolean): Type {
+    const matching: Overload[] = [];
     let result: Type | undefined;
-    for (const overload of named) {
+    for (const overload of candidates) {
       if (overload.member !== member || overload.params.length !== types.length) continue;
       const instance = this.#unification.instance([...overload.params, overload.result]);
       const fits = this.#unification.try(() =>
         types.every((type, at) => this.#unification.assignable(type, instance[at] ?? dyn)),
       );
       if (!fits) continue;
-      fitting.push(overload);
-      const own = this.#unification.resolved(instance[types.length] ?? dyn);
-      result = result === undefined || typeText(result) === typeText(own) ? own : dyn;
+      matching.push(overload);
+      const resultType = this.#unification.resolved(instance[types.length] ?? dyn);
+      result = result === undefined || typeText(result) === typeText(resultType) ? resultType : dyn;
     }
     if (result === undefined) {
-      const given = argumentsText(
+      const argumentTypes = argumentsText(
         types.map((type) => this.#unification.resolved(type, dyn)),
         member,
       );
-      return this.#problem(expr.at, `found no matching overload for '${expr.name}' applied to '${given}'`);
+      return this.#reportProblem(
+        expr.at,
+        `found no matching overload for '${expr.name}' applied to '${argumentTypes}'`,
+      );
     }
-    this.#overloads.set(expr, fitting);
+    this.#overloads.set(expr, matching);
     return result;
   }
 
   /** Rejects invalid duration, timestamp and regex literals, which would always fail at run time. */
-  #literalArguments({ name, args, at }: Call, member: boolean): void {
+  #checkLiteralArguments({ name, args, at }: Call, member: boolean): void {
     const literal = args[name === "matches" && !member ? 1 : 0];
     if (literal?.op !== "literal" || typeof literal.value !== "string") return;
     const isInvalid =
       (name === "duration" && parseDuration(literal.value) === undefined) ||
       (name === "timestamp" && parseTimestamp(literal.value) === undefined) ||
       (name === "matches" && !isPattern(literal.value));
-    if (isInvalid) this.#problem(literal.at ?? at, `invalid ${name} argument`);
+    if (isInvalid) this.#reportProblem(literal.at ?? at, `invalid ${name} argument`);
   }
 
   #list(expr: List): Type {
@@ -282,11 +285,11 @@ class Checker {
 
   /** The type of a list or map element. For `?item`, this unwraps optional_type(T) to T. */
   #item(item: Expr, optional: boolean): Type {
-    const type = this.#known(item);
+    const type = this.#checkAndResolve(item);
     if (!optional || type.kind === "dyn") return type;
     return (
       optionalValue(type) ??
-      this.#problem(item.at, `expected type 'optional_type(${typeText(type)})' but found '${typeText(type)}'`)
+      this.#reportProblem(item.at, `expected type 'optional_type(${typeText(type)})' but found '${typeText(type)}'`)
     );
   }
 
@@ -296,9 +299,10 @@ class Checker {
     for (const [expr, type] of items) {
       if (joined === undefined) joined = type;
       else if (!this.#unification.try(() => this.#unification.assignable(type, joined ?? dyn))) {
-        if (!this.#mixed) this.#problem(expr.at, `expected type '${typeText(joined)}' but found '${typeText(type)}'`);
+        if (!this.#allowsMixedTypes)
+          this.#reportProblem(expr.at, `expected type '${typeText(joined)}' but found '${typeText(type)}'`);
         return dyn;
-      } else joined = general(joined, type);
+      } else joined = moreGeneral(joined, type);
     }
     return joined ?? this.#unification.parameter();
   }
@@ -309,21 +313,21 @@ class Checker {
     this.#structs.set(expr, struct);
     for (const { name, value, optional } of expr.fields) {
       const type = this.#item(value, optional);
-      const wanted = struct.field(name);
-      if (wanted === undefined) this.#problem(value.at, `undefined field '${name}'`);
-      else if (!this.#unification.assignable(type, wanted))
-        this.#problem(
+      const expected = struct.field(name);
+      if (expected === undefined) this.#reportProblem(value.at, `undefined field '${name}'`);
+      else if (!this.#unification.assignable(type, expected))
+        this.#reportProblem(
           value.at,
-          `expected type of field '${name}' is '${typeText(wanted)}' but provided type is '${typeText(type)}'`,
+          `expected type of field '${name}' is '${typeText(expected)}' but provided type is '${typeText(type)}'`,
         );
     }
     return struct.type;
   }
 
   #fold(expr: Fold): Type {
-    const range = this.#known(expr.range);
+    const range = this.#checkAndResolve(expr.range);
     const [first = "", second] = expr.variables;
-    const types = this.#iterated(range, second !== undefined, expr.range.at);
+    const types = this.#loopVariableTypes(range, second !== undefined, expr.range.at);
     const init = this.check(expr.init);
     const scope = new Map([[accumulator, init]]);
     const inner = new Map([
@@ -331,29 +335,29 @@ class Checker {
       [first, types[0]],
       ...(second === undefined ? [] : [[second, types[1]] as const]),
     ]);
-    this.#within(inner, () => {
+    this.#withScope(inner, () => {
       this.#expect(expr.condition, bool);
       this.#expect(expr.step, init);
     });
-    return this.#within(scope, () => this.check(expr.result));
+    return this.#withScope(scope, () => this.check(expr.result));
   }
 
-  #iterated(range: Type, two: boolean, at: number): [Type, Type] {
-    if (range.kind === "list") return two ? [int, range.item] : [range.item, dyn];
+  #loopVariableTypes(range: Type, hasTwoVariables: boolean, at: number): [Type, Type] {
+    if (range.kind === "list") return hasTwoVariables ? [int, range.item] : [range.item, dyn];
     if (range.kind === "map") return [range.key, range.value];
     if (range.kind !== "dyn" && range.kind !== "param")
-      this.#problem(
+      this.#reportProblem(
         at,
         `expression of type '${typeText(range)}' cannot be range of a comprehension (must be list, map, or dynamic)`,
       );
     return [dyn, dyn];
   }
 
-  #expect(expr: Expr, wanted: Type): void {
+  #expect(expr: Expr, expected: Type): void {
     const type = this.check(expr);
-    if (this.#unification.try(() => this.#unification.assignable(type, wanted))) return;
+    if (this.#unification.try(() => this.#unification.assignable(type, expected))) return;
     const text = (shown: Type) => typeText(this.#unification.resolved(shown, dyn));
-    this.#problem(expr.at, `expected type '${text(wanted)}' but found '${text(type)}'`);
+    this.#reportProblem(expr.at, `expected type '${text(expected)}' but found '${text(type)}'`);
   }
 }
 

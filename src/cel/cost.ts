@@ -67,7 +67,7 @@ const sizeAt = (sizes: readonly SizeEstimate[], index: number) => sizes[index] ?
 const actualAt = (args: readonly Value[], index: number) => costSize(args[index] ?? null);
 
 /** The cost of traversing the argument at `index`. `size` estimates the size of a string or list result. */
-export function walk(
+export function traversalCost(
   index = 0,
   factor: number = costs.text,
   size?: (sizes: readonly SizeEstimate[]) => SizeEstimate,
@@ -120,7 +120,7 @@ export function patternMatch(size?: (sizes: readonly SizeEstimate[]) => SizeEsti
 }
 
 /** The cost of comparing each item of one list with each item of the other. */
-export function pairs(factor: number): CostRule {
+export function pairwiseCost(factor: number): CostRule {
   return {
     estimate: (sizes) => ({ cost: plus(scaled(times(sizeAt(sizes, 0), sizeAt(sizes, 1)), factor), exactly(1)) }),
     actual: (args) => 1 + Math.ceil(actualAt(args, 0) * actualAt(args, 1) * factor),
@@ -132,7 +132,7 @@ export function fixed(cost: number): CostRule {
 }
 
 /** The cost of traversing every item of the list in argument 0, including the characters of string items. */
-export const everyItem: CostRule = {
+export const listTraversalCost: CostRule = {
   estimate: ([list = unknownSize]) => ({
     cost: list.items === undefined ? list : times(list, plus(exactly(1), scaled(list.items, costs.text))),
   }),

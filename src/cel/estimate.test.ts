@@ -110,7 +110,7 @@ const costs: readonly [string, Bounded, number, number, number][] = [
   ["isQuantity(self)", (max) => ({ ...plain("int-or-string"), ...bound("maxLength", max) }), 314_574, 20, 9],
 ];
 
-const every: RuleSchema = {
+const allTypesSchema: RuleSchema = {
   type: "object",
   properties: {
     s: text(),
@@ -131,14 +131,14 @@ const every: RuleSchema = {
 };
 
 test("the estimate of every library function matches Kubernetes", () => {
-  const type = schemaType(every, false);
+  const type = schemaType(allTypesSchema, false);
   if (type === undefined) throw new Error("the schema has no type");
-  const ours = estimates.map(([rule]) => {
+  const actual = estimates.map(([rule]) => {
     const program = compileAll([{ rule: String(rule) }], type)[0]?.program;
     const cost = typeof program === "object" ? program.estimate(sizesOf(type)).max : -1;
     return [rule, cost > 1e15 ? 2 ** 64 : cost];
   });
-  expect<unknown>(ours).toEqual(estimates);
+  expect<unknown>(actual).toEqual(estimates);
 });
 
 describe("the estimated cost of a rule", () => {

@@ -18,7 +18,7 @@ interface Entries {
 }
 
 /** What is statically known about an expression. */
-interface Known {
+interface ExprEstimate {
   readonly cost: Range;
   readonly size?: Range | undefined;
   /** The value's path in the input. */
@@ -26,7 +26,7 @@ interface Known {
   readonly entries?: Entries | undefined;
 }
 
-const nothing = exactly(0);
+const zero = exactly(0);
 
 /** The minimum and maximum cost of the expression for any input within these sizes, by cel-go's rules. */
 export function estimateCost(checked: Checked, sizes: Sizes): Range {
@@ -36,24 +36,24 @@ export function estimateCost(checked: Checked, sizes: Sizes): Range {
 class Estimator {
   readonly #checked: Checked;
   readonly #sizes: Sizes;
-  readonly #scopes: ReadonlyMap<string, Known>[] = [];
+  readonly #scopes: ReadonlyMap<string, ExprEstimate>[] = [];
 
   constructor(checked: Checked, sizes: Sizes) {
     this.#checked = checked;
     this.#sizes = sizes;
   }
 
-  visit(expr: Expr): Known {
+  visit(expr: Expr): ExprEstimate {
     switch (expr.op) {
       case "literal": {
         const { value } = expr;
         const sized = typeof value === "string" || (value instanceof Uint8Array && !(value instanceof Uint));
-        return { cost: nothing, size: exactly(sized ? value.length : 1) };
+        return { cost: zero, size: exactly(sized ? value.length : 1) };
       }
       case "name": {
-        let local: Known | undefined;
+        let local: ExprEstimate | undefined;
         for (const scope of this.#scopes) local = scope.get(expr.name) ?? local;
-        const found: Known = local ?? { cost: nothing, path: [expr.name] };
+        const found: ExprEstimate = local ?? { cost: zero, path: [expr.name] };
         return { ...found, cost: exactly(costs.name), size: this.#sizeOf(expr, found.path) ?? found.size };
       }
       case "select":
@@ -78,13 +78,13 @@ class Estimator {
         return this.#fold(expr);
       case "let": {
         const value = this.visit(expr.value);
-        const body = this.#within([[expr.name, value]], () => this.visit(expr.body));
+        const body = this.#withScope([[expr.name, value]], () => this.visit(expr.body));
         return { ...body, cost: plus(plus(value.cost, body.cost), exactly(costs.list)) };
       }
     }
   }
 
-  #within<T>(locals: readonly (readonly [string, Known])[], run: () => T): T {
+  #withScope<T>(locals: readonly (readonly [string, ExprEstimate])[], run: () => T): T {
     this.#scopes.push(new Map(locals));
     const result = run();
     this.#scopes.pop();
@@ -96,16 +96,16 @@ class Estimator {
     return declared ?? (isScalar(this.#checked.typeOf(expr)) ? exactly(1) : undefined);
   }
 
-  #select(expr: Extract<Expr, { op: "select" }>): Known {
+  #select(expr: Extract<Expr, { op: "select" }>): ExprEstimate {
     const operand = this.visit(expr.operand);
     if (expr.mode === "test") return { cost: operand.cost, size: exactly(1) };
     const { kind } = this.#checked.typeOf(expr.operand);
-    const own = kind === "map" || kind === "object" || expr.mode === "optional" ? costs.select : 0;
-    const path = within(operand, expr.field);
-    return { cost: plus(operand.cost, exactly(own)), path, size: this.#sizeOf(expr, path) };
+    const ownCost = kind === "map" || kind === "object" || expr.mode === "optional" ? costs.select : 0;
+    const path = childPath(operand, expr.field);
+    return { cost: plus(operand.cost, exactly(ownCost)), path, size: this.#sizeOf(expr, path) };
   }
 
-  #call(expr: Call): Known {
+  #call(expr: Call): ExprEstimate {
     const overloads = this.#checked.overloads.get(expr) ?? [];
     const member = overloads[0]?.member === true && expr.target !== undefined;
     const operands = member ? [expr.target, ...expr.args] : expr.args;
@@ -118,28 +118,28 @@ class Estimator {
       return {
         cost: plus(first.cost, union(second.cost, third.cost)),
         size: union(second.size ?? unknownSize, third.size ?? unknownSize),
-        entries: bothEntries(this.#entriesOf(second, expr.args[1]), this.#entriesOf(third, expr.args[2])),
+        entries: unionEntries(this.#entriesOf(second, expr.args[1]), this.#entriesOf(third, expr.args[2])),
       };
 
     const sizes = args.map((arg, at) => this.#argumentSize(arg, operands[at]));
-    let own: Range | undefined;
+    let ownCost: Range | undefined;
     let size: Range | undefined;
     for (const { cost } of overloads) {
       const estimate = cost?.estimate(sizes) ?? { cost: exactly(1) };
-      own = own === undefined ? estimate.cost : union(own, estimate.cost);
+      ownCost = ownCost === undefined ? estimate.cost : union(ownCost, estimate.cost);
       if (estimate.size !== undefined) size = size === undefined ? estimate.size : union(size, estimate.size);
     }
-    const cost = plus(total(args), own ?? exactly(1));
+    const cost = plus(total(args), ownCost ?? exactly(1));
     if (expr.name === "_[_]" && first) {
-      const path = within(first, this.#isList(operands[0]) ? "@items" : "@values");
+      const path = childPath(first, this.#isList(operands[0]) ? "@items" : "@values");
       return { cost, path, size: first.entries?.value ?? this.#sizeOf(expr, path) };
     }
-    const entries = expr.name === "_+_" ? bothEntries(first?.entries, second?.entries) : undefined;
+    const entries = expr.name === "_+_" ? unionEntries(first?.entries, second?.entries) : undefined;
     return { cost, size: size ?? this.#sizeOf(expr, undefined), entries };
   }
 
   /** The sizes of a list's or map's entries: from its literal elements, or else from the schema at its path. */
-  #entriesOf({ entries, path }: Known, expr: Expr | undefined): Entries | undefined {
+  #entriesOf({ entries, path }: ExprEstimate, expr: Expr | undefined): Entries | undefined {
     const kind = expr && this.#checked.typeOf(expr).kind;
     if (entries !== undefined || path === undefined || (kind !== "list" && kind !== "map")) return entries;
     const of = (step: string) => this.#sizes([...path, step]) ?? unknownSize;
@@ -152,7 +152,7 @@ class Estimator {
     return expr !== undefined && this.#checked.typeOf(expr).kind === "list";
   }
 
-  #argumentSize(arg: Known, expr: Expr | undefined): SizeEstimate {
+  #argumentSize(arg: ExprEstimate, expr: Expr | undefined): SizeEstimate {
     const size = arg.size ?? unknownSize;
     const type = expr && this.#checked.typeOf(expr);
     if (expr?.op === "literal" && typeof expr.value === "bigint") return { ...size, literal: Number(expr.value) };
@@ -163,29 +163,29 @@ class Estimator {
     return { ...size, items: items ?? unknownSize };
   }
 
-  #fold(expr: Fold): Known {
+  #fold(expr: Fold): ExprEstimate {
     const range = this.visit(expr.range);
     const init = this.visit(expr.init);
     const [first = "", second] = expr.variables;
     const isList = range.entries?.kind === "list" || (range.entries === undefined && this.#isList(expr.range));
-    const part = (which: "key" | "value"): Known => ({
-      cost: nothing,
+    const part = (which: "key" | "value"): ExprEstimate => ({
+      cost: zero,
       size: range.entries?.[which],
-      path: within(range, which === "key" ? (isList ? "@indices" : "@keys") : isList ? "@items" : "@values"),
+      path: childPath(range, which === "key" ? (isList ? "@indices" : "@keys") : isList ? "@items" : "@values"),
     });
     const accumulated = [accumulator, init] as const;
-    const variables: (readonly [string, Known])[] =
+    const variables: (readonly [string, ExprEstimate])[] =
       second === undefined
         ? [[first, part(isList ? "value" : "key")]]
         : [
             [first, part("key")],
             [second, part("value")],
           ];
-    const [condition, step] = this.#within([accumulated, ...variables], () => [
+    const [condition, step] = this.#withScope([accumulated, ...variables], () => [
       this.visit(expr.condition),
       this.visit(expr.step),
     ]);
-    const result = this.#within([accumulated], () => this.visit(expr.result));
+    const result = this.#withScope([accumulated], () => this.visit(expr.result));
     const count = range.size ?? unknownSize;
     const cost = plus(total([range, init, result]), times(count, plus(condition.cost, step.cost)));
     return expr.init.op === "literal" ? { cost, size: init.size } : { cost, size: count, entries: step.entries };
@@ -196,16 +196,16 @@ class Estimator {
  * Appends a step to a value's path. A call's result has no path, so the step is then resolved from the root of the
  * input, as in cel-go.
  */
-const within = ({ path = [] }: Known, step: string): readonly string[] => [...path, step];
+const childPath = ({ path = [] }: ExprEstimate, step: string): readonly string[] => [...path, step];
 
-const total = (parts: readonly Known[]) => parts.reduce((sum, { cost }) => plus(sum, cost), nothing);
+const total = (parts: readonly ExprEstimate[]) => parts.reduce((sum, { cost }) => plus(sum, cost), zero);
 
-function sizeUnion(parts: readonly Known[]): Range {
+function sizeUnion(parts: readonly ExprEstimate[]): Range {
   const [first, ...rest] = parts.map(({ size }) => size ?? unknownSize);
-  return first === undefined ? nothing : rest.reduce(union, first);
+  return first === undefined ? zero : rest.reduce(union, first);
 }
 
-function bothEntries(a: Entries | undefined, b: Entries | undefined): Entries | undefined {
+function unionEntries(a: Entries | undefined, b: Entries | undefined): Entries | undefined {
   return a && b && { kind: a.kind, key: union(a.key, b.key), value: union(a.value, b.value) };
 }
 

@@ -26,8 +26,8 @@ export class AccessDecisionCache implements AccessChecker {
   readonly #decisions = new Map<string, AccessDecision>();
 
   decide(key: string, authorize: () => AccessDecision | Promise<AccessDecision>): AccessDecision {
-    const known = this.#decisions.get(key);
-    if (known !== undefined) return known;
+    const cached = this.#decisions.get(key);
+    if (cached !== undefined) return cached;
     const decision = authorize();
     if (decision instanceof Promise)
       throw new Suspended(decision.then((resolved) => this.#decisions.set(key, resolved)));

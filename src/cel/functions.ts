@@ -67,7 +67,7 @@ export class Library {
         member,
         params,
         result,
-        call: caller(params.length, implementation),
+        call: adaptImplementation(params.length, implementation),
         ...(cost === undefined ? {} : { cost }),
       });
     }
@@ -79,7 +79,7 @@ export class Library {
  * Adapts an implementation to `Overload.call`. Every operator goes through here, so calls with one or two arguments
  * avoid the spread for speed.
  */
-function caller(count: number, implementation: Implementation): Overload["call"] {
+function adaptImplementation(count: number, implementation: Implementation): Overload["call"] {
   // Safe cast: the evaluator calls an overload only with values that `accepts` has matched to its parameters.
   const call = implementation as (...args: unknown[]) => Value;
   if (count === 1) return ([a], run) => call(a, run);
@@ -90,7 +90,7 @@ function caller(count: number, implementation: Implementation): Overload["call"]
 function parseSignature(signature: string): Pick<Overload, "name" | "member" | "params" | "result"> {
   const global = signature.startsWith("global ");
   const [head = "", result = ""] = signature.slice(global ? 7 : 0).split(" -> ");
-  const open = openingOfArguments(head);
+  const open = argumentListStart(head);
   const params = splitTypes(head.slice(open + 1, -1)).map(parseType);
   const path = head.slice(0, open);
   const dot = global ? -1 : path.lastIndexOf(".");
@@ -102,7 +102,7 @@ function parseSignature(signature: string): Pick<Overload, "name" | "member" | "
  * Finds the parenthesis that opens the argument list. It searches backwards, because of signatures like
  * "list(A).indexOf(A)".
  */
-function openingOfArguments(head: string): number {
+function argumentListStart(head: string): number {
   let depth = 0;
   for (let at = head.length - 1; at >= 0; at--) {
     if (head[at] === ")") depth++;

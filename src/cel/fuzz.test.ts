@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { shown } from "./cel.test_support.ts";
+import { evaluateToJson } from "./cel.test_support.ts";
 import { Environment, kubernetesFunctions } from "./environment.ts";
 import type { Overload } from "./functions.ts";
 import { fromJson, toJson } from "./json.ts";
@@ -76,7 +76,7 @@ const samples: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** The source text of a call to the overload. */
-function written({ name, member }: Overload, [a = "", b = "", c = ""]: readonly string[]): string {
+function callSource({ name, member }: Overload, [a = "", b = "", c = ""]: readonly string[]): string {
   if (name === "_?_:_") return `(${a} ? ${b} : ${c})`;
   if (name.startsWith("_[")) return a + name.slice(1).replace("_", b);
   if (name === "@in") return `(${a} in ${b})`;
@@ -93,10 +93,10 @@ test("every function handles any arguments of its parameter types without throwi
   fc.assert(
     fc.property(fc.constantFrom(...overloads), fc.infiniteStream(fc.nat()), (overload, random) => {
       const args = overload.params.map(({ kind }) => {
-        const known = samples[kind] ?? Object.values(samples).flat();
-        return known[(random.next().value ?? 0) % known.length] ?? "x";
+        const candidates = samples[kind] ?? Object.values(samples).flat();
+        return candidates[(random.next().value ?? 0) % candidates.length] ?? "x";
       });
-      const compiled = environment.compile(written(overload, args));
+      const compiled = environment.compile(callSource(overload, args));
       if ("problems" in compiled) return;
       const outcome = compiled.program.run(variables);
       expect("error" in outcome ? outcome.error : "value").not.toBe("");
@@ -113,7 +113,7 @@ describe("properties", () => {
       fc.property(int64, int64, fc.constantFrom("+", "-", "*"), (a, b, operator) => {
         const exact = operator === "+" ? a + b : operator === "-" ? a - b : a * b;
         const fits = exact >= -(2n ** 63n) && exact < 2n ** 63n;
-        expect(shown(`string((${a}) ${operator} (${b}))`)).toBe(fits ? String(exact) : "!integer overflow");
+        expect(evaluateToJson(`string((${a}) ${operator} (${b}))`)).toBe(fits ? String(exact) : "!integer overflow");
       }),
       { numRuns: 300 },
     );
@@ -124,7 +124,7 @@ describe("properties", () => {
       fc.property(fc.string({ unit: "binary" }), (text) => {
         if (/\\u(?![0-9a-f])|[\ud800-\udfff]/.test(JSON.stringify(text)) || JSON.stringify(text).includes("\\ud"))
           return;
-        expect(shown(JSON.stringify(text).replaceAll("\\/", "/"))).toBe(text);
+        expect(evaluateToJson(JSON.stringify(text).replaceAll("\\/", "/"))).toBe(text);
       }),
       { numRuns: 300 },
     );
@@ -136,7 +136,7 @@ describe("properties", () => {
         const same = JSON.parse(JSON.stringify(value));
         if (/e\+?\d|\d{16}/.test(JSON.stringify(same))) return;
         expect(toJson(fromJson(same))).toEqual(same);
-        expect(shown("a == b", { a: fromJson(same), b: fromJson(structuredClone(same)) })).toBe(true);
+        expect(evaluateToJson("a == b", { a: fromJson(same), b: fromJson(structuredClone(same)) })).toBe(true);
       }),
       { numRuns: 300 },
     );

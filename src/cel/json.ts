@@ -169,7 +169,7 @@ export function toJson(value: Value): unknown {
 }
 
 function integer(value: bigint | Uint): number | bigint | CelError {
-  const written = narrowInteger(typeof value === "bigint" ? value : value.value);
-  if (typeof written === "bigint" || Number.isSafeInteger(written)) return written;
-  return new CelError(`integer ${written} is too large for JSON`);
+  const narrowed = narrowInteger(typeof value === "bigint" ? value : value.value);
+  if (typeof narrowed === "bigint" || Number.isSafeInteger(narrowed)) return narrowed;
+  return new CelError(`integer ${narrowed} is too large for JSON`);
 }

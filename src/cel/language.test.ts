@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { evaluate, shown } from "./cel.test_support.ts";
+import { evaluate, evaluateToJson } from "./cel.test_support.ts";
 import { Environment } from "./environment.ts";
 import { fromJson } from "./json.ts";
 import { int } from "./types.ts";
@@ -179,7 +179,8 @@ const cases: Readonly<Record<string, readonly (readonly [string, unknown])[]>> =
 
 for (const [subject, table] of Object.entries(cases))
   describe(subject, () => {
-    for (const [source, value] of table) test(source, () => expect(shown(source, { o: object })).toEqual(value));
+    for (const [source, value] of table)
+      test(source, () => expect(evaluateToJson(source, { o: object })).toEqual(value));
   });
 
 describe("messages", () => {
@@ -213,33 +214,33 @@ describe("limits", () => {
   });
 
   test("a pattern that causes catastrophic backtracking in other engines finishes quickly", () => {
-    expect(shown("t.matches('^(a+)+$')", { t: `${"a".repeat(100)}!` })).toBe(false);
+    expect(evaluateToJson("t.matches('^(a+)+$')", { t: `${"a".repeat(100)}!` })).toBe(false);
   });
 
   test("every form of excessive nesting is rejected", () => {
     const limit = "!expression recursion limit exceeded: 250";
-    expect(shown(`${"(".repeat(300)}1${")".repeat(300)}`)).toBe(limit);
-    expect(shown(`1${" + 1".repeat(300)}`)).toBe(limit);
-    expect(shown(`o${".a".repeat(300)}`, { o: object })).toBe(limit);
+    expect(evaluateToJson(`${"(".repeat(300)}1${")".repeat(300)}`)).toBe(limit);
+    expect(evaluateToJson(`1${" + 1".repeat(300)}`)).toBe(limit);
+    expect(evaluateToJson(`o${".a".repeat(300)}`, { o: object })).toBe(limit);
     const sum = `1${" + 1".repeat(200)}`;
-    expect(shown(`${"(".repeat(200)}${sum}${`)${" + 1".repeat(20)}`.repeat(200)}`)).toBe(limit);
-    expect(shown(`true${" && true".repeat(2_000)}`)).toBe(true);
+    expect(evaluateToJson(`${"(".repeat(200)}${sum}${`)${" + 1".repeat(20)}`.repeat(200)}`)).toBe(limit);
+    expect(evaluateToJson(`true${" && true".repeat(2_000)}`)).toBe(true);
   });
 
   test("a chain of optMap does not grow exponentially", () => {
-    expect(shown(`optional.of(1)${".optMap(x, x + 1)".repeat(60)}.value()`)).toBe(61);
+    expect(evaluateToJson(`optional.of(1)${".optMap(x, x + 1)".repeat(60)}.value()`)).toBe(61);
   });
 
   test("operations on small values that expand to huge trees are bounded", () => {
     const bomb = `optional.of([1])${".optMap(x, [x, x])".repeat(40)}.value()`;
-    expect(shown(bomb)).toBe("!the value is too large for JSON");
+    expect(evaluateToJson(bomb)).toBe("!the value is too large for JSON");
     for (const use of [
       `${bomb} == ${bomb}`,
       `'%s'.format([${bomb}])`,
       `[${bomb}].indexOf([])`,
       `${bomb}.flatten(99).size()`,
     ])
-      expect(shown(use)).toBe("!operation cancelled: actual cost limit exceeded");
+      expect(evaluateToJson(use)).toBe("!operation cancelled: actual cost limit exceeded");
   });
 
   test("string growth is bounded by the limits", () => {
@@ -249,11 +250,11 @@ describe("limits", () => {
       "t.split('').join(t)",
       "t.replace('a', '%s').format(t.split('').map(c, t))",
     ])
-      expect(shown(growth, { t })).toBe("!operation cancelled: actual cost limit exceeded");
+      expect(evaluateToJson(growth, { t })).toBe("!operation cancelled: actual cost limit exceeded");
   });
 
   test("rejects an expression longer than 100,000 characters", () => {
-    expect(shown(`'${"a".repeat(100_000)}'`)).toBe(
+    expect(evaluateToJson(`'${"a".repeat(100_000)}'`)).toBe(
       "!expression code point size exceeds limit: size: 100002, limit 100000",
     );
   });

@@ -13,13 +13,13 @@ const number = /0x[0-9a-fA-F]+[uU]?|(?:\d+\.\d+(?:[eE][+-]?\d+)?|\d+[eE][+-]?\d+
 const stringStart = /(?:[rR]?[bB]|[bB]?[rR])?("""|'''|"|')/y;
 
 /** Splits the source into tokens. The last token has the type "end". Throws SyntaxProblem. */
-export function tokens(source: string): Token[] {
+export function tokenize(source: string): Token[] {
   const found: Token[] = [];
-  let at = skip(source, 0);
+  let at = skipBlanks(source, 0);
   while (at < source.length) {
-    const token = next(source, at);
+    const token = nextToken(source, at);
     found.push(token);
-    at = skip(source, at + token.text.length);
+    at = skipBlanks(source, at + token.text.length);
   }
   found.push({ type: "end", text: "<EOF>", at: source.length });
   return found;
@@ -30,11 +30,11 @@ function match(pattern: RegExp, source: string, at: number): RegExpExecArray | n
   return pattern.exec(source);
 }
 
-function skip(source: string, at: number): number {
+function skipBlanks(source: string, at: number): number {
   return at + (match(blank, source, at)?.[0].length ?? 0);
 }
 
-function next(source: string, at: number): Token {
+function nextToken(source: string, at: number): Token {
   const quote = match(stringStart, source, at);
   if (quote) return stringToken(source, at, quote[0], quote[1] ?? "");
   const word = match(name, source, at)?.[0];
@@ -53,7 +53,7 @@ function next(source: string, at: number): Token {
 }
 
 /** The magnitude of the smallest int. It does not fit in an int, so the parser accepts it only after "-". */
-export const beyondInt = maxInt + 1n;
+export const minIntMagnitude = maxInt + 1n;
 
 function numberOf(text: string, at: number): Literal {
   if (/[.]|^\d+[eE]/.test(text)) {
@@ -67,7 +67,7 @@ function numberOf(text: string, at: number): Literal {
     return new Uint(value);
   }
   const value = BigInt(text);
-  if (value > beyondInt) throw new SyntaxProblem("invalid int literal", at);
+  if (value > minIntMagnitude) throw new SyntaxProblem("invalid int literal", at);
   return value;
 }
 
@@ -87,7 +87,7 @@ function stringToken(source: string, at: number, start: string, quote: string): 
   }
   const body = source.slice(from, end);
   const text = source.slice(at, end + quote.length);
-  const value = prefix.includes("b") ? byteString(body, raw, at) : raw ? body : unescaped(body, at);
+  const value = prefix.includes("b") ? byteString(body, raw, at) : raw ? body : unescapeString(body, at);
   return { type: "literal", text, value, at };
 }
 
@@ -109,7 +109,7 @@ const escapes =
   /\\(?:([abfnrtv\\'"`?])|[xX]([0-9a-fA-F]{2})|u([0-9a-fA-F]{4})|U([0-9a-fA-F]{8})|([0-3][0-7]{2})|([\s\S]?))/g;
 
 /** Resolves the escape sequences of a string literal. Here `\xhh` and `\ooo` denote code points, not bytes. */
-function unescaped(body: string, at: number): string {
+function unescapeString(body: string, at: number): string {
   if (!body.includes("\\")) return body;
   return body.replace(escapes, (_, plain?: string, hex?: string, short?: string, long?: string, octal?: string) => {
     if (plain !== undefined) return plainEscapes[plain] ?? plain;
@@ -137,7 +137,7 @@ function byteString(body: string, raw: boolean, at: number): Uint8Array {
       throw new SyntaxProblem("invalid bytes literal: unable to unescape string", at);
     if (hex !== undefined) parts.push(Number.parseInt(hex, 16));
     else if (octal !== undefined) parts.push(Number.parseInt(octal, 8));
-    else add(unescaped(whole, at));
+    else add(unescapeString(whole, at));
     last = found.index + whole.length;
   }
   add(body.slice(last));

@@ -12,27 +12,27 @@ const call = (text: string, at: number, ...args: Expr[]): Expr => ({
 const list = (at: number, ...items: Expr[]): Expr => ({ op: "list", at, items, optional: new Set() });
 
 /** Expands a macro call, and returns any other call unchanged. Throws SyntaxProblem. */
-export function expand(written: Call): Expr {
-  const { target, args, at } = written;
+export function expand(original: Call): Expr {
+  const { target, args, at } = original;
   const [first, second, third, fourth] = args;
-  if (target === undefined) return written.name === "has" && first && args.length === 1 ? has(first, at) : written;
-  if (first === undefined || second === undefined) return written;
-  if (written.name === "bind" && third && args.length === 3 && target.op === "name" && target.name === "cel")
-    return { op: "let", at, name: variable(first), value: second, body: third, written: true };
+  if (target === undefined) return original.name === "has" && first && args.length === 1 ? has(first, at) : original;
+  if (first === undefined || second === undefined) return original;
+  if (original.name === "bind" && third && args.length === 3 && target.op === "name" && target.name === "cel")
+    return { op: "let", at, name: variable(first), value: second, body: third, isExplicitBind: true };
   if (args.length === 2) {
-    if (written.name === "optMap" || written.name === "optFlatMap")
-      return optionalMap(target, variable(first), second, written.name === "optFlatMap", at);
-    if (written.name === "sortBy") return sortBy(target, first, second, at);
+    if (original.name === "optMap" || original.name === "optFlatMap")
+      return optionalMap(target, variable(first), second, original.name === "optFlatMap", at);
+    if (original.name === "sortBy") return sortBy(target, first, second, at);
   }
-  if (args.length === 2) return fold(written.name, target, [first], undefined, second, at) ?? written;
-  if (third === undefined) return written;
+  if (args.length === 2) return fold(original.name, target, [first], undefined, second, at) ?? original;
+  if (third === undefined) return original;
   if (args.length === 3) {
-    if (written.name === "map") return fold("map", target, [first], second, third, at) ?? written;
-    return fold(written.name, target, [first, second], undefined, third, at) ?? written;
+    if (original.name === "map") return fold("map", target, [first], second, third, at) ?? original;
+    return fold(original.name, target, [first, second], undefined, third, at) ?? original;
   }
-  if (args.length === 4 && fourth && written.name.startsWith("transform"))
-    return fold(written.name, target, [first, second], third, fourth, at) ?? written;
-  return written;
+  if (args.length === 4 && fourth && original.name.startsWith("transform"))
+    return fold(original.name, target, [first, second], third, fourth, at) ?? original;
+  return original;
 }
 
 function has(operand: Expr, at: number): Expr {
@@ -66,7 +66,7 @@ function fold(
   const where = (test: Expr | undefined, step: Expr) =>
     test === undefined ? step : call("_?_:_", at, test, step, result);
   const append = (item: Expr) => call("_+_", at, result, list(at, item));
-  const two = names.length === 2;
+  const hasTwoVariables = names.length === 2;
   switch (macro) {
     case "all":
       return build(literal(true, at), call("@not_strictly_false", at, result), call("_&&_", at, result, body));
@@ -85,14 +85,14 @@ function fold(
         call("_==_", at, result, literal(1n, at)),
       );
     case "map":
-      return two ? undefined : build(list(at), always, where(condition, append(body)));
+      return hasTwoVariables ? undefined : build(list(at), always, where(condition, append(body)));
     case "filter":
-      return two || !names[0] ? undefined : build(list(at), always, where(body, append(names[0])));
+      return hasTwoVariables || !names[0] ? undefined : build(list(at), always, where(body, append(names[0])));
     case "transformList":
-      return two ? build(list(at), always, where(condition, append(body))) : undefined;
+      return hasTwoVariables ? build(list(at), always, where(condition, append(body))) : undefined;
     case "transformMap":
     case "transformMapEntry": {
-      if (!two || !names[0]) return undefined;
+      if (!hasTwoVariables || !names[0]) return undefined;
       const entry = macro === "transformMap" ? [names[0], body] : [body];
       const empty: Expr = { op: "map", at, entries: [] };
       return build(empty, always, where(condition, call("cel.@mapInsert", at, result, ...entry)));

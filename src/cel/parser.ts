@@ -1,4 +1,4 @@
-import { beyondInt, type Token, tokens } from "./lexer.ts";
+import { minIntMagnitude, type Token, tokenize } from "./lexer.ts";
 import { expand } from "./macros.ts";
 import { children, type Expr, type MapEntry, type Struct, SyntaxProblem } from "./syntax.ts";
 
@@ -20,7 +20,7 @@ export function parse(source: string): Expr {
       `expression code point size exceeds limit: size: ${[...source].length}, limit ${maxLength}`,
       0,
     );
-  const parser = new Parser(tokens(source));
+  const parser = new Parser(tokenize(source));
   const expr = parser.expression();
   parser.end();
   checkDepth(expr);
@@ -64,13 +64,13 @@ class Parser {
     return true;
   }
 
-  #need(text: string): void {
+  #expect(text: string): void {
     if (!this.#take(text)) this.#fail(`expecting '${text}'`);
   }
 
-  #fail(wanted: string): never {
+  #fail(expected: string): never {
     const { text, at } = this.#token;
-    throw new SyntaxProblem(`Syntax error: mismatched input '${text}' ${wanted}`, at);
+    throw new SyntaxProblem(`Syntax error: mismatched input '${text}' ${expected}`, at);
   }
 
   end(): void {
@@ -83,7 +83,7 @@ class Parser {
       const { at } = this.#token;
       if (!this.#take("?")) return test;
       const yes = this.#logical("||", () => this.#logical("&&", () => this.#operation(0)));
-      this.#need(":");
+      this.#expect(":");
       return { op: "call", at, name: "_?_:_", target: undefined, args: [test, yes, this.expression()] };
     });
   }
@@ -173,7 +173,7 @@ class Parser {
       } else if (this.#take("[")) {
         const name = this.#take("?") ? "_[?_]" : "_[_]";
         const index = this.expression();
-        this.#need("]");
+        this.#expect("]");
         operand = { op: "call", at, name, target: undefined, args: [operand, index] };
       } else if (this.#token.text === "{" && this.#token.type === "symbol") {
         const type = qualifiedName(operand);
@@ -195,13 +195,13 @@ class Parser {
     const token = this.#token;
     const { at } = token;
     if (token.type === "literal") {
-      if (token.value === beyondInt) throw new SyntaxProblem("invalid int literal", at);
+      if (token.value === minIntMagnitude) throw new SyntaxProblem("invalid int literal", at);
       this.#next++;
       return { op: "literal", at, value: token.value };
     }
     if (this.#take("(")) {
       const inner = this.expression();
-      this.#need(")");
+      this.#expect(")");
       return inner;
     }
     if (this.#take("[")) return { op: "list", at, ...this.#items("]") };
@@ -238,7 +238,7 @@ class Parser {
     while (!this.#take("}")) {
       const optional = this.#take("?");
       const key = this.expression();
-      this.#need(":");
+      this.#expect(":");
       entries.push({ key, value: this.expression(), optional });
       if (!this.#take(",") && this.#token.text !== "}") this.#fail("expecting {'}', ','}");
     }
@@ -250,7 +250,7 @@ class Parser {
     while (!this.#take("}")) {
       const optional = this.#take("?");
       const name = this.#name();
-      this.#need(":");
+      this.#expect(":");
       fields.push({ name, value: this.expression(), optional });
       if (!this.#take(",") && this.#token.text !== "}") this.#fail("expecting {'}', ','}");
     }

@@ -78,7 +78,7 @@ class Planner {
       case "let": {
         const slot = this.#slots++;
         const lazy = this.step(expr.value);
-        const body = this.#within(new Map([[expr.name, { slot, lazy }]]), () => this.step(expr.body));
+        const body = this.#withScope(new Map([[expr.name, { slot, lazy }]]), () => this.step(expr.body));
         return (run) => {
           run.locals[slot] = undefined;
           run.spend(costs.list);
@@ -88,7 +88,7 @@ class Planner {
     }
   }
 
-  #within<T>(scope: ReadonlyMap<string, Local>, make: () => T): T {
+  #withScope<T>(scope: ReadonlyMap<string, Local>, make: () => T): T {
     this.#scopes.push(scope);
     const result = make();
     this.#scopes.pop();
@@ -115,8 +115,8 @@ class Planner {
     const { slot = 0, lazy } = local ?? {};
     return (run) => {
       run.spend(costs.name);
-      const known = run.locals[slot];
-      if (known !== undefined) return known;
+      const cached = run.locals[slot];
+      if (cached !== undefined) return cached;
       const value = lazy?.(run) ?? null;
       run.locals[slot] = value;
       return value;
@@ -175,19 +175,19 @@ class Planner {
     switch (name) {
       case "_&&_":
       case "_||_":
-        return either(this.step(first), this.step(second), name === "_||_");
+        return logicalStep(this.step(first), this.step(second), name === "_||_");
       case "_?_:_":
-        return third && choice(this.step(first), this.step(second), this.step(third));
+        return third && ternaryStep(this.step(first), this.step(second), this.step(third));
       case "or":
       case "orValue":
         return alternative(this.step(first), this.step(second), name === "or");
       case "_+_":
         if (first.op !== "name" || first.name !== accumulator || second.op !== "list") return undefined;
-        return second.items[0] && appending(this.step(first), this.step(second.items[0]));
+        return second.items[0] && appendStep(this.step(first), this.step(second.items[0]));
       case "_[_]":
-        return indexing(this.step(first), this.step(second));
+        return indexStep(this.step(first), this.step(second));
       case "cel.@mapInsert":
-        return inserting(this.step(first), this.step(second), third && this.step(third));
+        return insertStep(this.step(first), this.step(second), third && this.step(third));
       default:
         return undefined;
     }
@@ -246,9 +246,9 @@ class Planner {
     return (run) => {
       const fields = new Map<string, Value>();
       for (const { name, value, optional } of steps) {
-        const given = value(run);
-        if (isError(given)) return given;
-        const inner = optional && given instanceof Optional ? given.value : given;
+        const evaluated = value(run);
+        if (isError(evaluated)) return evaluated;
+        const inner = optional && evaluated instanceof Optional ? evaluated.value : evaluated;
         if (inner !== undefined) fields.set(name, inner);
       }
       run.spend(costs.struct);
@@ -256,8 +256,8 @@ class Planner {
     };
   }
 
-  #fold({ range: over, variables, init: start, condition: test, step: next, result: last }: Fold): Step {
-    const range = this.step(over);
+  #fold({ range: rangeExpr, variables, init: start, condition: test, step: next, result: last }: Fold): Step {
+    const range = this.step(rangeExpr);
     const growsList = start.op === "list";
     const growsMap = start.op === "map";
     const init = this.step(start);
@@ -266,8 +266,8 @@ class Planner {
     const outer = new Map<string, Local>([[accumulator, { slot: slots.accumulator }]]);
     const inner = new Map<string, Local>([...outer, [firstName, { slot: slots.first }]]);
     if (secondName !== undefined) inner.set(secondName, { slot: slots.second });
-    const [condition, step] = this.#within(inner, () => [this.step(test), this.step(next)]);
-    const result = this.#within(outer, () => this.step(last));
+    const [condition, step] = this.#withScope(inner, () => [this.step(test), this.step(next)]);
+    const result = this.#withScope(outer, () => this.step(last));
     const visitsAll = test.op === "literal";
 
     return (run) => {
@@ -310,7 +310,7 @@ const notFalse =
     return operand(run) !== false;
   };
 
-const choice =
+const ternaryStep =
   (test: Step, yes: Step, no: Step): Step =>
   (run) => {
     const holds = test(run);
@@ -330,7 +330,7 @@ const alternative =
   };
 
 /** `&&` and `||`. An error in one operand is ignored if the other operand decides the result. */
-function either(left: Step, right: Step, decisive: boolean): Step {
+function logicalStep(left: Step, right: Step, decisive: boolean): Step {
   return (run) => {
     const first = left(run);
     if (first === decisive) return decisive;
@@ -342,7 +342,7 @@ function either(left: Step, right: Step, decisive: boolean): Step {
 }
 
 /** Implements `container[index]`. Indexing a non-container gives a "no such key" error, as field selection does. */
-const indexing =
+const indexStep =
   (container: Step, index: Step): Step =>
   (run) => {
     const base = container(run);
@@ -356,7 +356,7 @@ const indexing =
   };
 
 /** Implements `accumulator + [item]`, which only macros generate. */
-function appending(list: Step, item: Step): Step {
+function appendStep(list: Step, item: Step): Step {
   return (run) => {
     const growing = list(run);
     const value = item(run);
@@ -369,7 +369,7 @@ function appending(list: Step, item: Step): Step {
   };
 }
 
-function inserting(map: Step, key: Step, value: Step | undefined): Step {
+function insertStep(map: Step, key: Step, value: Step | undefined): Step {
   return (run) => {
     const growing = map(run);
     if (isError(growing)) return growing;
@@ -378,10 +378,10 @@ function inserting(map: Step, key: Step, value: Step | undefined): Step {
     run.spend(1);
     if (!(growing instanceof GrowingMap)) return noSuchOverload;
     if (value !== undefined) {
-      const given = value(run);
-      return isError(given)
-        ? given
-        : (put(growing.entries, first, given, "insert failed: key %s already exists") ?? growing);
+      const evaluated = value(run);
+      return isError(evaluated)
+        ? evaluated
+        : (put(growing.entries, first, evaluated, "insert failed: key %s already exists") ?? growing);
     }
     if (!(first instanceof MapValue)) return noSuchOverload;
     for (const inner of first.keys()) {

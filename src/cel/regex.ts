@@ -19,11 +19,11 @@ export class PatternProblem extends Error {
 
 /** Compiles a pattern, or returns it from the cache. Throws PatternProblem if the pattern is invalid. */
 export function compilePattern(pattern: string): RE2JS {
-  const known = compiled.get(pattern);
-  if (known !== undefined) {
+  const cached = compiled.get(pattern);
+  if (cached !== undefined) {
     compiled.delete(pattern);
-    compiled.set(pattern, known);
-    return known;
+    compiled.set(pattern, cached);
+    return cached;
   }
   const fresh = compile(pattern);
   compiled.set(pattern, fresh);
@@ -71,7 +71,7 @@ const matches = (text: string, pattern: string, run: Meter) => {
   const program = patternOf(pattern, text, run);
   return program instanceof CelError ? program : program.matcher(text).find();
 };
-const inside = patternMatch((sizes) => ({ min: 0, max: (sizes[0] ?? unknownSize).max }));
+const findCost = patternMatch((sizes) => ({ min: 0, max: (sizes[0] ?? unknownSize).max }));
 
 export const regexLibrary = new Library()
   .add(["string.matches(string) -> bool", "matches(string, string) -> bool"], matches, patternMatch())
@@ -83,15 +83,15 @@ export const regexLibrary = new Library()
       const matcher = program.matcher(text);
       return matcher.find() ? (matcher.group() ?? "") : "";
     },
-    inside,
+    findCost,
   )
   .add(
     "string.findAll(string) -> list(string)",
     (text: string, pattern: string, run: Meter) => findAll(text, pattern, -1n, run),
-    inside,
+    findCost,
   )
   .add(
     "string.findAll(string, int) -> list(string)",
     (text: string, pattern: string, limit: bigint, run: Meter) => findAll(text, pattern, limit, run),
-    inside,
+    findCost,
   );

@@ -53,14 +53,18 @@ class RuleCheck {
   node(schema: RuleSchema, context: SchemaContext): void {
     const { path, uncomparable } = context;
     const count = context.count === undefined ? undefined : childCount(schema, context.count);
-    const go = (part: RuleSchema | undefined, step: string, within = uncomparable) => {
+    const visitChild = (part: RuleSchema | undefined, step: string, uncomparablePath = uncomparable) => {
       if (part === undefined) return;
       const root = part["x-kubernetes-embedded-resource"] === true;
-      this.node(part, { path: `${path}.${step}`, root, count, uncomparable: within });
+      this.node(part, { path: `${path}.${step}`, root, count, uncomparable: uncomparablePath });
     };
-    go(valuesOf(schema), "additionalProperties");
-    for (const [name, property] of Object.entries(schema.properties ?? {})) go(property, `properties[${name}]`);
-    go(itemsOf(schema), "items", schema["x-kubernetes-list-type"] === "map" ? uncomparable : (uncomparable ?? path));
+    visitChild(valuesOf(schema), "additionalProperties");
+    for (const [name, property] of Object.entries(schema.properties ?? {})) visitChild(property, `properties[${name}]`);
+    visitChild(
+      itemsOf(schema),
+      "items",
+      schema["x-kubernetes-list-type"] === "map" ? uncomparable : (uncomparable ?? path),
+    );
     const rules = schema["x-kubernetes-validations"] ?? [];
     if (rules.length > 0) this.#rules(rules, schema, context);
   }
@@ -68,12 +72,12 @@ class RuleCheck {
   #rules(rules: readonly SchemaRule[], schema: RuleSchema, context: SchemaContext): void {
     const at = `${context.path}.x-kubernetes-validations`;
     const type = schemaType(schema, context.root);
-    const form = rules.flatMap((rule, index) => formProblems(rule, `${at}[${index}]`, type));
-    this.errors.push(...form);
-    if (form.length > 0) return;
+    const fieldErrors = rules.flatMap((rule, index) => ruleFieldProblems(rule, `${at}[${index}]`, type));
+    this.errors.push(...fieldErrors);
+    if (fieldErrors.length > 0) return;
     if (type === undefined) {
-      const unseen = "rule declared on schema that does not support validation rules";
-      this.errors.push(invalidValue(at, schema.type ?? "", unseen));
+      const unsupportedMessage = "rule declared on schema that does not support validation rules";
+      this.errors.push(invalidValue(at, schema.type ?? "", unsupportedMessage));
       return;
     }
     for (const [index, { rule, program, message, readsOldSelf }] of compileAll(rules, type).entries()) {
@@ -102,10 +106,10 @@ class RuleCheck {
     }
   }
 
-  #cost(path: string, what: string, program: Program, type: SchemaType, count: number): void {
+  #cost(path: string, label: string, program: Program, type: SchemaType, count: number): void {
     const { max } = times(program.estimate(sizesOf(type)), exactly(count));
     this.#costs.push({ path, cost: max });
-    if (max > maxRuleCost) this.errors.push(forbiddenValue(path, overBudget(what, max / maxRuleCost)));
+    if (max > maxRuleCost) this.errors.push(forbiddenValue(path, overBudget(label, max / maxRuleCost)));
   }
 
   total(path: string): FieldError[] {
@@ -116,9 +120,9 @@ class RuleCheck {
       .sort((a, b) => b.cost - a.cost)
       .slice(0, 4);
     return [
-      ...costliest.map((one) =>
+      ...costliest.map((entry) =>
         forbiddenValue(
-          one.path,
+          entry.path,
           "contributed to estimated rule cost total exceeding cost limit for entire OpenAPIv3 schema",
         ),
       ),
@@ -145,14 +149,14 @@ function unboundedCount(type: SchemaType): number {
   return Math.floor((3 * 1024 * 1024) / (type.minJsonBytes + 1));
 }
 
-function overBudget(what: string, factor: number): string {
+function overBudget(label: string, factor: number): string {
   const times = factor > 100 ? "more than 100x" : `${factor.toFixed(factor < 1.5 ? 6 : 1)}x`;
-  return `${what} exceeds budget by factor of ${times} (try simplifying the rule, or adding maxItems, maxProperties, and maxLength where arrays, maps, and strings are declared)`;
+  return `${label} exceeds budget by factor of ${times} (try simplifying the rule, or adding maxItems, maxProperties, and maxLength where arrays, maps, and strings are declared)`;
 }
 
 const hasBreak = (text: string) => /[\n\r]/.test(text);
 
-function formProblems(rule: SchemaRule, path: string, type: SchemaType | undefined): FieldError[] {
+function ruleFieldProblems(rule: SchemaRule, path: string, type: SchemaType | undefined): FieldError[] {
   const { message = "", messageExpression = "", fieldPath = "", reason } = rule;
   const errors: FieldError[] = [];
   if (rule.rule.trim() === "") errors.push(requiredValue(`${path}.rule`, "rule is not specified"));
@@ -195,6 +199,6 @@ function isValidFieldPath(fieldPath: string, type: SchemaType | undefined): bool
 function invalidRule(path: string, rule: SchemaRule, detail: string): FieldError {
   const quoted = (text: string | undefined) => JSON.stringify(text ?? "");
   const pointer = (type: string, value: unknown) => `(*${type})(${value === undefined ? "nil" : "0xc000000000"})`;
-  const shown = `apiextensions.ValidationRule{Rule:${quoted(rule.rule)}, Message:${quoted(rule.message)}, MessageExpression:${quoted(rule.messageExpression)}, Reason:${pointer("apiextensions.FieldValueErrorReason", rule.reason)}, FieldPath:${quoted(rule.fieldPath)}, OptionalOldSelf:${pointer("bool", rule.optionalOldSelf)}}`;
-  return { reason: "FieldValueInvalid", field: path, message: `Invalid value: ${shown}: ${detail}` };
+  const ruleText = `apiextensions.ValidationRule{Rule:${quoted(rule.rule)}, Message:${quoted(rule.message)}, MessageExpression:${quoted(rule.messageExpression)}, Reason:${pointer("apiextensions.FieldValueErrorReason", rule.reason)}, FieldPath:${quoted(rule.fieldPath)}, OptionalOldSelf:${pointer("bool", rule.optionalOldSelf)}}`;
+  return { reason: "FieldValueInvalid", field: path, message: `Invalid value: ${ruleText}: ${detail}` };
 }

@@ -12,7 +12,7 @@ const object = (properties: Readonly<Record<string, RuleSchema>>, ...rules: Sche
 });
 
 /** Validates a value. Returns "field: message" for each error, and "warning: ..." for each warning. */
-function verdict(schema: RuleSchema, value: unknown, old?: unknown): string[] {
+function validationMessages(schema: RuleSchema, value: unknown, old?: unknown): string[] {
   const { errors = [], warnings = [] } = compileRules(schema)?.validate(value, old) ?? {};
   return [...errors.map(({ field, message }) => `${field}: ${message}`), ...warnings.map((text) => `warning: ${text}`)];
 }
@@ -25,9 +25,11 @@ describe("rules of a custom resource", () => {
   });
 
   test("a failed rule gives an error with its field path and message", () => {
-    expect(verdict(scaled, { spec: { min: 1, max: 2 } })).toEqual([]);
-    expect(verdict(scaled, { spec: { min: 3, max: 2 } })).toEqual(['spec: Invalid value: "object": min is above max']);
-    expect(verdict(scaled, {})).toEqual([]);
+    expect(validationMessages(scaled, { spec: { min: 1, max: 2 } })).toEqual([]);
+    expect(validationMessages(scaled, { spec: { min: 3, max: 2 } })).toEqual([
+      'spec: Invalid value: "object": min is above max',
+    ]);
+    expect(validationMessages(scaled, {})).toEqual([]);
   });
 
   test("a schema without rules compiles to nothing", () => {
@@ -35,7 +37,7 @@ describe("rules of a custom resource", () => {
   });
 
   test("reading an absent field gives an error that names the rule", () => {
-    expect(verdict(scaled, { spec: { min: 1 } })).toEqual([
+    expect(validationMessages(scaled, { spec: { min: 1 } })).toEqual([
       'spec: Invalid value: "object": no such key: max evaluating rule: min is above max',
     ]);
   });
@@ -48,14 +50,14 @@ describe("rules of a custom resource", () => {
       messageExpression: "'not ' + string(self.n)",
     };
     const schema = object({ spec: object({ n: int }, rule) });
-    expect(verdict(schema, { spec: { n: 4 } })).toEqual(["spec.n: Forbidden: not 4"]);
+    expect(validationMessages(schema, { spec: { n: 4 } })).toEqual(["spec.n: Forbidden: not 4"]);
     const broken = object({ spec: object({ n: int }, { ...rule, messageExpression: "string(1 / 0)" }) });
-    expect(verdict(broken, { spec: { n: 4 } })).toEqual(["spec.n: Forbidden: failed rule: self.n < 3"]);
+    expect(validationMessages(broken, { spec: { n: 4 } })).toEqual(["spec.n: Forbidden: failed rule: self.n < 3"]);
   });
 
   test("a root rule can read metadata.name but not metadata.labels", () => {
     const schema = object({}, { rule: "self.metadata.name.startsWith('x')" });
-    expect(verdict(schema, { metadata: { name: "y" } })).toEqual([
+    expect(validationMessages(schema, { metadata: { name: "y" } })).toEqual([
       "<nil>: Invalid value: \"object\": failed rule: self.metadata.name.startsWith('x')",
     ]);
     const labels = object({}, { rule: "self.metadata.labels.size() == 0" });
@@ -68,7 +70,7 @@ describe("rules of a custom resource", () => {
       list: { type: "array", items: positive },
       map: { type: "object", additionalProperties: positive },
     });
-    expect(verdict(schema, { list: [1, 0], map: { a: 1, b: -1 } })).toEqual([
+    expect(validationMessages(schema, { list: [1, 0], map: { a: 1, b: -1 } })).toEqual([
       'list[1]: Invalid value: "integer": failed rule: self > 0',
       'map[b]: Invalid value: "integer": failed rule: self > 0',
     ]);
@@ -77,12 +79,12 @@ describe("rules of a custom resource", () => {
   test("transition rules are skipped on create, unless oldSelf is optional", () => {
     const fixed = (rule: SchemaRule) => object({ n: { ...int, "x-kubernetes-validations": [rule] } });
     const schema = fixed({ rule: "self == oldSelf", message: "may not change" });
-    expect(verdict(schema, { n: 1 })).toEqual([]);
-    expect(verdict(schema, { n: 1 }, {})).toEqual([]);
-    expect(verdict(schema, { n: 2 }, { n: 1 })).toEqual(['n: Invalid value: "integer": may not change']);
+    expect(validationMessages(schema, { n: 1 })).toEqual([]);
+    expect(validationMessages(schema, { n: 1 }, {})).toEqual([]);
+    expect(validationMessages(schema, { n: 2 }, { n: 1 })).toEqual(['n: Invalid value: "integer": may not change']);
     const optional = fixed({ rule: "oldSelf.hasValue() || self == 0", message: "starts at 0", optionalOldSelf: true });
-    expect(verdict(optional, { n: 1 })).toEqual(['n: Invalid value: "integer": starts at 0']);
-    expect(verdict(optional, { n: 1 }, { n: 0 })).toEqual([]);
+    expect(validationMessages(optional, { n: 1 })).toEqual(['n: Invalid value: "integer": starts at 0']);
+    expect(validationMessages(optional, { n: 1 }, { n: 0 })).toEqual([]);
   });
 
   test("items of a map list are correlated by their keys", () => {
@@ -97,7 +99,7 @@ describe("rules of a custom resource", () => {
       ],
     };
     expect(
-      verdict(
+      validationMessages(
         schema,
         {
           disks: [
@@ -112,11 +114,11 @@ describe("rules of a custom resource", () => {
 
   test("a failure in an unchanged value is only a warning on update", () => {
     const old = { spec: { min: 3, max: 2, name: "a" }, other: 1 };
-    expect(verdict(scaled, { ...old, other: 2 }, old)).toEqual([
+    expect(validationMessages(scaled, { ...old, other: 2 }, old)).toEqual([
       'warning: spec: Invalid value: "object": min is above max',
     ]);
-    expect(verdict(scaled, { spec: { ...old.spec, name: "b" } }, old)).toHaveLength(1);
-    expect(verdict(scaled, { spec: { ...old.spec, name: "b" } }, old)[0]).not.toStartWith("warning");
+    expect(validationMessages(scaled, { spec: { ...old.spec, name: "b" } }, old)).toHaveLength(1);
+    expect(validationMessages(scaled, { spec: { ...old.spec, name: "b" } }, old)[0]).not.toStartWith("warning");
   });
 
   test("formatted strings have the format's type, and int-or-string is dyn", () => {
@@ -134,21 +136,21 @@ describe("rules of a custom resource", () => {
     );
     expect(problems(schema)).toEqual([]);
     const value = { until: "2021-01-01T00:00:00Z", port: "http", "a-b": 1, namespace: "x" };
-    expect(verdict(schema, value)).toEqual([]);
-    expect(verdict(schema, { ...value, port: 0 })).toHaveLength(1);
+    expect(validationMessages(schema, value)).toEqual([]);
+    expect(validationMessages(schema, { ...value, port: 0 })).toHaveLength(1);
   });
 
   test("sets are equal in any order", () => {
     const set = { type: "array", items: text, "x-kubernetes-list-type": "set" };
     const schema = object({ a: set, b: set }, { rule: "self.a == self.b && (self.a + self.b).size() == 2" });
-    expect(verdict(schema, { a: ["x", "y"], b: ["y", "x"] })).toEqual([]);
+    expect(validationMessages(schema, { a: ["x", "y"], b: ["y", "x"] })).toEqual([]);
   });
 
   test("a rule that exceeds the cost limit stops the validation", () => {
     const list = { type: "array", items: int };
     const schema = object({ l: list }, { rule: "self.l.all(x, self.l.all(y, x + y >= 0))" }, { rule: "false" });
     const l = Array.from({ length: 5_000 }, (_, index) => index);
-    expect(verdict(schema, { l })).toEqual([
+    expect(validationMessages(schema, { l })).toEqual([
       "<nil>: Invalid value: \"object\": 'operation cancelled: actual cost limit exceeded': no further validation rules will be run due to call cost exceeds limit for rule: self.l.all(x, self.l.all(y, x + y >= 0))",
     ]);
   });

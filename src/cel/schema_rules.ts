@@ -135,7 +135,7 @@ function messageProgram(environment: Environment, source: string): Program | str
 }
 
 /** The old value at the same path in an update, if it can be correlated. */
-interface Before {
+interface OldValue {
   readonly value: unknown;
   readonly known: boolean;
   /**
@@ -159,7 +159,7 @@ class RuleRun {
   #budget = maxRequestCost;
   #isExhausted = false;
 
-  node(node: RuleNode, value: unknown, before: Before, path: string): void {
+  node(node: RuleNode, value: unknown, before: OldValue, path: string): void {
     if (this.#isExhausted || value === null || value === undefined) return;
     this.#rules(node, value, before, path);
     for (const part of node.allOf) this.node(part, value, before, path);
@@ -170,7 +170,7 @@ class RuleRun {
       const old = keys && Array.isArray(before.value) ? byKeys(before.value, keys) : undefined;
       for (const [index, item] of value.entries()) {
         const found = old?.get(keyOf(item, keys ?? []));
-        this.node(node.items, item, inside(before, item, found, keys !== undefined), `${path}[${index}]`);
+        this.node(node.items, item, childOldValue(before, item, found, keys !== undefined), `${path}[${index}]`);
       }
     } else if (isRecord(value)) {
       const old = isRecord(before.value) ? before.value : {};
@@ -178,36 +178,38 @@ class RuleRun {
         const inner = node.values ?? node.properties.get(name);
         if (inner === undefined) continue;
         const at = node.values === undefined ? (path === "" ? name : `${path}.${name}`) : `${path}[${name}]`;
-        this.node(inner, part, inside(before, part, Object.hasOwn(old, name) ? old[name] : undefined, true), at);
+        this.node(inner, part, childOldValue(before, part, Object.hasOwn(old, name) ? old[name] : undefined, true), at);
       }
     }
   }
 
-  #rules(node: RuleNode, value: unknown, before: Before, path: string): void {
+  #rules(node: RuleNode, value: unknown, before: OldValue, path: string): void {
     if (node.rules.length === 0) return;
-    const shown = node.schema.type ?? "";
+    const schemaTypeName = node.schema.type ?? "";
     const at = path === "" ? "<nil>" : path;
     const self = fromJson(value, node.type.type);
-    const had = before.value !== undefined && before.value !== null;
-    const oldSelf: Value = had ? fromJson(before.value, node.type.type) : null;
+    const hasOldValue = before.value !== undefined && before.value !== null;
+    const oldSelf: Value = hasOldValue ? fromJson(before.value, node.type.type) : null;
     for (const { rule, program, message, readsOldSelf } of node.rules) {
       if (typeof program === "string") {
-        this.errors.push(invalidValue(at, shown, `rule compile error: ${program}`));
+        this.errors.push(invalidValue(at, schemaTypeName, `rule compile error: ${program}`));
         continue;
       }
       const optional = rule.optionalOldSelf === true;
       // A transition rule applies only if there is an old value.
-      if (readsOldSelf && !had && !optional) continue;
-      const variables = { self, oldSelf: optional ? new Optional(had ? oldSelf : undefined) : oldSelf };
+      if (readsOldSelf && !hasOldValue && !optional) continue;
+      const variables = { self, oldSelf: optional ? new Optional(hasOldValue ? oldSelf : undefined) : oldSelf };
       const outcome = program.run(variables);
       if (!this.#spend(outcome.cost)) {
-        this.errors.push(invalidValue(at, shown, `validation failed due to running out of cost budget, ${noMore}`));
+        this.errors.push(
+          invalidValue(at, schemaTypeName, `validation failed due to running out of cost budget, ${noFurtherRules}`),
+        );
         return;
       }
       const ruleLabel = rule.message?.trim() || rule.rule.trim();
       if ("error" in outcome) {
         const { error, exceeded } = outcome;
-        this.errors.push(invalidValue(at, shown, failure(error, exceeded, ruleLabel)));
+        this.errors.push(invalidValue(at, schemaTypeName, failure(error, exceeded, ruleLabel)));
         if (exceeded) this.#isExhausted = true;
         if (exceeded) return;
         continue;
@@ -215,7 +217,7 @@ class RuleRun {
       if (outcome.value === true) continue;
       const detail = this.#message(message, variables) ?? (rule.message?.trim() || `failed rule: ${ruleLabel}`);
       const target = rule.fieldPath ? `${path}${path === "" ? rule.fieldPath.replace(/^\./, "") : rule.fieldPath}` : at;
-      const error = errorFor(rule.reason, target, shown, detail);
+      const error = errorFor(rule.reason, target, schemaTypeName, detail);
       if (!readsOldSelf && before.same()) this.warnings.push(`${error.field}: ${error.message}`);
       else this.errors.push(error);
     }
@@ -239,11 +241,11 @@ class RuleRun {
   }
 }
 
-const noMore = "no further validation rules will be run";
+const noFurtherRules = "no further validation rules will be run";
 const maxMessageLength = 5 * 1024;
 
 function failure(error: string, exceeded: boolean, ruleLabel: string): string {
-  if (exceeded) return `'${error}': ${noMore} due to call cost exceeds limit for rule: ${ruleLabel}`;
+  if (exceeded) return `'${error}': ${noFurtherRules} due to call cost exceeds limit for rule: ${ruleLabel}`;
   if (error.startsWith("no such overload"))
     return `'${error}': call arguments did not match a supported operator, function or macro signature for rule: ${ruleLabel}`;
   return `${error} evaluating rule: ${ruleLabel}`;
@@ -255,7 +257,7 @@ function errorFor(reason: string | undefined, path: string, value: string, detai
   return reason === "FieldValueDuplicate" ? duplicateValue(path, value) : invalidValue(path, value, detail);
 }
 
-function inside(before: Before, value: unknown, old: unknown, comparable: boolean): Before {
+function childOldValue(before: OldValue, value: unknown, old: unknown, comparable: boolean): OldValue {
   const known = before.known && comparable;
   return {
     value: known ? old : undefined,

@@ -34,7 +34,7 @@ export interface SchemaRule {
 }
 
 /** The maximum request size in bytes, which bounds every value that the schema does not limit. */
-const maxRequest = 3 * 1024 * 1024;
+const maxRequestBytes = 3 * 1024 * 1024;
 
 /** A structural schema as a CEL type, with size bounds. */
 export interface SchemaType {
@@ -57,9 +57,9 @@ const plainText = scalar(string, 2, 0);
  * `root` is true for the schema of a resource, which implicitly has a kind and a name. `name` distinguishes object
  * types.
  */
-export function schemaType(written: RuleSchema, root: boolean, name = "self"): SchemaType | undefined {
-  if (written["x-kubernetes-int-or-string"] === true) return scalar(dyn, 1, textLimit(written));
-  const schema = root ? withTypeAndName(written) : written;
+export function schemaType(declared: RuleSchema, root: boolean, name = "self"): SchemaType | undefined {
+  if (declared["x-kubernetes-int-or-string"] === true) return scalar(dyn, 1, textLimit(declared));
+  const schema = root ? withTypeAndName(declared) : declared;
   switch (schema.type) {
     case "array":
       return listType(schema, name);
@@ -100,7 +100,7 @@ function listType(schema: RuleSchema, name: string): SchemaType | undefined {
   return {
     type: { kind: "list", item: item.type, ...(merge === undefined ? {} : { merge }) },
     item,
-    max: Math.max(0, schema.maxItems ?? Math.floor((maxRequest - 2) / (item.minJsonBytes + 1))),
+    max: Math.max(0, schema.maxItems ?? Math.floor((maxRequestBytes - 2) / (item.minJsonBytes + 1))),
     minJsonBytes: 2,
   };
 }
@@ -112,7 +112,7 @@ function mapType(schema: RuleSchema, name: string): SchemaType | undefined {
   return {
     type: { kind: "map", key: string, value: item.type },
     item,
-    max: Math.max(0, schema.maxProperties ?? Math.floor((maxRequest - 2) / (item.minJsonBytes + 6))),
+    max: Math.max(0, schema.maxProperties ?? Math.floor((maxRequestBytes - 2) / (item.minJsonBytes + 6))),
     minJsonBytes: 2,
   };
 }
@@ -138,13 +138,13 @@ function objectType(schema: RuleSchema, name: string): SchemaType {
 
 /** The maximum length in bytes, at up to four bytes per character. */
 function textLimit({ maxLength }: RuleSchema): number {
-  return maxLength === undefined ? maxRequest - 2 : Math.max(0, maxLength) * 4;
+  return maxLength === undefined ? maxRequestBytes - 2 : Math.max(0, maxLength) * 4;
 }
 
 function textType(schema: RuleSchema): SchemaType {
   switch (schema.format) {
     case "byte":
-      return scalar(bytes, 2, Math.max(0, schema.maxLength ?? maxRequest - 2));
+      return scalar(bytes, 2, Math.max(0, schema.maxLength ?? maxRequestBytes - 2));
     case "duration":
       return scalar(duration, 3, 32);
     case "date":
@@ -165,8 +165,8 @@ function withTypeAndName(schema: RuleSchema): RuleSchema {
   const { kind, apiVersion, metadata } = schema.properties ?? {};
   const { name, generateName } = metadata?.properties ?? {};
   if ([kind, apiVersion, name, generateName].every((property) => property?.type === "string")) return schema;
-  const own = { type: "object", properties: { name: nameText, generateName: nameText } };
-  return { ...schema, properties: { ...schema.properties, kind: text, apiVersion: text, metadata: own } };
+  const metadataSchema = { type: "object", properties: { name: nameText, generateName: nameText } };
+  return { ...schema, properties: { ...schema.properties, kind: text, apiVersion: text, metadata: metadataSchema } };
 }
 
 const keywords: ReadonlySet<string> = new Set(

@@ -1,5 +1,15 @@
 import { formatGoFloat } from "../lib/go_number.ts";
-import { type CostRule, comparison, equality, exactly, plus, scaled, times, unknownSize, walk } from "./cost.ts";
+import {
+  type CostRule,
+  comparison,
+  equality,
+  exactly,
+  plus,
+  scaled,
+  times,
+  traversalCost,
+  unknownSize,
+} from "./cost.ts";
 import { Library } from "./functions.ts";
 import { intOf, intOverflow, parseDouble, uintOf, uintOverflow } from "./numbers.ts";
 import {
@@ -35,24 +45,24 @@ import {
 
 const divisionByZero = new CelError("division by zero");
 const modulusByZero = new CelError("modulus by zero");
-const conversion = (from: string, to: string) => new CelError(`type conversion error from '${from}' to '${to}'`);
+const conversionError = (from: string, to: string) => new CelError(`type conversion error from '${from}' to '${to}'`);
 
 /** `&&`, `||`, `?:`, `@not_strictly_false` and indexing are declared here, and implemented in planner.ts. */
-const special = () => noSuchOverload;
+const implementedByPlanner = () => noSuchOverload;
 const logic = new Library()
-  .add("_?_:_(bool, A, A) -> A", special)
-  .add(["_&&_(bool, bool) -> bool", "_||_(bool, bool) -> bool"], special)
-  .add("@not_strictly_false(bool) -> bool", special)
+  .add("_?_:_(bool, A, A) -> A", implementedByPlanner)
+  .add(["_&&_(bool, bool) -> bool", "_||_(bool, bool) -> bool"], implementedByPlanner)
+  .add("@not_strictly_false(bool) -> bool", implementedByPlanner)
   .add("!_(bool) -> bool", (value: boolean) => !value)
   .add("_==_(A, A) -> bool", equal, equality)
   .add("_!=_(A, A) -> bool", (a: Value, b: Value, run: Meter) => !equal(a, b, run), comparison);
 
-const both: CostRule = {
+const stringConcatCost: CostRule = {
   estimate: ([a = unknownSize, b = unknownSize]) => ({ cost: scaled(plus(a, b), 0.1), size: plus(a, b) }),
   actual: (_, result) =>
     Math.ceil((typeof result === "string" || result instanceof Uint8Array ? result.length : 1) * 0.1),
 };
-const joined: CostRule = {
+const listConcatCost: CostRule = {
   estimate: ([a = unknownSize, b = unknownSize]) => ({ cost: exactly(1), size: plus(a, b) }),
   actual: () => 1,
 };
@@ -77,7 +87,7 @@ function merged(a: ListValue, b: ListValue, merge: NonNullable<ListValue["merge"
     merge === "set" || !isMap(item) ? item : new PlainList(merge.keys.map((key) => item.get(key) ?? null));
   for (let index = 0; index < b.size; index++) {
     const item = b.at(index);
-    const position = items.findIndex((known) => equal(identity(known), identity(item), run));
+    const position = items.findIndex((existing) => equal(identity(existing), identity(item), run));
     if (position < 0) items.push(item);
     else items[position] = item;
   }
@@ -103,7 +113,7 @@ const arithmetic = new Library()
   .add("_*_(double, double) -> double", (a: number, b: number) => a * b)
   .add("_/_(double, double) -> double", (a: number, b: number) => a / b)
   .add("-_(double) -> double", (a: number) => -a)
-  .add("_+_(string, string) -> string", (a: string, b: string) => a + b, both)
+  .add("_+_(string, string) -> string", (a: string, b: string) => a + b, stringConcatCost)
   .add(
     "_+_(bytes, bytes) -> bytes",
     (a: Uint8Array, b: Uint8Array, run: Meter) => {
@@ -113,9 +123,9 @@ const arithmetic = new Library()
       sum.set(b, a.length);
       return sum;
     },
-    both,
+    stringConcatCost,
   )
-  .add("_+_(list(A), list(A)) -> list(A)", join, joined)
+  .add("_+_(list(A), list(A)) -> list(A)", join, listConcatCost)
   .add("_+_(duration, duration) -> duration", (a: Duration, b: Duration) => durationOf(a.nanos + b.nanos))
   .add("_-_(duration, duration) -> duration", (a: Duration, b: Duration) => durationOf(a.nanos - b.nanos))
   .add(
@@ -152,8 +162,12 @@ export function itemAt(list: ListValue, index: Value): Value {
 }
 
 const collections = new Library()
-  .add(["_[_](list(A), int) -> A", "_[_](map(A, B), A) -> B"], special)
-  .add("@in(A, list(A)) -> bool", (item: Value, list: ListValue, run: Meter) => includes(list, item, run), walk(1, 1))
+  .add(["_[_](list(A), int) -> A", "_[_](map(A, B), A) -> B"], implementedByPlanner)
+  .add(
+    "@in(A, list(A)) -> bool",
+    (item: Value, list: ListValue, run: Meter) => includes(list, item, run),
+    traversalCost(1, 1),
+  )
   .add("@in(A, map(A, B)) -> bool", (key: Value, map: MapValue) => map.get(key) !== undefined)
   .add(["size(string) -> int", "string.size() -> int"], (text: string, run: Meter) => {
     run.work(text.length / 4);
@@ -189,7 +203,7 @@ const conversions = new Library()
       ? true
       : /^(0|f|F|false|FALSE|False)$/.test(text)
         ? false
-        : conversion("string", "bool"),
+        : conversionError("string", "bool"),
   )
   .add("int(int) -> int", same)
   .add("int(uint) -> int", ({ value }: Uint) => intOf(value))
@@ -199,7 +213,7 @@ const conversions = new Library()
     return integer === undefined || !fitsInt(integer) || Math.abs(value) >= 2 ** 63 ? intOverflow : integer;
   })
   .add("int(string) -> int", (text: string) => {
-    if (!decimal.test(text) || text.length > 30 || !fitsInt(BigInt(text))) return conversion("string", "int");
+    if (!decimal.test(text) || text.length > 30 || !fitsInt(BigInt(text))) return conversionError("string", "int");
     return BigInt(text);
   })
   .add("int(timestamp) -> int", ({ nanos }: Timestamp) => floorSeconds(nanos))
@@ -211,18 +225,18 @@ const conversions = new Library()
     return integer === undefined || value < 0 ? uintOverflow : uintOf(integer);
   })
   .add("uint(string) -> uint", (text: string) => {
-    if (!/^\d{1,30}$/.test(text) || BigInt(text) > maxUint) return conversion("string", "uint");
+    if (!/^\d{1,30}$/.test(text) || BigInt(text) > maxUint) return conversionError("string", "uint");
     return new Uint(BigInt(text));
   })
   .add("double(double) -> double", same)
   .add("double(int) -> double", Number)
   .add("double(uint) -> double", ({ value }: Uint) => Number(value))
-  .add("double(string) -> double", (text: string) => parseDouble(text) ?? conversion("string", "double"))
+  .add("double(string) -> double", (text: string) => parseDouble(text) ?? conversionError("string", "double"))
   .add("bytes(bytes) -> bytes", same)
   .add(
     "bytes(string) -> bytes",
     (text: string) => new TextEncoder().encode(text),
-    walk(0, 0.1, ([text = unknownSize]) => ({ min: text.min, max: text.max * 4 })),
+    traversalCost(0, 0.1, ([text = unknownSize]) => ({ min: text.min, max: text.max * 4 })),
   )
   .add("string(string) -> string", same)
   .add("string(bool) -> string", String)
@@ -241,14 +255,17 @@ const conversions = new Library()
         throw error;
       }
     },
-    walk(0, 0.1, ([data = unknownSize]) => ({ min: Math.floor(data.min / 4), max: data.max })),
+    traversalCost(0, 0.1, ([data = unknownSize]) => ({ min: Math.floor(data.min / 4), max: data.max })),
   )
   .add("timestamp(timestamp) -> timestamp", same)
   .add("timestamp(int) -> timestamp", (seconds: bigint) => timestampOf(seconds * 1_000_000_000n))
-  .add("timestamp(string) -> timestamp", (text: string) => parseTimestamp(text) ?? conversion("string", "timestamp"))
+  .add(
+    "timestamp(string) -> timestamp",
+    (text: string) => parseTimestamp(text) ?? conversionError("string", "timestamp"),
+  )
   .add("duration(duration) -> duration", same)
   .add("duration(int) -> duration", (nanos: bigint) => durationOf(nanos))
-  .add("duration(string) -> duration", (text: string) => parseDuration(text) ?? conversion("string", "duration"));
+  .add("duration(string) -> duration", (text: string) => parseDuration(text) ?? conversionError("string", "duration"));
 
 const text = new Library()
   .add(
@@ -262,15 +279,15 @@ const text = new Library()
       actual: ([whole, part]) => Math.ceil(String(whole).length * 0.1) * Math.ceil(String(part).length * 0.1),
     },
   )
-  .add("string.startsWith(string) -> bool", (whole: string, part: string) => whole.startsWith(part), affix())
-  .add("string.endsWith(string) -> bool", (whole: string, part: string) => whole.endsWith(part), affix());
+  .add("string.startsWith(string) -> bool", (whole: string, part: string) => whole.startsWith(part), affixCost())
+  .add("string.endsWith(string) -> bool", (whole: string, part: string) => whole.endsWith(part), affixCost());
 
 /**
  * The cost of startsWith and endsWith. As in cel-go, the estimate depends on the length of the prefix or suffix, but
  * the actual cost depends on the length of the whole string.
  */
-function affix(): CostRule {
-  return { estimate: walk(1).estimate, actual: walk(0).actual };
+function affixCost(): CostRule {
+  return { estimate: traversalCost(1).estimate, actual: traversalCost(0).actual };
 }
 
 const clock = new Library();

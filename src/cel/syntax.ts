@@ -23,7 +23,7 @@ export interface Let {
   readonly value: Expr;
   readonly body: Expr;
   /** Set if the user wrote cel.bind(name, value, body). Other macros also generate Let nodes. */
-  readonly written?: true;
+  readonly isExplicitBind?: true;
 }
 
 export interface Select {

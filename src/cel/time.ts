@@ -3,11 +3,11 @@ import { CelError, Duration, maxInt, minInt, Timestamp } from "./values.ts";
 
 const second = 1_000_000_000n;
 /** The range of valid timestamps: from 0001-01-01T00:00:00Z to the last nanosecond of the year 9999. */
-const first = -62_135_596_800n * second;
-const last = 253_402_300_800n * second - 1n;
+const minTimestamp = -62_135_596_800n * second;
+const maxTimestamp = 253_402_300_800n * second - 1n;
 
 export function timestampOf(nanos: bigint): Timestamp | CelError {
-  return nanos < first || nanos > last ? new CelError("timestamp overflow") : new Timestamp(nanos);
+  return nanos < minTimestamp || nanos > maxTimestamp ? new CelError("timestamp overflow") : new Timestamp(nanos);
 }
 
 export function durationOf(nanos: bigint): Duration | CelError {

@@ -17,11 +17,11 @@ export class Unification {
 
   /** Instantiates a signature's types with fresh parameters. */
   instance(types: readonly Type[]): Type[] {
-    const own = new Map<string, Type>();
+    const freshParams = new Map<string, Type>();
     const rename = (name: string) => {
-      const known = own.get(name) ?? this.parameter();
-      own.set(name, known);
-      return known;
+      const parameter = freshParams.get(name) ?? this.parameter();
+      freshParams.set(name, parameter);
+      return parameter;
     };
     return types.map((type) => mapParams(type, rename));
   }
@@ -82,8 +82,8 @@ export class Unification {
     }
     if (!this.assignable(type, bound)) return false;
     // Widen the binding: for example, int and dyn unify to dyn.
-    const both = general(bound, type);
-    if (both !== bound && !this.#mentions(both, name)) this.#set(name, both);
+    const widened = moreGeneral(bound, type);
+    if (widened !== bound && !this.#mentions(widened, name)) this.#set(name, widened);
     return true;
   }
 
@@ -125,19 +125,19 @@ function mapParams(type: Type, replace: (name: string) => Type): Type {
  * Returns the more general of two compatible types: a part is dyn if it is dyn in either type. Returns `a` itself if it
  * is already general enough.
  */
-export function general(a: Type, b: Type): Type {
+export function moreGeneral(a: Type, b: Type): Type {
   if (a.kind === "dyn" || b.kind === "param") return a;
   if (b.kind === "dyn" || a.kind === "null") return b;
   if (a.kind === "list" && b.kind === "list") {
-    const item = general(a.item, b.item);
+    const item = moreGeneral(a.item, b.item);
     return item === a.item ? a : { ...a, item };
   }
   if (a.kind === "map" && b.kind === "map") {
-    const [key, value] = [general(a.key, b.key), general(a.value, b.value)];
+    const [key, value] = [moreGeneral(a.key, b.key), moreGeneral(a.value, b.value)];
     return key === a.key && value === a.value ? a : { kind: "map", key, value };
   }
   if (a.kind === "opaque" && b.kind === "opaque") {
-    const params = a.params.map((type, at) => general(type, b.params[at] ?? type));
+    const params = a.params.map((type, at) => moreGeneral(type, b.params[at] ?? type));
     return params.every((type, at) => type === a.params[at]) ? a : { ...a, params };
   }
   return a;

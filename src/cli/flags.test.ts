@@ -62,5 +62,6 @@ test("parses Go durations, and a bare number as seconds", () => {
   expect(["60s", "1m30s", "1h", "500ms", "1.5s", "7"].map(durationMs)).toEqual([
     60000, 90000, 3600000, 500, 1500, 7000,
   ]);
-  for (const wrong of ["", "s", "1x", "1m 30s", "-1s"]) expect(() => durationMs(wrong)).toThrow("must be a duration");
+  for (const invalid of ["", "s", "1x", "1m 30s", "-1s"])
+    expect(() => durationMs(invalid)).toThrow("must be a duration");
 });

@@ -8,7 +8,11 @@ const falseValues = new Set(["false", "0", "f", "F", "FALSE", "False"]);
  * Rewrites kubectl's flag syntax into a form that commander can parse. Handles `--wait=false`, `-l=app=web`, and flags
  * such as `--dry-run`, whose optional value must follow "=". Arguments after "--" are left unchanged.
  */
-export function normaliseFlags(argv: readonly string[], command: CommandUnknownOpts, endsEarly = false): string[] {
+export function normaliseFlags(
+  argv: readonly string[],
+  command: CommandUnknownOpts,
+  stopsAtFirstArgument = false,
+): string[] {
   const normalised: string[] = [];
   /** The positions of the boolean flags in `normalised`, so that a later `--flag=false` can remove them. */
   const enabled = new Map<number, Option>();
@@ -19,16 +23,16 @@ export function normaliseFlags(argv: readonly string[], command: CommandUnknownO
     if (option.long) byName.set(option.long, option);
     if (option.short) byName.set(option.short, option);
   }
-  for (let at = 0; at < argv.length; at++) {
-    const arg = argv[at] ?? "";
-    if (arg === "--" || (endsEarly && !arg.startsWith("-"))) return [...result(), ...argv.slice(at)];
+  for (let index = 0; index < argv.length; index++) {
+    const arg = argv[index] ?? "";
+    if (arg === "--" || (stopsAtFirstArgument && !arg.startsWith("-"))) return [...result(), ...argv.slice(index)];
     const equals = /^(--[^=]+|-[A-Za-z])=([\s\S]*)$/.exec(arg);
     const name = equals?.[1] ?? arg;
     const option = byName.get(name);
     if (option === undefined) normalised.push(arg);
     else if (option.required) {
       if (equals) normalised.push(option.long ?? name, equals[2] ?? "");
-      else if (at + 1 < argv.length) normalised.push(name, argv[++at] ?? "");
+      else if (index + 1 < argv.length) normalised.push(name, argv[++index] ?? "");
       else normalised.push(name);
     } else if (option.optional) {
       // Safe cast: every option with an optional value has a string preset.

@@ -138,8 +138,12 @@ export function missingCommandError(path: readonly string[]): UsageError | undef
 
 /** The error for a flag that only kubectl has. Undefined for any other flag. An empty path checks the global flags. */
 export function missingFlagError(path: readonly string[], flag: string): UsageError | undefined {
-  const own = path.length === 0 ? "" : missingFlags[path.join(" ")];
-  if (own === undefined || flag === "" || !`${own} ${missingGlobalFlags}`.split(/[ ,]/).includes(flag))
+  const commandFlags = path.length === 0 ? "" : missingFlags[path.join(" ")];
+  if (
+    commandFlags === undefined ||
+    flag === "" ||
+    !`${commandFlags} ${missingGlobalFlags}`.split(/[ ,]/).includes(flag)
+  )
     return undefined;
   return new UsageError(`${["wherry", ...path].join(" ")} has no ${flag} flag; ${useKubectl}`);
 }

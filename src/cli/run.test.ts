@@ -232,7 +232,7 @@ describe("the command line", () => {
   });
 
   test("uninstall also removes the binary, unless a data directory or --keep-program is given", async () => {
-    const removesBinary = async (argv: readonly string[], more: Record<string, string> = {}) => {
+    const removesBinary = async (argv: readonly string[], environmentOverrides: Record<string, string> = {}) => {
       let program: boolean | undefined;
       const uninstall = {
         survey: async (node: { readonly program: boolean }) => {
@@ -241,7 +241,7 @@ describe("the command line", () => {
         },
         remove: async () => undefined,
       };
-      await wherry(["uninstall", "--yes", ...argv], { uninstall, environment: more });
+      await wherry(["uninstall", "--yes", ...argv], { uninstall, environment: environmentOverrides });
       return program;
     };
     expect(await removesBinary([])).toBe(true);

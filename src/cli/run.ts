@@ -89,9 +89,9 @@ async function execute(
     warn: (line) => terminal.writeError(`${line}\n`),
   };
   const command = define(cli).name(path).exitOverride().showSuggestionAfterError();
-  const own = new Set(command.options.flatMap(({ long, short }) => [long, short ?? long]));
-  for (const option of globalOptions.filter(({ long }) => !own.has(long)))
-    command.addOption(own.has(option.short) ? new Option(`${option.long} <value>`).hideHelp() : option);
+  const commandFlags = new Set(command.options.flatMap(({ long, short }) => [long, short ?? long]));
+  for (const option of globalOptions.filter(({ long }) => !commandFlags.has(long)))
+    command.addOption(commandFlags.has(option.short) ? new Option(`${option.long} <value>`).hideHelp() : option);
   // Commander prints nothing: help is rendered below, and errors are printed by report().
   command.configureOutput({ writeOut: () => undefined, writeErr: () => undefined });
   command.hook("preAction", (current) => {
@@ -110,7 +110,7 @@ async function execute(
       return await terminal.write(renderHelp(commandPage(path, resolved.entry, command), textWidth(terminal)));
     // Commander leaves unknown flags in `args`, and reports a missing required flag before them.
     if (error instanceof CommanderError)
-      for (const arg of command.args.filter((one) => !cli.afterDash?.includes(one))) {
+      for (const arg of command.args.filter((argument) => !cli.afterDash?.includes(argument))) {
         const onlyInKubectl = missingFlagError(resolved.path, /^(--[^=]+|-\w)/.exec(arg)?.[0] ?? "");
         if (onlyInKubectl !== undefined) throw onlyInKubectl;
       }
@@ -133,36 +133,38 @@ function resolveCommand(argv: readonly string[]): ResolvedCommand {
   const rest: string[] = [];
   let entry: Omit<CommandEntry, "group"> | undefined;
   let table: readonly Omit<CommandEntry, "group">[] = commandTable;
-  for (let at = 0; at < argv.length; at++) {
-    const arg = argv[at] ?? "";
-    if (arg === "--") return finish(entry, path, [...rest, ...argv.slice(at)]);
+  for (let position = 0; position < argv.length; position++) {
+    const arg = argv[position] ?? "";
+    if (arg === "--") return finish(entry, path, [...rest, ...argv.slice(position)]);
     const [, flag = "", value] = /^(--[^=]+|-[a-z])=?(.+)?$/s.exec(arg) ?? [];
     const long = entry?.leadingFlags?.[flag];
-    if (long !== undefined) rest.push(long, ...(value === undefined ? argv.slice(++at, at + 1) : [value]));
+    if (long !== undefined) rest.push(long, ...(value === undefined ? argv.slice(++position, position + 1) : [value]));
     else if (globalValueFlags.includes(arg)) {
-      rest.push(arg, ...argv.slice(at + 1, at + 2));
-      at++;
+      rest.push(arg, ...argv.slice(position + 1, position + 2));
+      position++;
     } else if (arg.startsWith("-")) {
       rest.push(arg);
       // This flag belongs to the command. The next argument may be its value, so stop looking for subcommands.
       if (entry !== undefined && entry.leadingFlags === undefined)
-        return finish(entry, path, [...rest, ...argv.slice(at + 1)]);
+        return finish(entry, path, [...rest, ...argv.slice(position + 1)]);
     } else {
       const found = table.find(({ name, aliases }) => name === arg || aliases?.includes(arg) === true);
-      if (entry?.missing !== undefined && Object.hasOwn(entry.missing, arg))
-        throw new UsageError(`wherry ${path.join(" ")} has no "${arg}" command. Instead, use: ${entry.missing[arg]}`);
+      if (entry?.unsupportedSubcommands !== undefined && Object.hasOwn(entry.unsupportedSubcommands, arg))
+        throw new UsageError(
+          `wherry ${path.join(" ")} has no "${arg}" command. Instead, use: ${entry.unsupportedSubcommands[arg]}`,
+        );
       // If the command has no subcommands in Wherry, check the next argument too, because it may be a subcommand in
       // kubectl.
-      const typed = found === undefined ? [arg] : found.subcommands ? [] : [found.name, argv[at + 1] ?? ""];
+      const typed = found === undefined ? [arg] : found.subcommands ? [] : [found.name, argv[position + 1] ?? ""];
       const onlyInKubectl = missingCommandError([...path, ...typed]);
       if (onlyInKubectl !== undefined) throw onlyInKubectl;
       // The argument may be the value of a global flag that only kubectl has.
-      if (found === undefined) throw missingFlagError([], argv[at - 1] ?? "") ?? unknownCommand(arg, path, table);
+      if (found === undefined) throw missingFlagError([], argv[position - 1] ?? "") ?? unknownCommand(arg, path, table);
       entry = found;
       path.push(found.name);
-      if (found.subcommands === undefined) return finish(entry, path, [...rest, ...argv.slice(at + 1)]);
+      if (found.subcommands === undefined) return finish(entry, path, [...rest, ...argv.slice(position + 1)]);
       table = found.subcommands;
-      for (const [index, before] of rest.entries()) rest[index] = found.leadingFlags?.[before] ?? before;
+      for (const [index, earlierArg] of rest.entries()) rest[index] = found.leadingFlags?.[earlierArg] ?? earlierArg;
     }
   }
   return finish(entry, path, rest);

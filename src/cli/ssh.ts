@@ -6,7 +6,7 @@ import { UsageError } from "./errors.ts";
  * A shell prefix that sets $S to "sudo -n" unless the user is root. Docker and the node's files require root, so other
  * users need passwordless sudo.
  */
-const asRoot = 'S=; [ "$(id -u)" = 0 ] || S="sudo -n"; ';
+const sudoPrefix = 'S=; [ "$(id -u)" = 0 ] || S="sudo -n"; ';
 
 /** Runs a shell command on a server as root. `target` is "USER@HOST" or a host alias from the SSH configuration. */
 export function runOverSsh(
@@ -15,7 +15,7 @@ export function runOverSsh(
   line: string,
   input?: AsyncIterable<Uint8Array>,
 ): RunningCommand {
-  return env.programs.start("ssh", ["--", checkedTarget(target), asRoot + line], input);
+  return env.programs.start("ssh", ["--", checkedTarget(target), sudoPrefix + line], input);
 }
 
 function checkedTarget(target: string): string {

@@ -21,10 +21,10 @@ function distance(a: string, b: string): number {
 }
 
 /** The candidates that the user may have meant, closest first. Empty if none is close. */
-export function suggestionsFor(given: string, candidates: Iterable<string>): string[] {
-  const limit = Math.max(1, Math.min(3, Math.floor(given.length / 2)));
+export function suggestionsFor(input: string, candidates: Iterable<string>): string[] {
+  const limit = Math.max(1, Math.min(3, Math.floor(input.length / 2)));
   return [...new Set(candidates)]
-    .map((candidate) => ({ candidate, edits: distance(given.toLowerCase(), candidate.toLowerCase()) }))
+    .map((candidate) => ({ candidate, edits: distance(input.toLowerCase(), candidate.toLowerCase()) }))
     .filter(({ edits }) => edits <= limit)
     .sort((a, b) => a.edits - b.edits || a.candidate.localeCompare(b.candidate))
     .slice(0, 3)
@@ -32,8 +32,8 @@ export function suggestionsFor(given: string, candidates: Iterable<string>): str
 }
 
 /** Returns a suffix for an error message, such as `; did you mean "pods"?`, or "" if no candidate is close. */
-export function didYouMean(given: string, candidates: Iterable<string>): string {
-  const suggestions = suggestionsFor(given, candidates);
+export function didYouMean(input: string, candidates: Iterable<string>): string {
+  const suggestions = suggestionsFor(input, candidates);
   return suggestions.length === 0
     ? ""
     : `; did you mean ${suggestions.map((candidate) => `"${candidate}"`).join(" or ")}?`;

@@ -14,7 +14,7 @@ import { Informers } from "./informers.ts";
 import { keyOf } from "./object.ts";
 import { WorkQueue } from "./workqueue.ts";
 
-function begin(sim: Simulation) {
+function setUp(sim: Simulation) {
   const api = new FakeApi(sim.clock, sim.random);
   const client = new Client(api);
   return { api, client, ...sim };
@@ -24,7 +24,7 @@ const configMap = (name: string, value = "1") => ({ metadata: { namespace: "defa
 
 test("a client creates, reads, updates and deletes objects", () =>
   simulate(1, async (sim) => {
-    const { client } = begin(sim);
+    const { client } = setUp(sim);
     const created = await client.create(configMapKind, configMap("a"));
     expect(created.metadata.uid).toHaveLength(36);
     expect((await client.list(configMapKind, { namespace: "default" })).items).toHaveLength(1);
@@ -46,19 +46,19 @@ test("a client creates, reads, updates and deletes objects", () =>
 
 test("an informer stays in sync across dropped watches and compaction", () =>
   simulate(2, async (sim) => {
-    const { client, api, clock } = begin(sim);
+    const { client, api, clock } = setUp(sim);
     await client.create(configMapKind, configMap("old"));
     const informer = new Informer(configMapKind, { ...sim, client });
     informer.addIndex("value", (object) => [object.data?.value ?? ""]);
-    const seen: string[] = [];
+    const handlerCalls: string[] = [];
     informer.on({
-      add: (object) => seen.push(`+${object.metadata.name}`),
-      update: (object, old) => seen.push(`~${object.metadata.name} ${old.data?.value}>${object.data?.value}`),
-      delete: (object) => seen.push(`-${object.metadata.name}`),
+      add: (object) => handlerCalls.push(`+${object.metadata.name}`),
+      update: (object, old) => handlerCalls.push(`~${object.metadata.name} ${old.data?.value}>${object.data?.value}`),
+      delete: (object) => handlerCalls.push(`-${object.metadata.name}`),
     });
     informer.run(sim.signal);
     await clock.complete(informer.synced, 1000);
-    expect(seen).toEqual(["+old"]);
+    expect(handlerCalls).toEqual(["+old"]);
 
     const { metadata } = await client.create(configMapKind, configMap("new"));
     await clock.advance(1);
@@ -67,28 +67,28 @@ test("an informer stays in sync across dropped watches and compaction", () =>
       data: { value: "2" },
     });
     await clock.advance(1);
-    expect(seen.splice(0)).toEqual(["+old", "+new", "~new 1>2"]);
+    expect(handlerCalls.splice(0)).toEqual(["+old", "+new", "~new 1>2"]);
     expect(informer.byIndex("value", "2").map(keyOf)).toEqual(["default/new"]);
     expect(informer.byIndex("value", "1").map(keyOf)).toEqual(["default/old"]);
 
     api.dropWatches();
     await client.create(configMapKind, configMap("while-broken"));
-    await clock.runUntil(() => seen.length > 0, 10_000);
-    expect(seen.splice(0)).toEqual(["+while-broken"]);
+    await clock.runUntil(() => handlerCalls.length > 0, 10_000);
+    expect(handlerCalls.splice(0)).toEqual(["+while-broken"]);
 
     api.dropWatches();
     await client.delete(configMapKind, { namespace: "default", name: "old" });
     await client.create(configMapKind, configMap("unseen"));
     api.compact();
-    await clock.runUntil(() => seen.length > 1, 10_000);
-    expect(seen.splice(0).sort()).toEqual(["+unseen", "-old"]);
+    await clock.runUntil(() => handlerCalls.length > 1, 10_000);
+    expect(handlerCalls.splice(0).sort()).toEqual(["+unseen", "-old"]);
     expect(informer.list().map(keyOf)).toEqual(["default/new", "default/unseen", "default/while-broken"]);
     expect(api.calls.filter((call) => call.startsWith("list"))).toHaveLength(2);
   }));
 
 test("an informer retries with back-off while the server is unavailable", () =>
   simulate(3, async (sim) => {
-    const { client, api, clock } = begin(sim);
+    const { client, api, clock } = setUp(sim);
     api.intercept = () => {
       throw new StatusError(503, "ServiceUnavailable", "away");
     };
@@ -133,8 +133,8 @@ test("a work queue gives each key to one worker at a time, and deduplicates keys
 test("a controller warns about a failure unless the namespace is terminating", () =>
   simulate(5, async (sim) => {
     const queue = new WorkQueue(sim.clock);
-    const warned: unknown[] = [];
-    const warn = (_: string, fields?: object) => void warned.push(fields);
+    const warnings: unknown[] = [];
+    const warn = (_: string, fields?: object) => void warnings.push(fields);
     const log: Log = { debug() {}, info() {}, warn, error() {}, with: () => log };
     const causes = [{ reason: "NamespaceTerminating", message: "", field: "metadata.namespace" }];
     const reconcile = async (key: string) => {
@@ -143,7 +143,7 @@ test("a controller warns about a failure unless the namespace is terminating", (
     runController({ ...sim, log, name: "test", queue, synced: [], reconcile }, sim.signal);
     for (const key of ["ending", "refused"]) queue.add(key);
     await sim.clock.advance(4);
-    expect(warned).toEqual([{ key: "refused", error: "no" }]);
+    expect(warnings).toEqual([{ key: "refused", error: "no" }]);
   }));
 
 test("a controller retries with exponential back-off, and treats NotFound as success", () =>
@@ -179,7 +179,7 @@ test("a controller retries with exponential back-off, and treats NotFound as suc
 
 test("the event recorder counts repeats, combines similar events and applies a rate limit", () =>
   simulate(6, async (sim) => {
-    const { client, clock } = begin(sim);
+    const { client, clock } = setUp(sim);
     const recorder = new EventRecorder({ ...sim, client, component: "tester" });
     const subject = await client.create(configMapKind, configMap("a"));
     recorder.report(subject, "Normal", "Tested", "all is well");

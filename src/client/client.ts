@@ -67,7 +67,7 @@ export class Client {
   }
 
   async get<T extends KubeObject>(kind: Kind<T>, name: ObjectName): Promise<Observed<T>> {
-    return observed<T>(await this.#transport.send({ verb: "get", resource: kind, ...scope(kind, name) }));
+    return asObserved<T>(await this.#transport.send({ verb: "get", resource: kind, ...scope(kind, name) }));
   }
 
   async list<T extends KubeObject>(kind: Kind<T>, options: ListOptions = {}): Promise<ListResult<T>> {
@@ -83,11 +83,11 @@ export class Client {
       readonly items?: readonly Observed<T>[] | null;
       readonly metadata?: { readonly resourceVersion?: string; readonly continue?: string };
     };
-    const more = list.metadata?.continue;
+    const continueToken = list.metadata?.continue;
     return {
-      items: (list.items ?? []).map((item) => named(kind, item)),
+      items: (list.items ?? []).map((item) => withTypeMeta(kind, item)),
       resourceVersion: list.metadata?.resourceVersion ?? "",
-      ...(more ? { continue: more } : {}),
+      ...(continueToken ? { continue: continueToken } : {}),
     };
   }
 
@@ -115,7 +115,7 @@ export class Client {
   ): Promise<Observed<T>> {
     const namespace = kind.namespaced ? object.metadata?.namespace : undefined;
     const body = { ...object, apiVersion: kind.apiVersion, kind: kind.kind };
-    return observed<T>(
+    return asObserved<T>(
       await this.#transport.send({
         verb: "create",
         resource: kind,
@@ -147,8 +147,10 @@ export class Client {
   async #put<T extends KubeObject>(kind: Kind<T>, object: T, subresource: string | undefined): Promise<Observed<T>> {
     const name = object.metadata?.name ?? "";
     const body = { ...object, apiVersion: kind.apiVersion, kind: kind.kind };
-    const where = scope(kind, { namespace: object.metadata?.namespace, name });
-    return observed<T>(await this.#transport.send({ verb: "update", resource: kind, ...where, subresource, body }));
+    const objectName = scope(kind, { namespace: object.metadata?.namespace, name });
+    return asObserved<T>(
+      await this.#transport.send({ verb: "update", resource: kind, ...objectName, subresource, body }),
+    );
   }
 
   async patch<T extends KubeObject>(
@@ -158,7 +160,7 @@ export class Client {
     body: unknown,
     options: { readonly subresource?: string; readonly query?: Readonly<Record<string, string>> } = {},
   ): Promise<Observed<T>> {
-    return observed<T>(
+    return asObserved<T>(
       await this.#transport.send({
         verb: "patch",
         resource: kind,
@@ -283,12 +285,12 @@ function scope(kind: { readonly namespaced: boolean }, { namespace, name }: Obje
 }
 
 /** Safe cast: the server returns an object of the requested kind, validated against its schema. */
-function observed<T extends KubeObject>(object: unknown): Observed<T> {
+function asObserved<T extends KubeObject>(object: unknown): Observed<T> {
   return object as Observed<T>;
 }
 
 /** Adds apiVersion and kind, which list items may omit. */
-function named<T extends KubeObject>(kind: Kind<T>, item: Observed<T>): Observed<T> {
+function withTypeMeta<T extends KubeObject>(kind: Kind<T>, item: Observed<T>): Observed<T> {
   const { apiVersion, kind: kindName } = anyObserved<T>(item);
   if (apiVersion && kindName) return item;
   return { ...item, apiVersion: kind.apiVersion, kind: kind.kind };

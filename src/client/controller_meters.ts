@@ -10,12 +10,12 @@ export class ControllerMetrics {
   readonly #clock: Clock;
   readonly #queues = new Map<string, WorkQueue>();
   readonly #adds = new Counter("workqueue_adds_total", "Total number of adds handled by workqueue");
-  readonly #waits = new Histogram(
+  readonly #queueDurations = new Histogram(
     "workqueue_queue_duration_seconds",
     "How long in seconds an item stays in workqueue before being requested.",
     buckets,
   );
-  readonly #work = new Histogram(
+  readonly #workDurations = new Histogram(
     "workqueue_work_duration_seconds",
     "How long in seconds processing an item from workqueue takes.",
     buckets,
@@ -28,22 +28,22 @@ export class ControllerMetrics {
   /** Starts recording metrics for the queue. It replaces any earlier queue of that name, which has been shut down. */
   register(name: string, queue: WorkQueue): void {
     this.#queues.set(name, queue);
-    const since = new Map<string, number>();
+    const phaseStartMs = new Map<string, number>();
     const labels = { name };
     const secondsOf = (key: string) =>
-      (this.#clock.monotonicMs() - (since.get(key) ?? this.#clock.monotonicMs())) / 1000;
+      (this.#clock.monotonicMs() - (phaseStartMs.get(key) ?? this.#clock.monotonicMs())) / 1000;
     queue.observe({
       added: (key) => {
         this.#adds.add(labels);
-        since.set(key, this.#clock.monotonicMs());
+        phaseStartMs.set(key, this.#clock.monotonicMs());
       },
       taken: (key) => {
-        this.#waits.observe(secondsOf(key), labels);
-        since.set(key, this.#clock.monotonicMs());
+        this.#queueDurations.observe(secondsOf(key), labels);
+        phaseStartMs.set(key, this.#clock.monotonicMs());
       },
       done: (key) => {
-        this.#work.observe(secondsOf(key), labels);
-        since.delete(key);
+        this.#workDurations.observe(secondsOf(key), labels);
+        phaseStartMs.delete(key);
       },
     });
   }
@@ -53,8 +53,8 @@ export class ControllerMetrics {
     return [
       this.#adds.family(),
       { name: "workqueue_depth", type: "gauge", help: "Current depth of workqueue", samples: depths },
-      this.#waits.family(),
-      this.#work.family(),
+      this.#queueDurations.family(),
+      this.#workDurations.family(),
     ];
   }
 }

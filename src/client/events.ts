@@ -28,7 +28,7 @@ export interface EventSubject {
   };
 }
 
-interface Known {
+interface RecordedEvent {
   readonly name: ObjectName;
   count: number;
 }
@@ -36,7 +36,7 @@ interface Known {
 /** The token bucket that limits events per source and object. Matches client-go's spam filter. */
 const burst = 25;
 const refillMs = 300_000;
-const knownLimit = 4096;
+const maxCacheEntries = 4096;
 /**
  * Events with the same reason are combined once there are this many distinct messages, each within `similarMs` of the
  * previous event. Matches client-go.
@@ -55,10 +55,10 @@ const similarMs = 600_000;
  */
 export class EventRecorder {
   readonly #options: EventOptions;
-  readonly #known = new Map<string, Known>();
+  readonly #recordedEvents = new Map<string, RecordedEvent>();
   readonly #similar = new Map<string, { readonly messages: Set<string>; atMs: number }>();
   readonly #buckets = new Map<string, { tokens: number; atMs: number }>();
-  #last: Promise<void> = Promise.resolve();
+  #lastWrite: Promise<void> = Promise.resolve();
   #sequence = 0;
 
   constructor(options: EventOptions) {
@@ -85,7 +85,7 @@ export class EventRecorder {
       ...(fieldPath ? { fieldPath } : {}),
     };
     const atMs = this.#options.clock.now();
-    this.#last = this.#last.then(() =>
+    this.#lastWrite = this.#lastWrite.then(() =>
       this.#write(involvedObject, type, reason, message, atMs).catch((error: unknown) =>
         this.#options.log.debug("cannot write an event", { reason, error: describeError(error) }),
       ),
@@ -94,7 +94,7 @@ export class EventRecorder {
 
   /** Resolves when all events reported so far have been written or dropped. */
   flushed(): Promise<void> {
-    return this.#last;
+    return this.#lastWrite;
   }
 
   #takeToken(uid: string): boolean {
@@ -102,7 +102,7 @@ export class EventRecorder {
     const bucket = this.#buckets.get(uid) ?? { tokens: burst, atMs: now };
     bucket.tokens = Math.min(burst, bucket.tokens + (now - bucket.atMs) / refillMs);
     bucket.atMs = now;
-    remember(this.#buckets, uid, bucket);
+    putInLru(this.#buckets, uid, bucket);
     if (bucket.tokens < 1) return false;
     bucket.tokens--;
     return true;
@@ -115,7 +115,7 @@ export class EventRecorder {
     const similar = before && atMs - before.atMs <= similarMs ? before : { messages: new Set<string>(), atMs };
     similar.atMs = atMs;
     similar.messages.add(message);
-    remember(this.#similar, key, similar);
+    putInLru(this.#similar, key, similar);
     if (similar.messages.size < similarLimit) return false;
     similar.messages.delete(message);
     return true;
@@ -133,13 +133,13 @@ export class EventRecorder {
     const message = combined ? `(combined from similar events): ${original}` : original;
     const details = combined ? [] : [involvedObject.fieldPath ?? "", message];
     const key = JSON.stringify([involvedObject.uid, type, reason, ...details]);
-    const known = this.#known.get(key);
-    if (known !== undefined) {
+    const recorded = this.#recordedEvents.get(key);
+    if (recorded !== undefined) {
       try {
-        const body = { count: known.count + 1, lastTimestamp: rfc3339(atMs), message };
-        await client.patch(eventKind, known.name, "application/merge-patch+json", body);
-        known.count++;
-        remember(this.#known, key, known);
+        const body = { count: recorded.count + 1, lastTimestamp: rfc3339(atMs), message };
+        await client.patch(eventKind, recorded.name, "application/merge-patch+json", body);
+        recorded.count++;
+        putInLru(this.#recordedEvents, key, recorded);
         return;
       } catch (error) {
         // If the event has expired, create a new one.
@@ -147,7 +147,7 @@ export class EventRecorder {
       }
     }
     const namespace = involvedObject.namespace ?? "default";
-    const name = `${involvedObject.name}.${this.#stamp(atMs)}`;
+    const name = `${involvedObject.name}.${this.#nameSuffix(atMs)}`;
     const event: Event = {
       metadata: { namespace, name },
       involvedObject,
@@ -162,25 +162,25 @@ export class EventRecorder {
       reportingInstance: host ?? "",
     };
     await client.create(eventKind, event);
-    remember(this.#known, key, { name: { namespace, name }, count: 1 });
+    putInLru(this.#recordedEvents, key, { name: { namespace, name }, count: 1 });
   }
 
   /**
    * The suffix of an event's name: nanoseconds since the epoch in hexadecimal, as in Kubernetes. The sub-millisecond
    * digits are a counter that makes it unique.
    */
-  #stamp(atMs: number): string {
+  #nameSuffix(atMs: number): string {
     this.#sequence = (this.#sequence + 1) % 1_000_000;
     return (BigInt(Math.floor(atMs)) * 1_000_000n + BigInt(this.#sequence)).toString(16);
   }
 }
 
 /** Inserts into an LRU map, and evicts the oldest entries beyond the limit. */
-function remember<V>(map: Map<string, V>, key: string, value: V): void {
+function putInLru<V>(map: Map<string, V>, key: string, value: V): void {
   map.delete(key);
   map.set(key, value);
   for (const oldest of map.keys()) {
-    if (map.size <= knownLimit) break;
+    if (map.size <= maxCacheEntries) break;
     map.delete(oldest);
   }
 }

@@ -31,8 +31,8 @@ let unauthenticated: Transport;
 
 beforeAll(async () => {
   const pki = realPki(realClock, realRandom);
-  const authority = await pki.createCa("test-ca", 1);
-  const certificate = await pki.issue(authority, {
+  const ca = await pki.createCa("test-ca", 1);
+  const certificate = await pki.issue(ca, {
     commonName: "kube-apiserver",
     ipAddresses: ["127.0.0.1"],
     usages: ["server"],
@@ -69,10 +69,10 @@ beforeAll(async () => {
     build: { version: "0.1.0" },
     jsonBytes: createJsonBytes(),
   });
-  const tls = { ...certificate, clientCaPem: authority.certificatePem };
+  const tls = { ...certificate, clientCaPem: ca.certificatePem };
   listening = await realHttpServer(silentLog).listen({ address: "127.0.0.1", port: 0, tls }, handler);
   const server = `https://127.0.0.1:${listening.port}`;
-  const options = { http: realHttpClient, server, tls: { caPem: authority.certificatePem } };
+  const options = { http: realHttpClient, server, tls: { caPem: ca.certificatePem } };
   transport = httpTransport({ ...options, token });
   unauthenticated = httpTransport({ ...options, token: "not-the-token" });
   await transport.send({
@@ -96,7 +96,7 @@ async function rejection(promise: Promise<unknown>): Promise<StatusError> {
 }
 
 test("an object is created, read, patched, listed and deleted over TLS", async () => {
-  const named = { resource: configMaps, namespace, name: "a" };
+  const objectRef = { resource: configMaps, namespace, name: "a" };
   const body = { metadata: { name: "a" }, data: { x: "1" } };
   expect(await transport.send({ verb: "create", resource: configMaps, namespace, body })).toMatchObject({
     kind: "ConfigMap",
@@ -104,15 +104,17 @@ test("an object is created, read, patched, listed and deleted over TLS", async (
   });
   const patched = await transport.send({
     verb: "patch",
-    ...named,
+    ...objectRef,
     patchType: "application/merge-patch+json",
     body: { data: { y: "2" } },
   });
   expect(patched).toMatchObject({ data: { x: "1", y: "2" } });
-  expect(await transport.send({ verb: "get", ...named })).toEqual(patched);
+  expect(await transport.send({ verb: "get", ...objectRef })).toEqual(patched);
   const query = { labelSelector: "none=such" };
   expect(await transport.send({ verb: "list", resource: configMaps, namespace, query })).toMatchObject({ items: [] });
-  expect(await transport.send({ verb: "delete", ...named, body: { propagationPolicy: "Background" } })).toMatchObject({
+  expect(
+    await transport.send({ verb: "delete", ...objectRef, body: { propagationPolicy: "Background" } }),
+  ).toMatchObject({
     kind: "Status",
     status: "Success",
     details: { name: "a" },
@@ -132,8 +134,8 @@ test("an error response becomes the same StatusError that an in-process client g
   expect(invalid.code).toBe(422);
   expect(invalid.details?.causes?.[0]?.field).toBe("metadata.name");
   expect((await rejection(unauthenticated.send({ verb: "list", resource: configMaps }))).code).toBe(401);
-  const nowhere = { group: "none", version: "v1", plural: "nothings" };
-  expect((await rejection(transport.send({ verb: "list", resource: nowhere }))).reason).toBe("NotFound");
+  const unknownResource = { group: "none", version: "v1", plural: "nothings" };
+  expect((await rejection(transport.send({ verb: "list", resource: unknownResource }))).reason).toBe("NotFound");
 });
 
 test("an unreachable server causes a 503 error with the server's URL", async () => {
@@ -145,14 +147,14 @@ test("an unreachable server causes a 503 error with the server's URL", async () 
 
 test("a watch yields events as they happen, and ends when it is aborted", async () => {
   const stop = new AbortController();
-  const seen: string[] = [];
+  const received: string[] = [];
   const first = Promise.withResolvers<void>();
   const watching = (async () => {
     const call = { resource: configMaps, namespace, query: { resourceVersion: "0" } };
     for await (const event of transport.watch(call, stop.signal)) {
-      seen.push(nameOf(event));
-      if (seen.length === 1) first.resolve();
-      if (seen.length === 3) stop.abort();
+      received.push(nameOf(event));
+      if (received.length === 1) first.resolve();
+      if (received.length === 3) stop.abort();
     }
   })();
   const create = (name: string) =>
@@ -162,7 +164,7 @@ test("a watch yields events as they happen, and ends when it is aborted", async 
   await create("w2");
   await transport.send({ verb: "delete", resource: configMaps, namespace, name: "w1" });
   await watching;
-  expect(seen).toEqual(["ADDED w1", "ADDED w2", "DELETED w1"]);
+  expect(received).toEqual(["ADDED w1", "ADDED w2", "DELETED w1"]);
 });
 
 test("a rejected watch throws its StatusError", async () => {

@@ -41,19 +41,25 @@ export function httpTransport(options: HttpTransportOptions): Transport {
       ...(options.tls ? { tls: options.tls } : {}),
     });
   };
-  const reach = async (path: string, init: RequestInit): Promise<Response> => {
+  const requestOr503 = async (path: string, init: RequestInit): Promise<Response> => {
     try {
       return await request(path, init);
     } catch (cause) {
       if (init.signal?.aborted) throw cause;
-      const why = cause instanceof Error ? cause.message : String(cause);
-      throw new StatusError(503, "ServiceUnavailable", `Cannot reach ${options.server}: ${why}`, undefined, cause);
+      const reasonText = cause instanceof Error ? cause.message : String(cause);
+      throw new StatusError(
+        503,
+        "ServiceUnavailable",
+        `Cannot reach ${options.server}: ${reasonText}`,
+        undefined,
+        cause,
+      );
     }
   };
 
   return {
     async send(call, signal): Promise<unknown> {
-      const response = await reach(pathOf(call) + queryString(call.query), {
+      const response = await requestOr503(pathOf(call) + queryString(call.query), {
         method: methods[call.verb],
         ...(signal ? { signal } : {}),
         ...(call.body === undefined
@@ -70,7 +76,7 @@ export function httpTransport(options: HttpTransportOptions): Transport {
 
     async *watch(call, signal): AsyncGenerator<TransportEvent> {
       const path = pathOf(call) + queryString({ ...call.query, watch: "true" });
-      const response = await reach(path, { method: "GET", signal });
+      const response = await requestOr503(path, { method: "GET", signal });
       if (!response.ok) throw statusErrorOf(response.status, await response.text());
       if (!response.body) return;
       try {

@@ -83,8 +83,8 @@ export class Informer<T extends KubeObject> {
 
   /** Whether the cache has caught up with `object`, which is the result of a write. */
   hasSeen(object: AnyObserved): boolean {
-    const seen = BigInt(this.#version || "0") >= BigInt(object.metadata.resourceVersion || "0");
-    if (seen) return true;
+    const isCaughtUp = BigInt(this.#version || "0") >= BigInt(object.metadata.resourceVersion || "0");
+    if (isCaughtUp) return true;
     const key = keyOf(object);
     const cached = this.#objects.get(key);
     return cached !== undefined && anyObserved<T>(cached).metadata.resourceVersion === object.metadata.resourceVersion;
@@ -93,16 +93,16 @@ export class Informer<T extends KubeObject> {
   /** Lists the cached objects, sorted by key. */
   list(namespace?: string): Observed<T>[] {
     if (namespace !== undefined) return this.byIndex(byNamespace, namespace);
-    return this.#inOrder([...this.#objects.keys()].sort());
+    return this.#objectsFor([...this.#objects.keys()].sort());
   }
 
   byIndex(name: string, value: string): Observed<T>[] {
     const index = this.#indexes.get(name);
     if (index === undefined) throw new Error(`Informer of ${this.kind.kind} has no index "${name}": add it first`);
-    return this.#inOrder(index.keys(value));
+    return this.#objectsFor(index.keys(value));
   }
 
-  #inOrder(keys: readonly string[]): Observed<T>[] {
+  #objectsFor(keys: readonly string[]): Observed<T>[] {
     const objects: Observed<T>[] = [];
     for (const key of keys) {
       const object = this.#objects.get(key);
@@ -155,8 +155,8 @@ export class Informer<T extends KubeObject> {
         this.#log.debug("watch interrupted; resuming", { error: describeError(error) });
       }
       // Back off if the server keeps closing watches immediately.
-      const quick = events === 0 && clock.monotonicMs() - startedMs < 1000;
-      emptyWatches = quick ? emptyWatches + 1 : 0;
+      const closedImmediately = events === 0 && clock.monotonicMs() - startedMs < 1000;
+      emptyWatches = closedImmediately ? emptyWatches + 1 : 0;
       if (emptyWatches > 0) {
         const delayMs = backoffDelayMs(Math.min(emptyWatches, 20), initialBackoffMs, maxBackoffMs);
         await sleep(clock, delayMs * (1 + random.fraction()), signal);

@@ -9,7 +9,7 @@ import { Informer, type InformerOptions } from "./informer.ts";
 export class Informers {
   readonly #options: InformerOptions;
   readonly #informers = new Map<string, Informer<KubeObject>>();
-  readonly #dropped = new Map<string, AbortController>();
+  readonly #abortControllers = new Map<string, AbortController>();
   readonly #running: Promise<void>[] = [];
   #signal: AbortSignal | undefined;
 
@@ -34,14 +34,14 @@ export class Informers {
   drop(kind: Pick<Kind, "apiVersion" | "plural">): void {
     const name = `${kind.apiVersion}/${kind.plural}`;
     this.#informers.delete(name);
-    this.#dropped.get(name)?.abort();
-    this.#dropped.delete(name);
+    this.#abortControllers.get(name)?.abort();
+    this.#abortControllers.delete(name);
   }
 
   #run(name: string, signal: AbortSignal): void {
-    const dropped = abortedWith(signal);
-    this.#dropped.set(name, dropped);
-    const running = this.#informers.get(name)?.run(dropped.signal);
+    const abortController = abortedWith(signal);
+    this.#abortControllers.set(name, abortController);
+    const running = this.#informers.get(name)?.run(abortController.signal);
     if (running !== undefined) this.#running.push(running);
   }
 

@@ -10,9 +10,9 @@ async function clusterOf(...versions: string[]) {
   const api = new FakeApi(new VirtualClock(), new SeededRandom(1));
   const client = new Client(api);
   const empty = { machineID: "", systemUUID: "", bootID: "", kernelVersion: "", osImage: "", kubeProxyVersion: "" };
-  for (const [at, kubeletVersion] of versions.entries()) {
+  for (const [index, kubeletVersion] of versions.entries()) {
     const nodeInfo = { ...empty, containerRuntimeVersion: "", operatingSystem: "", architecture: "", kubeletVersion };
-    const { metadata } = await client.create(nodeKind, { metadata: { name: `n${at}` } });
+    const { metadata } = await client.create(nodeKind, { metadata: { name: `n${index}` } });
     const { name, resourceVersion } = metadata;
     await client.updateStatus(nodeKind, { metadata: { name, resourceVersion }, status: { nodeInfo } });
   }

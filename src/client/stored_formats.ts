@@ -30,7 +30,7 @@ export interface Requirement {
   readonly format: string;
 }
 
-const tooOld = (message: string) => new StatusError(409, "VersionTooOld", message);
+const tooOldError = (message: string) => new StatusError(409, "VersionTooOld", message);
 
 /**
  * Records that the format is in use. Throws a 409 error if a node is too old for the format, or could still be too old
@@ -39,16 +39,16 @@ const tooOld = (message: string) => new StatusError(409, "VersionTooOld", messag
 export async function useFormat(client: Client, format: keyof typeof storedFormats): Promise<void> {
   const release = storedFormats[format];
   const problem = `cannot use ${format} until every node runs Wherry ${release} or later`;
-  await change(client, async (stored) => {
+  await updateRecord(client, async (stored) => {
     for (const { metadata, status } of (await client.listAll(nodeKind)).items) {
       const version = versionInKubelet(status.nodeInfo?.kubeletVersion);
       if (version !== undefined && isOlderRelease(version, release))
-        throw tooOld(`${problem}: node "${metadata.name}" runs ${version}. Upgrade that node, or remove it`);
+        throw tooOldError(`${problem}: node "${metadata.name}" runs ${version}. Upgrade that node, or remove it`);
     }
     if (stored.data?.[format] !== undefined) return undefined;
     const pinned = stored.metadata?.annotations?.[pinAnnotation];
     if (pinned !== undefined && isOlderRelease(pinned, release))
-      throw tooOld(`${problem}: an upgrade from or to ${pinned} is in progress. Try again when it has finished`);
+      throw tooOldError(`${problem}: an upgrade from or to ${pinned} is in progress. Try again when it has finished`);
     return { ...stored, data: { ...stored.data, [format]: release } };
   });
 }
@@ -58,12 +58,12 @@ export async function useFormat(client: Client, format: keyof typeof storedForma
  * release.
  */
 export async function requiredRelease(client: Client): Promise<Requirement | undefined> {
-  return requirementOf(await read(client));
+  return requirementOf(await readRecord(client));
 }
 
 /** Throws a 409 error if a node running `version` would not support the cluster's data. */
 export async function checkVersion(client: Client, version: string): Promise<void> {
-  rejectIfTooOld(await read(client), version);
+  rejectIfTooOld(await readRecord(client), version);
 }
 
 /**
@@ -71,7 +71,7 @@ export async function checkVersion(client: Client, version: string): Promise<voi
  * `useFormat` write the same ConfigMap, so they cannot both succeed in a race.
  */
 export function pinFormats(client: Client, version: string): Promise<void> {
-  return change(client, async (stored) => {
+  return updateRecord(client, async (stored) => {
     rejectIfTooOld(stored, version);
     const annotations = stored.metadata?.annotations;
     if (annotations?.[pinAnnotation] === version) return undefined;
@@ -80,7 +80,7 @@ export function pinFormats(client: Client, version: string): Promise<void> {
 }
 
 export function unpinFormats(client: Client): Promise<void> {
-  return change(client, async (stored) => {
+  return updateRecord(client, async (stored) => {
     const { [pinAnnotation]: pinned, ...annotations } = stored.metadata?.annotations ?? {};
     return pinned === undefined ? undefined : { ...stored, metadata: { ...stored.metadata, annotations } };
   });
@@ -96,13 +96,13 @@ function requirementOf({ data }: ConfigMap): Requirement | undefined {
 function rejectIfTooOld(stored: ConfigMap, version: string): void {
   const required = requirementOf(stored);
   if (required === undefined || !isOlderRelease(version, required.release)) return;
-  throw tooOld(
+  throw tooOldError(
     `Wherry ${version} is too old for this cluster: the cluster has used ${required.format}, which requires ` +
       `${required.release} or later. To run the older version, restore a backup that it wrote`,
   );
 }
 
-async function read(client: Client): Promise<ConfigMap> {
+async function readRecord(client: Client): Promise<ConfigMap> {
   try {
     // Safe cast: callers copy the object before changing it.
     return (await client.get(configMapKind, formatsConfigMap)) as ConfigMap;
@@ -112,9 +112,12 @@ async function read(client: Client): Promise<ConfigMap> {
   }
 }
 
-async function change(client: Client, edit: (stored: ConfigMap) => Promise<ConfigMap | undefined>): Promise<void> {
+async function updateRecord(
+  client: Client,
+  edit: (stored: ConfigMap) => Promise<ConfigMap | undefined>,
+): Promise<void> {
   for (let attempt = 1; ; attempt++) {
-    const edited = await edit(await read(client));
+    const edited = await edit(await readRecord(client));
     if (edited === undefined) return;
     try {
       const copy = structuredClone(edited);

@@ -23,10 +23,10 @@ export class WorkQueue {
   readonly #queue = new Set<string>();
   readonly #processing = new Set<string>();
   /** Keys that were added while they were being processed. */
-  readonly #again = new Set<string>();
+  readonly #dirty = new Set<string>();
   readonly #delayed = new Map<string, { readonly atMs: number; readonly timer: Timer }>();
   readonly #failures = new Map<string, number>();
-  readonly #waiting: ((key: string | undefined) => void)[] = [];
+  readonly #idleWorkers: ((key: string | undefined) => void)[] = [];
   #closed = false;
   #observer: QueueObserver | undefined;
 
@@ -53,12 +53,12 @@ export class WorkQueue {
   add(key: string): void {
     if (this.#closed) return;
     if (this.#processing.has(key)) {
-      this.#again.add(key);
+      this.#dirty.add(key);
       return;
     }
     if (this.#queue.has(key)) return;
     this.#observer?.added(key);
-    const worker = this.#waiting.shift();
+    const worker = this.#idleWorkers.shift();
     if (worker === undefined) {
       this.#queue.add(key);
       return;
@@ -107,7 +107,7 @@ export class WorkQueue {
   next(): Promise<string | undefined> {
     if (this.#closed) return Promise.resolve(undefined);
     const [key] = this.#queue;
-    if (key === undefined) return new Promise((resolve) => this.#waiting.push(resolve));
+    if (key === undefined) return new Promise((resolve) => this.#idleWorkers.push(resolve));
     this.#queue.delete(key);
     this.#processing.add(key);
     this.#observer?.taken(key);
@@ -117,7 +117,7 @@ export class WorkQueue {
   done(key: string): void {
     this.#processing.delete(key);
     this.#observer?.done(key);
-    if (this.#again.delete(key)) this.add(key);
+    if (this.#dirty.delete(key)) this.add(key);
   }
 
   shutDown(): void {
@@ -125,7 +125,7 @@ export class WorkQueue {
     for (const { timer } of this.#delayed.values()) timer.cancel();
     this.#delayed.clear();
     this.#queue.clear();
-    this.#again.clear();
-    for (const worker of this.#waiting.splice(0)) worker(undefined);
+    this.#dirty.clear();
+    for (const worker of this.#idleWorkers.splice(0)) worker(undefined);
   }
 }

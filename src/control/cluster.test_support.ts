@@ -86,11 +86,11 @@ export function runFakeNode(
   options: FakeNodeOptions,
 ): void {
   const pods = informers.of(podKind);
-  const known = new Set<string>();
+  const scheduledSteps = new Set<string>();
   let address = 1;
-  const later = (delayMs: number, what: () => Promise<unknown>) =>
+  const later = (delayMs: number, action: () => Promise<unknown>) =>
     clock.schedule(delayMs, () => {
-      what().catch((error) => {
+      action().catch((error) => {
         if (!isNotFound(error) && !isConflict(error)) throw error;
       });
     });
@@ -99,8 +99,8 @@ export function runFakeNode(
     const nodeName = options.nodeName ?? targetNode(pod) ?? "node-1";
     if (options.silent?.has(pod.spec.nodeName ?? "")) return;
     if (deletionTimestamp !== undefined) {
-      if (known.has(`${uid} ends`)) return;
-      known.add(`${uid} ends`);
+      if (scheduledSteps.has(`${uid} ends`)) return;
+      scheduledSteps.add(`${uid} ends`);
       later(options.endsAfterMs ?? 500, () =>
         client.delete(podKind, pod.metadata, { gracePeriodSeconds: 0, preconditions: { uid } }),
       );
@@ -108,15 +108,15 @@ export function runFakeNode(
     }
     if (pod.spec.nodeName && pod.spec.nodeName !== nodeName) return;
     if (!pod.spec.nodeName) {
-      if (options.binds !== false && !known.has(uid)) {
-        known.add(uid);
+      if (options.binds !== false && !scheduledSteps.has(uid)) {
+        scheduledSteps.add(uid);
         later(0, () => client.bind({ namespace, name, uid }, nodeName));
       }
       return;
     }
     const delay = options.readyAfterMs(pod);
-    if (known.has(`${uid} starts`) || isPodReady(pod) || delay === undefined) return;
-    known.add(`${uid} starts`);
+    if (scheduledSteps.has(`${uid} starts`) || isPodReady(pod) || delay === undefined) return;
+    scheduledSteps.add(`${uid} starts`);
     const podIP = `10.42.0.${address++}`;
     later(delay, async () => {
       const latest = pods.byKey(keyOf(pod));
@@ -218,11 +218,11 @@ export function daemonSetOf(
  */
 export function injectFaults(
   { api, clock, sim: { random } }: TestCluster,
-  isSpared: (call: ApiCall) => boolean = () => false,
+  isExempt: (call: ApiCall) => boolean = () => false,
 ): () => void {
   let faulty = true;
   api.intercept = (call) => {
-    if (faulty && isOfController(call) && !isSpared(call) && random.chance(0.1))
+    if (faulty && isControllerWrite(call) && !isExempt(call) && random.chance(0.1))
       throw new StatusError(503, "ServiceUnavailable", "away for a moment");
   };
   const next = () => {
@@ -238,7 +238,7 @@ export function injectFaults(
 }
 
 /** Whether the call is a write by a controller, rather than by `runFakeNode`. */
-function isOfController({ verb, resource, subresource, body }: ApiCall): boolean {
+function isControllerWrite({ verb, resource, subresource, body }: ApiCall): boolean {
   if (verb === "get" || verb === "list") return false;
   if (resource.plural !== "pods") return true;
   // Safe cast: Wherry's client always sends DeleteOptions as the body of a delete.

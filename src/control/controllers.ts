@@ -120,13 +120,13 @@ export async function startControllers(options: ControllersOptions, signal: Abor
   const { checkExtension, clusterDns } = options;
   const running = [runFlowControlController(context, signal), runCustomResourceDefinitions(context, signal)];
   if (checkExtension) running.push(runApiServiceController({ ...context, checkExtension }, signal));
-  if (options.onlyApi !== true) running.push(...startAllOthers(context, clusterDns, signal));
+  if (options.onlyApi !== true) running.push(...startClusterControllers(context, clusterDns, signal));
   informers.start(signal);
   await Promise.all(running);
   await informers.ended();
 }
 
-function startAllOthers(
+function startClusterControllers(
   context: ControllersOptions & ControlContext & { readonly kinds: KindRegistry },
   clusterDns: string | undefined,
   signal: AbortSignal,

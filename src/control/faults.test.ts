@@ -31,10 +31,10 @@ test("rollouts stay within their bounds and converge under API faults", async ()
 
       // Deletes are exempt from faults. A rollout counts desired replicas, so a failed delete would push the pod count
       // above maxSurge, as in Kubernetes.
-      const faults = () => injectFaults(cluster, ({ verb }) => verb === "delete");
-      let stopFaults = faults();
+      const startFaults = () => injectFaults(cluster, ({ verb }) => verb === "delete");
+      let stopFaults = startFaults();
 
-      const settled = (image: string) => {
+      const isSettled = (image: string) => {
         const status = deployments.get("default", "web")?.status;
         const active = pods.list().filter(isPodActive);
         const addresses = active.map(({ status: { podIP } }) => podIP).sort();
@@ -49,23 +49,23 @@ test("rollouts stay within their bounds and converge under API faults", async ()
           JSON.stringify(listed.sort()) === JSON.stringify(addresses)
         );
       };
-      await clock.runUntil(() => settled("nginx:1"), 600_000, "the first rollout");
-      const bounds: string[] = [];
+      await clock.runUntil(() => isSettled("nginx:1"), 600_000, "the first rollout");
+      const violations: string[] = [];
       api.afterCommit = () => {
         const active = api.stored(podKind).filter(isPodActive);
-        if (active.length > 6 + maxSurge) bounds.push(`${active.length} pods`);
+        if (active.length > 6 + maxSurge) violations.push(`${active.length} pods`);
         if (active.filter(isPodReady).length < 6 - maxUnavailable)
-          bounds.push(`${active.filter(isPodReady).length} ready`);
+          violations.push(`${active.filter(isPodReady).length} ready`);
       };
       for (const image of ["nginx:2", "nginx:3"]) {
         stopFaults();
         const copy = editable(await client.get(deploymentKind, web));
         copy.spec.template.spec = { containers: [{ name: "main", image }] };
         await client.update(deploymentKind, copy);
-        stopFaults = faults();
-        await clock.runUntil(() => settled(image), 900_000, `the rollout of ${image}`);
+        stopFaults = startFaults();
+        await clock.runUntil(() => isSettled(image), 900_000, `the rollout of ${image}`);
       }
-      expect({ seed, bounds }).toEqual({ seed, bounds: [] });
+      expect({ seed, bounds: violations }).toEqual({ seed, bounds: [] });
     });
   }
 }, 120_000);

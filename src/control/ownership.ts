@@ -98,14 +98,15 @@ export async function enforceClaims<Owner extends KubeObject, T extends KubeObje
     const fresh = (await client.get(ownerKind, owner.metadata)) as AnyObserved;
     if (fresh.metadata.uid !== owner.metadata.uid || fresh.metadata.deletionTimestamp !== undefined) return true;
   }
-  const others = ({ metadata }: AnyObserved) => (metadata.finalizers ?? []).filter((each) => each !== finalizer);
+  const otherFinalizers = ({ metadata }: AnyObserved) =>
+    (metadata.finalizers ?? []).filter((each) => each !== finalizer);
   for (const object of claims.adopt)
     await setOwners(
       client,
       kind,
       object,
       [...(object.metadata.ownerReferences ?? []), controllerReference(owner)],
-      finalizer === undefined ? undefined : [...others(object), finalizer],
+      finalizer === undefined ? undefined : [...otherFinalizers(object), finalizer],
     );
   for (const object of claims.release)
     await setOwners(
@@ -113,7 +114,7 @@ export async function enforceClaims<Owner extends KubeObject, T extends KubeObje
       kind,
       object,
       (object.metadata.ownerReferences ?? []).filter(({ uid }) => uid !== owner.metadata.uid),
-      finalizer === undefined ? undefined : others(object),
+      finalizer === undefined ? undefined : otherFinalizers(object),
     );
   return true;
 }

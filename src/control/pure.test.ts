@@ -5,7 +5,7 @@ import { type Node, nodeKind } from "../kinds/core/node.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Live, Observed } from "../kinds/kind.ts";
 import { freePodCidr } from "./nodes/node_ipam.ts";
-import { unknownConditions, wantedTaints } from "./nodes/node_lifecycle.ts";
+import { desiredTaints, unknownConditions } from "./nodes/node_lifecycle.ts";
 import { planPodGarbage } from "./nodes/pod_gc.ts";
 import { type OwnerState, planCollection } from "./objects/garbage_collector.ts";
 import { namespaceConditions } from "./objects/namespace.ts";
@@ -150,7 +150,7 @@ const steps: readonly [
   ["unavailable old pods are removed first", 10, 6, 3, 3, { old: 5 }],
   ["the remaining old pods are removed at the end", 2, 2, 10, 10, { old: 0 }],
 ];
-for (const [name, old, oldAvailable, fresh, freshAvailable, want] of steps) {
+for (const [name, old, oldAvailable, newReplicas, newAvailable, expected] of steps) {
   test(`rolling: ${name}`, () => {
     const strategy = { type: "RollingUpdate", rollingUpdate: { maxSurge: 3, maxUnavailable: 2 } };
     const view = deployment({ replicas: 10, strategy, template: { metadata: { labels: { app: "web", v: "2" } } } });
@@ -159,13 +159,17 @@ for (const [name, old, oldAvailable, fresh, freshAvailable, want] of steps) {
       deployment: view,
       replicaSets: [
         replicaSet("old", { replicas: old }, { replicas: old, availableReplicas: oldAvailable }),
-        replicaSet("new", { replicas: fresh, template }, { replicas: fresh, availableReplicas: freshAvailable }),
+        replicaSet(
+          "new",
+          { replicas: newReplicas, template },
+          { replicas: newReplicas, availableReplicas: newAvailable },
+        ),
       ],
       pods: [],
       nowMs,
     });
     const moved = plan.updates.filter(({ from, to }) => from !== to);
-    expect(Object.fromEntries(moved.map(({ replicaSet: each, to }) => [each.metadata.name, to]))).toEqual(want);
+    expect(Object.fromEntries(moved.map(({ replicaSet: each, to }) => [each.metadata.name, to]))).toEqual(expected);
   });
 }
 
@@ -293,12 +297,12 @@ const collectionCases: readonly [
   [{ a: "absent" }, true, ["orphan"], { action: "delete", policy: "Orphan" }],
   [{ a: "absent" }, true, ["foregroundDeletion"], { action: "delete", policy: "Foreground" }],
 ];
-for (const [states, dependents, finalizers, want] of collectionCases) {
+for (const [states, dependents, finalizers, expected] of collectionCases) {
   test(`garbage collection of an object with owners ${JSON.stringify(states)}${dependents ? " and dependents" : ""} and finalizers [${finalizers}]`, () => {
     const base = pod("p");
     const object = { ...base, metadata: { ...base.metadata, finalizers } };
     expect(planCollection(object, new Map(Object.entries(states)), dependents)).toEqual(
-      want as ReturnType<typeof planCollection>,
+      expected as ReturnType<typeof planCollection>,
     );
   });
 }
@@ -319,9 +323,9 @@ function node(conditions: Record<string, string>, spec: Live<Node>["spec"] = {})
     status: { conditions: Object.entries(conditions).map(([type, status]) => ({ type, status })) },
   };
 }
-const own = { key: "mine", effect: "NoSchedule" };
+const customTaint = { key: "mine", effect: "NoSchedule" };
 const taints: readonly [name: string, view: Observed<Node>, want: string[]][] = [
-  ["ready", node({ Ready: "True" }, { taints: [own] }), ["mine:NoSchedule"]],
+  ["ready", node({ Ready: "True" }, { taints: [customTaint] }), ["mine:NoSchedule"]],
   [
     "not ready",
     node({ Ready: "False" }),
@@ -349,9 +353,9 @@ const taints: readonly [name: string, view: Observed<Node>, want: string[]][] = 
     [],
   ],
 ];
-for (const [name, view, want] of taints) {
+for (const [name, view, expected] of taints) {
   test(`a node that is ${name} gets the matching taints`, () => {
-    expect(wantedTaints(view, nowMs).map(({ key, effect }) => `${key}:${effect}`)).toEqual(want);
+    expect(desiredTaints(view, nowMs).map(({ key, effect }) => `${key}:${effect}`)).toEqual(expected);
   });
 }
 
@@ -406,13 +410,15 @@ test("pod garbage collection selects orphaned, stuck and excess terminated pods"
 
 test("a template stored with zero values by an older release equals the same template without them", () => {
   const container = { name: "x", image: "y", env: [{ name: "A" }], readinessProbe: { tcpSocket: { port: 80 } } };
-  const now = { metadata: { labels: { a: "1" } }, spec: { containers: [container] } };
+  const current = { metadata: { labels: { a: "1" } }, spec: { containers: [container] } };
   const readinessProbe = { ...container.readinessProbe, initialDelaySeconds: 0 };
   const containers = [{ ...container, args: [], tty: false, env: [{ name: "A", value: "" }], readinessProbe }];
   const stored = {
     metadata: { labels: { a: "1", "pod-template-hash": "of-then" }, annotations: {} },
     spec: { hostNetwork: false, nodeSelector: {}, containers },
   };
-  expect(sameTemplate(stored, now)).toBe(true);
-  expect(sameTemplate({ ...now, spec: { ...now.spec, automountServiceAccountToken: false } }, now)).toBe(false);
+  expect(sameTemplate(stored, current)).toBe(true);
+  expect(sameTemplate({ ...current, spec: { ...current.spec, automountServiceAccountToken: false } }, current)).toBe(
+    false,
+  );
 });

@@ -34,9 +34,9 @@ test("only ready endpoints get records, and the input order does not matter", ()
     slice("c", [{ addresses: ["10.42.0.5"], conditions: { ready: false } }]),
     slice("d", [{ addresses: ["db.example.com"] }], "FQDN"),
   ];
-  const names = clusterRecordsOf({ namespaces: [], services, slices });
+  const records = clusterRecordsOf({ namespaces: [], services, slices });
   const ports = [{ name: "sql", protocol: "tcp", port: 5432 }];
-  expect(names.services).toEqual([
+  expect(records.services).toEqual([
     { namespace: "default", name: "away", alias: "db.example.com", ports: [], endpoints: [] },
     {
       namespace: "default",
@@ -49,6 +49,6 @@ test("only ready endpoints get records, and the input order does not matter", ()
     },
   ]);
   expect(clusterRecordsOf({ namespaces: [], services: services.toReversed(), slices: slices.toReversed() })).toEqual(
-    names,
+    records,
   );
 });

@@ -121,36 +121,36 @@ export function clusterRecordsOf({
     if (group === undefined) continue;
     groups.set(key, [...(groups.get(key) ?? []), { slice: name, group }]);
   }
-  const named: NamedService[] = [];
+  const namedServices: NamedService[] = [];
   for (const { metadata, spec } of services) {
     const { namespace = "", name } = metadata;
     if (spec.type === "ExternalName") {
       const alias = (spec.externalName ?? "").toLowerCase().replace(/\.$/, "");
       // An ExternalName may be set to an IP address, but that is not a valid CNAME target.
       if (alias !== "" && ipFamily(alias) === undefined)
-        named.push({ namespace, name, alias, ports: [], endpoints: [] });
+        namedServices.push({ namespace, name, alias, ports: [], endpoints: [] });
       continue;
     }
     const addresses = (spec.clusterIPs ?? [spec.clusterIP ?? ""]).filter((address) => address !== "");
     const isHeadless = addresses[0] === "None";
     if (addresses.length === 0) continue;
-    const own = groups.get(`${namespace}/${name}`) ?? [];
+    const serviceGroups = groups.get(`${namespace}/${name}`) ?? [];
     const otherNames = dnsAliasesOf({ metadata });
     const networks = metadata.annotations?.[networksAnnotation];
-    named.push({
+    namedServices.push({
       namespace,
       name,
       ...(networks ? { networks: networks.split(","), pods: podsIn(slicesOf.get(`${namespace}/${name}`) ?? []) } : {}),
       ...(otherNames.length === 0 ? {} : { otherNames }),
       ...(isHeadless ? {} : { addresses }),
       ports: portsOf(spec.ports ?? []),
-      endpoints: own.sort((a, b) => (a.slice < b.slice ? -1 : 1)).map(({ group }) => group),
+      endpoints: serviceGroups.sort((a, b) => (a.slice < b.slice ? -1 : 1)).map(({ group }) => group),
     });
   }
   const keyOf = ({ namespace, name }: NamedService) => `${namespace}/${name}`;
   return {
     namespaces: [...namespaces].map(({ metadata }) => metadata.name).sort(),
-    services: named.sort((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1)),
+    services: namedServices.sort((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1)),
   };
 }
 

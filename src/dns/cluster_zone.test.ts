@@ -2,13 +2,19 @@ import { describe, expect, test } from "bun:test";
 import type { RecordType } from "dns-packet";
 import type { ClusterRecords } from "./cluster_records.ts";
 import { ClusterZone } from "./cluster_zone.ts";
-import { queryOf, shown } from "./dns.test_support.ts";
+import { formatReply, queryOf } from "./dns.test_support.ts";
 import { readQuery, writeReply } from "./message.ts";
 
 const http = { name: "http", protocol: "tcp", port: 80 };
-const served = { ports: [{ ...http, port: 8080 }], members: [{ address: "10.42.0.14" }, { address: "10.42.0.15" }] };
-const named = { ...served, members: [{ address: "10.42.0.14", hostname: "front" }, { address: "10.42.0.15" }] };
-const names: ClusterRecords = {
+const unnamedEndpoints = {
+  ports: [{ ...http, port: 8080 }],
+  members: [{ address: "10.42.0.14" }, { address: "10.42.0.15" }],
+};
+const namedEndpoints = {
+  ...unnamedEndpoints,
+  members: [{ address: "10.42.0.14", hostname: "front" }, { address: "10.42.0.15" }],
+};
+const records: ClusterRecords = {
   domain: "cluster.local",
   addresses: ["10.43.0.10"],
   namespaces: ["default", "empty"],
@@ -18,22 +24,22 @@ const names: ClusterRecords = {
       name: "web",
       addresses: ["10.43.0.5"],
       ports: [http, { name: "talk", protocol: "udp", port: 53 }],
-      endpoints: [served],
+      endpoints: [unnamedEndpoints],
     },
-    { namespace: "default", name: "head", ports: [http], endpoints: [named] },
-    { namespace: "default", name: "portless", ports: [], endpoints: [{ ...served, ports: [] }] },
+    { namespace: "default", name: "head", ports: [http], endpoints: [namedEndpoints] },
+    { namespace: "default", name: "portless", ports: [], endpoints: [{ ...unnamedEndpoints, ports: [] }] },
     { namespace: "default", name: "nobody", ports: [http], endpoints: [] },
     { namespace: "default", name: "six", addresses: ["fd00::5"], ports: [http], endpoints: [] },
   ],
 };
 
 function resolveName(name: string, type: RecordType = "A"): string {
-  const zone = new ClusterZone(names, { networks: ["10.42.0.0/16", "10.43.0.0/16"], serial: 1 });
+  const zone = new ClusterZone(records, { networks: ["10.42.0.0/16", "10.43.0.0/16"], serial: 1 });
   const query = readQuery(queryOf(name, type));
   if (query === undefined || "code" in query) throw new Error("the query cannot be read");
   const answer = zone.answer(query.name, query.type);
   if (answer === undefined || "alias" in answer) return "elsewhere";
-  return shown(writeReply(query, answer, 65_535))
+  return formatReply(writeReply(query, answer, 65_535))
     .replaceAll(".svc.cluster.local", "")
     .replaceAll(".default", "");
 }

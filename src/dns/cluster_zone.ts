@@ -25,7 +25,7 @@ export interface ZoneOptions {
  * behaves like CoreDNS with `pods insecure`. Answers depend only on the records passed to the constructor.
  */
 export class ClusterZone {
-  readonly #names: ClusterRecords;
+  readonly #records: ClusterRecords;
   readonly #options: ZoneOptions;
   readonly #namespaces: ReadonlySet<string>;
   readonly #services = new Map<string, NamedService>();
@@ -33,22 +33,22 @@ export class ClusterZone {
   readonly #otherNames = new Map<string, string[]>();
   #reverse: ReadonlyMap<string, readonly string[]> | undefined;
 
-  constructor(names: ClusterRecords, options: ZoneOptions) {
-    this.#names = names;
+  constructor(records: ClusterRecords, options: ZoneOptions) {
+    this.#records = records;
     this.#options = options;
-    this.#namespaces = new Set(names.namespaces);
-    for (const service of names.services) this.#services.set(`${service.name}.${service.namespace}`, service);
-    for (const { otherNames = [], namespace, addresses, endpoints } of names.services)
+    this.#namespaces = new Set(records.namespaces);
+    for (const service of records.services) this.#services.set(`${service.name}.${service.namespace}`, service);
+    for (const { otherNames = [], namespace, addresses, endpoints } of records.services)
       for (const other of otherNames) {
         const key = `${other}.${namespace}`;
-        const own = addresses ?? endpoints.flatMap(({ members }) => members.map(({ address }) => address));
-        if (!this.#services.has(key)) this.#otherNames.set(key, [...(this.#otherNames.get(key) ?? []), ...own]);
+        const sorted = addresses ?? endpoints.flatMap(({ members }) => members.map(({ address }) => address));
+        if (!this.#services.has(key)) this.#otherNames.set(key, [...(this.#otherNames.get(key) ?? []), ...sorted]);
       }
   }
 
   /** Returns undefined if the name does not belong to the cluster. */
   answer(name: string, type: number): ZoneAnswer | undefined {
-    const { domain } = this.#names;
+    const { domain } = this.#records;
     // The cluster domain itself may be under .arpa, as home.arpa is (RFC 8375).
     const address = name.endsWith(".arpa") ? addressOfReverse(name) : undefined;
     if (address !== undefined) return this.#reverseAnswer(name, address, type);
@@ -60,11 +60,11 @@ export class ClusterZone {
         return this.#apex(type);
       case "dns-version":
         if (labels.length > 0) return this.#nxdomain();
-        return this.#found(type, [{ name, ttl: schemaTtl, type: "TXT", text: schemaVersion }]);
+        return this.#replyWith(type, [{ name, ttl: schemaTtl, type: "TXT", text: schemaVersion }]);
       case "dns":
-        if (labels.length === 0) return this.#found(type, []);
+        if (labels.length === 0) return this.#replyWith(type, []);
         if (name !== this.#server) return this.#nxdomain();
-        return this.#found(type, [addressRecord(name, this.#names.addresses[0] ?? "")]);
+        return this.#replyWith(type, [addressRecord(name, this.#records.addresses[0] ?? "")]);
       case "svc":
         return this.#inNamespace(labels, type, () => this.#service(name, labels, type));
       case "pod":
@@ -75,10 +75,10 @@ export class ClusterZone {
   }
 
   get #server(): string {
-    return `ns.dns.${this.#names.domain}`;
+    return `ns.dns.${this.#records.domain}`;
   }
 
-  #soa(zone = this.#names.domain): ResourceRecord {
+  #soa(zone = this.#records.domain): ResourceRecord {
     const { serial } = this.#options;
     return { name: zone, ttl, type: "SOA", server: `ns.dns.${zone}`, mailbox: `hostmaster.${zone}`, serial };
   }
@@ -88,7 +88,7 @@ export class ClusterZone {
   }
 
   /** Builds the reply for a name that exists. If no record has the requested type, the reply is an empty NOERROR. */
-  #found(type: number, records: readonly ResourceRecord[], additional: readonly ResourceRecord[] = []): Reply {
+  #replyWith(type: number, records: readonly ResourceRecord[], additional: readonly ResourceRecord[] = []): Reply {
     const answers = records.filter((record) => typeCode(record) === type);
     return {
       code: responseCode.NOERROR,
@@ -97,9 +97,9 @@ export class ClusterZone {
   }
 
   #apex(type: number): Reply {
-    const { domain: name, addresses } = this.#names;
+    const { domain: name, addresses } = this.#records;
     const server = this.#server;
-    return this.#found(
+    return this.#replyWith(
       type,
       [this.#soa(), { name, ttl, type: "NS", target: server }],
       type === recordType.NS ? [addressRecord(server, addresses[0] ?? "")] : [],
@@ -107,13 +107,13 @@ export class ClusterZone {
   }
 
   /**
-   * Checks that the namespace exists, then calls `below` to resolve the labels under it. `labels` are the labels before
+   * Checks that the namespace exists, then calls `resolveInNamespace` to resolve the labels under it. `labels` are the labels before
    * "svc" or "pod", so the last label is the namespace.
    */
-  #inNamespace(labels: string[], type: number, below: () => ZoneAnswer): ZoneAnswer {
+  #inNamespace(labels: string[], type: number, resolveInNamespace: () => ZoneAnswer): ZoneAnswer {
     const namespace = labels.at(-1);
     if (namespace !== undefined && !this.#namespaces.has(namespace)) return this.#nxdomain();
-    return labels.length < 2 ? this.#found(type, []) : below();
+    return labels.length < 2 ? this.#replyWith(type, []) : resolveInNamespace();
   }
 
   /**
@@ -124,57 +124,67 @@ export class ClusterZone {
     const dashed = labels[0] ?? "";
     const address = dashed.replaceAll("-", /^\d+-\d+-\d+-\d+$/.test(dashed) ? "." : ":");
     return labels.length === 2 && ipFamily(address) !== undefined
-      ? this.#found(type, [addressRecord(name, address)])
+      ? this.#replyWith(type, [addressRecord(name, address)])
       : this.#nxdomain();
   }
 
   #service(name: string, labels: readonly string[], type: number): ZoneAnswer {
     const addressesOf = (all: Iterable<string>) => [...new Set(all)].map((address) => addressRecord(name, address));
     const aliased = this.#otherNames.get(labels.join("."));
-    if (aliased !== undefined) return this.#found(type, addressesOf(aliased));
+    if (aliased !== undefined) return this.#replyWith(type, addressesOf(aliased));
     const service = this.#services.get(labels.slice(-2).join("."));
-    const before = labels.slice(0, -2);
-    if (service === undefined || before.length > 2) return this.#nxdomain();
+    const prefixLabels = labels.slice(0, -2);
+    if (service === undefined || prefixLabels.length > 2) return this.#nxdomain();
     if (service.alias !== undefined)
-      return before.length > 0 ? this.#nxdomain() : { alias: { name, ttl, type: "CNAME", target: service.alias } };
-    if (before.length === 0 && service.addresses !== undefined && service.ports.length === 0)
-      return this.#found(type, addressesOf(service.addresses));
-    const [port, protocol] = before;
-    const hostname = before.length === 1 ? before[0] : undefined;
+      return prefixLabels.length > 0
+        ? this.#nxdomain()
+        : { alias: { name, ttl, type: "CNAME", target: service.alias } };
+    if (prefixLabels.length === 0 && service.addresses !== undefined && service.ports.length === 0)
+      return this.#replyWith(type, addressesOf(service.addresses));
+    const [port, protocol] = prefixLabels;
+    const hostname = prefixLabels.length === 1 ? prefixLabels[0] : undefined;
     const isRequested = (one: NamedPort) =>
       protocol === undefined || (port === `_${one.name}` && protocol === `_${one.protocol}`);
     const found =
       service.addresses === undefined || hostname !== undefined
-        ? this.#endpoints(service, isRequested, hostname)
-        : this.#ofService(service, service.addresses, isRequested);
+        ? this.#endpointTargets(service, isRequested, hostname)
+        : this.#serviceTargets(service, service.addresses, isRequested);
     if (found.length === 0) return this.#nxdomain();
     if (type !== recordType.SRV) {
       const addresses = new Set(found.flatMap((each) => each.addresses));
-      return this.#found(
+      return this.#replyWith(
         type,
         [...addresses].map((address) => addressRecord(name, address)),
       );
     }
-    const served = found.filter(({ port }) => port > 0);
-    const weight = Math.floor(100 / served.length);
-    const targets = new Map(served.map(({ target, addresses }) => [target, addresses]));
-    return this.#found(
+    const withPorts = found.filter(({ port }) => port > 0);
+    const weight = Math.floor(100 / withPorts.length);
+    const targets = new Map(withPorts.map(({ target, addresses }) => [target, addresses]));
+    return this.#replyWith(
       type,
-      served.map(({ port, target }) => ({ name, ttl, type: "SRV", weight, port, target })),
+      withPorts.map(({ port, target }) => ({ name, ttl, type: "SRV", weight, port, target })),
       [...targets].flatMap(([target, addresses]) => addresses.map((address) => addressRecord(target, address))),
     );
   }
 
   #nameOf({ name, namespace }: NamedService): string {
-    return `${name}.${namespace}.svc.${this.#names.domain}`;
+    return `${name}.${namespace}.svc.${this.#records.domain}`;
   }
 
-  #ofService(service: NamedService, addresses: readonly string[], isRequested: (port: NamedPort) => boolean): Target[] {
+  #serviceTargets(
+    service: NamedService,
+    addresses: readonly string[],
+    isRequested: (port: NamedPort) => boolean,
+  ): Target[] {
     const target = this.#nameOf(service);
     return service.ports.filter(isRequested).map(({ port }) => ({ target, port, addresses }));
   }
 
-  #endpoints(service: NamedService, isRequested: (port: NamedPort) => boolean, hostname: string | undefined): Target[] {
+  #endpointTargets(
+    service: NamedService,
+    isRequested: (port: NamedPort) => boolean,
+    hostname: string | undefined,
+  ): Target[] {
     const found = new Map<string, Target>();
     for (const { ports, members } of service.endpoints) {
       // An endpoint without ports still has an address record.
@@ -195,8 +205,8 @@ export class ClusterZone {
   #reverseAnswer(name: string, address: string, type: number): Reply | undefined {
     this.#reverse ??= this.#reverseNames();
     const targets = this.#reverse.get(address);
-    const isOurs = this.#options.networks.some((network) => contains(network, address));
-    if (targets === undefined && !isOurs) return undefined;
+    const isClusterAddress = this.#options.networks.some((network) => contains(network, address));
+    if (targets === undefined && !isClusterAddress) return undefined;
     const authority = [this.#soa(name.endsWith(".in-addr.arpa") ? "in-addr.arpa" : "ip6.arpa")];
     if (targets === undefined) return { code: responseCode.NXDOMAIN, authority };
     if (type !== recordType.PTR) return { code: responseCode.NOERROR, authority };
@@ -210,26 +220,26 @@ export class ClusterZone {
    * Maps a cluster IP to its Service's name, and an endpoint address to its endpoint names, with pod hostnames first.
    */
   #reverseNames(): ReadonlyMap<string, readonly string[]> {
-    const ofServices = new Map<string, string[]>();
-    const ofEndpoints = new Map<string, { readonly name: string; readonly isOwn: boolean }[]>();
-    for (const service of this.#names.services) {
-      for (const address of service.addresses ?? []) ofServices.set(address, [this.#nameOf(service)]);
+    const namesByAddress = new Map<string, string[]>();
+    const endpointNames = new Map<string, { readonly name: string; readonly isOwn: boolean }[]>();
+    for (const service of this.#records.services) {
+      for (const address of service.addresses ?? []) namesByAddress.set(address, [this.#nameOf(service)]);
       for (const member of service.endpoints.flatMap(({ members }) => members)) {
         const name = `${labelOf(member)}.${this.#nameOf(service)}`;
-        const others = ofEndpoints.get(member.address) ?? [];
+        const others = endpointNames.get(member.address) ?? [];
         if (others.some((other) => other.name === name)) continue;
-        ofEndpoints.set(member.address, [...others, { name, isOwn: member.hostname !== undefined }]);
+        endpointNames.set(member.address, [...others, { name, isOwn: member.hostname !== undefined }]);
       }
     }
-    for (const [address, names] of ofEndpoints)
-      if (!ofServices.has(address)) {
-        const own = names.sort((a, b) => Number(b.isOwn) - Number(a.isOwn));
-        ofServices.set(
+    for (const [address, records] of endpointNames)
+      if (!namesByAddress.has(address)) {
+        const sorted = records.sort((a, b) => Number(b.isOwn) - Number(a.isOwn));
+        namesByAddress.set(
           address,
-          own.map(({ name }) => name),
+          sorted.map(({ name }) => name),
         );
       }
-    return ofServices;
+    return namesByAddress;
   }
 }
 

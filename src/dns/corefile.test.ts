@@ -3,7 +3,7 @@ import { hostServers } from "./cluster_records.ts";
 import { hostsFileRecords, noRecords, overrideRecords, serverRecords } from "./corefile.ts";
 
 test("hosts, forward and rewrite directives are parsed, and unsupported lines are reported", () => {
-  const names = overrideRecords(`
+  const records = overrideRecords(`
     log
     hosts /etc/coredns/more {   # comes first
       192.0.2.7 NAS.lan. nas   # in the cellar
@@ -18,7 +18,7 @@ test("hosts, forward and rewrite directives are parsed, and unsupported lines ar
     forward . /etc/resolv.conf
     template IN A lan { answer "x" }
   `);
-  expect(names).toEqual({
+  expect(records).toEqual({
     hosts: [
       { address: "192.0.2.7", names: ["nas.lan", "nas"] },
       { address: "2001:db8::7", names: ["nas.lan"] },
@@ -31,7 +31,7 @@ test("hosts, forward and rewrite directives are parsed, and unsupported lines ar
     rules: [{ zones: ["."], directives: expect.any(Array) }],
     ignored: [{ line: "hosts /etc/coredns/more", reason: expect.stringContaining("files cannot be read") }],
   });
-  expect(names.rules[0]?.directives.slice(2)).toEqual([
+  expect(records.rules[0]?.directives.slice(2)).toEqual([
     { words: ["rewrite", "name", "regex", "(.*)\\.x", "{1}.y"], block: [] },
     { words: ["template", "IN", "A", "lan"], block: [{ words: ["answer", "x"], block: [] }] },
   ]);

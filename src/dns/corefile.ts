@@ -24,7 +24,7 @@ export const noRecords: StaticRecords = { hosts: [], aliases: [], forwards: [], 
 
 const setOf = (words: string): ReadonlySet<string> => new Set(words.split(" "));
 /** Directives that are accepted and need no action: logging, health checks, and behaviour that is built in. */
-const builtIn = setOf(
+const builtInDirectives = setOf(
   "bind cache cancel debug errors health kubernetes loadbalance log loop minimal nsid prometheus ready reload " +
     "bufsize ttl header any",
 );
@@ -39,7 +39,7 @@ export function hostsFileRecords(text: string): HostEntry[] {
 
 /** Parses directives for the root zone's server block, as in the *.override keys of the coredns-custom ConfigMap. */
 export function overrideRecords(text: string): StaticRecords {
-  return parsed(text, (directives) => blockNames(directives, ["."]));
+  return parseRecords(text, (directives) => blockRecords(directives, ["."]));
 }
 
 /**
@@ -47,10 +47,12 @@ export function overrideRecords(text: string): StaticRecords {
  * coredns-custom ConfigMap.
  */
 export function serverRecords(text: string): StaticRecords {
-  return parsed(text, (directives) => joined(directives.map((server) => reported(server, serverBlockNames))));
+  return parseRecords(text, (directives) =>
+    mergeRecords(directives.map((server) => readOrReport(server, serverBlockRecords))),
+  );
 }
 
-export function joined(parts: readonly StaticRecords[]): StaticRecords {
+export function mergeRecords(parts: readonly StaticRecords[]): StaticRecords {
   return {
     hosts: parts.flatMap(({ hosts }) => hosts),
     aliases: parts.flatMap(({ aliases }) => aliases),
@@ -65,14 +67,14 @@ export function lineOf({ words, block }: Directive): string {
   return [...words, ...(words[0] === "rewrite" ? block.flatMap((line) => line.words) : [])].join(" ");
 }
 
-function parsed(text: string, read: (directives: readonly Directive[]) => StaticRecords): StaticRecords {
+function parseRecords(text: string, read: (directives: readonly Directive[]) => StaticRecords): StaticRecords {
   const { directives, problem } = parseDirectives(text);
   const last = directives.at(-1);
   const ignored = problem === undefined ? [] : [{ line: last === undefined ? "}" : lineOf(last), reason: problem }];
-  return joined([read(directives), { ...noRecords, ignored }]);
+  return mergeRecords([read(directives), { ...noRecords, ignored }]);
 }
 
-function reported(directive: Directive, read: (directive: Directive) => Partial<StaticRecords>): StaticRecords {
+function readOrReport(directive: Directive, read: (directive: Directive) => Partial<StaticRecords>): StaticRecords {
   try {
     return { ...noRecords, ...read(directive) };
   } catch (error) {
@@ -81,40 +83,42 @@ function reported(directive: Directive, read: (directive: Directive) => Partial<
   }
 }
 
-function serverBlockNames(server: Directive): Partial<StaticRecords> {
-  if (server.words[0] === "import") return importNames(server);
+function serverBlockRecords(server: Directive): Partial<StaticRecords> {
+  if (server.words[0] === "import") return importRecords(server);
   if (server.block.length === 0) throw new DirectiveError('expected a server block, such as "example.com { ... }"');
   const zones = server.words.flatMap((word) => word.split(",").filter((zone) => zone !== "")).map(zoneOf);
-  const names = blockNames(server.block, zones);
+  const names = blockRecords(server.block, zones);
   // A zone that is not forwarded contains only the names that its block defines.
-  const closed = zones.filter((zone) => zone !== "." && !names.forwards.some((forward) => forward.zone === zone));
-  return { ...names, forwards: [...names.forwards, ...closed.map((zone) => ({ zone, servers: [] }))] };
+  const localOnlyZones = zones.filter(
+    (zone) => zone !== "." && !names.forwards.some((forward) => forward.zone === zone),
+  );
+  return { ...names, forwards: [...names.forwards, ...localOnlyZones.map((zone) => ({ zone, servers: [] }))] };
 }
 
-function blockNames(block: readonly Directive[], zones: readonly string[]): StaticRecords {
+function blockRecords(block: readonly Directive[], zones: readonly string[]): StaticRecords {
   const directives = block.filter(({ words }) => words[0] === "rewrite" || words[0] === "template");
-  const names = block.map((directive) => reported(directive, () => directiveNames(directive, zones)));
+  const names = block.map((directive) => readOrReport(directive, () => directiveRecords(directive, zones)));
   // Record a block even if it has no rules, so that the rules of a parent zone do not apply to the block's zones.
   const rules = directives.length > 0 || zones.some((zone) => zone !== ".") ? [{ zones, directives }] : [];
-  return { ...joined(names), rules };
+  return { ...mergeRecords(names), rules };
 }
 
-function directiveNames(directive: Directive, zones: readonly string[]): Partial<StaticRecords> {
+function directiveRecords(directive: Directive, zones: readonly string[]): Partial<StaticRecords> {
   const [plugin = ""] = directive.words;
-  if (plugin === "hosts") return hostsNames(directive);
-  if (plugin === "forward") return forwardNames(directive, zones);
+  if (plugin === "hosts") return hostsRecords(directive);
+  if (plugin === "forward") return forwardRecords(directive, zones);
   if (plugin === "rewrite") return { aliases: aliasOf(directive) };
-  if (plugin === "import") return importNames(directive);
-  return plugin === "template" || builtIn.has(plugin) ? {} : { ignored: [{ line: lineOf(directive) }] };
+  if (plugin === "import") return importRecords(directive);
+  return plugin === "template" || builtInDirectives.has(plugin) ? {} : { ignored: [{ line: lineOf(directive) }] };
 }
 
 /** Rejects `import`, except for k3s's import of the coredns-custom keys, which Wherry reads anyway. */
-function importNames({ words }: Directive): Partial<StaticRecords> {
+function importRecords({ words }: Directive): Partial<StaticRecords> {
   if (/\*\.(override|server)$/.test(words[1] ?? "")) return {};
   throw new DirectiveError("files and snippets cannot be imported; write their directives here");
 }
 
-function hostsNames(directive: Directive): Partial<StaticRecords> {
+function hostsRecords(directive: Directive): Partial<StaticRecords> {
   const [, file = ""] = directive.words;
   const ignored: IgnoredLine[] = [];
   if (file.startsWith("/") && !file.endsWith("/NodeHosts"))
@@ -134,7 +138,7 @@ function hostEntry([address = "", ...words]: readonly string[]): HostEntry | und
   return ipFamily(address) === undefined || names.length === 0 ? undefined : { address, names };
 }
 
-function forwardNames(directive: Directive, zones: readonly string[]): Partial<StaticRecords> {
+function forwardRecords(directive: Directive, zones: readonly string[]): Partial<StaticRecords> {
   const [, from = ".", ...to] = directive.words;
   if (to.length === 0) throw new DirectiveError("a zone and at least one server are required");
   const ignored: IgnoredLine[] = [];

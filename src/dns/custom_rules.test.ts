@@ -137,7 +137,7 @@ function upstream(query: Uint8Array): Buffer {
   return encode({ type: "response", id, questions, answers });
 }
 
-function described(reply: Uint8Array): string {
+function describeReply(reply: Uint8Array): string {
   const { answers = [], authorities = [], additionals = [], ...head } = decode(Buffer.from(reply));
   const records = [...answers, ...authorities, ...additionals].flatMap((record) => {
     if (record.type === "OPT") return [];
@@ -147,7 +147,7 @@ function described(reply: Uint8Array): string {
   return ["rcode" in head ? head.rcode : "", ...records].join("; ");
 }
 
-function resolverOf(given: StaticRecords) {
+function resolverOf(records: StaticRecords) {
   const clock = new VirtualClock();
   const queried: string[] = [];
   const exchange = async (server: string, query: Uint8Array) => {
@@ -158,18 +158,21 @@ function resolverOf(given: StaticRecords) {
   const resolver = new Resolver({ clock, forwarder, servers: () => ["192.0.2.53:53"] });
   const ports = [{ name: "", protocol: "tcp", port: 80 }];
   const services = [{ namespace: "default", name: "web", addresses: ["10.43.0.5"], ports, endpoints: [] }];
-  resolver.use({ domain: "cluster.local", addresses: ["10.43.0.10"], namespaces: ["default"], services, ...given }, []);
+  resolver.use(
+    { domain: "cluster.local", addresses: ["10.43.0.10"], namespaces: ["default"], services, ...records },
+    [],
+  );
   const resolveName = async (name: string, type: RecordType = "A") =>
-    described((await resolver.answer(queryOf(name, type), "udp")) ?? new Uint8Array());
+    describeReply((await resolver.answer(queryOf(name, type), "udp")) ?? new Uint8Array());
   return { ask: resolveName, asked: queried };
 }
 
 describe("Wherry", () => {
-  const given = serverRecords(corefile(53, "192.0.2.54"));
-  const { ask: resolveName } = resolverOf(given);
+  const records = serverRecords(corefile(53, "192.0.2.54"));
+  const { ask: resolveName } = resolverOf(records);
 
   test("accepts every rule", () => {
-    expect([...given.ignored, ...new CustomRules(given.rules).rejected]).toEqual([]);
+    expect([...records.ignored, ...new CustomRules(records.rules).rejected]).toEqual([]);
   });
 
   // Each name is resolved three times, so that the caches serve the later queries.
@@ -197,16 +200,16 @@ describe.skipIf(!existsSync(coredns))("CoreDNS (needs coredns at the path in COR
   let mock: Socket;
   let port: number;
 
-  async function bound(): Promise<Socket> {
+  async function bindSocket(): Promise<Socket> {
     const socket = createSocket("udp4").bind(0, "127.0.0.1");
     await once(socket, "listening");
     return socket;
   }
 
   beforeAll(async () => {
-    mock = await bound();
+    mock = await bindSocket();
     mock.on("message", (query, from) => mock.send(upstream(query), from.port, from.address));
-    const probe = await bound();
+    const probe = await bindSocket();
     port = probe.address().port;
     await once(probe.close(), "close");
     directory = mkdtempSync(join(tmpdir(), "coredns-"));
@@ -226,10 +229,10 @@ describe.skipIf(!existsSync(coredns))("CoreDNS (needs coredns at the path in COR
 
   test.each(cases)("%s %s", async (name, type, expected) => {
     // One socket per query, because CoreDNS sends some errors twice.
-    const client = await bound();
+    const client = await bindSocket();
     client.send(queryOf(name, type), port, "127.0.0.1");
     const [reply] = await once(client, "message").finally(() => client.close());
-    expect(described(reply)).toBe(expected);
+    expect(describeReply(reply)).toBe(expected);
   });
 });
 
@@ -309,9 +312,9 @@ test.each([
   ['template IN A {\nanswer "{{ .Name 60 IN A 192.0.2.1"\n}', "is not closed"],
   ['template IN CAA {\nanswer "{{ .Name }} 60 IN CAA 0 issue x"\n}', "one of the types"],
 ])("%j is rejected with its reason, and other rules still apply", async (text, reason) => {
-  const given = overrideRecords(`${text}\nrewrite name suffix .lan .up.example`);
-  expect(new CustomRules(given.rules).rejected.map((one) => one.reason)).toEqual([expect.stringContaining(reason)]);
-  expect(await resolverOf(given).ask("a.lan")).toBe("NOERROR; a.lan 30 A 192.0.2.12");
+  const records = overrideRecords(`${text}\nrewrite name suffix .lan .up.example`);
+  expect(new CustomRules(records.rules).rejected.map((one) => one.reason)).toEqual([expect.stringContaining(reason)]);
+  expect(await resolverOf(records).ask("a.lan")).toBe("NOERROR; a.lan 30 A 192.0.2.12");
 });
 
 test("the server responds even with a corrupted configuration", async () => {

@@ -38,7 +38,7 @@ export class CustomRules {
         return rules;
       });
       for (const directive of directives)
-        this.#unlessRejected(directive, () => {
+        this.#addOrReject(directive, () => {
           const rewrite = directive.words[0] === "rewrite" ? [parseRewrite(directive, patterns)] : [];
           const template = rewrite.length === 0 ? [parseTemplate(directive, zones, patterns)] : [];
           for (const { rewrites, templates } of targets) {
@@ -49,12 +49,12 @@ export class CustomRules {
     }
     for (const { name, target } of aliases) {
       const directive = { words: ["rewrite", "name", name, target], block: [] };
-      this.#unlessRejected(directive, () => this.#aliases.set(name, parseRewrite(directive, patterns)));
+      this.#addOrReject(directive, () => this.#aliases.set(name, parseRewrite(directive, patterns)));
     }
     this.#zones = [...this.#byZone.keys()];
   }
 
-  #unlessRejected(directive: Directive, add: () => void): void {
+  #addOrReject(directive: Directive, add: () => void): void {
     try {
       add();
     } catch (error) {
@@ -78,7 +78,7 @@ export class CustomRules {
     let reply: Reply | undefined;
     for (const template of rules?.templates ?? []) reply ??= template.respond(rewritten?.name ?? name, type);
     if (rewritten === undefined) return reply && { name, reply, restore: unchanged };
-    return { name: rewritten.name, reply, restore: (found) => restored(found, rewritten, name) };
+    return { name: rewritten.name, reply, restore: (found) => restoreReply(found, rewritten, name) };
   }
 
   /** True if a template has records for the name, so that a query for another type must not get NXDOMAIN. */
@@ -109,13 +109,14 @@ function rewrite(rules: readonly RewriteRule[], name: string): Rewritten | "inva
   return responseRewrites && { name: unqualified(current), responseRewrites };
 }
 
-function restored(reply: Reply, { name: rewritten, responseRewrites }: Rewritten, original: string): Reply {
+function restoreReply(reply: Reply, { name: rewritten, responseRewrites }: Rewritten, original: string): Reply {
   const mapper = (part: ResponseRewrite["part"]) => {
-    const known = new Map<string, string>();
+    const mappedNames = new Map<string, string>();
     const maps = responseRewrites.filter((one) => one.part === part);
     return (name: string) => {
-      const mapped = known.get(name) ?? unqualified(maps.reduce((text, { map }) => map(text) ?? text, qualified(name)));
-      known.set(name, mapped);
+      const mapped =
+        mappedNames.get(name) ?? unqualified(maps.reduce((text, { map }) => map(text) ?? text, qualified(name)));
+      mappedNames.set(name, mapped);
       return mapped;
     };
   };

@@ -22,27 +22,27 @@ const token = /"((?:[^"\\]|\\[\s\S])*)"|#[^\n]*|\n|[^\s#]+/g;
 /** Parses a Corefile. If braces or quotes are unbalanced, `problem` is set and the directives are a best guess. */
 export function parseDirectives(text: string): { directives: Directive[]; problem: string | undefined } {
   const directives: Directive[] = [];
-  const open = [directives];
+  const openBlocks = [directives];
   let words: string[] = [];
   let problem: string | undefined;
   const endLine = () => {
-    if (words.length > 0) open.at(-1)?.push({ words, block: [] });
+    if (words.length > 0) openBlocks.at(-1)?.push({ words, block: [] });
     words = [];
   };
   for (const [word, quoted] of text.matchAll(token)) {
     if (quoted !== undefined) words.push(quoted.replaceAll('\\"', '"'));
     else if (word === "\n") endLine();
-    else if (word === "{" && open.length < maxDepth) {
+    else if (word === "{" && openBlocks.length < maxDepth) {
       // A server block's brace may be on a line of its own.
-      const before = open.at(-1)?.at(-1);
-      if (words.length === 0 && before?.block.length === 0) words = [...(open.at(-1)?.pop()?.words ?? [])];
+      const previous = openBlocks.at(-1)?.at(-1);
+      if (words.length === 0 && previous?.block.length === 0) words = [...(openBlocks.at(-1)?.pop()?.words ?? [])];
       const block: Directive[] = [];
-      open.at(-1)?.push({ words, block });
-      open.push(block);
+      openBlocks.at(-1)?.push({ words, block });
+      openBlocks.push(block);
       words = [];
     } else if (word === "}") {
       endLine();
-      if (open.length > 1) open.pop();
+      if (openBlocks.length > 1) openBlocks.pop();
       else problem ??= 'a "}" has no matching "{"';
     } else if (!word.startsWith("#")) {
       if (word.startsWith('"')) problem ??= "a quoted string is not closed";
@@ -50,7 +50,7 @@ export function parseDirectives(text: string): { directives: Directive[]; proble
     }
   }
   endLine();
-  if (open.length > 1) problem ??= 'a "{" is not closed';
+  if (openBlocks.length > 1) problem ??= 'a "{" is not closed';
   return { directives, problem };
 }
 

@@ -19,7 +19,7 @@ export function queryOf(name: string, type: RecordType, { udpBytes, id = 4711 }:
 }
 
 /** Formats a reply, such as "NOERROR, web.default.svc.cluster.local A 10.43.0.5". Additional records start with "+". */
-export function shown(reply: Uint8Array): string {
+export function formatReply(reply: Uint8Array): string {
   const { answers = [], authorities = [], additionals = [], ...head } = decode(Buffer.from(reply));
   const code = "rcode" in head ? String(head.rcode) : "";
   const records = [...answers, ...authorities, ...additionals].map((record, index) => {

@@ -21,14 +21,19 @@ describe("Forwarder", () => {
     clock = new VirtualClock();
     queried = [];
     behaviour = { [first]: "answers", [second]: "answers" };
-    const exchange = async (server: string, query: Uint8Array, over: "udp" | "tcp"): Promise<Uint8Array> => {
-      queried.push(`${clock.monotonicMs()} ${server.slice(8, 9)}${over === "tcp" ? " tcp" : ""}`);
-      const how = behaviour[server];
-      if (how === "silent") return new Promise(() => {});
+    const exchange = async (server: string, query: Uint8Array, transport: "udp" | "tcp"): Promise<Uint8Array> => {
+      queried.push(`${clock.monotonicMs()} ${server.slice(8, 9)}${transport === "tcp" ? " tcp" : ""}`);
+      const serverBehaviour = behaviour[server];
+      if (serverBehaviour === "silent") return new Promise(() => {});
       await new Promise<void>((resolve) => clock.schedule(10, resolve));
-      if (how === "refuses") throw new Error("connection refused");
+      if (serverBehaviour === "refuses") throw new Error("connection refused");
       const { id = 0, questions = [] } = decode(Buffer.from(query));
-      const flags = how === "fails" ? 2 : how === "truncates" && over === "udp" ? TRUNCATED_RESPONSE : 0;
+      const flags =
+        serverBehaviour === "fails"
+          ? 2
+          : serverBehaviour === "truncates" && transport === "udp"
+            ? TRUNCATED_RESPONSE
+            : 0;
       const answers = [{ name: "a.example", type: "A" as const, ttl: 60, data: server.replace(/:.*/, "") }];
       return encode({ type: "response", id, flags, questions, answers: flags === 0 ? answers : [] });
     };

@@ -19,7 +19,7 @@ export type ServerAddress = string;
 export type Exchange = (
   server: ServerAddress,
   query: Uint8Array,
-  over: "udp" | "tcp",
+  transport: "udp" | "tcp",
   signal: AbortSignal,
 ) => Promise<Uint8Array>;
 
@@ -47,7 +47,7 @@ const offlineTimeoutMs = 300;
 /** The maximum number of concurrent queries, each of which holds a few sockets. Further queries fail immediately. */
 const maxQueriesInFlight = 256;
 /** How long an unresponsive server stays at the end of the order in which servers are tried. */
-const silentMs = 10_000;
+const unresponsiveMs = 10_000;
 
 /**
  * Forwards queries to upstream servers. It starts with the first server that is not known to be unresponsive, and moves
@@ -56,7 +56,7 @@ const silentMs = 10_000;
 export class Forwarder {
   readonly #options: ForwarderOptions;
   readonly #inFlight = new Map<string, Promise<UpstreamReply | undefined>>();
-  readonly #silentUntilMs = new Map<ServerAddress, number>();
+  readonly #unresponsiveUntilMs = new Map<ServerAddress, number>();
   #lastReplyMs = Number.NEGATIVE_INFINITY;
   /** True if a query timed out with no response from any server, and none has responded since. */
   #isOffline = false;
@@ -70,23 +70,23 @@ export class Forwarder {
    * upstream query.
    */
   ask(key: string, query: Query, servers: readonly ServerAddress[]): Promise<UpstreamReply | undefined> {
-    const same = this.#inFlight.get(key);
-    if (same !== undefined) return same;
+    const inFlight = this.#inFlight.get(key);
+    if (inFlight !== undefined) return inFlight;
     if (this.#inFlight.size >= maxQueriesInFlight) return Promise.resolve(undefined);
     const pending = this.#race(query, servers).finally(() => this.#inFlight.delete(key));
     this.#inFlight.set(key, pending);
     return pending;
   }
 
-  #isSilent(server: ServerAddress): boolean {
-    return (this.#silentUntilMs.get(server) ?? Number.NEGATIVE_INFINITY) > this.#options.clock.monotonicMs();
+  #isUnresponsive(server: ServerAddress): boolean {
+    return (this.#unresponsiveUntilMs.get(server) ?? Number.NEGATIVE_INFINITY) > this.#options.clock.monotonicMs();
   }
 
   #race(query: Query, servers: readonly ServerAddress[]): Promise<UpstreamReply | undefined> {
     const { clock, random } = this.#options;
-    const responsive = servers.filter((server) => !this.#isSilent(server));
+    const responsive = servers.filter((server) => !this.#isUnresponsive(server));
     const startedMs = clock.monotonicMs();
-    const order = [...responsive, ...servers.filter((server) => this.#isSilent(server))];
+    const order = [...responsive, ...servers.filter((server) => this.#isUnresponsive(server))];
     const [high = 0, low = 0] = random.bytes(2);
     const id = (high << 8) | low;
     const done = new AbortController();
@@ -98,7 +98,7 @@ export class Forwarder {
     let retry: Timer | undefined;
     const finish = (reply: UpstreamReply | undefined) => {
       retry?.cancel();
-      limit.cancel();
+      timeoutTimer.cancel();
       offlineTimer?.cancel();
       done.abort();
       resolve(reply);
@@ -114,7 +114,7 @@ export class Forwarder {
           this.#isOffline = false;
           this.#lastReplyMs = clock.monotonicMs();
           responded.add(server);
-          this.#silentUntilMs.delete(server);
+          this.#unresponsiveUntilMs.delete(server);
           if (reply.code === responseCode.NOERROR || reply.code === responseCode.NXDOMAIN) return finish(reply);
           errorReply = reply;
         }
@@ -126,12 +126,12 @@ export class Forwarder {
     const scheduleRetry = (pauseMs: number) => {
       retry = clock.schedule(pauseMs, () => {
         for (const server of order.slice(0, attempts))
-          if (!responded.has(server)) this.#silentUntilMs.set(server, clock.monotonicMs() + silentMs);
+          if (!responded.has(server)) this.#unresponsiveUntilMs.set(server, clock.monotonicMs() + unresponsiveMs);
         tryNext();
         scheduleRetry(2 * pauseMs);
       });
     };
-    const limit = clock.schedule(timeoutMs, () => {
+    const timeoutTimer = clock.schedule(timeoutMs, () => {
       if (this.#lastReplyMs < startedMs) this.#isOffline = true;
       finish(errorReply);
     });

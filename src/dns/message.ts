@@ -124,15 +124,15 @@ function readEdns(bytes: Uint8Array, questionEnd: number) {
   let start = questionEnd;
   // Scan the authority and additional sections for the OPT record.
   for (let left = uint16(bytes, 8) + uint16(bytes, 10); left > 0; left--) {
-    const fixed = skipName(bytes, start);
-    if (fixed === undefined || fixed + 10 > bytes.length) return "malformed";
-    if (uint16(bytes, fixed) === recordType.OPT)
+    const fieldsOffset = skipName(bytes, start);
+    if (fieldsOffset === undefined || fieldsOffset + 10 > bytes.length) return "malformed";
+    if (uint16(bytes, fieldsOffset) === recordType.OPT)
       return {
-        udpBytes: uint16(bytes, fixed + 2),
-        version: at(bytes, fixed + 5),
-        dnssecOk: (at(bytes, fixed + 6) & 0x80) !== 0,
+        udpBytes: uint16(bytes, fieldsOffset + 2),
+        version: at(bytes, fieldsOffset + 5),
+        dnssecOk: (at(bytes, fieldsOffset + 6) & 0x80) !== 0,
       };
-    start = fixed + 10 + uint16(bytes, fixed + 8);
+    start = fieldsOffset + 10 + uint16(bytes, fieldsOffset + 8);
   }
   return undefined;
 }
@@ -144,20 +144,20 @@ function readEdns(bytes: Uint8Array, questionEnd: number) {
 export function readName(
   bytes: Uint8Array,
   start: number,
-  mayPoint = false,
+  allowPointers = false,
 ): { readonly text: string; readonly end: number } | undefined {
   let text = "";
-  let ended: number | undefined;
+  let endOffset: number | undefined;
   let before = start;
   let nameBytes = 1;
   let pointers = 0;
   for (let position = start; position < bytes.length; ) {
     const length = at(bytes, position++);
-    if (length === 0) return { text, end: ended ?? position };
-    if (length >= 0xc0 && mayPoint) {
-      ended ??= position + 1;
+    if (length === 0) return { text, end: endOffset ?? position };
+    if (length >= 0xc0 && allowPointers) {
+      endOffset ??= position + 1;
       position = ((length & 0x3f) << 8) | at(bytes, position);
-      if (position >= before || ended > bytes.length || ++pointers > maxNameBytes / 2) return undefined;
+      if (position >= before || endOffset > bytes.length || ++pointers > maxNameBytes / 2) return undefined;
       before = position;
       continue;
     }
@@ -219,7 +219,7 @@ function writeSections(query: Query, reply: Reply, maxBytes: number): Uint8Array
   const writer = new Writer(query.bytes.subarray(0, query.questionEnd), query.name);
   const limit = maxBytes - (query.hasEdns ? optBytes : 0);
   const write = (records: readonly ResourceRecord[] = []) => {
-    const unwritten = records.findIndex((record) => !writer.fits(record, limit));
+    const unwritten = records.findIndex((record) => !writer.writeIfFits(record, limit));
     return unwritten < 0 ? records.length : unwritten;
   };
   const count = write(reply.answers);
@@ -269,15 +269,19 @@ class Writer {
   constructor(head: Uint8Array, question: string) {
     this.#append(head);
     let position = headerBytes;
-    for (let rest = question; rest !== "" && !rest.includes("\\"); rest = rest.slice(rest.indexOf(".") + 1)) {
-      this.#offsets.set(rest, position);
-      if (!rest.includes(".")) break;
-      position += rest.indexOf(".") + 1;
+    for (
+      let suffix = question;
+      suffix !== "" && !suffix.includes("\\");
+      suffix = suffix.slice(suffix.indexOf(".") + 1)
+    ) {
+      this.#offsets.set(suffix, position);
+      if (!suffix.includes(".")) break;
+      position += suffix.indexOf(".") + 1;
     }
   }
 
   /** Writes a record if it fits, and returns whether it did. */
-  fits(record: ResourceRecord, limit: number): boolean {
+  writeIfFits(record: ResourceRecord, limit: number): boolean {
     const before = this.#length;
     this.#record(record);
     if (this.#length <= limit) return true;
@@ -361,16 +365,16 @@ class Writer {
     if (labels === undefined) throw new InvalidName();
     // A name with escapes is rare, and is written in full.
     const isPlain = !name.includes("\\");
-    let rest = name;
+    let suffix = name;
     for (const label of labels) {
-      const known = isCompressed && isPlain ? this.#offsets.get(rest) : undefined;
-      if (known !== undefined) {
-        this.#uint16(0xc000 | known);
+      const suffixOffset = isCompressed && isPlain ? this.#offsets.get(suffix) : undefined;
+      if (suffixOffset !== undefined) {
+        this.#uint16(0xc000 | suffixOffset);
         return;
       }
-      if (isPlain && this.#length < 0x4000 && !this.#offsets.has(rest)) this.#offsets.set(rest, this.#length);
+      if (isPlain && this.#length < 0x4000 && !this.#offsets.has(suffix)) this.#offsets.set(suffix, this.#length);
       this.#append(labelBytes(label));
-      rest = rest.slice(label.length + 1);
+      suffix = suffix.slice(label.length + 1);
     }
     this.#append([0]);
   }

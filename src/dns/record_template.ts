@@ -23,7 +23,7 @@ type Action = (values: TemplateValues) => string;
 const defaultTtl = 3600;
 const recordTypes = ["A", "AAAA", "CNAME", "MX", "NS", "PTR", "SOA", "SRV", "TXT"];
 const action = /\{\{(.*?)\}\}/s;
-const fieldForm = /"((?:[^"\\]|\\.)*)"|;.*|[^\s"();]+/gs;
+const fieldPattern = /"((?:[^"\\]|\\.)*)"|;.*|[^\s"();]+/gs;
 const maxTemplateLength = 4096;
 
 /**
@@ -54,7 +54,7 @@ export function parseRecordTemplate(
 function splitFields(text: string): string[] {
   const masked = text.replace(/\{\{[^{}]*\}\}/g, (found) => "x".repeat(found.length));
   if (masked.includes("{{")) throw new DirectiveError('a "{{" is not closed');
-  return [...masked.matchAll(fieldForm)].flatMap(({ 0: found, 1: quoted, index }) => {
+  return [...masked.matchAll(fieldPattern)].flatMap(({ 0: found, 1: quoted, index }) => {
     if (found.startsWith(";")) return [];
     const field = text.slice(index, index + found.length);
     return quoted === undefined ? field : field.slice(1, -1).replace(/\\(["\\])/g, "$1");
@@ -72,10 +72,10 @@ function parseAction(text: string, patterns: readonly NamePattern[]): Action {
   if (inner === undefined) throw new DirectiveError(`the template action {{ ${text} }} is not supported`);
   const digits = parseAction(inner.replace(/[()]/g, "").trim(), patterns);
   return (values) => {
-    const given = digits(values);
-    const value = Number.parseInt(given, Number(base));
-    if ([...given].some((digit) => !(Number.parseInt(digit, 36) < Number(base))) || !(value < 2 ** Number(bits)))
-      throw new DirectiveError(`"${given}" is not a ${bits}-bit number in base ${base}`);
+    const digitText = digits(values);
+    const value = Number.parseInt(digitText, Number(base));
+    if ([...digitText].some((digit) => !(Number.parseInt(digit, 36) < Number(base))) || !(value < 2 ** Number(bits)))
+      throw new DirectiveError(`"${digitText}" is not a ${bits}-bit number in base ${base}`);
     return String(value);
   };
 }
@@ -95,7 +95,7 @@ function parseRecord([owner = "", ...rest]: readonly string[]): ResourceRecord {
   let ttl = defaultTtl;
   while (/^(\d|IN$)/i.test(rest[0] ?? "")) {
     const word = rest.shift() ?? "";
-    if (word.toUpperCase() !== "IN") ttl = seconds(word);
+    if (word.toUpperCase() !== "IN") ttl = parseSeconds(word);
   }
   const type = rest.shift()?.toUpperCase();
   const head = { name: domainName(owner), ttl };
@@ -103,8 +103,12 @@ function parseRecord([owner = "", ...rest]: readonly string[]): ResourceRecord {
   const expectFields = (count: number) => {
     if (rest.length !== count) throw new DirectiveError(`a record of type ${type} has ${count} data field(s)`);
   };
-  const other = (code: number, before: readonly number[], names: readonly string[], after: readonly number[] = []) =>
-    ({ ...head, type: "other", code, before, names: names.map(domainName), after }) as const;
+  const genericRecord = (
+    code: number,
+    before: readonly number[],
+    names: readonly string[],
+    after: readonly number[] = [],
+  ) => ({ ...head, type: "other", code, before, names: names.map(domainName), after }) as const;
   switch (type) {
     case "A":
     case "AAAA": {
@@ -120,19 +124,19 @@ function parseRecord([owner = "", ...rest]: readonly string[]): ResourceRecord {
       return { ...head, type, target: domainName(first) };
     case "MX":
       expectFields(2);
-      return other(recordType.MX, integer(first, 2), [second]);
+      return genericRecord(recordType.MX, encodeInteger(first, 2), [second]);
     case "SRV": {
       expectFields(4);
-      const numbers = rest.slice(0, 3).flatMap((field) => integer(field, 2));
-      return other(recordType.SRV, numbers, rest.slice(3));
+      const numbers = rest.slice(0, 3).flatMap((field) => encodeInteger(field, 2));
+      return genericRecord(recordType.SRV, numbers, rest.slice(3));
     }
     case "SOA": {
       expectFields(7);
-      const numbers = rest.slice(2).flatMap((field) => integer(String(seconds(field)), 4));
-      return other(recordType.SOA, [], [first, second], numbers);
+      const numbers = rest.slice(2).flatMap((field) => encodeInteger(String(parseSeconds(field)), 4));
+      return genericRecord(recordType.SOA, [], [first, second], numbers);
     }
     case "TXT":
-      return other(recordType.TXT, (rest.length > 0 ? rest : [""]).flatMap(characterStrings), []);
+      return genericRecord(recordType.TXT, (rest.length > 0 ? rest : [""]).flatMap(characterStrings), []);
     default:
       throw unsupportedType();
   }
@@ -147,7 +151,7 @@ function domainName(text: string): string {
 const unitSeconds: Readonly<Record<string, number>> = { m: 60, h: 3600, d: 86_400, w: 604_800 };
 
 /** Parses a duration such as "60" or "1h30m" into seconds. */
-function seconds(text: string): number {
+function parseSeconds(text: string): number {
   let total = 0;
   const rest = text.toLowerCase().replace(/(\d+)([smhdw]?)/g, (_, count: string, unit: string) => {
     total += Number(count) * (unitSeconds[unit] ?? 1);
@@ -158,7 +162,7 @@ function seconds(text: string): number {
 }
 
 /** Encodes a decimal number as `bytes` bytes in network byte order. */
-function integer(text: string, bytes: number): number[] {
+function encodeInteger(text: string, bytes: number): number[] {
   if (!/^\d+$/.test(text) || Number(text) >= 256 ** bytes)
     throw new DirectiveError(`"${text}" is not a ${8 * bytes}-bit number`);
   return Array.from({ length: bytes }, (_, at) => (Number(text) >>> (8 * (bytes - 1 - at))) & 255);

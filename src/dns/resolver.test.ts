@@ -4,7 +4,7 @@ import { constant, assert as holds, oneof, property, uint8Array } from "fast-che
 import { VirtualClock } from "../sim/clock.ts";
 import { SeededRandom } from "../sim/random.ts";
 import type { ClusterRecords, NamedService } from "./cluster_records.ts";
-import { queryOf, shown } from "./dns.test_support.ts";
+import { formatReply, queryOf } from "./dns.test_support.ts";
 import { Forwarder } from "./forwarder.ts";
 import { Resolver } from "./resolver.ts";
 
@@ -16,15 +16,15 @@ const alias = (name: string, target: string): NamedService => ({
   ports: [],
   endpoints: [],
 });
-const crowd = Array.from({ length: 100 }, (_, n) => ({ address: `10.42.0.${n + 1}` }));
-const names: ClusterRecords = {
+const manyEndpoints = Array.from({ length: 100 }, (_, n) => ({ address: `10.42.0.${n + 1}` }));
+const records: ClusterRecords = {
   domain: "cluster.local",
   addresses: ["10.43.0.10"],
   namespaces: ["default"],
   services: [
     { namespace: "default", name: "web", addresses: ["10.43.0.5"], ports, endpoints: [] },
-    { namespace: "default", name: "crowd", ports, endpoints: [{ ports, members: crowd }] },
-    { namespace: "default", name: "few", ports, endpoints: [{ ports, members: crowd.slice(0, 3) }] },
+    { namespace: "default", name: "crowd", ports, endpoints: [{ ports, members: manyEndpoints }] },
+    { namespace: "default", name: "few", ports, endpoints: [{ ports, members: manyEndpoints.slice(0, 3) }] },
     alias("inner", "web.default.svc.cluster.local"),
     alias("outer", "www.example.com"),
     alias("one", "other.default.svc.cluster.local"),
@@ -33,7 +33,7 @@ const names: ClusterRecords = {
 };
 
 /** The upstream server's records. Other names get NXDOMAIN with a negative TTL of 60 s. */
-const known: Answer[] = [
+const upstreamRecords: Answer[] = [
   { name: "www.example.com", type: "CNAME", ttl: 300, data: "host.example.com" },
   { name: "host.example.com", type: "A", ttl: 100, data: "192.0.2.80" },
   { name: "text.example.com", type: "TXT", ttl: 100, data: "x".repeat(250) },
@@ -50,9 +50,12 @@ const negativeSoa: Answer = {
 function upstream(query: Uint8Array): Uint8Array {
   const { id = 0, questions = [] } = decode(Buffer.from(query));
   const name = questions[0]?.name.toLowerCase() ?? "";
-  const own = known.filter((record) => record.name === name);
-  const answers = own[0]?.type === "CNAME" ? known.slice(0, 2) : own.filter(({ type }) => type === questions[0]?.type);
-  const flags = own.length > 0 ? 0 : 3;
+  const matching = upstreamRecords.filter((record) => record.name === name);
+  const answers =
+    matching[0]?.type === "CNAME"
+      ? upstreamRecords.slice(0, 2)
+      : matching.filter(({ type }) => type === questions[0]?.type);
+  const flags = matching.length > 0 ? 0 : 3;
   return encode({
     type: "response",
     id,
@@ -77,7 +80,7 @@ describe("the resolver", () => {
     };
     const forwarder = new Forwarder({ exchange, clock, random: new SeededRandom(1) });
     resolver = new Resolver({ clock, forwarder, servers: () => ["10.43.0.10:53", "192.0.2.53:53"] });
-    resolver.use(names, ["10.42.0.0/16", "10.43.0.0/16"]);
+    resolver.use(records, ["10.42.0.0/16", "10.43.0.0/16"]);
   });
 
   describe("for a Compose service", () => {
@@ -98,10 +101,10 @@ describe("the resolver", () => {
       member("staging", "db", 4, "shop_default"),
     ];
     const use = (services: NamedService[]) =>
-      resolver.use({ ...names, namespaces: ["edge", "shop", "staging"], services }, []);
+      resolver.use({ ...records, namespaces: ["edge", "shop", "staging"], services }, []);
     const resolveName = async (name: string, host: number) => {
       const reply = Promise.resolve(resolver.answer(queryOf(name, "A"), "udp", `10.42.0.${host}`));
-      return shown((await clock.complete(reply, 5000)) ?? new Uint8Array())
+      return formatReply((await clock.complete(reply, 5000)) ?? new Uint8Array())
         .split(/[ ,]+/)
         .at(-1);
     };
@@ -146,7 +149,7 @@ describe("the resolver", () => {
     return reply.slice();
   }
   const answer = async (...question: Parameters<typeof resolveName>) =>
-    shown(await resolveName(...question)).replaceAll(".default.svc.cluster.local", "");
+    formatReply(await resolveName(...question)).replaceAll(".default.svc.cluster.local", "");
 
   test("echoes each query's ID and letter case, even from the cache", async () => {
     for (const [id, name] of [
@@ -171,8 +174,8 @@ describe("the resolver", () => {
       [{ over: "tcp" }, 100, true],
     ] as const) {
       const reply = await resolveName(name, "A", options);
-      const { answers = [], flag_tc: isCut } = decode(Buffer.from(reply));
-      expect([answers.length, !isCut]).toEqual([count, isComplete]);
+      const { answers = [], flag_tc: isTruncated } = decode(Buffer.from(reply));
+      expect([answers.length, !isTruncated]).toEqual([count, isComplete]);
       if (!isComplete) expect(reply.length).toBeLessThanOrEqual(count < 50 ? 512 : 1232);
     }
     expect(decode(Buffer.from(await resolveName("text.example.com", "TXT")))).toMatchObject({
@@ -196,7 +199,7 @@ describe("the resolver", () => {
   test("applies record changes immediately", async () => {
     expect(await answer("web.default.svc.cluster.local")).toBe("NOERROR, web A 10.43.0.5");
     expect(await answer("web.default.svc.cluster.local")).toBe("NOERROR, web A 10.43.0.5");
-    resolver.use({ ...names, services: [] }, []);
+    resolver.use({ ...records, services: [] }, []);
     expect(await answer("web.default.svc.cluster.local")).toBe("NXDOMAIN, SOA");
   });
 
@@ -235,7 +238,7 @@ describe("the resolver", () => {
     ];
     const hosts = [{ address: "192.0.2.9", names: ["nas.closed.example", "nas"] }];
     const aliases = [{ name: "shop.example.com", target: "web.default.svc.cluster.local" }];
-    resolver.use({ ...names, forwards, hosts, aliases }, []);
+    resolver.use({ ...records, forwards, hosts, aliases }, []);
     for (const name of ["a.example.com", "b.deep.example.com", "example.org", "notexample.com"])
       await resolveName(name);
     expect(queried).toEqual([
@@ -253,7 +256,7 @@ describe("the resolver", () => {
   });
 
   test("serves a cluster domain under .arpa, and still answers reverse lookups", async () => {
-    resolver.use({ ...names, domain: "k8s.home.arpa" }, ["10.43.0.0/16"]);
+    resolver.use({ ...records, domain: "k8s.home.arpa" }, ["10.43.0.0/16"]);
     expect(await answer("web.default.svc.k8s.home.arpa")).toEndWith("A 10.43.0.5");
     expect(await answer("no.default.svc.k8s.home.arpa")).toBe("NXDOMAIN, SOA");
     expect(await answer("5.0.43.10.in-addr.arpa", "PTR")).toEndWith("PTR web.default.svc.k8s.home.arpa");
@@ -263,7 +266,7 @@ describe("the resolver", () => {
 
   test("follows an ExternalName for any record type, and fails if the target is invalid", async () => {
     const services = [alias("text", "text.example.com"), alias("long", `${"x".repeat(64)}.example.com`)];
-    resolver.use({ ...names, services }, []);
+    resolver.use({ ...records, services }, []);
     expect(await answer("text.default.svc.cluster.local", "TXT", { over: "tcp" })).toMatch(/CNAME(.* TXT ){3}/);
     for (const type of ["A", "CNAME"] as const)
       expect(await answer("long.default.svc.cluster.local", type)).toBe("SERVFAIL");
@@ -293,22 +296,22 @@ describe("the resolver", () => {
   });
 
   test("returns error codes for invalid queries, and ignores messages that are not queries", async () => {
-    const changed = (change: (bytes: Uint8Array) => void, udpBytes?: number) => {
+    const replyToModified = (change: (bytes: Uint8Array) => void, udpBytes?: number) => {
       const query = queryOf("web.default.svc.cluster.local", "A", udpBytes === undefined ? {} : { udpBytes });
       change(query);
       const reply = resolver.answer(query, "udp");
       if (reply instanceof Promise) throw new Error("somebody else is asked");
-      return reply && shown(reply);
+      return reply && formatReply(reply);
     };
     const set = (index: number, value: number) => (bytes: Uint8Array) => void bytes.set([value], index);
-    expect(changed(set(2, 0x81))).toBeUndefined();
-    expect(changed(set(2, 0x20))).toBe("NOTIMP");
-    expect(changed(set(5, 2))).toBe("FORMERR");
-    expect(changed(set(12, 0xff))).toBe("FORMERR");
+    expect(replyToModified(set(2, 0x81))).toBeUndefined();
+    expect(replyToModified(set(2, 0x20))).toBe("NOTIMP");
+    expect(replyToModified(set(5, 2))).toBe("FORMERR");
+    expect(replyToModified(set(12, 0xff))).toBe("FORMERR");
     // The CHAOS class, which is used for version queries.
-    expect(changed((bytes) => set(bytes.length - 1, 3)(bytes))).toBe("REFUSED");
+    expect(replyToModified((bytes) => set(bytes.length - 1, 3)(bytes))).toBe("REFUSED");
     // An unknown EDNS version gets BADVERS (16), whose upper bits are in the OPT record.
-    expect(changed((bytes) => set(bytes.length - 5, 1)(bytes), 1232)).toBe("NOERROR, +OPT");
+    expect(replyToModified((bytes) => set(bytes.length - 5, 1)(bytes), 1232)).toBe("NOERROR, +OPT");
   });
 
   test("survives arbitrary bytes from clients and upstream servers", async () => {
@@ -326,10 +329,10 @@ describe("the resolver", () => {
       random: new SeededRandom(1),
     });
     const fuzzed = new Resolver({ clock, forwarder, servers: () => ["192.0.2.53:53"] });
-    fuzzed.use(names, []);
-    const anything = oneof(uint8Array({ maxLength: 80 }), mangled(query), constant(query));
+    fuzzed.use(records, []);
+    const anyMessage = oneof(uint8Array({ maxLength: 80 }), mangled(query), constant(query));
     await holds(
-      property(anything, oneof(uint8Array({ maxLength: 80 }), mangled(upstream(query))), (message, reply) => {
+      property(anyMessage, oneof(uint8Array({ maxLength: 80 }), mangled(upstream(query))), (message, reply) => {
         replies.push(reply);
         const answered = fuzzed.answer(message, "udp");
         if (answered instanceof Uint8Array) expect(answered.length).toBeLessThanOrEqual(1232);

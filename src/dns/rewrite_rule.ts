@@ -34,9 +34,9 @@ export function parseRewrite({ words, block }: Directive, patterns: PatternCompi
     map,
     responseRewrites(original, rewritten) {
       if (!isAuto && match !== "exact") return explicit;
-      const back =
+      const reverseMap =
         match === "suffix" ? literalMap(match, qualified(to), qualified(from)) : subtreeMap(rewritten, original);
-      return [{ part: "name", map: back }, { part: "value", map: back }, ...explicit];
+      return [{ part: "name", map: reverseMap }, { part: "value", map: reverseMap }, ...explicit];
     },
   };
 }

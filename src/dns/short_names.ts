@@ -14,11 +14,13 @@ interface Entry {
   readonly addresses: readonly string[];
 }
 
-function shareNetwork(one: NamedService, other: NamedService): boolean {
-  const isNear = one.namespace === other.namespace;
+function haveCommonNetwork(one: NamedService, other: NamedService): boolean {
+  const isSameNamespace = one.namespace === other.namespace;
   return (one.networks ?? []).some((own) =>
     other.networks?.some(
-      (its) => nameOf(own) === nameOf(its) && (isNear || own !== nameOf(own) || its !== nameOf(its)),
+      (otherNetwork) =>
+        nameOf(own) === nameOf(otherNetwork) &&
+        (isSameNamespace || own !== nameOf(own) || otherNetwork !== nameOf(otherNetwork)),
     ),
   );
 }
@@ -59,7 +61,7 @@ export class ShortNames {
     if (source === undefined) return [];
     const suffix = `.${source.namespace}${this.#suffix}`;
     const short = name.endsWith(suffix) ? name.slice(0, -suffix.length) : name;
-    const visible = (this.#entries.get(short) ?? []).filter(({ service }) => shareNetwork(source, service));
+    const visible = (this.#entries.get(short) ?? []).filter(({ service }) => haveCommonNetwork(source, service));
     const own = visible.filter(({ service }) => service.namespace === source.namespace);
     // Resolve dotted names only within the client's namespace. Any namespace can join a shared network, and could
     // otherwise hijack a name such as example.com.

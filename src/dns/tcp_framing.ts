@@ -1,7 +1,7 @@
 /** DNS over TCP: each message is preceded by its length in two bytes (RFC 7766, 8). */
 import { uint16 } from "./message.ts";
 
-export function framed(message: Uint8Array): Uint8Array {
+export function frameMessage(message: Uint8Array): Uint8Array {
   const bytes = new Uint8Array(2 + message.length);
   bytes.set([message.length >> 8, message.length & 255]);
   bytes.set(message, 2);

@@ -42,8 +42,8 @@ export function parseTemplate(
   }
   const valuesOf = (option: string) => block.flatMap(({ words }) => (words[0] === option ? words.slice(1) : []));
   const zones = zoneWords.length > 0 ? zoneWords.map(zoneOf) : serverZones;
-  const fallthrough = block.flatMap(({ words: [option, ...given] }) =>
-    option !== "fallthrough" ? [] : given.length === 0 ? ["."] : given.map(zoneOf),
+  const fallthrough = block.flatMap(({ words: [option, ...fallthroughZones] }) =>
+    option !== "fallthrough" ? [] : fallthroughZones.length === 0 ? ["."] : fallthroughZones.map(zoneOf),
   );
   const [codeName = "NOERROR", ...surplus] = valuesOf("rcode");
   const code = responseCodes.get(codeName);
@@ -62,8 +62,8 @@ export function parseTemplate(
       const match = firstMatch(patterns, name);
       if (match === undefined)
         return closestZone(name, fallthrough) === undefined ? { code: responseCode.SERVFAIL } : undefined;
-      const shownType = type === anyType ? typeName : (typeNames.get(type) ?? `TYPE${type}`);
-      const values = { ...match, name: qualified(name), zone: qualified(zone), type: shownType };
+      const typeText = type === anyType ? typeName : (typeNames.get(type) ?? `TYPE${type}`);
+      const values = { ...match, name: qualified(name), zone: qualified(zone), type: typeText };
       const render = (records: readonly RecordTemplate[]) => records.map((record) => record(values));
       try {
         return { code, answers: render(answers), authority: render(authority), additional: render(additional) };

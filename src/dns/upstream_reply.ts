@@ -53,30 +53,30 @@ export function readUpstreamReply(bytes: Uint8Array): UpstreamReply | undefined 
   let ttlSeconds = Number.POSITIVE_INFINITY;
   let negativeTtlSeconds: number | undefined;
   for (let index = 0; index < answers + uint16(bytes, 8); index++) {
-    const fixed = skipName(bytes, end);
-    if (fixed === undefined || fixed + 10 + uint16(bytes, fixed + 8) > bytes.length) {
+    const fieldsOffset = skipName(bytes, end);
+    if (fieldsOffset === undefined || fieldsOffset + 10 + uint16(bytes, fieldsOffset + 8) > bytes.length) {
       // Some servers truncate at a byte count and leave the record counts as they were.
       if (isTruncated) break;
       return undefined;
     }
-    end = fixed + 10 + uint16(bytes, fixed + 8);
-    ttlOffsets.push(fixed + 4);
-    const ttl = ttlAt(bytes, fixed + 4);
+    end = fieldsOffset + 10 + uint16(bytes, fieldsOffset + 8);
+    ttlOffsets.push(fieldsOffset + 4);
+    const ttl = ttlAt(bytes, fieldsOffset + 4);
     if (index < answers) {
       answerEnds.push(end);
       ttlSeconds = Math.min(ttlSeconds, ttl);
-    } else if (uint16(bytes, fixed) === recordType.SOA)
+    } else if (uint16(bytes, fieldsOffset) === recordType.SOA)
       negativeTtlSeconds = Math.min(ttl, ttlAt(bytes, end - 4), maxNegativeTtlSeconds);
   }
   const isAnswer = code === responseCode.NOERROR && answers > 0;
   const isNegative = !isAnswer && (code === responseCode.NOERROR || code === responseCode.NXDOMAIN);
   // A response with both answers and an SOA record is a CNAME chain that ends without a record of the requested type.
   const limitSeconds = negativeTtlSeconds ?? (isAnswer ? ttlSeconds : defaultNegativeTtlSeconds);
-  const kept = new Uint8Array(bytes.subarray(0, end));
+  const trimmed = new Uint8Array(bytes.subarray(0, end));
   const authority = ttlOffsets.length - answerEnds.length;
-  kept.set([answerEnds.length >> 8, answerEnds.length & 255, authority >> 8, authority & 255, 0, 0], 6);
+  trimmed.set([answerEnds.length >> 8, answerEnds.length & 255, authority >> 8, authority & 255, 0, 0], 6);
   return {
-    bytes: kept,
+    bytes: trimmed,
     code,
     questionEnd,
     answerEnds,

@@ -10,7 +10,7 @@ import { type Exchange, Forwarder } from "./forwarder.ts";
 import { addressQuery, type Query, readName, readQuery, responseCode, writeReply } from "./message.ts";
 import { ReplyCache } from "./reply_cache.ts";
 import { Resolver } from "./resolver.ts";
-import { framed, MessageReader } from "./tcp_framing.ts";
+import { frameMessage, MessageReader } from "./tcp_framing.ts";
 import {
   decodeUpstreamReply,
   isReplyTo,
@@ -38,13 +38,13 @@ const record = fc.oneof(
 );
 const records = fc.array(record, { maxLength: 30 });
 
-function parsed(message: Uint8Array): Query {
+function parseQuery(message: Uint8Array): Query {
   const query = readQuery(message);
   if (query === undefined || "code" in query) throw new Error("the query is invalid");
   return query;
 }
 
-function received(message: Uint8Array): UpstreamReply {
+function parseReply(message: Uint8Array): UpstreamReply {
   const reply = readUpstreamReply(message);
   if (reply === undefined) throw new Error("the response is invalid");
   return reply;
@@ -68,15 +68,15 @@ describe("properties", () => {
   test("forwarding or re-encoding a response preserves its records, or truncates them and sets the TC bit", () => {
     const limit = fc.constantFrom(512, 1232, 65_535);
     fc.assert(
-      fc.property(name, records, records, limit, fc.boolean(), (asked, answers, authorities, maxBytes, hasEdns) => {
-        const query = parsed(queryOf(asked, "A", hasEdns ? { udpBytes: 1232 } : {}));
+      fc.property(name, records, records, limit, fc.boolean(), (queryName, answers, authorities, maxBytes, hasEdns) => {
+        const query = parseQuery(queryOf(queryName, "A", hasEdns ? { udpBytes: 1232 } : {}));
         const original = responseTo(query.bytes, answers, authorities);
         const expected = decode(original);
-        const reencoded = writeReply(query, decodeUpstreamReply(received(original), 0), 65_535);
+        const reencoded = writeReply(query, decodeUpstreamReply(parseReply(original), 0), 65_535);
         // Reading our own output covers compression pointers, which dns-packet does not write.
         for (const output of [
-          writeForwarded(query, received(original), 0, maxBytes),
-          writeReply(query, decodeUpstreamReply(received(reencoded), 0), maxBytes),
+          writeForwarded(query, parseReply(original), 0, maxBytes),
+          writeReply(query, decodeUpstreamReply(parseReply(reencoded), 0), maxBytes),
         ]) {
           expect(output.length).toBeLessThanOrEqual(maxBytes);
           const actual = decode(Buffer.from(output));
@@ -100,9 +100,9 @@ describe("properties", () => {
         expect(text === undefined).toBe(wire.length > 255);
         if (text === undefined) return;
         expect(addressQuery(text)?.bytes.subarray(12, -4)).toEqual(wire);
-        const query = parsed(queryOf("a", "CNAME"));
+        const query = parseQuery(queryOf("a", "CNAME"));
         const answers = [{ name: text, ttl: 1, type: "CNAME", target: text }] as const;
-        const reply = received(writeReply(query, { code: responseCode.NOERROR, answers }, 65_535));
+        const reply = parseReply(writeReply(query, { code: responseCode.NOERROR, answers }, 65_535));
         expect(decodeUpstreamReply(reply, 0).answers).toMatchObject([{ name: text, names: [text] }]);
       }),
       { seed, numRuns: 300 },
@@ -119,28 +119,35 @@ describe("properties", () => {
     };
     const transport = fc.constantFrom("udp", "tcp");
     await fc.assert(
-      fc.asyncProperty(name, records, damage, damage, transport, async (asked, answers, ours, theirs, over) => {
-        const resolver = resolverWith(async (_, query) => {
-          const header = Buffer.from(query);
-          header.set([0x81, 0x80, 0, 1, 0, answers.length, 0, 0, 0, 0], 2);
-          const question = header.subarray(0, parsed(query).questionEnd);
-          const reply = damaged(Buffer.concat([question, encode({ answers }).subarray(12)]), theirs);
-          if (!isReplyTo(query, reply)) throw new Error("no response");
-          return reply;
-        });
-        const valid = queryOf(asked, "A", { udpBytes: 1232 });
-        // The second valid query is served from the cache.
-        for (const query of [damaged(valid, ours), valid, valid]) {
-          const reply = await resolver.answer(query, over);
-          if (reply === undefined) {
-            expect(query.length < 12 || (query[2] ?? 0) >= 0x80).toBe(true);
-            continue;
+      fc.asyncProperty(
+        name,
+        records,
+        damage,
+        damage,
+        transport,
+        async (queryName, answers, queryDamage, replyDamage, over) => {
+          const resolver = resolverWith(async (_, query) => {
+            const header = Buffer.from(query);
+            header.set([0x81, 0x80, 0, 1, 0, answers.length, 0, 0, 0, 0], 2);
+            const question = header.subarray(0, parseQuery(query).questionEnd);
+            const reply = damaged(Buffer.concat([question, encode({ answers }).subarray(12)]), replyDamage);
+            if (!isReplyTo(query, reply)) throw new Error("no response");
+            return reply;
+          });
+          const valid = queryOf(queryName, "A", { udpBytes: 1232 });
+          // The second valid query is served from the cache.
+          for (const query of [damaged(valid, queryDamage), valid, valid]) {
+            const reply = await resolver.answer(query, over);
+            if (reply === undefined) {
+              expect(query.length < 12 || (query[2] ?? 0) >= 0x80).toBe(true);
+              continue;
+            }
+            expect([...reply.subarray(0, 2)]).toEqual([...query.subarray(0, 2)]);
+            expect(reply.length).toBeLessThanOrEqual(over === "udp" ? 1232 : 65_535);
+            if (reply[5] === 1) expect(parseReply(reply).bytes.length + 11 * (reply[11] ?? 0)).toBe(reply.length);
           }
-          expect([...reply.subarray(0, 2)]).toEqual([...query.subarray(0, 2)]);
-          expect(reply.length).toBeLessThanOrEqual(over === "udp" ? 1232 : 65_535);
-          if (reply[5] === 1) expect(received(reply).bytes.length + 11 * (reply[11] ?? 0)).toBe(reply.length);
-        }
-      }),
+        },
+      ),
       { seed, numRuns: 400 },
     );
   });
@@ -150,11 +157,11 @@ describe("properties", () => {
     const sizes = fc.array(fc.oneof(fc.constant(1), fc.integer({ min: 1, max: 900 })), { minLength: 1 });
     fc.assert(
       fc.property(messages, sizes, (sent, cuts) => {
-        const stream = Buffer.concat(sent.map(framed));
+        const stream = Buffer.concat(sent.map(frameMessage));
         const reader = new MessageReader();
         const read: Uint8Array[] = [];
-        for (let at = 0, turn = 0; at < stream.length; turn++) {
-          const chunk = Buffer.from(stream.subarray(at, at + (cuts[turn % cuts.length] ?? 1)));
+        for (let at = 0, chunkIndex = 0; at < stream.length; chunkIndex++) {
+          const chunk = Buffer.from(stream.subarray(at, at + (cuts[chunkIndex % cuts.length] ?? 1)));
           at += chunk.length;
           reader.push(chunk);
           chunk.fill(0);
@@ -174,7 +181,7 @@ describe("upstream servers", () => {
   );
   const headerOnly = (query: Uint8Array, flags: number) =>
     encode({ type: "response", id: decode(Buffer.from(query)).id, flags });
-  const count = async (respond: (query: Uint8Array, over: string) => Uint8Array) => {
+  const countAddresses = async (respond: (query: Uint8Array, over: string) => Uint8Array) => {
     const resolver = resolverWith(async (_, query, over) => {
       const reply = respond(query, over);
       if (!isReplyTo(query, reply)) throw new Error("no response");
@@ -187,17 +194,19 @@ describe("upstream servers", () => {
     ["inside a record", (query) => responseTo(query, addresses, [], TRUNCATED_RESPONSE).subarray(0, 512)],
     ["before the question", (query) => headerOnly(query, TRUNCATED_RESPONSE)],
   ])("a response that is truncated %s is fetched over TCP", async (_, truncated) => {
-    expect(await count((query, over) => (over === "udp" ? truncated(query) : responseTo(query, addresses)))).toBe(100);
+    expect(
+      await countAddresses((query, over) => (over === "udp" ? truncated(query) : responseTo(query, addresses))),
+    ).toBe(100);
   });
 
   test.each(["FORMERR", "NOTIMP"] as const)("retries without EDNS if the server responds with %s", async (code) => {
     const respond = (query: Uint8Array) =>
-      parsed(query).hasEdns ? headerOnly(query, responseCode[code]) : responseTo(query, addresses.slice(0, 2));
-    expect(await count(respond)).toBe(2);
+      parseQuery(query).hasEdns ? headerOnly(query, responseCode[code]) : responseTo(query, addresses.slice(0, 2));
+    expect(await countAddresses(respond)).toBe(2);
   });
 
   test("a response for another type does not match the query", () => {
-    const query = upstreamQuery(parsed(queryOf("x.a", "UNKNOWN_65" as "A")), 4711, false);
+    const query = upstreamQuery(parseQuery(queryOf("x.a", "UNKNOWN_65" as "A")), 4711, false);
     expect(isReplyTo(query, responseTo(query, []))).toBe(true);
     expect(isReplyTo(query, responseTo(queryOf("x.a", "UNKNOWN_97" as "A"), []))).toBe(false);
   });
@@ -206,14 +215,14 @@ describe("upstream servers", () => {
     const soa: Answer = { name: "a", type: "SOA", ttl: 86_400, data: { mname: "a", rname: "a", minimum: 86_400 } };
     const cname: Answer = { name: "x.a", type: "CNAME", ttl: 86_400, data: "y.a" };
     const ttl = (answers: Answer[], authorities: Answer[], flags = 0) =>
-      received(responseTo(queryOf("x.a", "A"), answers, authorities, flags)).ttlSeconds;
+      parseReply(responseTo(queryOf("x.a", "A"), answers, authorities, flags)).ttlSeconds;
     expect([ttl([], [soa], responseCode.NXDOMAIN), ttl([], [soa]), ttl([cname], [soa])]).toEqual([1800, 1800, 1800]);
     expect([ttl([cname], []), ttl([{ ...cname, ttl: 2 ** 31 }], [])]).toEqual([86_400, 0]);
   });
 
   test("the cache limits the total size of its responses", () => {
     const cache = new ReplyCache();
-    const large = received(responseTo(queryOf("x.a", "A"), new Array(30).fill(addresses).flat()));
+    const large = parseReply(responseTo(queryOf("x.a", "A"), new Array(30).fill(addresses).flat()));
     const keys = Array.from({ length: 200 }, (_, n) => String(n));
     for (const key of keys) cache.put(key, large, 0);
     expect(keys.filter((key) => cache.get(key, 0)).length).toBe(Math.floor((2 << 20) / large.bytes.length));

@@ -24,7 +24,9 @@ export const architectures: readonly Architecture[] = ["amd64", "arm64"];
 
 /** Accepts Go's name, `process.arch` and `uname -m`. Returns undefined for any other architecture. */
 export function parseArchitecture(name: string): Architecture | undefined {
-  return architectures.find((one) => [one, architectureNames[one].node, architectureNames[one].machine].includes(name));
+  return architectures.find((candidate) =>
+    [candidate, architectureNames[candidate].node, architectureNames[candidate].machine].includes(name),
+  );
 }
 
 /**
@@ -48,5 +50,5 @@ export function executableArchitecture(header: Uint8Array): Architecture | undef
   const identification = [0x7f, 0x45, 0x4c, 0x46, 2, 1];
   if (header.length < elfHeaderBytes || identification.some((byte, at) => header[at] !== byte)) return undefined;
   const machine = new DataView(header.buffer, header.byteOffset).getUint16(18, true);
-  return architectures.find((one) => architectureNames[one].elfMachine === machine);
+  return architectures.find((candidate) => architectureNames[candidate].elfMachine === machine);
 }

@@ -154,7 +154,7 @@ async function withRedirects(
   for (let redirects = 0; ; redirects++) {
     const received = await transport(url.href, { ...call, headers }, limits);
     if (limits.stream && received.ok) return received;
-    const response = await buffered(received, url.host, limits.maxBytes);
+    const response = await bufferResponse(received, url.host, limits.maxBytes);
     const next = (call.redirect ?? "follow") === "follow" ? redirectTarget(url, call.method, response) : undefined;
     if (next === undefined) return response;
     if (redirects === maxRedirects)
@@ -177,7 +177,7 @@ function redirectTarget(from: URL, method: string, { status, headers }: Response
   return to.protocol === "https:" || to.protocol === from.protocol ? to : undefined;
 }
 
-async function buffered(response: Response, host: string, maxBytes: number): Promise<Response> {
+async function bufferResponse(response: Response, host: string, maxBytes: number): Promise<Response> {
   if (response.body === null) return response;
   const chunks: Uint8Array[] = [];
   let bytes = 0;

@@ -10,12 +10,12 @@ export interface PeerLinkUnderTest {
    * Waits until `condition` holds. Throws if that takes more than 15 seconds on the link's clock, which may be
    * simulated.
    */
-  until(condition: () => boolean, what: string): Promise<void>;
+  until(condition: () => boolean, description: string): Promise<void>;
   /** Waits for a promise, advancing the link's clock if it is simulated. */
   complete<T>(promise: Promise<T>): Promise<T>;
 }
 
-const numbered = (number: number, length = 8) => {
+const numberedFrame = (number: number, length = 8) => {
   const frame = new Uint8Array(length);
   new DataView(frame.buffer).setUint32(0, number);
   return frame;
@@ -101,14 +101,14 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
       processes.push(process);
       return process;
     };
-    const haveConnected = (...all: readonly Process[]) =>
+    const waitUntilConnected = (...all: readonly Process[]) =>
       subject.until(() => all.every(({ events }) => events.at(-1) === "connected"), "the connections");
     /** Connects `a` and `b`. Both listen and admit each other, and `a` dials. */
     const connect = async () => {
       await a.admit(b).open();
       await b.admit(a).open();
       a.dial(b, b.address);
-      await haveConnected(a, b);
+      await waitUntilConnected(a, b);
     };
 
     beforeEach(async () => {
@@ -123,8 +123,8 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
     test("frames arrive intact and in order, in both directions over one connection", async () => {
       await connect();
       for (let number = 0; number < 1000; number++) {
-        expect(a.network.send(b.key, numbered(number, 8 + (number % 3000)))).toBe(true);
-        expect(b.network.send(a.key, numbered(number, 8))).toBe(true);
+        expect(a.network.send(b.key, numberedFrame(number, 8 + (number % 3000)))).toBe(true);
+        expect(b.network.send(a.key, numberedFrame(number, 8))).toBe(true);
       }
       await subject.until(() => a.frames.length === 1000 && b.frames.length === 1000, "the frames");
       expect(b.frames.map(numberOf)).toEqual(Array.from({ length: 1000 }, (_, number) => number));
@@ -148,7 +148,7 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
 
     test("the sender may reuse its buffer as soon as send returns", async () => {
       await connect();
-      const frame = numbered(1);
+      const frame = numberedFrame(1);
       a.network.send(b.key, frame);
       frame.fill(0xff);
       await subject.until(() => b.frames.length === 1, "the frame");
@@ -159,7 +159,7 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
       await connect();
       const frame = new Uint8Array(1 << 20);
       let accepted = 0;
-      while (a.network.send(b.key, numbered(accepted, frame.length))) {
+      while (a.network.send(b.key, numberedFrame(accepted, frame.length))) {
         accepted++;
         if (accepted > 100) throw new Error("nothing bounds the queue");
       }
@@ -172,9 +172,9 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
 
     test("nothing is sent to a peer that is not connected", async () => {
       await a.admit(b).open();
-      expect(a.network.send(b.key, numbered(1))).toBe(false);
+      expect(a.network.send(b.key, numberedFrame(1))).toBe(false);
       a.dial(b, "127.0.0.1:1");
-      expect(a.network.send(b.key, numbered(1))).toBe(false);
+      expect(a.network.send(b.key, numberedFrame(1))).toBe(false);
       expect(a.network.queuedBytes(b.key)).toBe(0);
       expect(a.network.status()).toMatchObject([{ publicKey: b.key, connected: false, address: undefined }]);
     });
@@ -185,8 +185,8 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
       expect(a.network.port).toBe(0);
       b.dial(a);
       a.dial(b, b.address);
-      await haveConnected(a, b);
-      b.network.send(a.key, numbered(5));
+      await waitUntilConnected(a, b);
+      b.network.send(a.key, numberedFrame(5));
       await subject.until(() => a.frames.length === 1, "the frame");
       expect(numberOf(a.frames[0])).toBe(5);
     });
@@ -198,8 +198,8 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
       b.dial(a, a.address);
       const sent = { a: 0, b: 0 };
       await subject.until(() => {
-        if (a.network.send(b.key, numbered(sent.a))) sent.a++;
-        if (b.network.send(a.key, numbered(sent.b))) sent.b++;
+        if (a.network.send(b.key, numberedFrame(sent.a))) sent.a++;
+        if (b.network.send(a.key, numberedFrame(sent.b))) sent.b++;
         return sent.a >= 200 && sent.b >= 200;
       }, "sending");
       await subject.until(() => a.frames.length === sent.b && b.frames.length === sent.a, "the frames");
@@ -217,14 +217,14 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
         { publicKey: b.key, addresses: [b.address] },
         { publicKey: c.key, addresses: [c.address] },
       ]);
-      await haveConnected(c);
+      await waitUntilConnected(c);
       expect(a.isConnectedTo(b)).toBe(false);
       expect(b.events).toEqual([]);
       const rejectingPeers = () => a.network.status().flatMap(({ publicKey, refuses }) => (refuses ? [publicKey] : []));
       await subject.until(() => rejectingPeers().length > 0, "the refusal");
       expect(rejectingPeers()).toEqual([b.key]);
       b.admit(a);
-      await haveConnected(b);
+      await waitUntilConnected(b);
       await subject.until(() => a.isConnectedTo(b), "the connection");
       expect(rejectingPeers()).toEqual([]);
     });
@@ -232,9 +232,9 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
     test("a connection is closed when the peer's key is no longer admitted", async () => {
       await connect();
       a.admitted.delete(b.key);
-      b.network.send(a.key, numbered(1));
+      b.network.send(a.key, numberedFrame(1));
       a.network.setPeers([]);
-      expect(a.network.send(b.key, numbered(1))).toBe(false);
+      expect(a.network.send(b.key, numberedFrame(1))).toBe(false);
       expect(a.events).toEqual(["connected"]);
       await subject.until(() => a.events.length > 1 && b.events.length > 1, "the end of the connection");
       expect([a.events, b.events]).toEqual([
@@ -252,12 +252,12 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
         { publicKey: c.key, addresses: [c.address] },
         { publicKey: a.key, addresses: [a.address] },
       ]);
-      await haveConnected(c);
-      b.network.send(a.key, numbered(3));
+      await waitUntilConnected(c);
+      b.network.send(a.key, numberedFrame(3));
       await subject.until(() => a.frames.length === 1, "the frame");
       expect(b.events).toEqual(["connected"]);
-      const known = a.network.status().map(({ publicKey, connected }) => [publicKey, connected]);
-      expect(known).toEqual([b.key, c.key].sort().map((key) => [key, true]));
+      const peerStates = a.network.status().map(({ publicKey, connected }) => [publicKey, connected]);
+      expect(peerStates).toEqual([b.key, c.key].sort().map((key) => [key, true]));
     });
 
     test("a member of another cluster is rejected, and one without a cluster ID is accepted", async () => {
@@ -269,10 +269,10 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
       await c.admit(a).open();
       b.dial(a, a.address);
       c.dial(a, a.address);
-      await haveConnected(a, c);
+      await waitUntilConnected(a, c);
       expect([b.events, a.events]).toEqual([[], ["connected"]]);
       b.clusterId = 7n;
-      await haveConnected(b);
+      await waitUntilConnected(b);
     });
 
     test("a process with a different key is not accepted as the dialled peer", async () => {
@@ -285,9 +285,9 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
         { publicKey: c.key, addresses: [] },
       ]);
       c.dial(a, a.address);
-      await haveConnected(a, c);
+      await waitUntilConnected(a, c);
       expect(a.isConnectedTo(b)).toBe(false);
-      a.network.send(c.key, numbered(2));
+      a.network.send(c.key, numberedFrame(2));
       await subject.until(() => c.frames.length === 1, "the frame");
       expect(b.events).toEqual([]);
       expect(a.events).toEqual(["connected"]);
@@ -297,20 +297,20 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
       await a.admit(b).open();
       await b.admit(a).open();
       a.dial(b, "127.0.0.1:1", "127.0.0.1:2", b.address);
-      await haveConnected(a, b);
+      await waitUntilConnected(a, b);
       expect(a.network.status()).toMatchObject([{ connected: true, address: b.address, build: "0.0.7" }]);
     });
 
     test("a peer that closes is reported as disconnected, and reconnects from a new address", async () => {
       await connect();
-      b.network.send(a.key, numbered(1));
+      b.network.send(a.key, numberedFrame(1));
       await b.close();
       await subject.until(() => a.events.length === 2, "the end of the connection");
       expect(a.frames.map(numberOf)).toEqual([1]);
       await b.open();
       b.dial(a, a.address);
-      await haveConnected(a, b);
-      b.network.send(a.key, numbered(2));
+      await waitUntilConnected(a, b);
+      b.network.send(a.key, numberedFrame(2));
       await subject.until(() => a.frames.length === 2, "the frame");
       expect(a.events).toEqual(["connected", "disconnected", "connected"]);
     });
@@ -321,8 +321,8 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
       await b.close();
       await subject.until(() => a.events.length === 2, "the end of the connection");
       await b.open(true, port);
-      await haveConnected(a, b);
-      expect(a.network.send(b.key, numbered(9))).toBe(true);
+      await waitUntilConnected(a, b);
+      expect(a.network.send(b.key, numberedFrame(9))).toBe(true);
       await subject.until(() => b.frames.length === 1, "the frame");
     });
 
@@ -330,7 +330,7 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
       await connect();
       const old = a.network;
       await a.close();
-      expect(old.send(b.key, numbered(1))).toBe(false);
+      expect(old.send(b.key, numberedFrame(1))).toBe(false);
       old.setPeers([{ publicKey: b.key, addresses: [b.address] }]);
       await subject.until(() => b.events.length === 2, "the end of the connection");
       expect(a.events).toEqual(["connected"]);

@@ -31,13 +31,15 @@ const isAuthVariable = (name: string): name is AuthVariable =>
 
 /** Returns the first unsupported variable in a template, exactly as it is written there. */
 export function unsupportedVariable(template: string): string | undefined {
-  return [...template.matchAll(reference)].find(([, a, b]) => !isAuthVariable((a ?? b ?? "").toLowerCase()))?.[0];
+  return [...template.matchAll(reference)].find(
+    ([, bracedName, bareName]) => !isAuthVariable((bracedName ?? bareName ?? "").toLowerCase()),
+  )?.[0];
 }
 
 /** Replaces each variable with its value. Values are not expanded again, even if they contain "$". */
 export function expandVariables(template: string, valueOfVariable: (name: AuthVariable) => string): string {
-  return template.replace(reference, (_, a: string | undefined, b: string | undefined) => {
-    const name = (a ?? b ?? "").toLowerCase();
+  return template.replace(reference, (_, bracedName: string | undefined, bareName: string | undefined) => {
+    const name = (bracedName ?? bareName ?? "").toLowerCase();
     return isAuthVariable(name) ? valueOfVariable(name) : "";
   });
 }

@@ -80,7 +80,7 @@ function servicesOf({ spec: { rules = [], defaultBackend } }: Observed<Ingress>)
 class NamedObjects<T extends KubeObject> {
   readonly #reader: ObjectReader;
   readonly #kind: Kind<T>;
-  readonly #known = new Map<string, Observed<T> | undefined>();
+  readonly #cache = new Map<string, Observed<T> | undefined>();
   #pending: { readonly namespace: string; readonly name: string }[] = [];
 
   constructor(reader: ObjectReader, kind: Kind<T>) {
@@ -90,11 +90,11 @@ class NamedObjects<T extends KubeObject> {
 
   get(namespace: string, name: string): Observed<T> | undefined {
     const key = `${namespace}/${name}`;
-    if (!this.#known.has(key) && namespace !== "" && name !== "") {
-      this.#known.set(key, undefined);
+    if (!this.#cache.has(key) && namespace !== "" && name !== "") {
+      this.#cache.set(key, undefined);
       this.#pending.push({ namespace, name });
     }
-    return this.#known.get(key);
+    return this.#cache.get(key);
   }
 
   /** Fetches the pending objects. Returns false if there were none. */
@@ -104,7 +104,7 @@ class NamedObjects<T extends KubeObject> {
     await Promise.all(
       pending.map(async ({ namespace, name }) => {
         try {
-          this.#known.set(`${namespace}/${name}`, await this.#reader.get(this.#kind, namespace, name));
+          this.#cache.set(`${namespace}/${name}`, await this.#reader.get(this.#kind, namespace, name));
         } catch (error) {
           if (!isNotFound(error)) throw error;
         }

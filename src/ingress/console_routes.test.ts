@@ -16,7 +16,7 @@ import { HostOwners } from "./owners/host_owners.ts";
 const host = "console.example.com";
 const nginx = "nginx.ingress.kubernetes.io";
 
-function published(namespace: string = consoleIngress.namespace, annotations = {}): Observed<Ingress> {
+function consoleIngressIn(namespace: string = consoleIngress.namespace, annotations = {}): Observed<Ingress> {
   const { metadata, spec } = hostIngress(consoleIngress.name, host, { resource: consoleBackend }, "auto");
   return stored<Ingress>({
     metadata: { ...metadata, namespace, annotations: { ...metadata.annotations, ...annotations } },
@@ -44,7 +44,7 @@ function routesOf(ingresses: readonly Observed<Ingress>[], { servers = ["192.0.2
 }
 
 test("the console's host is proxied to the API servers over verified HTTPS", () => {
-  const { plain, secure } = routesOf([published(undefined, { [`${nginx}/ssl-redirect`]: "false" })]);
+  const { plain, secure } = routesOf([consoleIngressIn(undefined, { [`${nginx}/ssl-redirect`]: "false" })]);
   expect(responseFor(plain, host, "/console/")).toBe("308");
   expect(routeFor(secure, host, "/console/")?.backends).toMatchObject([
     {
@@ -57,8 +57,8 @@ test("the console's host is proxied to the API servers over verified HTTPS", () 
 });
 
 test("the console returns 503 if the CA is missing or the Ingress is in another namespace", () => {
-  expect(responseFor(routesOf([published()], { hasCa: false }).secure, host, "/")).toBe("503");
-  expect(responseFor(routesOf([published("shop")]).secure, host, "/")).toBe("503");
+  expect(responseFor(routesOf([consoleIngressIn()], { hasCa: false }).secure, host, "/")).toBe("503");
+  expect(responseFor(routesOf([consoleIngressIn("shop")]).secure, host, "/")).toBe("503");
 });
 
 test("other Ingresses cannot change the routes or get the certificate of the console's host", () => {
@@ -75,10 +75,10 @@ test("other Ingresses cannot change the routes or get the certificate of the con
       annotations: { [`${nginx}/canary`]: "true", [`${nginx}/canary-weight`]: "100" },
     }),
   ];
-  const all = [...tenants, published()];
+  const all = [...tenants, consoleIngressIn()];
   const { secure, findings } = routesOf(all);
   const tableOf = (hosts: typeof secure) => hosts.find(({ name }) => name === host);
-  expect(tableOf(secure)).toEqual(tableOf(routesOf([published()]).secure));
+  expect(tableOf(secure)).toEqual(tableOf(routesOf([consoleIngressIn()]).secure));
   expect(responseFor(secure, "shop.example.com", "/api")).toBe("web");
   const reserved = findings.filter(({ reason }) => reason === "HostReserved");
   expect(reserved.map(({ ingress }) => ingress.metadata.name)).toEqual(["root", "path", "closing", "canary"]);
@@ -95,7 +95,7 @@ test("a Gateway cannot serve the console's host on any port", () => {
     { port: 443, tls: true, hosts: [{ name: host, routes }] },
     { port: 8443, tls: true, hosts: [{ name: "", routes }] },
   ];
-  const state = mergedState(routesOf([published()]), { listeners, certificates: [] }, true);
+  const state = mergedState(routesOf([consoleIngressIn()]), { listeners, certificates: [] }, true);
   expect(state.listeners.map(({ hosts }) => responseFor(hosts, host, "/console/"))).toEqual([
     "308",
     "192.0.2.11",
@@ -104,7 +104,7 @@ test("a Gateway cannot serve the console's host on any port", () => {
 });
 
 test("a sign-in request is routed to the server named in its query, with the same access control", () => {
-  const ingress = published(undefined, { [`${nginx}/whitelist-source-range`]: "198.51.100.0/24" });
+  const ingress = consoleIngressIn(undefined, { [`${nginx}/whitelist-source-range`]: "198.51.100.0/24" });
   const routes = routesOf([ingress], { servers: ["192.0.2.11", "192.0.2.12"] }).secure.at(-1)?.routes ?? [];
   expect(
     routes.map(({ query, backends }) => [

@@ -36,18 +36,21 @@ export function apiServerBackend({ objects, report }: Pick<AnnotationContext, "o
 }
 
 /**
- * Replaces the routing tables of the `reserved` hosts with the tables in `own`, which contain only the routes of the
+ * Replaces the routing tables of the `reserved` hosts with the tables in `consoleTables`, which contain only the routes of the
  * console's Ingress.
  */
 export function withConsoleHosts(
   hosts: readonly HttpHost[],
   reserved: readonly string[],
-  own: readonly HttpHost[],
+  consoleTables: readonly HttpHost[],
 ): readonly HttpHost[] {
   if (reserved.length === 0) return hosts;
   return [
     ...hosts.filter((host) => !reserved.includes(host.name)),
-    ...reserved.map((host) => ({ name: host, routes: own.find((candidate) => candidate.name === host)?.routes ?? [] })),
+    ...reserved.map((host) => ({
+      name: host,
+      routes: consoleTables.find((candidate) => candidate.name === host)?.routes ?? [],
+    })),
   ];
 }
 

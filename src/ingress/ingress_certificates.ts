@@ -13,7 +13,7 @@ export class HostCertificates {
   /** The namespaces that offer a certificate, by host. */
   readonly #byHost = new Map<string, Set<string>>();
   /** The hosts that an Ingress lists under `tls`, with or without a Secret. */
-  readonly #wanted = new Set<string>();
+  readonly #tlsHosts = new Set<string>();
   readonly #nowMs: number;
   readonly #owners: HostOwners;
 
@@ -26,7 +26,7 @@ export class HostCertificates {
   add(ingress: Observed<Ingress>, secretOf: (name: string) => Observed<Secret> | undefined, report: Report): void {
     const { namespace = "" } = ingress.metadata;
     for (const { hosts = [], secretName } of tlsOf(ingress)) {
-      for (const host of hosts) if (this.#owners.allows(namespace, host)) this.#wanted.add(host);
+      for (const host of hosts) if (this.#owners.allows(namespace, host)) this.#tlsHosts.add(host);
       if (!secretName) continue;
       const secret = secretOf(secretName);
       const secretLabel = `Secret "${secretName}"`;
@@ -72,7 +72,7 @@ export class HostCertificates {
     const [exact = [], wildcard = []] = [host, host.replace(/^[^.]+/, "*")].map((name) => [
       ...(this.#byHost.get(name) ?? []),
     ]);
-    if (wildcard.length > 0 && this.#wanted.has(host)) return true;
+    if (wildcard.length > 0 && this.#tlsHosts.has(host)) return true;
     return [...exact, ...wildcard].some((namespace) => this.#owners.reaches(namespace, host));
   }
 }

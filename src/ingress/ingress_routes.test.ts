@@ -128,8 +128,8 @@ test("the IngressClasses determine which Ingresses Wherry serves", () => {
   const ingresses = [withClass(), ...["wherry", "mine", "nginx", "traefik", "other"].map(withClass)];
   const servedWith = (...classes: Observed<IngressClass>[]) =>
     ingressRoutes(clusterOf(ingresses, { classes }), nowMs).served.map(({ metadata }) => metadata.name);
-  const mine = classOf("mine", ingressController);
-  expect(servedWith(mine)).toEqual(["none", "wherry", "mine", "nginx", "traefik"]);
+  const customClass = classOf("mine", ingressController);
+  expect(servedWith(customClass)).toEqual(["none", "wherry", "mine", "nginx", "traefik"]);
   expect(servedWith(classOf("nginx", "k8s.io/ingress-nginx"))).toEqual(["none", "wherry", "traefik"]);
   expect(servedWith(classOf("other", "example.com/other", true))).toEqual(["wherry", "nginx", "traefik"]);
   expect(messages({ defaultBackend: "web", className: "nginx" })).toEqual([

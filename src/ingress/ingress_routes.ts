@@ -91,7 +91,7 @@ export function ingressRoutes(
     const report = reporter(ingress);
     reportReservedHosts(ingress, reservedHosts, report);
     if (oversized.has(ingress)) report(tooManyRoutesReason, `this Ingress is not served: ${limitMessage}`);
-    const allowed = oversized.has(ingress) ? undefined : withOwnHosts(ingress, owners, reservedHosts, report);
+    const allowed = oversized.has(ingress) ? undefined : withoutForeignHosts(ingress, owners, reservedHosts, report);
     if (allowed === undefined) rejected.add(ingress.metadata.uid);
     return allowed ?? [];
   });
@@ -128,13 +128,13 @@ export function ingressRoutes(
   const shared = tablesOf(others);
   // Translate the console's Ingress separately, so that no other Ingress can add a path, a canary or a host-wide
   // annotation to its host.
-  const own = tablesOf(consoleIngresses, { schemes: { http: false, https: true } });
+  const consoleTables = tablesOf(consoleIngresses, { schemes: { http: false, https: true } });
   return {
     served,
     rejected,
     owners,
-    plain: withConsoleHosts(shared.plain, reservedHosts, own.plain),
-    secure: withConsoleHosts(shared.secure, reservedHosts, own.secure.map(withSignInRoutes)),
+    plain: withConsoleHosts(shared.plain, reservedHosts, consoleTables.plain),
+    secure: withConsoleHosts(shared.secure, reservedHosts, consoleTables.secure.map(withSignInRoutes)),
     certificates: certificates.offers,
     reservedHosts,
     findings: [...findings.values()],
@@ -149,7 +149,12 @@ const maxReportedHosts = 5;
 const solverAdvice =
   ". Until then, this HTTP-01 challenge cannot succeed. You can also create the Certificate in that namespace, or use a DNS-01 solver";
 
-function withOwnHosts(ingress: Observed<Ingress>, owners: HostOwners, reserved: readonly string[], report: Report) {
+function withoutForeignHosts(
+  ingress: Observed<Ingress>,
+  owners: HostOwners,
+  reserved: readonly string[],
+  report: Report,
+) {
   const { namespace = "" } = ingress.metadata;
   const { allowed, rejectedRules, rejectedCertificates } = allowedIngress(ingress, owners);
   const reported = (hosts: readonly string[]) =>

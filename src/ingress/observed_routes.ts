@@ -53,7 +53,7 @@ export class ObservedRoutes {
   readonly synced: Promise<unknown>;
   /** Ports 80 and 443 are opened only once there is an Ingress to serve, and stay open from then on. */
   #hasServed = false;
-  #record: ReadonlySet<string> | undefined;
+  #lastHeldPorts: ReadonlySet<string> | undefined;
 
   constructor(options: RoutesOptions, changed: () => void, signal: AbortSignal) {
     this.#options = options;
@@ -76,8 +76,8 @@ export class ObservedRoutes {
   #hasAddressPool(): boolean {
     const { hasAddressPool, services } = this.#options;
     // Keep the last recorded value while the API server's Service is being re-created.
-    this.#record = heldPortsOf(services.get(apiService.namespace, apiService.name)) ?? this.#record;
-    return hasAddressPool ?? this.#record?.has(addressPoolEntry) === true;
+    this.#lastHeldPorts = heldPortsOf(services.get(apiService.namespace, apiService.name)) ?? this.#lastHeldPorts;
+    return hasAddressPool ?? this.#lastHeldPorts?.has(addressPoolEntry) === true;
   }
 
   owners(): HostOwners {

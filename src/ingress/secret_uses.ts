@@ -18,20 +18,20 @@ const isHash = (hash: string) => typeof hashScheme(hash) === "string";
  */
 export function dataFor(use: SecretUse, secret: Observed<Secret>): Data {
   const { data = {} } = secret;
-  const where = (isNeeded: (key: string, value: string) => boolean): Data =>
+  const filterData = (isNeeded: (key: string, value: string) => boolean): Data =>
     Object.fromEntries(Object.entries(data).filter(([key, value]) => isNeeded(key, value)));
   switch (use) {
     case "certificate":
-      return "problem" in certificateIn(secret) ? {} : where((key) => key === "tls.crt" || key === "tls.key");
+      return "problem" in certificateIn(secret) ? {} : filterData((key) => key === "tls.crt" || key === "tls.key");
     case "ca":
-      return where((key) => key === "ca.crt" || key === "ca.crl");
+      return filterData((key) => key === "ca.crt" || key === "ca.crl");
     case "auth-file": {
       if (data.auth === undefined) return {};
       const users = [...hashesByUser(htpasswdLines(decoded(data.auth)))].filter(([, hash]) => isHash(hash));
       return { auth: Buffer.from(users.map(([user, hash]) => `${user}:${hash}\n`).join("")).toString("base64") };
     }
     case "auth-map":
-      return where((_, value) => isHash(firstHash(decoded(value))));
+      return filterData((_, value) => isHash(firstHash(decoded(value))));
     case "challenges":
       return data;
   }

@@ -16,9 +16,9 @@ function runAllHooks(kind: AnyKind, body: unknown): void {
   draft.metadata = { name: "web", ...draft.metadata, ...identity };
   const { metadata } = draft;
   kind.defaults?.(draft);
-  const again = structuredClone(draft);
-  kind.defaults?.(again);
-  expect(again).toEqual(draft);
+  const defaultedTwice = structuredClone(draft);
+  kind.defaults?.(defaultedTwice);
+  expect(defaultedTwice).toEqual(draft);
 
   kind.prepareForCreate?.(draft);
   expect(draft.metadata).toBe(metadata);
@@ -32,11 +32,11 @@ function runAllHooks(kind: AnyKind, body: unknown): void {
   for (const get of Object.values(kind.selectableFields ?? {})) expect(typeof get(observed)).toBe("string");
   expect(kind.gracePeriodSeconds?.(observed) ?? 0).toBeGreaterThanOrEqual(0);
 
-  const { metadata: held } = again;
-  kind.prepareForUpdate?.(again, observed);
-  expect(again.metadata).toBe(held);
-  kind.validate?.(again, { old: observed, nowMs });
-  kind.validateStatus?.(again, { old: observed, nowMs });
+  const { metadata: originalMetadata } = defaultedTwice;
+  kind.prepareForUpdate?.(defaultedTwice, observed);
+  expect(defaultedTwice.metadata).toBe(originalMetadata);
+  kind.validate?.(defaultedTwice, { old: observed, nowMs });
+  kind.validateStatus?.(defaultedTwice, { old: observed, nowMs });
   for (const other of allKinds) {
     if (kind.versions === undefined || other.versions !== kind.versions) continue;
     const converted = kind.versions.convert([draft], other.apiVersion);

@@ -54,12 +54,12 @@ export class KindRegistry {
     this.#byResource = new Map();
     this.#byKind = new Map();
     this.#byName = new Map();
-    const taken = new Set(this.#builtIn.map(qualifiedResource));
-    const free = this.#custom.filter((kind) => !taken.has(qualifiedResource(kind)));
+    const builtInResources = new Set(this.#builtIn.map(qualifiedResource));
+    const nonConflicting = this.#custom.filter((kind) => !builtInResources.has(qualifiedResource(kind)));
     const present = this.#builtIn.filter(
       ({ isFallback, apiVersion }) => !(isFallback && this.#replaced.has(apiVersion)),
     );
-    this.#kinds = [...present, ...free].filter((kind) => this.#add(kind));
+    this.#kinds = [...present, ...nonConflicting].filter((kind) => this.#add(kind));
     for (const listener of this.#listeners) listener();
   }
 

@@ -3,18 +3,18 @@ import { getEventListeners } from "node:events";
 import { abortedWith } from "./abort.ts";
 
 test("the controller is aborted with the parent's reason, even if the parent was already aborted", () => {
-  const outer = new AbortController();
-  const early = abortedWith(outer.signal);
+  const parent = new AbortController();
+  const early = abortedWith(parent.signal);
   expect(early.signal.aborted).toBe(false);
-  outer.abort("the end");
-  expect([early.signal.reason, abortedWith(outer.signal).signal.reason]).toEqual(["the end", "the end"]);
+  parent.abort("the end");
+  expect([early.signal.reason, abortedWith(parent.signal).signal.reason]).toEqual(["the end", "the end"]);
 });
 
 test("aborting the controller removes its listener and does not abort the parent", () => {
   const { signal } = new AbortController();
-  const own = abortedWith(signal);
+  const child = abortedWith(signal);
   expect(getEventListeners(signal, "abort")).toHaveLength(1);
-  own.abort();
+  child.abort();
   expect(signal.aborted).toBe(false);
   expect(getEventListeners(signal, "abort")).toEqual([]);
 });

@@ -4,14 +4,14 @@
  * leaks if a simulated process is killed without aborting it.
  */
 export function abortedWith(signal: AbortSignal): AbortController {
-  const own = new AbortController();
-  const abort = () => own.abort(signal.reason);
+  const child = new AbortController();
+  const abort = () => child.abort(signal.reason);
   if (signal.aborted) abort();
   else {
     signal.addEventListener("abort", abort, { once: true });
-    own.signal.addEventListener("abort", () => signal.removeEventListener("abort", abort), { once: true });
+    child.signal.addEventListener("abort", () => signal.removeEventListener("abort", abort), { once: true });
   }
-  return own;
+  return child;
 }
 
 /** Resolves when `signal` is aborted. */

@@ -5,17 +5,17 @@ import { InFlightMap } from "./in_flight_map.ts";
 test("InFlightMap behaves like a Map sorted by key", () => {
   const numbers = fc.uniqueArray(fc.nat(100));
   fc.assert(
-    fc.property(numbers, fc.array(fc.nat(100)), (numbers, gone) => {
+    fc.property(numbers, fc.array(fc.nat(100)), (numbers, deletions) => {
       const inFlight = new InFlightMap<string>();
       const model = new Map<number, string>();
       for (const [at, number] of numbers.entries()) {
         inFlight.add(number, `${number}`);
         model.set(number, `${number}`);
-        const leaving = gone[at] ?? number;
-        expect(inFlight.get(leaving)).toBe(model.get(leaving));
-        inFlight.delete(leaving);
-        model.delete(leaving);
-        expect(inFlight.get(leaving)).toBeUndefined();
+        const deletedKey = deletions[at] ?? number;
+        expect(inFlight.get(deletedKey)).toBe(model.get(deletedKey));
+        inFlight.delete(deletedKey);
+        model.delete(deletedKey);
+        expect(inFlight.get(deletedKey)).toBeUndefined();
         expect(inFlight.list()).toEqual([...model].sort(([a], [b]) => a - b).map(([, item]) => item));
         expect(inFlight.size).toBe(model.size);
       }

@@ -28,10 +28,10 @@ export function formatIpv4(value: number): string {
 
 /** Whether two IPv4 networks share an address. False if either is not an IPv4 network. */
 export function cidrsOverlap(a: string, b: string): boolean {
-  const [one, other] = [a, b].map((cidr) => {
+  const [rangeA, rangeB] = [a, b].map((cidr) => {
     const [address = "", prefix = ""] = cidr.split("/");
     const first = parseIpv4(address, { allowLeadingZeros: true });
     return first === undefined ? undefined : { first, last: first + 2 ** (32 - Number(prefix)) - 1 };
   });
-  return one !== undefined && other !== undefined && one.first <= other.last && other.first <= one.last;
+  return rangeA !== undefined && rangeB !== undefined && rangeA.first <= rangeB.last && rangeB.first <= rangeA.last;
 }

@@ -44,7 +44,7 @@ export function jsonPath(
   template: string,
   { allowMissingKeys = true }: JsonPathOptions = {},
 ): (value: unknown) => string {
-  const parser = new Parser(relaxed(template));
+  const parser = new Parser(normalizeTemplate(template));
   const nodes = parser.template(false);
   return (value) => render(nodes, value, value, allowMissingKeys);
 }
@@ -53,7 +53,7 @@ export function jsonPath(
  * Compiles a template into a function that returns the matched values and ignores literal text (-o jsonpath-as-json).
  */
 export function jsonPathList(template: string): (value: unknown) => unknown[] {
-  const nodes = new Parser(relaxed(template)).template(false);
+  const nodes = new Parser(normalizeTemplate(template)).template(false);
   const list = (inside: readonly Node[], value: unknown, root: unknown): unknown[] =>
     inside.flatMap((node) => {
       if (node.type === "text") return [];
@@ -65,7 +65,7 @@ export function jsonPathList(template: string): (value: unknown) => unknown[] {
 
 /** Compiles one path ("{.status.phase}", ".status.phase" or "status.phase") into a function that lists matches. */
 export function jsonPathFinder(path: string): (value: unknown) => unknown[] {
-  const nodes = new Parser(relaxed(path)).template(false);
+  const nodes = new Parser(normalizeTemplate(path)).template(false);
   const found = nodes.find((node) => node.type === "path");
   return found?.type === "path" ? (value) => walk(found.steps, [value], value, true) : () => [];
 }
@@ -75,7 +75,7 @@ export function jsonPathValues(path: string, value: unknown): unknown[] {
 }
 
 /** Adds the braces and the leading dot if they were omitted: "status.phase" becomes "{.status.phase}". */
-function relaxed(template: string): string {
+function normalizeTemplate(template: string): string {
   if (template.includes("{")) return template;
   if (template === "") throw new JsonPathError("the template is empty: write a path such as {.metadata.name}");
   return /^[.[$@]/.test(template) ? `{${template}}` : `{.${template}}`;
@@ -89,8 +89,8 @@ class Parser {
     this.#text = text;
   }
 
-  #fail(why: string): never {
-    throw new JsonPathError(`the JSONPath template "${this.#text}" ${why} at character ${this.#at + 1}`);
+  #fail(problem: string): never {
+    throw new JsonPathError(`the JSONPath template "${this.#text}" ${problem} at character ${this.#at + 1}`);
   }
 
   #skipSpaces(): void {
@@ -156,8 +156,8 @@ class Parser {
       if (char !== "\\") value += char;
       else {
         const escaped = this.#text[this.#at++] ?? "";
-        const known: Readonly<Record<string, string>> = { n: "\n", t: "\t", r: "\r" };
-        value += known[escaped] ?? escaped;
+        const escapeChars: Readonly<Record<string, string>> = { n: "\n", t: "\t", r: "\r" };
+        value += escapeChars[escaped] ?? escaped;
       }
     }
   }

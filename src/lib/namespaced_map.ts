@@ -8,7 +8,7 @@ export function evictFairly(entries: Map<string, unknown>, limit: number): void 
   if (entries.size <= limit) return;
   const groups = [...Map.groupBy(entries.keys(), (key) => key.split("/", 1)[0]).values()];
   while (entries.size > limit) {
-    const largest = groups.reduce((most, group) => (group.length > most.length ? group : most));
+    const largest = groups.reduce((longest, group) => (group.length > longest.length ? group : longest));
     entries.delete(largest.shift() ?? "");
   }
 }

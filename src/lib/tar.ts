@@ -53,11 +53,11 @@ export function tarHeader(entry: TarHeader): Uint8Array {
   const path = entry.type === "directory" ? `${entry.path}/` : entry.path;
   const type = { file: "0", symlink: "2", directory: "5" }[entry.type];
   const mode = entry.type === "symlink" ? 0o777 : entry.mode;
-  const long: Uint8Array[] = [];
+  const longNameBlocks: Uint8Array[] = [];
   /** Adds a GNU long-name entry, for a path or link target that does not fit in the header. */
   const addLongName = (kind: "L" | "K", text: string) => {
     const bytes = encoder.encode(`${text}\0`);
-    long.push(
+    longNameBlocks.push(
       headerBlock(kind, ["", "././@LongLink"], { mode: 0, size: bytes.length }),
       bytes,
       tarPadding(bytes.length),
@@ -70,8 +70,8 @@ export function tarHeader(entry: TarHeader): Uint8Array {
   const fits = length(parts[0]) <= 155 && length(parts[1]) <= 100 && parts[1] !== "";
   const name = fits ? parts : (["", addLongName("L", path)] as const);
   const { target = "" } = entry;
-  const shownTarget = length(target) <= 100 ? target : addLongName("K", target);
-  return joined([...long, headerBlock(type, name, { ...entry, mode, target: shownTarget })]);
+  const headerTarget = length(target) <= 100 ? target : addLongName("K", target);
+  return joined([...longNameBlocks, headerBlock(type, name, { ...entry, mode, target: headerTarget })]);
 }
 
 /** The padding that follows `size` bytes of content. */
@@ -113,37 +113,37 @@ export async function* readTar(
   { hardLinks = false } = {},
 ): AsyncGenerator<ReadEntry> {
   const chunks = archive[Symbol.asyncIterator]();
-  let rest: Uint8Array = new Uint8Array();
+  let buffered: Uint8Array = new Uint8Array();
   /**
    * Yields the next `part.left` bytes. Decrements `part.left` as it goes, so that a later call can read the remainder.
    */
   async function* take(part: { left: number }): AsyncGenerator<Uint8Array> {
     while (part.left > 0) {
-      if (rest.length === 0) {
+      if (buffered.length === 0) {
         const { done, value } = await chunks.next();
         if (done === true) throw new TruncatedArchive("the archive ends in the middle of an entry");
-        rest = value;
+        buffered = value;
       }
-      const piece = rest.subarray(0, part.left);
-      rest = rest.subarray(piece.length);
+      const piece = buffered.subarray(0, part.left);
+      buffered = buffered.subarray(piece.length);
       part.left -= piece.length;
       if (piece.length > 0) yield piece;
     }
   }
-  const all = async (length: number) => {
+  const readBytes = async (length: number) => {
     const pieces: Uint8Array[] = [];
     for await (const piece of take({ left: length })) pieces.push(piece);
     return joined(pieces);
   };
   let [longPath, longTarget] = ["", ""];
   for (;;) {
-    if (rest.length === 0) {
+    if (buffered.length === 0) {
       const { done, value } = await chunks.next();
       if (done === true) return;
-      rest = value;
+      buffered = value;
       continue;
     }
-    const block = await all(blockSize);
+    const block = await readBytes(blockSize);
     if (block.every((byte) => byte === 0)) {
       // Drain the trailing padding, so that the writer does not block.
       for (let next = await chunks.next(); next.done !== true; ) next = await chunks.next();
@@ -166,8 +166,8 @@ export async function* readTar(
     const padding = tarPadding(size).length;
     if (flag === "L" || flag === "K" || flag === "x") {
       if (size > 1 << 20) throw new Error("a name in the archive is longer than 1 MiB");
-      const extended = decoder.decode(await all(size)).replace(/\0+$/, "");
-      await all(padding);
+      const extended = decoder.decode(await readBytes(size)).replace(/\0+$/, "");
+      await readBytes(padding);
       if (flag === "L") longPath = extended;
       else if (flag === "K") longTarget = extended;
       else {
@@ -197,6 +197,6 @@ export async function* readTar(
     [longPath, longTarget] = ["", ""];
     // Skip any content that the caller did not read.
     for await (const _ of take(body));
-    await all(padding);
+    await readBytes(padding);
   }
 }

@@ -61,7 +61,7 @@ export class GracefulShutdown {
       const inhibitor = await power.shutdown(settings.graceSeconds, signal);
       if (inhibitor === undefined) return;
       log.info("the host is shutting down; terminating its pods first", { seconds: inhibitor.seconds });
-      this.#set(true);
+      this.#setShuttingDown(true);
       try {
         await this.#terminatePods(inhibitor.seconds, signal);
       } finally {
@@ -70,11 +70,11 @@ export class GracefulShutdown {
       await sleep(clock, powerOffTimeoutMs, signal);
       if (signal.aborted) return;
       log.warn("the host did not shut down; the node accepts pods again");
-      this.#set(false);
+      this.#setShuttingDown(false);
     }
   }
 
-  #set(isShuttingDown: boolean): void {
+  #setShuttingDown(isShuttingDown: boolean): void {
     this.#isShuttingDown = isShuttingDown;
     this.#options.changed();
   }
@@ -104,8 +104,8 @@ export class GracefulShutdown {
       await this.#waitForTermination(remaining, clock.monotonicMs() + seconds * 1000, signal);
     }
     // Pods that used their entire grace period may still need time to report their status.
-    const rest = () => this.#options.pods().filter((pod) => !isTerminated(pod));
-    await this.#waitForTermination(rest, startMs + graceSeconds * 1000, signal);
+    const unterminatedPods = () => this.#options.pods().filter((pod) => !isTerminated(pod));
+    await this.#waitForTermination(unterminatedPods, startMs + graceSeconds * 1000, signal);
   }
 
   async #waitForTermination(remaining: () => readonly unknown[], untilMs: number, signal: AbortSignal): Promise<void> {

@@ -8,7 +8,7 @@ import { NodeInTest, scripted, web } from "./kubelet.test_support.ts";
 let node: NodeInTest;
 afterEach(() => node.stop());
 
-async function started(seed = 1): Promise<NodeInTest> {
+async function startNode(seed = 1): Promise<NodeInTest> {
   node = new NodeInTest(seed);
   node.start();
   await node.until(() => node.nodeReady(), "a ready node");
@@ -17,7 +17,7 @@ async function started(seed = 1): Promise<NodeInTest> {
 
 describe("a pod that is bound to the node", () => {
   test("runs, becomes ready, gets an IP and has events", async () => {
-    await started();
+    await startNode();
     await node.createPod("web", { containers: [web] });
     const before = node.clock.monotonicMs();
     await node.until(() => node.isReady("web"), "a ready pod");
@@ -51,7 +51,7 @@ describe("a pod that is bound to the node", () => {
   });
 
   test("gets an /etc/hosts with its name and IP, and the node's current resolv.conf", async () => {
-    await started();
+    await startNode();
     const uid = await node.createPod("web", {
       containers: [web],
       hostAliases: [{ ip: "192.0.2.9", hostnames: ["friend"] }],
@@ -69,7 +69,7 @@ describe("a pod that is bound to the node", () => {
   });
 
   test("is not affected by a kubelet restart", async () => {
-    await started();
+    await startNode();
     await node.createPod("web", { containers: [{ ...web, readinessProbe: { httpGet: { port: 80 } } }] });
     node.http.set("http://10.42.0.2:80/", 200);
     await node.until(() => node.isReady("web"), "a ready pod");
@@ -84,7 +84,7 @@ describe("a pod that is bound to the node", () => {
   });
 
   test("gets its network attached after a kubelet crash, before its containers restart", async () => {
-    await started();
+    await startNode();
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
     const attached = [...node.network.attached];
@@ -99,7 +99,7 @@ describe("a pod that is bound to the node", () => {
   });
 
   test("gets a missing veth back after a kubelet restart, and keeps running", async () => {
-    await started();
+    await startNode();
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
     const attached = [...node.network.attached];
@@ -113,7 +113,7 @@ describe("a pod that is bound to the node", () => {
   });
 
   test("restarts an exited container immediately, then with exponential back-off", async () => {
-    await started();
+    await startNode();
     await node.createPod("crash", { containers: [scripted("sleep", "1000", "exit", "3")] });
     const starts: number[] = [];
     let attempt = -1;
@@ -149,7 +149,7 @@ describe("a pod that is bound to the node", () => {
   });
 
   test("is not reported as ContainerCreating if the kubelet restarts during CrashLoopBackOff", async () => {
-    await started();
+    await startNode();
     await node.createPod("crash", { containers: [scripted("sleep", "1000", "exit", "3")] });
     const state = () => node.pod("crash")?.status.containerStatuses?.[0]?.state;
     await node.until(() => state()?.waiting?.reason === "CrashLoopBackOff", "a crash loop");
@@ -164,7 +164,7 @@ describe("a pod that is bound to the node", () => {
   });
 
   test("has PodReadyToStartContainers=False as soon as it reaches a terminal phase", async () => {
-    await started();
+    await startNode();
     node.network.detach = () => new Promise((resolve) => node.clock.schedule(10_000, resolve));
     for (const [name, code, phase] of [
       ["once", "0", "Succeeded"],
@@ -180,7 +180,7 @@ describe("a pod that is bound to the node", () => {
   });
 
   test("runs once if its restart policy is Never, and releases its IP", async () => {
-    await started();
+    await startNode();
     await node.createPod("once", { restartPolicy: "Never", containers: [scripted("print", "done", "exit", "0")] });
     await node.createPod("fails", { restartPolicy: "Never", containers: [scripted("exit", "2")] });
     await node.until(() => node.pod("once")?.status.phase === "Succeeded", "success");
@@ -199,7 +199,7 @@ describe("a pod that is bound to the node", () => {
   });
 
   test("runs its init containers in order before the main containers", async () => {
-    await started();
+    await startNode();
     await node.createPod("staged", {
       initContainers: [
         { name: "first", image: "busybox", command: ["sim", "sleep", "2000", "exit", "0"] },
@@ -219,7 +219,7 @@ describe("a pod that is bound to the node", () => {
   });
 
   test("fails if an init container fails and the restart policy is Never", async () => {
-    await started();
+    await startNode();
     await node.createPod("staged", {
       restartPolicy: "Never",
       initContainers: [{ name: "first", image: "busybox", command: ["sim", "exit", "1"] }],
@@ -231,7 +231,7 @@ describe("a pod that is bound to the node", () => {
   });
 
   test("restarts a sidecar without affecting the main container", async () => {
-    await started();
+    await startNode();
     await node.createPod("side", {
       initContainers: [{ name: "helper", image: "busybox", restartPolicy: "Always" }],
       containers: [web],
@@ -243,7 +243,7 @@ describe("a pod that is bound to the node", () => {
   });
 
   test("stops its sidecars last and in reverse order before it succeeds", async () => {
-    await started();
+    await startNode();
     const sidecar = (name: string) => ({
       name,
       image: "busybox",
@@ -271,7 +271,7 @@ describe("a pod that is bound to the node", () => {
   });
 
   test("is resized in place, and reports infeasible or failed resizes", async () => {
-    await started();
+    await startNode();
     const sized = (cpu: string, memory: string) => ({ requests: { cpu, memory }, limits: { memory } });
     await node.createPod("web", {
       containers: [{ name: "main", image: "busybox", resources: sized("100m", "64Mi") }],
@@ -309,7 +309,7 @@ describe("a pod that is bound to the node", () => {
   });
 
   test("defers a resize until other pods release resources", async () => {
-    await started();
+    await startNode();
     const { cpus } = simHostInfo;
     const cpuRequest = (cpu: number) => ({ requests: { cpu: String(cpu) } });
     const create = (name: string, cpu: number, priority = 0) =>
@@ -344,7 +344,7 @@ describe("a pod that is bound to the node", () => {
   });
 
   test("restarts a container for a resize, even if it exits with 0 under OnFailure", async () => {
-    await started();
+    await startNode();
     const sized = (memory: string) => ({ requests: { memory } });
     const resizePolicy = [{ resourceName: "memory", restartPolicy: "RestartContainer" }];
     const main = { ...scripted("exit-on-sigterm"), resources: sized("64Mi"), resizePolicy };
@@ -365,7 +365,7 @@ describe("a pod that is bound to the node", () => {
   });
 
   test("is only ready while its readiness probe passes", async () => {
-    await started();
+    await startNode();
     const probe = { httpGet: { path: "/ready", port: 80 }, periodSeconds: 1, failureThreshold: 2 };
     await node.createPod("web", { containers: [{ ...web, readinessProbe: probe }] });
     await node.until(() => node.pod("web")?.status.phase === "Running", "a running pod");
@@ -383,7 +383,7 @@ describe("a pod that is bound to the node", () => {
   });
 
   test("is still probed for readiness while it terminates", async () => {
-    await started();
+    await startNode();
     const readinessProbe = { httpGet: { path: "/", port: 80 }, periodSeconds: 1, failureThreshold: 1 };
     node.http.set("http://10.42.0.2:80/", 200);
     await node.createPod("web", { containers: [{ ...scripted("ignore-sigterm"), readinessProbe }] });
@@ -395,7 +395,7 @@ describe("a pod that is bound to the node", () => {
   });
 
   test("is ready only if its gRPC health check responds with SERVING", async () => {
-    await started();
+    await startNode();
     const probe = { grpc: { port: 5000, service: "db" }, periodSeconds: 1, failureThreshold: 1 };
     await node.createPod("web", { containers: [{ ...web, readinessProbe: probe }] });
     const eventText = () => node.events("web").join("\n");
@@ -422,7 +422,7 @@ describe("a pod that is bound to the node", () => {
   });
 
   test("restarts a container whose liveness probe fails", async () => {
-    await started();
+    await startNode();
     node.dialer.open.add("10.42.0.2:80");
     const probe = { tcpSocket: { port: 80 }, periodSeconds: 2, failureThreshold: 3 };
     await node.createPod("web", { containers: [{ ...web, livenessProbe: probe }] });
@@ -437,7 +437,7 @@ describe("a pod that is bound to the node", () => {
   });
 
   test("waits for an image that cannot be pulled, and runs when it can", async () => {
-    await started();
+    await startNode();
     await node.createPod("far", { containers: [{ name: "main", image: "registry.invalid/far:1" }] });
     const waiting = () => node.pod("far")?.status.containerStatuses?.[0]?.state?.waiting;
     await node.until(() => waiting()?.reason === "ErrImagePull", "an error");
@@ -454,7 +454,7 @@ describe("a pod that is bound to the node", () => {
   });
 
   test("reports InvalidImageName for an invalid image reference", async () => {
-    await started();
+    await startNode();
     await node.createPod("odd", { containers: [{ name: "main", image: "Not An Image" }] });
     await node.until(
       () => node.pod("odd")?.status.containerStatuses?.[0]?.state?.waiting?.reason === "InvalidImageName",
@@ -463,7 +463,7 @@ describe("a pod that is bound to the node", () => {
   });
 
   test("is not started while a ConfigMap that it needs is missing", async () => {
-    await started();
+    await startNode();
     await node.createPod("needs", { containers: [{ ...web, envFrom: [{ configMapRef: { name: "settings" } }] }] });
     const waiting = () => node.pod("needs")?.status.containerStatuses?.[0]?.state?.waiting;
     await node.until(() => waiting()?.reason === "CreateContainerConfigError", "the reason");
@@ -476,7 +476,7 @@ describe("a pod that is bound to the node", () => {
   });
 
   test("gets volume updates at the legacy path if an earlier Wherry version started it", async () => {
-    await started();
+    await startNode();
     const settings = { namespace: "default", name: "settings" };
     await node.clock.complete(node.client.create(configMapKind, { metadata: settings, data: { a: "old" } }), 1000);
     const uid = await node.createPod("web", {
@@ -484,15 +484,15 @@ describe("a pod that is bound to the node", () => {
       volumes: [{ name: "v", configMap: { name: "settings" } }],
     });
     await node.until(() => node.isReady("web"), "a ready pod");
-    const older = `/data/kubelet/pods/${uid}/volumes/kubernetes.io~projected/v`;
-    await node.files.writeFile(`${older}/a`, new TextEncoder().encode("old"), 0o644);
+    const legacyPath = `/data/kubelet/pods/${uid}/volumes/kubernetes.io~projected/v`;
+    await node.files.writeFile(`${legacyPath}/a`, new TextEncoder().encode("old"), 0o644);
     const merge = "application/merge-patch+json";
     await node.clock.complete(node.client.patch(configMapKind, settings, merge, { data: { a: "new" } }), 1000);
-    await node.until(() => node.files.text(`${older}/a`) === "new", "the new text", 70_000);
+    await node.until(() => node.files.text(`${legacyPath}/a`) === "new", "the new text", 70_000);
   });
 
   test("gets label changes in its volumes immediately, and object changes within a minute", async () => {
-    await started();
+    await startNode();
     const settings = { namespace: "default", name: "settings" };
     await node.clock.complete(
       node.client.create(configMapKind, { metadata: settings, data: { colour: "blue" } }),
@@ -512,7 +512,7 @@ describe("a pod that is bound to the node", () => {
     const file = (path: string) => node.files.text(`/data/kubelet/memory/${uid}/${path}`);
     expect([file("needed/colour"), file("later/key"), file("about/labels")]).toEqual(["blue", undefined, ""]);
 
-    const change = async <T>(what: Promise<T>) => node.clock.complete(what, 1000);
+    const change = async <T>(request: Promise<T>) => node.clock.complete(request, 1000);
     await change(
       node.client.patch(podKind, { namespace: "default", name: "web" }, "application/merge-patch+json", {
         metadata: { labels: { a: "b" } },

@@ -192,8 +192,8 @@ export class NodeInTest {
       .map(({ type, reason, message }) => `${type} ${reason}: ${message}`);
   }
 
-  until(condition: () => boolean, what: string, timeoutMs = 60_000): Promise<void> {
-    return this.clock.runUntil(condition, timeoutMs, what);
+  until(condition: () => boolean, description: string, timeoutMs = 60_000): Promise<void> {
+    return this.clock.runUntil(condition, timeoutMs, description);
   }
 
   /** Lists the containers in Docker as "name/attempt state". */

@@ -176,7 +176,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
       log.warn("cannot remove broken log symlinks", { error: describeError(error) });
     });
     const { nodeIp, podCidr, podNetworkMode: mode, mayRoam } = options;
-    const own = { nodeIp, podCidr, ...(mayRoam ? { mayRoam } : {}) };
+    const ownNode = { nodeIp, podCidr, ...(mayRoam ? { mayRoam } : {}) };
     await Promise.all([
       observed.run(signal),
       directoryCreated.then(() => csi.run(signal)),
@@ -187,7 +187,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
       repair.run(signal),
       registration.run(signal),
       workers.start(directoryCreated),
-      runNodeRoutes({ ...options, log, own, mode, prepared: () => network.ready }, signal),
+      runNodeRoutes({ ...options, log, own: ownNode, mode, prepared: () => network.ready }, signal),
     ]);
     await workers.stopped();
   }

@@ -23,17 +23,17 @@ export async function handleKubeletRequest(
 ): Promise<Response> {
   const url = new URL(pathAndQuery, "http://kubelet");
   const { pathname } = url;
-  const read = method === "GET" || method === "HEAD";
-  if (pathname === "/healthz" && read) return new Response("ok", { headers: { "content-type": "text/plain" } });
-  if (pathname === "/configz" && read)
+  const isRead = method === "GET" || method === "HEAD";
+  if (pathname === "/healthz" && isRead) return new Response("ok", { headers: { "content-type": "text/plain" } });
+  if (pathname === "/configz" && isRead)
     return Response.json(configz(config, await runtime.version().catch(() => undefined)));
   if (pathname === "/pods" || pathname === "/pods/") {
-    if (!read) return new Response("405: Method Not Allowed\n", { status: 405 });
+    if (!isRead) return new Response("405: Method Not Allowed\n", { status: 405 });
     const { apiVersion } = podKind;
     return Response.json({ kind: "PodList", apiVersion, metadata: {}, items: pods() });
   }
   if (pathname === "/wherry/v1/images") return handleImagesRequest(method, url.searchParams, runtime, origins);
-  const response = read ? await stats.handle(url) : undefined;
+  const response = isRead ? await stats.handle(url) : undefined;
   if (response !== undefined) return response;
   return new Response("404 page not found\n", { status: 404, headers: { "content-type": "text/plain" } });
 }

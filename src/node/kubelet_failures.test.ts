@@ -5,7 +5,7 @@ import { NodeInTest, scripted, web } from "./kubelet.test_support.ts";
 let node: NodeInTest;
 afterEach(() => node.stop());
 
-async function started(seed = 1): Promise<NodeInTest> {
+async function startNode(seed = 1): Promise<NodeInTest> {
   node = new NodeInTest(seed);
   node.start();
   await node.until(() => node.nodeReady(), "a ready node");
@@ -16,7 +16,7 @@ describe("after a failure on the host, the kubelet", () => {
   const idOf = (name: string) => [...node.docker.containers].find(([, { config }]) => config.name === name)?.[0] ?? "";
 
   test("fails a pod with restartPolicy: Never if its container is removed", async () => {
-    await started();
+    await startNode();
     await node.createPod("once", { containers: [scripted("ignore-sigterm")], restartPolicy: "Never" });
     await node.until(() => node.isReady("once"), "a ready pod");
     node.docker.removeByHand(idOf("main"));
@@ -30,7 +30,7 @@ describe("after a failure on the host, the kubelet", () => {
   });
 
   test("preserves the restart count if a running or exited container is removed", async () => {
-    await started();
+    await startNode();
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
     node.docker.removeByHand(idOf("web"));
@@ -45,7 +45,7 @@ describe("after a failure on the host, the kubelet", () => {
   });
 
   test("preserves the status of pruned containers, and does not rerun those that succeeded", async () => {
-    await started();
+    await startNode();
     const job = { name: "job", image: "busybox", command: ["sim", "exit", "0"] };
     await node.createPod("done", { containers: [job], restartPolicy: "Never" });
     await node.createPod("half", { containers: [{ ...job, name: "part" }, web], restartPolicy: "OnFailure" });
@@ -63,7 +63,7 @@ describe("after a failure on the host, the kubelet", () => {
   });
 
   test("kills containers whose sandbox was removed, so that they do not run twice", async () => {
-    await started();
+    await startNode();
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
     node.docker.removeByHand([...node.docker.sandboxes.keys()][0] ?? "");
@@ -72,7 +72,7 @@ describe("after a failure on the host, the kubelet", () => {
   });
 
   test("replaces a dead sandbox, and assigns a new IP", async () => {
-    await started();
+    await startNode();
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
     const [sandbox] = node.docker.sandboxes.keys();
@@ -84,7 +84,7 @@ describe("after a failure on the host, the kubelet", () => {
   });
 
   test("restarts every pod after Docker restarts", async () => {
-    await started();
+    await startNode();
     for (const name of ["a", "b", "c"]) await node.createPod(name, { containers: [web] });
     await node.until(() => ["a", "b", "c"].every((name) => node.isReady(name)), "ready pods");
     node.docker.restart();
@@ -97,14 +97,15 @@ describe("after a failure on the host, the kubelet", () => {
   });
 
   test("attaches the network after failed sandbox starts, and removes the failed sandboxes", async () => {
-    await started();
+    await startNode();
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
     // Starts fail like this while Docker shuts down.
     node.docker.fail("start", 1);
     node.docker.restart();
-    const tried = () => node.events("web").filter((line) => line.includes("FailedCreatePodSandBox")).length > 0;
-    await node.until(tried, "a sandbox that does not start");
+    const hasSandboxFailed = () =>
+      node.events("web").filter((line) => line.includes("FailedCreatePodSandBox")).length > 0;
+    await node.until(hasSandboxFailed, "a sandbox that does not start");
     await node.clock.advance(300_000);
     expect(node.docker.sandboxes.size).toBeLessThan(4);
     node.docker.fail("start", 0);
@@ -118,7 +119,7 @@ describe("after a failure on the host, the kubelet", () => {
   });
 
   test("retries a failing sandbox with exponential back-off", async () => {
-    await started();
+    await startNode();
     // The containers are created while the sandbox starts.
     node.docker.fail("start", 1, "StartFailed", 200);
     await node.createPod("web", { containers: [web] });
@@ -133,7 +134,7 @@ describe("after a failure on the host, the kubelet", () => {
   });
 
   test("reports readiness changes immediately, even while the pod's sync is backing off", async () => {
-    await started();
+    await startNode();
     const readinessProbe = { httpGet: { path: "/", port: 80 }, periodSeconds: 1, failureThreshold: 1 };
     node.http.set("http://10.42.0.2:80/", 200);
     await node.createPod("web", { containers: [{ ...web, readinessProbe }, scripted("sleep", "5000", "exit", "1")] });
@@ -153,7 +154,7 @@ describe("after a failure on the host, the kubelet", () => {
   });
 
   test("reports the new sandbox's IP even if Docker's list missed a failed first sandbox", async () => {
-    await started();
+    await startNode();
     node.docker.fail("list", 1);
     node.docker.fail("start", 1);
     await node.createPod("web", { containers: [web] });
@@ -170,7 +171,7 @@ describe("after a failure on the host, the kubelet", () => {
   });
 
   test("reports NotReady with a reason while Docker is unreachable, and recovers afterwards", async () => {
-    await started();
+    await startNode();
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
     node.docker.becomeUnavailable();
@@ -187,7 +188,7 @@ describe("after a failure on the host, the kubelet", () => {
   });
 
   test("logs a pod network repair once, and sets NetworkProblem while a repair fails", async () => {
-    await started();
+    await startNode();
     const warnings = () => node.warnings.filter((text) => text.includes("pod network"));
     for (let round = 0; round < 3; round++) {
       node.network.removed = ["bridge wherry0"];
@@ -210,7 +211,7 @@ describe("after a failure on the host, the kubelet", () => {
   });
 
   test("records Node events when readiness changes and when the node is cordoned", async () => {
-    await started();
+    await startNode();
     const expected = ["NodeReady", "NodeNotReady", "NodeNotSchedulable", "NodeSchedulable"].map(
       (reason) => `Normal ${reason}: Node boat status is now: ${reason}`,
     );
@@ -232,7 +233,7 @@ describe("after a failure on the host, the kubelet", () => {
 
   test("converges to one ready instance of each pod after random errors, delays and kills", async () => {
     for (let seed = 1; seed <= 12; seed++) {
-      await started(seed);
+      await startNode(seed);
       const names = ["a", "b", "c", "d", "e"];
       for (const name of names) await node.createPod(name, { containers: [{ ...web, name }] });
       for (const verb of ["create", "start", "stop", "remove", "list", "image"] as const)

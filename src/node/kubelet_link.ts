@@ -53,21 +53,21 @@ export class PodLink {
     this.#options = options;
   }
 
-  #local(pod: PodIdentity): PodIdentity {
+  #withLocalUid(pod: PodIdentity): PodIdentity {
     return { ...pod, uid: this.#options.localUid(pod.uid) };
   }
 
   /** The container's instances, newest first. Throws StatusError if this node has no such pod or container. */
   #instances(pod: PodIdentity, container: string): ObservedContainer[] {
-    const known = this.#options.pod(pod.uid);
+    const podObject = this.#options.pod(pod.uid);
     const instances = instancesOf(this.#options.observed.of(pod.uid), container);
-    if (known === undefined && instances.length === 0) throw notFound({ group: "", plural: "pods" }, pod.name);
-    if (known && containerSpec(known, container) === undefined)
+    if (podObject === undefined && instances.length === 0) throw notFound({ group: "", plural: "pods" }, pod.name);
+    if (podObject && containerSpec(podObject, container) === undefined)
       throw badRequest(`container ${container} is not valid for pod ${pod.name}`);
     return instances;
   }
 
-  #running(pod: PodIdentity, container: string): ObservedContainer {
+  #runningInstance(pod: PodIdentity, container: string): ObservedContainer {
     const [latest] = this.#instances(pod, container);
     if (latest === undefined) throw this.#waitingError(pod, container);
     if (latest.state === "running") return latest;
@@ -93,7 +93,7 @@ export class PodLink {
    * Finds the instance that the status's `lastState` refers to. While a container waits to restart, that is its newest
    * instance.
    */
-  #previous(
+  #previousInstance(
     pod: PodIdentity,
     container: string,
     instances: readonly ObservedContainer[],
@@ -104,9 +104,9 @@ export class PodLink {
 
   async logs(request: LogRequest, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
     const { container, previous } = request;
-    const pod = this.#local(request.pod);
+    const pod = this.#withLocalUid(request.pod);
     const instances = this.#instances(pod, container).filter(({ state }) => state !== "created");
-    const chosen = previous ? this.#previous(pod, container, instances) : instances[0];
+    const chosen = previous ? this.#previousInstance(pod, container, instances) : instances[0];
     if (chosen === undefined) {
       if (previous) throw badRequest(`previous terminated container "${container}" in pod "${pod.name}" not found`);
       throw this.#waitingError(pod, container);
@@ -131,14 +131,14 @@ export class PodLink {
         },
         signal,
       );
-      return upTo(chunks, request.limitBytes);
+      return limitOutput(chunks, request.limitBytes);
     } catch (error) {
       throw asStatusError(error);
     }
   }
 
   async exec(request: ExecRequest): Promise<RuntimeStream> {
-    const { id } = this.#running(this.#local(request.pod), request.container);
+    const { id } = this.#runningInstance(this.#withLocalUid(request.pod), request.container);
     try {
       const { command, stdin, tty } = request;
       return await this.#options.runtime.exec(id, { command, stdin, tty });
@@ -150,10 +150,12 @@ export class PodLink {
   async attach(request: AttachRequest): Promise<RuntimeStream> {
     const { runtime, attachGate } = this.#options;
     const { container, stdin, tty } = request;
-    const pod = this.#local(request.pod);
+    const pod = this.#withLocalUid(request.pod);
     const open = (id: string) => runtime.attach(id, { stdin, tty });
     try {
-      return (await attachGate.attach(pod.uid, container, open)) ?? (await open(this.#running(pod, container).id));
+      return (
+        (await attachGate.attach(pod.uid, container, open)) ?? (await open(this.#runningInstance(pod, container).id))
+      );
     } catch (error) {
       throw asStatusError(error);
     }
@@ -164,11 +166,11 @@ export class PodLink {
   }
 
   async portForward(requested: PodIdentity, port: number): Promise<Connection> {
-    const pod = this.#local(requested);
-    const known = this.#options.pod(pod.uid);
-    if (known === undefined) throw notFound({ group: "", plural: "pods" }, pod.name);
-    const { podIP } = known.status;
-    if (!podIP) throw badRequest(`pod "${pod.name}" has no IP address yet: its phase is ${known.status.phase}`);
+    const pod = this.#withLocalUid(requested);
+    const podObject = this.#options.pod(pod.uid);
+    if (podObject === undefined) throw notFound({ group: "", plural: "pods" }, pod.name);
+    const { podIP } = podObject.status;
+    if (!podIP) throw badRequest(`pod "${pod.name}" has no IP address yet: its phase is ${podObject.status.phase}`);
     const { clock, dialer, observed } = this.#options;
     const timeout = abortAfter(clock, dialTimeoutMs);
     try {
@@ -192,11 +194,14 @@ export class PodLink {
   }
 }
 
-async function* upTo(chunks: AsyncIterable<LogChunk>, limitBytes: number | undefined): AsyncGenerator<Uint8Array> {
-  let left = limitBytes ?? Number.POSITIVE_INFINITY;
+async function* limitOutput(
+  chunks: AsyncIterable<LogChunk>,
+  limitBytes: number | undefined,
+): AsyncGenerator<Uint8Array> {
+  let remainingBytes = limitBytes ?? Number.POSITIVE_INFINITY;
   for await (const { bytes } of chunks) {
-    if (left <= 0) return;
-    yield bytes.length > left ? bytes.subarray(0, left) : bytes;
-    left -= bytes.length;
+    if (remainingBytes <= 0) return;
+    yield bytes.length > remainingBytes ? bytes.subarray(0, remainingBytes) : bytes;
+    remainingBytes -= bytes.length;
   }
 }

@@ -6,7 +6,7 @@ import { NodeInTest, scripted, web } from "./kubelet.test_support.ts";
 let node: NodeInTest;
 afterEach(() => node.stop());
 
-async function started(seed = 1): Promise<NodeInTest> {
+async function startNode(seed = 1): Promise<NodeInTest> {
   node = new NodeInTest(seed);
   node.start();
   await node.until(() => node.nodeReady(), "a ready node");
@@ -17,7 +17,7 @@ const ready = () => node.kubelet?.ready ?? Promise.reject(new Error("no kubelet 
 
 describe("the node", () => {
   test("logs one warning for each period in which its status cannot be written", async () => {
-    await started();
+    await startNode();
     const warningCount = () =>
       node.warnings.filter((text) => text.startsWith("cannot update the node's status")).length;
     for (const times of [1, 2]) {
@@ -32,14 +32,14 @@ describe("the node", () => {
   });
 
   test("lists its pods only once, because the kubelet and the proxy share an informer", async () => {
-    await started();
+    await startNode();
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
     expect(node.api.calls.filter((call) => call.startsWith("list pods"))).toHaveLength(1);
   });
 
   test("registers itself and renews its Lease, with few other API writes", async () => {
-    await started();
+    await startNode();
     expect(node.node()).toMatchObject({
       metadata: { name: "boat", labels: { "kubernetes.io/hostname": "boat", "kubernetes.io/arch": "amd64" } },
       spec: { podCIDR: "10.42.0.0/24" },
@@ -62,7 +62,7 @@ describe("the node", () => {
     const transition = () =>
       node.node()?.status.conditions?.find(({ type, status }) => type === "Ready" && status === "True")
         ?.lastTransitionTime;
-    await started();
+    await startNode();
     const first = transition();
     expect(first).toBeDefined();
     expect(node.api.calls.filter((call) => !/^(get|list|watch) /.test(call) && call.includes("nodes"))).toHaveLength(1);
@@ -74,7 +74,7 @@ describe("the node", () => {
   });
 
   test("resolves `ready` when its not-ready taint is removed, or after a short timeout", async () => {
-    await started();
+    await startNode();
     const taints = [{ key: "node.kubernetes.io/not-ready", effect: "NoSchedule" }];
     for (const removed of [true, false]) {
       await node.stop();
@@ -96,7 +96,7 @@ describe("the node", () => {
   });
 
   test("runs an ephemeral container once, without affecting the pod's lifecycle", async () => {
-    await started();
+    await startNode();
     const uid = await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
     const state = () => node.pod("web")?.status.ephemeralContainerStatuses?.[0]?.state;
@@ -121,21 +121,21 @@ describe("the node", () => {
   });
 
   test("serves the logs of a container's current and previous instances", async () => {
-    await started();
+    await startNode();
     const uid = await node.createPod("web", { containers: [scripted("print", "hello", "sleep", "5000", "exit", "1")] });
     const link = node.kubelet?.link;
     if (!link) throw new Error("no kubelet");
-    const request = (more: object) => ({
+    const request = (overrides: object) => ({
       pod: { namespace: "default", name: "web", uid },
       container: "main",
       follow: false,
       previous: false,
       timestamps: false,
-      ...more,
+      ...overrides,
     });
-    const read = async (more: object) => {
+    const read = async (overrides: object) => {
       let text = "";
-      const open = link.logs(request(more), new AbortController().signal);
+      const open = link.logs(request(overrides), new AbortController().signal);
       for await (const bytes of await node.clock.complete(open, 1000)) text += new TextDecoder().decode(bytes);
       return text;
     };

@@ -5,7 +5,7 @@ import { NodeInTest, scripted, web } from "./kubelet.test_support.ts";
 let node: NodeInTest;
 afterEach(() => node.stop());
 
-async function started(seed = 1): Promise<NodeInTest> {
+async function startNode(seed = 1): Promise<NodeInTest> {
   node = new NodeInTest(seed);
   node.start();
   await node.until(() => node.nodeReady(), "a ready node");
@@ -17,7 +17,7 @@ describe("pod termination", () => {
     node.clock.complete(node.client.delete(podKind, { namespace: "default", name }, options), 1000);
 
   test("waits for the proxy to withdraw the pod's IP before stopping containers", async () => {
-    await started();
+    await startNode();
     const withdrawn = Promise.withResolvers<void>();
     const addresses: string[] = [];
     node.gate = {
@@ -43,7 +43,7 @@ describe("pod termination", () => {
   });
 
   test("proceeds even if the proxy never responds", async () => {
-    await started();
+    await startNode();
     node.gate = {
       withdrawn: (_, signal) =>
         new Promise((resolve) => signal.addEventListener("abort", () => resolve(), { once: true })),
@@ -55,7 +55,7 @@ describe("pod termination", () => {
   });
 
   test("sends SIGKILL after the grace period to a container that ignores SIGTERM", async () => {
-    await started();
+    await startNode();
     await node.createPod("stubborn", { containers: [scripted("ignore-sigterm")], terminationGracePeriodSeconds: 5 });
     await node.until(() => node.isReady("stubborn"), "a ready pod");
     await remove("stubborn");
@@ -65,7 +65,7 @@ describe("pod termination", () => {
   });
 
   test("is immediate after a forced deletion, even if the pod is already terminating", async () => {
-    await started();
+    await startNode();
     for (const name of ["running", "terminating"])
       await node.createPod(name, { containers: [scripted("ignore-sigterm")], terminationGracePeriodSeconds: 300 });
     await node.until(() => node.isReady("running") && node.isReady("terminating"), "ready pods");
@@ -77,7 +77,7 @@ describe("pod termination", () => {
   });
 
   test("cleans up a pod that was deleted while the kubelet was down", async () => {
-    await started();
+    await startNode();
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
     await node.stop();
@@ -88,7 +88,7 @@ describe("pod termination", () => {
   });
 
   test("shortens the grace period of a container that a failed probe is already stopping", async () => {
-    await started();
+    await startNode();
     const livenessProbe = { exec: { command: ["false"] }, periodSeconds: 1, failureThreshold: 1 };
     await node.createPod("slow", {
       containers: [{ ...scripted("ignore-sigterm"), livenessProbe }],
@@ -101,7 +101,7 @@ describe("pod termination", () => {
   });
 
   test("preserves the stop order of sidecars if the pod is deleted while they are stopping", async () => {
-    await started();
+    await startNode();
     const sidecar = (name: string, ...script: string[]) => ({
       name,
       image: "busybox",
@@ -126,7 +126,7 @@ describe("pod termination", () => {
   });
 
   test("finishes sooner if a second deletion shortens the grace period", async () => {
-    await started();
+    await startNode();
     await node.createPod("stubborn", { containers: [scripted("ignore-sigterm")], terminationGracePeriodSeconds: 300 });
     await node.until(() => node.isReady("stubborn"), "a ready pod");
     await remove("stubborn");
@@ -137,7 +137,7 @@ describe("pod termination", () => {
   });
 
   test("removes containers that were created while Docker's lists were failing", async () => {
-    await started();
+    await startNode();
     node.docker.fail("list", 1);
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.containers().includes("web/0 running"), "a running container");
@@ -151,7 +151,7 @@ describe("pod termination", () => {
   });
 
   test("does not touch the containers of another cluster", async () => {
-    await started();
+    await startNode();
     const otherCluster = node.docker.forCluster("stranger");
     const pod = { namespace: "default", name: "other", uid: "other" };
     const sandbox = otherCluster.createPodSandbox({

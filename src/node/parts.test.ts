@@ -112,10 +112,10 @@ describe("registry credentials", () => {
     data: { [key]: Buffer.from(typeof content === "string" ? content : JSON.stringify(content)).toString("base64") },
   });
   const hub = secret({ auths: { "https://index.docker.io/v1/": { auth: Buffer.from("me:a:b").toString("base64") } } });
-  const own = secret({ "registry.example.com:5000": { username: "you", password: "c" } }, ".dockercfg");
+  const privateRegistry = secret({ "registry.example.com:5000": { username: "you", password: "c" } }, ".dockercfg");
 
   test("are selected by the image's host", () => {
-    const secrets = [secret("no JSON"), hub, own];
+    const secrets = [secret("no JSON"), hub, privateRegistry];
     expect(credentialsFor("nginx", secrets)).toMatchObject([{ username: "me", password: "a:b" }]);
     expect(credentialsFor("docker.io/library/nginx:1", secrets)).toMatchObject([{ username: "me" }]);
     expect(credentialsFor("registry.example.com:5000/a/b:1", secrets)).toMatchObject([

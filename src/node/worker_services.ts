@@ -17,7 +17,7 @@ import { allocatableOf } from "./status/node_status.ts";
 import { UnpackedImages } from "./volumes/unpacked_images.ts";
 
 /** The kubelet components that the workers' services depend on. */
-export interface KubeletParts
+export interface KubeletComponents
   extends Pick<
     WorkerContext,
     | "runtime"
@@ -39,9 +39,9 @@ export interface KubeletParts
   assignedPods(): readonly Observed<Pod>[];
 }
 
-export function createWorkerContext(options: KubeletOptions, parts: KubeletParts): WorkerContext {
+export function createWorkerContext(options: KubeletOptions, components: KubeletComponents): WorkerContext {
   const { client, clock, files, hostInfo, settings, nodeName } = options;
-  const { images, origins, pressures, isShuttingDown, assignedPods, ...shared } = parts;
+  const { images, origins, pressures, isShuttingDown, assignedPods, ...shared } = components;
   const { runtime, observed, devices, directory } = shared;
   const allocations = new ResourceAllocations();
   return {

@@ -37,11 +37,11 @@ test("the admitted addresses are the union of all policies' pods and IP blocks, 
 });
 
 test("0.0.0.0/0 also admits IPv6 clients, unless the policy has IPv6 blocks", () => {
-  const everybody = { ipBlock: { cidr: "0.0.0.0/0" } };
+  const allIpv4 = { ipBlock: { cidr: "0.0.0.0/0" } };
   const office = { ipBlock: { cidr: "2001:db8::/32", except: ["2001:db8::/33"] } };
   expect(admitted(from({ ipBlock: { cidr: "::/0" } }))).toEqual(["::/0"]);
-  expect(admitted(from(everybody, { ipBlock: { cidr: "::/0" } }))).toBeUndefined();
-  expect(admitted(from(everybody, office))).toEqual(["0.0.0.0/0", "2001:db8:8000::/33"]);
+  expect(admitted(from(allIpv4, { ipBlock: { cidr: "::/0" } }))).toBeUndefined();
+  expect(admitted(from(allIpv4, office))).toEqual(["0.0.0.0/0", "2001:db8:8000::/33"]);
   const controller = { namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": "ingress-nginx" } } };
   expect(admitted(from(controller, office))).toBeUndefined();
 });
@@ -54,10 +54,10 @@ test("the pod's port is matched by number, range or name", () => {
 });
 
 test("allowing ingress-nginx or Traefik pods admits all clients of the ingress proxy", () => {
-  const named = (name: string) => ({ matchLabels: { "kubernetes.io/metadata.name": name } });
-  expect(admitted(from({ namespaceSelector: named("ingress-nginx") }))).toBeUndefined();
+  const namespaceNamed = (name: string) => ({ matchLabels: { "kubernetes.io/metadata.name": name } });
+  expect(admitted(from({ namespaceSelector: namespaceNamed("ingress-nginx") }))).toBeUndefined();
   const traefik = { matchLabels: { "app.kubernetes.io/name": "traefik" } };
-  expect(admitted(from({ namespaceSelector: named("kube-system"), podSelector: traefik }))).toBeUndefined();
+  expect(admitted(from({ namespaceSelector: namespaceNamed("kube-system"), podSelector: traefik }))).toBeUndefined();
   expect(admitted(from({ podSelector: traefik }))).toEqual([]);
-  expect(admitted(from({ namespaceSelector: named("monitoring") }))).toEqual([]);
+  expect(admitted(from({ namespaceSelector: namespaceNamed("monitoring") }))).toEqual([]);
 });

@@ -11,7 +11,7 @@ import { formatIp, type IpFamily, parseIp } from "../lib/ip.ts";
 import { enforcedPolicies } from "./generated_policies.ts";
 import { selectedControllers, selectsPod } from "./ingress_proxy.ts";
 import { type PolicyInputs, type PolicyPod, restricts, rulesOf } from "./policy_plan.ts";
-import { joined, type Range } from "./ranges.ts";
+import { mergeRanges, type Range } from "./ranges.ts";
 import { addressBits, blockRanges } from "./rule_text.ts";
 
 /** The IPv4 and IPv6 CIDRs of the clients that may reach a pod's TCP port, or undefined if all may. */
@@ -27,14 +27,14 @@ export function admittedClients(inputs: Inputs): AdmittedClients {
     byAddress ??= new Map(inputs.pods.map((pod) => [pod.address, pod]));
     const pod = byAddress.get(address);
     if (pod === undefined) return undefined;
-    const selecting = inputs.policies.filter(
+    const matchingPolicies = inputs.policies.filter(
       ({ metadata, spec }) =>
         metadata?.namespace === pod.namespace &&
         restricts(spec, "ingress") &&
         matchesSelector(spec?.podSelector ?? {}, pod.labels),
     );
-    if (selecting.length === 0) return undefined;
-    const rules = enforcedPolicies(selecting)
+    if (matchingPolicies.length === 0) return undefined;
+    const rules = enforcedPolicies(matchingPolicies)
       .flatMap(({ spec }) => rulesOf(spec, "ingress"))
       .filter(({ ports }) => ports.length === 0 || ports.some((one) => isPort(one, pod, port)));
     const peers = rules.flatMap((rule) => rule.peers);
@@ -42,7 +42,7 @@ export function admittedClients(inputs: Inputs): AdmittedClients {
     const isController = (peer: Peer) => selectedControllers(peer, pod.namespace, inputs.namespaces).length > 0;
     if (rules.some((rule) => rule.peers.length === 0) || peers.some(isController)) return undefined;
     const networks = (family: IpFamily) =>
-      joined(peers.flatMap((peer) => rangesOf(peer, family, pod.namespace, inputs))).flatMap((range) =>
+      mergeRanges(peers.flatMap((peer) => rangesOf(peer, family, pod.namespace, inputs))).flatMap((range) =>
         networksOf(range, family),
       );
     const [ipv4, ipv6] = [networks("IPv4"), networks("IPv6")];

@@ -14,7 +14,7 @@ import { PolicyController } from "./controller.ts";
 
 const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
 
-class World {
+class PolicyFixture {
   readonly clock = new VirtualClock();
   readonly api = new FakeApi(this.clock, new SeededRandom(1));
   readonly client = new Client(this.api);
@@ -64,72 +64,72 @@ class World {
 
 describe("NetworkPolicies on a node", () => {
   test("cause no pod or namespace watches and no kernel rules while none exists", async () => {
-    await using world = new World();
-    await world.start();
-    const pod = await world.pod("web");
-    await world.policies.guarded(pod, "10.42.0.2");
-    const requests = () => world.api.calls.filter((call) => /^(list|watch) (pods|namespaces)/.test(call)).length;
-    expect([requests(), world.kernel.view]).toEqual([0, undefined]);
-    await world.deny();
-    await world.clock.advance(1000);
-    expect(world.restricted).toEqual(["10.42.0.2"]);
-    await world.client.delete(networkPolicyKind, { namespace: "shop", name: "deny" });
-    await world.clock.advance(1000);
-    expect(world.kernel.view).toBeUndefined();
+    await using fixture = new PolicyFixture();
+    await fixture.start();
+    const pod = await fixture.pod("web");
+    await fixture.policies.guarded(pod, "10.42.0.2");
+    const requests = () => fixture.api.calls.filter((call) => /^(list|watch) (pods|namespaces)/.test(call)).length;
+    expect([requests(), fixture.kernel.view]).toEqual([0, undefined]);
+    await fixture.deny();
+    await fixture.clock.advance(1000);
+    expect(fixture.restricted).toEqual(["10.42.0.2"]);
+    await fixture.client.delete(networkPolicyKind, { namespace: "shop", name: "deny" });
+    await fixture.clock.advance(1000);
+    expect(fixture.kernel.view).toBeUndefined();
     const before = requests();
-    await world.pod("other");
-    await world.clock.advance(600_000);
+    await fixture.pod("other");
+    await fixture.clock.advance(600_000);
     expect(requests()).toBe(before);
   });
 
   test("are enforced before a pod is connected, even if the API does not have its IP yet", async () => {
-    await using world = new World();
-    await world.start();
-    await world.deny();
-    await world.clock.advance(1000);
-    world.kernel.trouble = "nft says no";
-    const pod = await world.pod("web");
+    await using fixture = new PolicyFixture();
+    await fixture.start();
+    await fixture.deny();
+    await fixture.clock.advance(1000);
+    fixture.kernel.trouble = "nft says no";
+    const pod = await fixture.pod("web");
     let isGuarded = false;
-    const guarded = world.policies.guarded(pod, "10.42.0.2").then(() => {
+    const guarded = fixture.policies.guarded(pod, "10.42.0.2").then(() => {
       isGuarded = true;
     });
-    await world.clock.advance(20_000);
+    await fixture.clock.advance(20_000);
     expect(isGuarded).toBe(false);
-    expect((await world.policies.restore(false)).problems).toEqual(["NetworkPolicies are not enforced: nft says no"]);
-    world.kernel.trouble = undefined;
-    await world.clock.advance(6000);
+    expect((await fixture.policies.restore(false)).problems).toEqual(["NetworkPolicies are not enforced: nft says no"]);
+    fixture.kernel.trouble = undefined;
+    await fixture.clock.advance(6000);
     await guarded;
-    expect(world.restricted).toEqual(["10.42.0.2"]);
-    expect((await world.policies.restore(false)).problems).toEqual([]);
-    world.policies.released(pod.metadata.uid);
-    await world.clock.advance(1000);
-    expect(world.restricted).toEqual([]);
+    expect(fixture.restricted).toEqual(["10.42.0.2"]);
+    expect((await fixture.policies.restore(false)).problems).toEqual([]);
+    fixture.policies.released(pod.metadata.uid);
+    await fixture.clock.advance(1000);
+    expect(fixture.restricted).toEqual([]);
   });
 
   test("treat an egress rule for ingress-nginx as allowing the nodes that serve Ingresses", async () => {
-    await using world = new World();
-    await world.start();
+    await using fixture = new PolicyFixture();
+    await fixture.start();
     const to = [{ namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": "ingress-nginx" } } }];
-    await world.client.create(networkPolicyKind, {
+    await fixture.client.create(networkPolicyKind, {
       metadata: { name: "out", namespace: "shop" },
       spec: { podSelector: {}, egress: [{ to }] },
     });
-    const node = await world.client.create(nodeKind, { metadata: { name: "n2" } });
-    await world.clock.complete(world.policies.guarded(await world.pod("web"), "10.42.0.2"), 5000);
-    const rules = () => [...(world.kernel.view?.chains.values() ?? [])].join();
+    const node = await fixture.client.create(nodeKind, { metadata: { name: "n2" } });
+    await fixture.clock.complete(fixture.policies.guarded(await fixture.pod("web"), "10.42.0.2"), 5000);
+    const rules = () => [...(fixture.kernel.view?.chains.values() ?? [])].join();
     expect(rules()).not.toContain("192.0.2.2");
     const status = {
       addresses: [{ type: "InternalIP", address: "192.0.2.2" }],
       conditions: [{ type: "IngressReady", status: "True" }],
     };
-    await world.client.updateStatus(nodeKind, { metadata: { name: node.metadata.name }, status });
-    await world.clock.advance(1000);
+    await fixture.client.updateStatus(nodeKind, { metadata: { name: node.metadata.name }, status });
+    await fixture.clock.advance(1000);
     expect(rules()).toContain("192.0.2.2 . 443");
   });
 
   test("delay a static pod for only a few seconds while the API is unavailable", async () => {
-    await using world = new World();
-    world.api.intercept = () => {
+    await using fixture = new PolicyFixture();
+    fixture.api.intercept = () => {
       throw new Error("no quorum");
     };
     const spec = { containers: [{ name: "main", image: "tide:1" }] };
@@ -137,28 +137,28 @@ describe("NetworkPolicies on a node", () => {
     const metadata = { name: "web-n1", namespace: "shop", uid: "u1", resourceVersion: "", annotations };
     const kind = { apiVersion: "v1", kind: "Pod" };
     const pod: Observed<Pod> = { ...kind, metadata: { ...metadata, creationTimestamp: "" }, spec, status: {} };
-    const running = world.policies.run(world.signal);
-    await world.clock.complete(world.policies.guarded(pod, "10.42.0.2"), 11_000);
-    expect(world.kernel.applied).toBe(0);
+    const running = fixture.policies.run(fixture.signal);
+    await fixture.clock.complete(fixture.policies.guarded(pod, "10.42.0.2"), 11_000);
+    expect(fixture.kernel.applied).toBe(0);
     void running;
   });
 
   test("are not reapplied after irrelevant pod changes", async () => {
-    await using world = new World();
-    await world.start();
-    await world.deny();
-    const pod = await world.pod("web");
-    await world.clock.complete(world.policies.guarded(pod, "10.42.0.2"), 5000);
-    await world.clock.advance(1000);
-    const { applied } = world.kernel;
+    await using fixture = new PolicyFixture();
+    await fixture.start();
+    await fixture.deny();
+    const pod = await fixture.pod("web");
+    await fixture.clock.complete(fixture.policies.guarded(pod, "10.42.0.2"), 5000);
+    await fixture.clock.advance(1000);
+    const { applied } = fixture.kernel;
     const status = { phase: "Running", podIP: "10.42.0.2" };
-    await world.client.updateStatus(podKind, { ...pod, status } as Pod);
-    await world.clock.advance(1000);
-    expect(world.kernel.applied - applied).toBeLessThanOrEqual(1);
-    await world.client.patch(podKind, { namespace: "shop", name: "web" }, "application/merge-patch+json", {
+    await fixture.client.updateStatus(podKind, { ...pod, status } as Pod);
+    await fixture.clock.advance(1000);
+    expect(fixture.kernel.applied - applied).toBeLessThanOrEqual(1);
+    await fixture.client.patch(podKind, { namespace: "shop", name: "web" }, "application/merge-patch+json", {
       metadata: { annotations: { seen: "yes" } },
     });
-    await world.clock.advance(1000);
-    expect(world.kernel.applied - applied).toBeLessThanOrEqual(1);
+    await fixture.clock.advance(1000);
+    expect(fixture.kernel.applied - applied).toBeLessThanOrEqual(1);
   });
 });

@@ -31,7 +31,7 @@ export interface PolicyControllerOptions extends ReferencedObjectsOptions {
 }
 
 /** Descriptions of the kernel state that was restored, and of what could not be applied. */
-export interface Findings {
+export interface RestoreResult {
   readonly restored: readonly string[];
   readonly problems: readonly string[];
 }
@@ -42,7 +42,7 @@ const maxBackoffMs = 5000;
 /** How long a static pod waits for the policies while the API is unavailable. */
 const staticPodTimeoutMs = 10_000;
 
-interface OwnPod {
+interface LocalPod {
   readonly pod: Observed<Pod>;
   readonly address: string;
 }
@@ -51,12 +51,12 @@ export class PolicyController {
   readonly #options: PolicyControllerOptions;
   readonly #policies: Informer<NetworkPolicy>;
   readonly #limitEvents: LimitEvents;
-  readonly #own = new Map<string, OwnPod>();
+  readonly #localPods = new Map<string, LocalPod>();
   readonly #waiting = new Set<{ readonly since: number; readonly resolve: () => void }>();
   #referenced: ReferencedObjects | undefined;
   /** Generation counters of the observed state, and of the state that was last applied to the kernel. */
-  #observed = 1;
-  #applied = 0;
+  #observedGeneration = 1;
+  #appliedGeneration = 0;
   #wake: () => void = () => {};
   #problem: string | undefined;
   /** Serializes calls to the PolicyLink. */
@@ -84,7 +84,7 @@ export class PolicyController {
     await Promise.race([this.#policies.synced, watching]);
     let failures = 0;
     while (!signal.aborted) {
-      if (this.#applied === this.#observed) {
+      if (this.#appliedGeneration === this.#observedGeneration) {
         await new Promise<void>((resolve) => {
           this.#wake = resolve;
         });
@@ -114,13 +114,13 @@ export class PolicyController {
    * pod waits at most 10 s if the API is unavailable. Never throws.
    */
   async guarded(pod: Observed<Pod>, address: string): Promise<void> {
-    const known = this.#own.get(pod.metadata.uid);
-    this.#own.set(pod.metadata.uid, { pod, address });
+    const known = this.#localPods.get(pod.metadata.uid);
+    this.#localPods.set(pod.metadata.uid, { pod, address });
     if (this.#policies.hasSynced && this.#policies.list().length === 0) return;
-    if (known?.address === address && this.#applied === this.#observed) return;
+    if (known?.address === address && this.#appliedGeneration === this.#observedGeneration) return;
     const enforced = new Promise<void>((resolve) => {
       this.#changed();
-      this.#waiting.add({ since: this.#observed, resolve });
+      this.#waiting.add({ since: this.#observedGeneration, resolve });
     });
     const isStatic = pod.metadata.annotations?.["kubernetes.io/config.source"] === "file";
     if (!isStatic || this.#policies.hasSynced) return enforced;
@@ -133,14 +133,14 @@ export class PolicyController {
   }
 
   released(podUid: string): void {
-    if (this.#own.delete(podUid) && this.#referenced !== undefined) this.#changed();
+    if (this.#localPods.delete(podUid) && this.#referenced !== undefined) this.#changed();
   }
 
   /**
    * Returns the current enforcement problems. If `checkKernel` is true, also restores rules that another process has
    * removed.
    */
-  async restore(checkKernel: boolean): Promise<Findings> {
+  async restore(checkKernel: boolean): Promise<RestoreResult> {
     const restored = checkKernel ? await this.#serialize(() => this.#options.link.restore()) : [];
     const problems = this.#problem === undefined ? [] : [`NetworkPolicies are not enforced: ${this.#problem}`];
     return { restored, problems };
@@ -153,7 +153,7 @@ export class PolicyController {
   }
 
   #changed(): void {
-    this.#observed++;
+    this.#observedGeneration++;
     this.#wake();
   }
 
@@ -163,16 +163,16 @@ export class PolicyController {
     const aborted = new Promise<void>((resolve) => signal.addEventListener("abort", () => resolve(), { once: true }));
     await Promise.race([this.#referenced?.synced, aborted]);
     if (signal.aborted) return;
-    const observed = this.#observed;
+    const observed = this.#observedGeneration;
     const inputs = this.#inputs();
     const view = inputs && policyView(inputs);
     const admitted = inputs === undefined ? () => undefined : admittedClients(inputs);
     this.#options.restricted?.(new Set(view?.sets.get("ingress")?.elements.keys()), admitted);
     await this.#serialize(() => this.#options.link.apply(view));
-    this.#applied = observed;
+    this.#appliedGeneration = observed;
     this.#limitEvents.update(
       inputs?.policies ?? [],
-      [...this.#own.values()].map(({ pod }) => pod),
+      [...this.#localPods.values()].map(({ pod }) => pod),
     );
     for (const waiting of this.#waiting) {
       if (waiting.since > observed) continue;
@@ -198,10 +198,10 @@ export class PolicyController {
     const { nodeName } = this.#options;
     const listed = pods.list();
     const known = new Set(listed.map(({ metadata }) => metadata.uid));
-    const early = [...this.#own.values()].filter(({ pod }) => !known.has(pod.metadata.uid));
+    const unlistedLocalPods = [...this.#localPods.values()].filter(({ pod }) => !known.has(pod.metadata.uid));
     return [
-      ...early.map(({ pod, address }) => policyPod(pod, nodeName, address)),
-      ...listed.map((pod) => policyPod(pod, nodeName, this.#own.get(pod.metadata.uid)?.address)),
+      ...unlistedLocalPods.map(({ pod, address }) => policyPod(pod, nodeName, address)),
+      ...listed.map((pod) => policyPod(pod, nodeName, this.#localPods.get(pod.metadata.uid)?.address)),
     ].filter((pod) => pod !== undefined);
   }
 }

@@ -6,8 +6,11 @@ import { policyView } from "./policy_plan.ts";
 const network = { "network.compose.wherry.io/back": "true", "compose.wherry.io/networks": "true" };
 const service = { "compose.wherry.io/project": "shop", "app.kubernetes.io/name": "db" };
 const oneOff = { "compose.wherry.io/run": "db-run-1" };
-const member = { namespaceSelector: {}, podSelector: { matchLabels: { "network.compose.wherry.io/back": "true" } } };
-const plain = {
+const networkMembers = {
+  namespaceSelector: {},
+  podSelector: { matchLabels: { "network.compose.wherry.io/back": "true" } },
+};
+const nonComposePods = {
   namespaceSelector: {},
   podSelector: { matchExpressions: [{ key: "compose.wherry.io/networks", operator: "DoesNotExist" }] },
 };
@@ -29,15 +32,15 @@ test.each([
   const generated = policy(name, {
     podSelector: { matchLabels },
     policyTypes: ["Ingress", "Egress"],
-    ingress: [{ from: [member, plain] }, { ports: [{ port: 80 }] }],
-    egress: [{ to: [member] }, { to: [dns] }],
+    ingress: [{ from: [networkMembers, nonComposePods] }, { ports: [{ port: 80 }] }],
+    egress: [{ to: [networkMembers] }, { to: [dns] }],
   });
   const pods = [
     pod(1, "shop", { ...matchLabels, ...network }),
     ...[pod(3, "shop", network), pod(5, "shop", {}), pod(7, "other", network), pod(9, "other", {})],
   ];
-  const outcome = (...own: NetworkPolicy["spec"][]) => {
-    const policies = [generated, ...own.map((spec) => policy("own", spec))];
+  const outcome = (...userPolicies: NetworkPolicy["spec"][]) => {
+    const policies = [generated, ...userPolicies.map((spec) => policy("own", spec))];
     const inputs = { policies, pods, namespaces: new Map(["shop", "other"].map((one) => [one, {}])) };
     const node = { podCidr: "10.42.0.0/24", clusterCidr: "10.42.0.0/16", bridge: "wherry0" };
     const { sets, chains } = policyView({ ...inputs, node, clusterDns: "10.43.0.10" });

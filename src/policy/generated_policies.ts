@@ -26,10 +26,12 @@ export const isLimited = (selecting: readonly Policy[]): boolean =>
 
 /** Returns the policies to enforce for one pod and direction, with the generated policies limited if necessary. */
 export function enforcedPolicies(selecting: readonly Policy[]): readonly Policy[] {
-  return isLimited(selecting) ? selecting.map((policy) => (isGenerated(policy) ? limited(policy) : policy)) : selecting;
+  return isLimited(selecting)
+    ? selecting.map((policy) => (isGenerated(policy) ? limitToComposeNetworks(policy) : policy))
+    : selecting;
 }
 
-function limited(policy: Policy): Policy {
+function limitToComposeNetworks(policy: Policy): Policy {
   const { ingress = [], egress = [], ...spec } = policy.spec ?? {};
   return {
     ...policy,

@@ -8,7 +8,7 @@ import { matchesSelector } from "../kinds/meta/label_selector.ts";
 import type { NetworkPolicyPeer } from "../kinds/networking/network_policy.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 import { parseIp } from "../lib/ip.ts";
-import { joined } from "./ranges.ts";
+import { mergeRanges } from "./ranges.ts";
 import { addressText, blockRanges, type PolicyRule } from "./rule_text.ts";
 
 type Labels = Readonly<Record<string, string>>;
@@ -94,7 +94,7 @@ export function proxyRuleText({ peers, ports }: PolicyRule, namespace: string, i
     peers.length === 0
       ? [port, ...(nginxPorts[port] ?? [])].some(allows)
       : controllers.some((controller) => [port, ...(controller.ports[port] ?? [])].some(allows));
-  const blocks = joined(peers.flatMap(({ ipBlock }) => (ipBlock === undefined ? [] : blockRanges(ipBlock))));
+  const blocks = mergeRanges(peers.flatMap(({ ipBlock }) => (ipBlock === undefined ? [] : blockRanges(ipBlock))));
   const isInBlock = (address: string) => {
     const value = parseIp(address)?.value ?? -1n;
     return blocks.some(({ from, to }) => from <= value && value <= to);

@@ -15,7 +15,7 @@ const table = `ip ${policyTable}`;
 export const removeTable = `table ${table}\ndelete table ${table}\n`;
 
 /** The connection mark bit that the Service rules set on connections that must be masqueraded. */
-const masked = "0x4000";
+const masqueradeMark = "0x4000";
 
 /**
  * Returns this node's gateway IP, and an nft match for the gateway IP of any node. A gateway IP is the first address of
@@ -39,7 +39,7 @@ function gateways({ podCidr, clusterCidr }: NodeNetwork): { readonly own: string
  * therefore applies the destination's ingress rules itself, and uses its gateway IP as the source to show that they
  * were checked.
  */
-function hooks({ podCidr, clusterCidr, bridge }: NodeNetwork): string {
+function baseChains({ podCidr, clusterCidr, bridge }: NodeNetwork): string {
   const { own, any } = gateways({ podCidr, clusterCidr, bridge });
   return `  chain forward {
     type filter hook forward priority filter - 4; policy accept;
@@ -47,7 +47,7 @@ function hooks({ podCidr, clusterCidr, bridge }: NodeNetwork): string {
     ip saddr . ip daddr @selves accept
     ip saddr vmap @egress
     iifname != "${bridge}" ${any} accept
-    oifname != "${bridge}" ct mark & ${masked} == 0 accept
+    oifname != "${bridge}" ct mark & ${masqueradeMark} == 0 accept
     ip daddr vmap @ingress
   }
   chain input {
@@ -65,7 +65,7 @@ function hooks({ podCidr, clusterCidr, bridge }: NodeNetwork): string {
     type nat hook postrouting priority srcnat - 10; policy accept;
     oifname "${bridge}" return
     ip daddr != ${clusterCidr} return
-    ct mark & ${masked} == ${masked} snat to ${own} fully-random
+    ct mark & ${masqueradeMark} == ${masqueradeMark} snat to ${own} fully-random
     fib saddr type local snat to ${own}
   }
 `;
@@ -73,21 +73,21 @@ function hooks({ podCidr, clusterCidr, bridge }: NodeNetwork): string {
 
 /** A script that replaces the whole table in one transaction. */
 export function fullTableScript({ node, sets, chains }: PolicyView): string {
-  return `${removeTable}table ${table} {\n${declared(sets, chains)}${hooks(node)}}\n`;
+  return `${removeTable}table ${table} {\n${declarations(sets, chains)}${baseChains(node)}}\n`;
 }
 
-function declared(sets: Iterable<readonly [string, PolicySet]>, chains: PolicyView["chains"]): string {
-  const written: string[] = [];
+function declarations(sets: Iterable<readonly [string, PolicySet]>, chains: PolicyView["chains"]): string {
+  const parts: string[] = [];
   const [simple, verdicts] = [
     [...sets].filter(([, set]) => !isVerdict(set)),
     [...sets].filter(([, set]) => isVerdict(set)),
   ];
   // Declare each object before it is referenced: sets, then chains, then verdict maps.
-  for (const [name, set] of simple) written.push(setText(name, set));
+  for (const [name, set] of simple) parts.push(setText(name, set));
   for (const [name, rules] of chains)
-    written.push(`  chain ${name} {\n${rules.map((rule) => `    ${rule}\n`).join("")}  }\n`);
-  for (const [name, set] of verdicts) written.push(setText(name, set));
-  return written.join("");
+    parts.push(`  chain ${name} {\n${rules.map((rule) => `    ${rule}\n`).join("")}  }\n`);
+  for (const [name, set] of verdicts) parts.push(setText(name, set));
+  return parts.join("");
 }
 
 const isVerdict = ({ type }: PolicySet) => type.endsWith(" : verdict");
@@ -104,7 +104,7 @@ export function tableDiffScript(from: PolicyView, to: PolicyView): string {
   const newSets = new Map([...to.sets].filter(([name]) => !from.sets.has(name)));
   const newChains = new Map([...to.chains].filter(([name]) => !from.chains.has(name)));
   const lines: string[] = [];
-  if (newSets.size + newChains.size > 0) lines.push(`table ${table} {\n${declared(newSets, newChains)}}`);
+  if (newSets.size + newChains.size > 0) lines.push(`table ${table} {\n${declarations(newSets, newChains)}}`);
   const change = (verb: string, name: string, elements: readonly string[]) => {
     if (elements.length > 0) lines.push(`${verb} element ${table} ${name} { ${elements.join(", ")} }`);
   };
@@ -112,16 +112,16 @@ export function tableDiffScript(from: PolicyView, to: PolicyView): string {
     const old = from.sets.get(name)?.elements;
     if (old === undefined) continue;
     const gone = [...old].filter(([key, value]) => elements.get(key) !== value);
-    const come = [...elements].filter(([key, value]) => old.get(key) !== value);
+    const added = [...elements].filter(([key, value]) => old.get(key) !== value);
     change(
       "delete",
       name,
       gone.map(([key]) => key),
     );
-    change("add", name, come.map(elementText));
+    change("add", name, added.map(elementText));
   }
-  const gone = (names: Iterable<string>, still: ReadonlyMap<string, unknown>) =>
-    [...names].filter((name) => !still.has(name));
+  const gone = (names: Iterable<string>, remaining: ReadonlyMap<string, unknown>) =>
+    [...names].filter((name) => !remaining.has(name));
   const chains = gone(from.chains.keys(), to.chains);
   for (const name of chains) lines.push(`flush chain ${table} ${name}`);
   for (const name of chains) lines.push(`delete chain ${table} ${name}`);

@@ -28,10 +28,10 @@ export class LimitEvents {
     this.#reported = new Set();
     const byNamespace = Map.groupBy(policies, ({ metadata }) => metadata?.namespace);
     for (const pod of pods) {
-      const near = byNamespace.get(pod.metadata.namespace) ?? [];
-      if (!isLimited(near)) continue;
+      const namespacePolicies = byNamespace.get(pod.metadata.namespace) ?? [];
+      if (!isLimited(namespacePolicies)) continue;
       for (const direction of ["ingress", "egress"] as const) {
-        const selecting = near.filter(
+        const selecting = namespacePolicies.filter(
           ({ spec }) => restricts(spec, direction) && matchesSelector(spec?.podSelector ?? {}, pod.metadata.labels),
         );
         if (!isLimited(selecting)) continue;

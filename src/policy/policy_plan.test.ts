@@ -14,7 +14,7 @@ const pod = (name: string, labels: Record<string, string>, more: Partial<PolicyP
 const node = { podCidr: "10.42.0.0/24", clusterCidr: "10.42.0.0/16", bridge: "wherry0" };
 const web = pod("10.42.0.2", { app: "web" }, { ports: [{ name: "http", protocol: "tcp", port: 8080 }] });
 const till = pod("10.42.0.3", { app: "till" });
-const far = pod("10.42.1.2", { app: "till" }, { isLocal: false });
+const remotePod = pod("10.42.1.2", { app: "till" }, { isLocal: false });
 const guest = pod("10.42.0.4", { app: "till" }, { namespace: "guests" });
 const namespaces = new Map([
   ["shop", { team: "a" }],
@@ -25,7 +25,7 @@ const view = (...specs: NetworkPolicySpec[]) =>
   policyView({
     node,
     policies: specs.map((spec, at) => ({ metadata: { name: `p${at}`, namespace: "shop" }, spec })),
-    pods: [web, till, far, guest],
+    pods: [web, till, remotePod, guest],
     namespaces,
   });
 
@@ -50,8 +50,8 @@ describe("a pod's allowed traffic", () => {
 
   test("is also checked on this node for ingress to pods on other nodes", () => {
     const both = { podSelector: {}, policyTypes: ["Ingress", "Egress"] };
-    expect(rules("ingress", far.address, both)).toEqual(["drop"]);
-    expect(rules("egress", far.address, both)).toBeUndefined();
+    expect(rules("ingress", remotePod.address, both)).toEqual(["drop"]);
+    expect(rules("egress", remotePod.address, both)).toBeUndefined();
   });
 
   test("is restricted in the directions that policyTypes lists or the rules imply", () => {
@@ -120,13 +120,13 @@ describe("a pod's allowed traffic", () => {
 });
 
 test("pods with the same policies share a chain, and a new pod changes only set elements", () => {
-  const everyone = { podSelector: {}, ingress: [{ from: [{ podSelector: {} }] }] };
-  const { sets, chains } = view(everyone);
+  const allowNamespace = { podSelector: {}, ingress: [{ from: [{ podSelector: {} }] }] };
+  const { sets, chains } = view(allowNamespace);
   expect([...new Set(sets.get("ingress")?.elements.values())]).toHaveLength(1);
   const more = policyView({
     node,
-    policies: [{ metadata: { name: "p0", namespace: "shop" }, spec: everyone }],
-    pods: [web, till, far, guest, pod("10.42.0.9", {})],
+    policies: [{ metadata: { name: "p0", namespace: "shop" }, spec: allowNamespace }],
+    pods: [web, till, remotePod, guest, pod("10.42.0.9", {})],
     namespaces,
   });
   expect([...more.chains]).toEqual([...chains]);

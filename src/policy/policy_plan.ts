@@ -47,11 +47,11 @@ export function policyView({ node, clusterDns, frontends, policies, pods, namesp
   const ruleSets = new PodSets(pods, namespaces);
   const chains = new Map<string, readonly string[]>();
   const verdicts = { ingress: new Map<string, string>(), egress: new Map<string, string>() };
-  const selves = new Map<string, string>();
+  const selfPairs = new Map<string, string>();
   const blockedDns = new Map<string, string>();
   const byNamespace = Map.groupBy(policies.map(readPolicy), ({ namespace }) => namespace);
   /** Chain names by direction and policy list, so that pods with the same policies share a chain. */
-  const shared = new Map<string, string>();
+  const chainByPolicies = new Map<string, string>();
   const chainOf = (direction: Direction, selecting: readonly DeepReadonly<NetworkPolicy>[]): string => {
     const rules = new Set(selecting.flatMap((policy) => policyText(direction, policy, ruleSets, proxy)));
     const name = `${direction}_${shortHash([...rules].sort().join("\n"))}`;
@@ -61,23 +61,23 @@ export function policyView({ node, clusterDns, frontends, policies, pods, namesp
   for (const pod of pods) {
     const selecting = (byNamespace.get(pod.namespace) ?? []).filter(({ matches }) => matches(pod.labels));
     for (const direction of pod.isLocal ? directions : (["ingress"] as const)) {
-      const read = selecting.filter((one) => one[direction]);
-      if (read.length === 0) continue;
-      const restricting = enforcedPolicies(read.map(({ policy }) => policy));
-      const key = `${direction} ${read.map(({ index }) => index).join()}`;
-      const chain = shared.get(key) ?? chainOf(direction, restricting);
-      shared.set(key, chain);
+      const applicable = selecting.filter((one) => one[direction]);
+      if (applicable.length === 0) continue;
+      const restricting = enforcedPolicies(applicable.map(({ policy }) => policy));
+      const key = `${direction} ${applicable.map(({ index }) => index).join()}`;
+      const chain = chainByPolicies.get(key) ?? chainOf(direction, restricting);
+      chainByPolicies.set(key, chain);
       verdicts[direction].set(pod.address, `jump ${chain}`);
       if (direction === "egress" && clusterDns !== undefined)
         for (const protocol of blockedDnsProtocols(restricting, clusterDns, namespaces))
           blockedDns.set(`${pod.address} . ${protocol}`, "");
-      selves.set(`${pod.address} . ${pod.address}`, "");
+      selfPairs.set(`${pod.address} . ${pod.address}`, "");
     }
   }
-  const sets = new Map<string, PolicySet>(ruleSets.found);
+  const sets = new Map<string, PolicySet>(ruleSets.sets);
   for (const direction of directions)
     sets.set(direction, { type: "ipv4_addr : verdict", elements: verdicts[direction] });
-  sets.set("selves", { type: "ipv4_addr . ipv4_addr", elements: selves });
+  sets.set("selves", { type: "ipv4_addr . ipv4_addr", elements: selfPairs });
   sets.set("nameless", { type: "ipv4_addr . inet_proto", elements: blockedDns });
   return { node, sets, chains };
 }
@@ -127,7 +127,7 @@ function matcherOf(selector: DeepReadonly<LabelSelector> | undefined): (labels: 
 
 /** Builds the nft sets that rules refer to, each only once. */
 class PodSets implements RuleSets {
-  readonly found = new Map<string, PolicySet>();
+  readonly sets = new Map<string, PolicySet>();
   readonly #pods: ReadonlyMap<string, readonly PolicyPod[]>;
   readonly #namespaces: PolicyInputs["namespaces"];
 
@@ -138,12 +138,12 @@ class PodSets implements RuleSets {
 
   pods(peer: DeepReadonly<NetworkPolicyPeer>, namespace: string): string {
     const name = `pods_${shortHash(peerKey(peer, namespace))}`;
-    if (this.found.has(name)) return name;
+    if (this.sets.has(name)) return name;
     const elements = new Map<string, string>();
     const matches = matcherOf(peer.podSelector);
     for (const from of this.#selectedNamespaces(peer, namespace))
       for (const { address, labels } of this.#pods.get(from) ?? []) if (matches(labels)) elements.set(address, "");
-    this.found.set(name, { type: "ipv4_addr", elements });
+    this.sets.set(name, { type: "ipv4_addr", elements });
     return name;
   }
 
@@ -155,13 +155,13 @@ class PodSets implements RuleSets {
 
   namedPort(protocol: string, name: string): string {
     const set = `port_${protocol}_${name}`;
-    if (this.found.has(set)) return set;
+    if (this.sets.has(set)) return set;
     const elements = new Map<string, string>();
     for (const pods of this.#pods.values())
       for (const { address, ports } of pods)
         for (const port of ports)
           if (port.protocol === protocol && port.name === name) elements.set(`${address} . ${port.port}`, "");
-    this.found.set(set, { type: "ipv4_addr . inet_service", elements });
+    this.sets.set(set, { type: "ipv4_addr . inet_service", elements });
     return set;
   }
 }

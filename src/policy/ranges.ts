@@ -7,7 +7,7 @@ export interface Range {
 }
 
 /** Merges overlapping and adjacent ranges, and sorts them. */
-export function joined(ranges: readonly Range[]): Range[] {
+export function mergeRanges(ranges: readonly Range[]): Range[] {
   const result: Range[] = [];
   for (const range of [...ranges].sort((a, b) => (a.from < b.from ? -1 : a.from > b.from ? 1 : 0))) {
     const last = result.at(-1);
@@ -18,10 +18,10 @@ export function joined(ranges: readonly Range[]): Range[] {
 }
 
 /** Subtracts `holes` from `range`. */
-export function without(range: Range, holes: readonly Range[]): Range[] {
+export function subtractRanges(range: Range, holes: readonly Range[]): Range[] {
   const result: Range[] = [];
   let { from } = range;
-  for (const hole of joined(holes)) {
+  for (const hole of mergeRanges(holes)) {
     if (hole.to < from || hole.from > range.to) continue;
     if (hole.from > from) result.push({ from, to: hole.from - 1n });
     from = hole.to + 1n;

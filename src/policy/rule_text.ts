@@ -4,7 +4,7 @@ import { selectorString } from "../kinds/meta/label_selector.ts";
 import type { IPBlock, NetworkPolicyPeer, NetworkPolicyPort } from "../kinds/networking/network_policy.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 import { formatIp, type IpFamily, parseCidr } from "../lib/ip.ts";
-import { joined, type Range, without } from "./ranges.ts";
+import { mergeRanges, type Range, subtractRanges } from "./ranges.ts";
 
 export type Direction = "ingress" | "egress";
 
@@ -25,8 +25,8 @@ export const shortHash = (text: string) => createHash("sha256").update(text).dig
 
 /** A key that is the same for peers with the same selectors and namespace. */
 export function peerKey(peer: DeepReadonly<NetworkPolicyPeer>, namespace: string): string {
-  const where = peer.namespaceSelector === undefined ? namespace : `{${selectorString(peer.namespaceSelector)}}`;
-  return `${where} ${selectorString(peer.podSelector)}`;
+  const scope = peer.namespaceSelector === undefined ? namespace : `{${selectorString(peer.namespaceSelector)}}`;
+  return `${scope} ${selectorString(peer.podSelector)}`;
 }
 
 /**
@@ -39,24 +39,24 @@ export function ruleText(
   namespace: string,
   sets: RuleSets,
 ): string[] {
-  const other = direction === "ingress" ? "ip saddr" : "ip daddr";
-  const peerTexts = peers.length === 0 ? [""] : peerMatches(other, peers, namespace, sets);
-  const where = ports.length === 0 ? [""] : portMatches(ports, sets);
-  return peerTexts.flatMap((peer) => where.map((port) => `${peer}${port}return`));
+  const addressField = direction === "ingress" ? "ip saddr" : "ip daddr";
+  const peerTexts = peers.length === 0 ? [""] : peerMatches(addressField, peers, namespace, sets);
+  const scope = ports.length === 0 ? [""] : portMatches(ports, sets);
+  return peerTexts.flatMap((peer) => scope.map((port) => `${peer}${port}return`));
 }
 
 function peerMatches(
-  other: string,
+  addressField: string,
   peers: readonly DeepReadonly<NetworkPolicyPeer>[],
   namespace: string,
   sets: RuleSets,
 ): string[] {
   const selected = peers.filter(({ ipBlock }) => ipBlock === undefined);
-  const blocks = joined(peers.flatMap(({ ipBlock }) => (ipBlock === undefined ? [] : blockRanges(ipBlock))));
-  const matches = new Set(selected.map((peer) => `${other} @${sets.pods(peer, namespace)} `));
+  const blocks = mergeRanges(peers.flatMap(({ ipBlock }) => (ipBlock === undefined ? [] : blockRanges(ipBlock))));
+  const matches = new Set(selected.map((peer) => `${addressField} @${sets.pods(peer, namespace)} `));
   if (blocks.length > 0) {
     const all = blocks.length === 1 && blocks[0]?.from === 0n && blocks[0].to === lastAddress;
-    matches.add(all ? "" : `${other} { ${blocks.map(addressText).join(", ")} } `);
+    matches.add(all ? "" : `${addressField} { ${blocks.map(addressText).join(", ")} } `);
   }
   return [...matches];
 }
@@ -71,7 +71,7 @@ export function blockRanges({ cidr, except = [] }: DeepReadonly<IPBlock>, family
     return [{ from: network.value, to: network.value + 2n ** BigInt(addressBits[family] - network.length) - 1n }];
   };
   const [outer] = rangeOf(cidr);
-  return outer === undefined ? [] : without(outer, except.flatMap(rangeOf));
+  return outer === undefined ? [] : subtractRanges(outer, except.flatMap(rangeOf));
 }
 
 export const addressBits = { IPv4: 32, IPv6: 128 } as const;
@@ -94,7 +94,7 @@ function portMatches(ports: readonly DeepReadonly<NetworkPolicyPort>[], sets: Ru
     }
   }
   for (const [l4, ranges] of numbers) {
-    const texts = joined(ranges).map(({ from, to }) => (from === to ? `${from}` : `${from}-${to}`));
+    const texts = mergeRanges(ranges).map(({ from, to }) => (from === to ? `${from}` : `${from}-${to}`));
     matches.add(`${l4} dport { ${texts.join(", ")} } `);
   }
   return [...matches];

@@ -22,7 +22,7 @@ import type { HostListeningPort, ProxyLink, ProxyState } from "./state.ts";
 const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
 
 /** A fake link to the proxy process. A test can make it delay or reject the acknowledgement of a state. */
-class HeldLink implements ProxyLink {
+class FakeLink implements ProxyLink {
   readonly states: ProxyState[] = [];
   acknowledged = 0;
   mode: "prompt" | "hold" | "reject" = "prompt";
@@ -49,7 +49,7 @@ class World {
   readonly clock = new VirtualClock();
   readonly api = new FakeApi(this.clock, new SeededRandom(1));
   readonly client = new Client(this.api);
-  readonly link = new HeldLink();
+  readonly link = new FakeLink();
   readonly #stop = new AbortController();
   proxy: ProxyController | undefined;
 
@@ -95,8 +95,8 @@ class World {
     });
   }
 
-  until(condition: () => boolean, what: string): Promise<void> {
-    return this.clock.runUntil(condition, 20_000, what);
+  until(condition: () => boolean, description: string): Promise<void> {
+    return this.clock.runUntil(condition, 20_000, description);
   }
 
   /** Starts an informer for this node's pods. */
@@ -135,7 +135,7 @@ const terminating = (address: string): Endpoint => ({
   conditions: { ready: false, serving: true, terminating: true },
 });
 
-async function running(endpoints: Endpoint[]): Promise<World> {
+async function startedWorld(endpoints: Endpoint[]): Promise<World> {
   const world = new World();
   await world.service("web", "10.43.0.9");
   await world.slice("web", endpoints);
@@ -146,7 +146,7 @@ async function running(endpoints: Endpoint[]): Promise<World> {
 
 describe("the proxy controller", () => {
   test("sends a complete first state once Services and EndpointSlices have synced", async () => {
-    const world = await running([ready("10.42.0.5"), ready("10.42.0.6")]);
+    const world = await startedWorld([ready("10.42.0.5"), ready("10.42.0.6")]);
     expect(world.link.states).toHaveLength(1);
     expect(world.link.states[0]).toMatchObject({ version: 1, generation: 1, serviceCidr: "10.43.0.0/16" });
     expect(world.link.endpoints).toEqual(["10.42.0.5", "10.42.0.6"]);
@@ -154,7 +154,7 @@ describe("the proxy controller", () => {
   });
 
   test("batches changes into one state, and skips changes that have no effect", async () => {
-    const world = await running([ready("10.42.0.5")]);
+    const world = await startedWorld([ready("10.42.0.5")]);
     for (let n = 1; n <= 20; n++) await world.service(`more-${n}`, `10.43.1.${n}`);
     await world.settle();
     expect(world.link.states).toHaveLength(2);
@@ -168,7 +168,7 @@ describe("the proxy controller", () => {
   });
 
   test("retries a rejected state with the latest endpoints", async () => {
-    const world = await running([ready("10.42.0.5")]);
+    const world = await startedWorld([ready("10.42.0.5")]);
     world.link.mode = "reject";
     await world.replaceEndpoints("web", [ready("10.42.0.7")]);
     await world.until(() => world.link.states.length === 3, "a second attempt");
@@ -196,7 +196,7 @@ describe("the proxy controller", () => {
   });
 
   test("`withdrawn` waits until the EndpointSlice is updated and the proxy acknowledges it", async () => {
-    const world = await running([ready("10.42.0.5"), ready("10.42.0.6")]);
+    const world = await startedWorld([ready("10.42.0.5"), ready("10.42.0.6")]);
     world.link.mode = "hold";
     const withdrawal = world.watch("10.42.0.5");
     await world.settle();
@@ -212,7 +212,7 @@ describe("the proxy controller", () => {
   });
 
   test("`withdrawn` resolves immediately for an address that was never an endpoint", async () => {
-    const world = await running([ready("10.42.0.5")]);
+    const world = await startedWorld([ready("10.42.0.5")]);
     world.link.mode = "hold";
     await world.replaceEndpoints("web", [ready("10.42.0.6")]);
     await world.settle();
@@ -224,7 +224,7 @@ describe("the proxy controller", () => {
   });
 
   test("`withdrawn` waits if an unacknowledged state contains the address", async () => {
-    const world = await running([ready("10.42.0.5")]);
+    const world = await startedWorld([ready("10.42.0.5")]);
     world.link.mode = "hold";
     await world.replaceEndpoints("web", [ready("10.42.0.5"), ready("10.42.0.6")]);
     await world.settle();
@@ -241,7 +241,7 @@ describe("the proxy controller", () => {
   });
 
   test("a Service's last endpoint counts as withdrawn while it is terminating but still serving", async () => {
-    const world = await running([ready("10.42.0.5")]);
+    const world = await startedWorld([ready("10.42.0.5")]);
     const withdrawal = world.watch("10.42.0.5");
     await world.settle();
     expect(withdrawal.done).toBe(false);
@@ -253,7 +253,7 @@ describe("the proxy controller", () => {
   });
 
   test("`withdrawn` stops waiting after five seconds or when aborted", async () => {
-    const world = await running([ready("10.42.0.5")]);
+    const world = await startedWorld([ready("10.42.0.5")]);
     const [waiting, aborted] = [world.watch("10.42.0.5"), world.watch("10.42.0.5")];
     await world.clock.advance(4900);
     expect([waiting.done, aborted.done]).toEqual([false, false]);
@@ -266,10 +266,13 @@ describe("the proxy controller", () => {
   });
 
   test("`withdrawn` distinguishes host-network pods by UID", async () => {
-    const of = (uid: string, endpoint: Endpoint) => ({ ...endpoint, targetRef: { kind: "Pod", uid } });
-    const world = await running([of("a", ready("192.0.2.7")), of("b", ready("192.0.2.7"))]);
+    const withPodUid = (uid: string, endpoint: Endpoint) => ({ ...endpoint, targetRef: { kind: "Pod", uid } });
+    const world = await startedWorld([withPodUid("a", ready("192.0.2.7")), withPodUid("b", ready("192.0.2.7"))]);
     const withdrawal = world.watch("192.0.2.7", "a");
-    await world.replaceEndpoints("web", [of("a", terminating("192.0.2.7")), of("b", ready("192.0.2.7"))]);
+    await world.replaceEndpoints("web", [
+      withPodUid("a", terminating("192.0.2.7")),
+      withPodUid("b", ready("192.0.2.7")),
+    ]);
     await world.settle();
     expect(withdrawal.done).toBe(true);
     world.stop();

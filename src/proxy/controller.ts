@@ -100,8 +100,8 @@ const listeningPortsPollMs = 30_000;
 interface Waiter {
   readonly address: string;
   readonly podUid: string | undefined;
-  /** The value of `#observed` when the address stopped being a ready endpoint. Undefined while it is still ready. */
-  clearSince: number | undefined;
+  /** The value of `#observedChanges` when the address stopped being a ready endpoint. Undefined while it is still ready. */
+  notReadySince: number | undefined;
   resolve(): void;
 }
 
@@ -120,25 +120,25 @@ class Controller implements ProxyController {
   readonly #waiters = new Set<Waiter>();
   #markReady: () => void = () => {};
   /**
-   * The number of changes observed so far. `#acknowledged` is its value at the last state that the proxy acknowledged.
+   * The number of changes observed so far. `#acknowledgedChanges` is its value at the last state that the proxy acknowledged.
    */
-  #observed = 1;
-  #acknowledged = 0;
+  #observedChanges = 1;
+  #acknowledgedChanges = 0;
   #generation = 0;
   #applied: ProxyState | undefined;
   #acceptedServices: ServicesView | undefined;
   /** The host ports, HTTP routes and extra ClusterIPs of the applied state, as JSON for detecting changes. */
-  #appliedRest = "";
+  #appliedExtrasJson = "";
   /** The rejected host ports that have already been reported. */
   #reportedHostPorts: ReadonlySet<string> = new Set();
   #reportedProblems: readonly ServiceProblem[] = [];
-  #routed: RoutedEndpoints = new Map();
-  #restricted: ReadonlySet<string> = new Set();
-  #admitted: AdmittedClients = () => undefined;
+  #routedEndpoints: RoutedEndpoints = new Map();
+  #restrictedAddresses: ReadonlySet<string> = new Set();
+  #admittedClients: AdmittedClients = () => undefined;
   readonly #policiesKnown = Promise.withResolvers<void>();
   #pollTimer: Timer | undefined;
   /** The last state that was sent, whether or not it was acknowledged. */
-  #sent: ProxyState | undefined;
+  #lastSentState: ProxyState | undefined;
   /** The number of consecutive failed attempts, and the cause of the latest. */
   #failures: { readonly count: number; readonly cause: string } | undefined;
   #wake: () => void = () => {};
@@ -167,8 +167,8 @@ class Controller implements ProxyController {
     const rules: RuleOptions = {
       ...options,
       dnsAddress: options.dns?.address,
-      restricts: (address) => this.#restricted.has(address),
-      routedEndpoints: (service, port) => this.#routed.get(service)?.get(port),
+      restricts: (address) => this.#restrictedAddresses.has(address),
+      routedEndpoints: (service, port) => this.#routedEndpoints.get(service)?.get(port),
       get recordedServerPorts() {
         return recordedServerPorts;
       },
@@ -186,7 +186,7 @@ class Controller implements ProxyController {
     };
     this.#services.on({ add: noteServerPorts, update: noteServerPorts });
     this.#nodes = nodes ?? options.informers.of(nodeKind);
-    const addressesChanged = () => this.#restricted.size > 0 && changed();
+    const addressesChanged = () => this.#restrictedAddresses.size > 0 && changed();
     this.#nodes.on({
       add: addressesChanged,
       update: (node, old) => nodeAddresses(node).join() !== nodeAddresses(old).join() && addressesChanged(),
@@ -233,7 +233,7 @@ class Controller implements ProxyController {
       this.#options.hasNetworkPolicies ? this.#policiesKnown.promise : undefined,
     ]);
     while (!this.#signal.aborted) {
-      if (this.#acknowledged === this.#observed) {
+      if (this.#acknowledgedChanges === this.#observedChanges) {
         await new Promise<void>((resolve) => {
           this.#wake = resolve;
         });
@@ -281,43 +281,43 @@ class Controller implements ProxyController {
         );
         finish();
       });
-      const waiter: Waiter = { address, podUid, clearSince: undefined, resolve: finish };
+      const waiter: Waiter = { address, podUid, notReadySince: undefined, resolve: finish };
       this.#waiters.add(waiter);
       signal.addEventListener("abort", finish, { once: true });
-      this.#check(waiter);
+      this.#resolveIfWithdrawn(waiter);
     });
   }
 
   restrict(addresses: ReadonlySet<string>, admitted: AdmittedClients): void {
-    const hasChanged = addresses.symmetricDifference(this.#restricted).size > 0;
-    this.#restricted = addresses;
-    this.#admitted = admitted;
+    const hasChanged = addresses.symmetricDifference(this.#restrictedAddresses).size > 0;
+    this.#restrictedAddresses = addresses;
+    this.#admittedClients = admitted;
     this.#policiesKnown.resolve();
     if (hasChanged) this.#observedServices.recomputeRelayed();
     if (hasChanged || addresses.size > 0) this.#changed();
   }
 
   #changed(): void {
-    this.#observed++;
-    for (const waiter of this.#waiters) this.#check(waiter);
+    this.#observedChanges++;
+    for (const waiter of this.#waiters) this.#resolveIfWithdrawn(waiter);
     this.#wake();
   }
 
-  #check(waiter: Waiter): void {
+  #resolveIfWithdrawn(waiter: Waiter): void {
     if (!this.#slices.hasSynced) return;
     if (offersAsReady(this.#slices.list(), waiter.address, waiter.podUid)) {
-      waiter.clearSince = undefined;
+      waiter.notReadySince = undefined;
       return;
     }
-    waiter.clearSince ??= this.#observed;
-    const isAcknowledged = this.#applied !== undefined && this.#acknowledged >= waiter.clearSince;
+    waiter.notReadySince ??= this.#observedChanges;
+    const isAcknowledged = this.#applied !== undefined && this.#acknowledgedChanges >= waiter.notReadySince;
     const isUnused = this.#applied !== undefined && !routesTo(this.#applied, waiter.address);
-    if (isAcknowledged || (isUnused && !routesTo(this.#sent, waiter.address))) waiter.resolve();
+    if (isAcknowledged || (isUnused && !routesTo(this.#lastSentState, waiter.address))) waiter.resolve();
   }
 
   async #applyState(): Promise<void> {
     const { link, log, serviceCidr, clusterCidr, nodePortRange } = this.#options;
-    const observed = this.#observed;
+    const observed = this.#observedChanges;
     const routes = this.#routes?.current();
     this.#setRouted(routedEndpoints(routes?.forwardedPorts ?? [], serviceCidr));
     const services = this.#observedServices.current();
@@ -327,12 +327,12 @@ class Controller implements ProxyController {
     const names = this.#dns?.current(services.named, this.#ownDnsAddresses());
     const http = routes && this.#httpState(routes.http, services.listeners, podPorts.listeners);
     const otherClusterIps = [...this.#otherClusterIps.values()].sort();
-    const rest = JSON.stringify([podPorts.listeners, keptPorts, http, otherClusterIps]);
+    const extrasJson = JSON.stringify([podPorts.listeners, keptPorts, http, otherClusterIps]);
     const { listeners, ownEndpoints, healthChecks } = services;
     const before = this.#acceptedServices;
     const isSame =
       before?.listeners === listeners && before.ownEndpoints === ownEndpoints && before.healthChecks === healthChecks;
-    if (!isSame || names !== this.#applied?.names || rest !== this.#appliedRest) {
+    if (!isSame || names !== this.#applied?.names || extrasJson !== this.#appliedExtrasJson) {
       const state: ProxyState = {
         version: 1,
         generation: ++this.#generation,
@@ -347,20 +347,20 @@ class Controller implements ProxyController {
         ...(names === undefined ? {} : { names }),
         ...(http === undefined ? {} : { http: { ...http, settings: this.#options.httpSettings ?? {} } }),
       };
-      this.#sent = state;
+      this.#lastSentState = state;
       await link.apply(state);
       log.debug("sent a new state to the proxy", { generation: state.generation, listeners: state.listeners.length });
       this.#applied = state;
       this.#acceptedServices = services;
-      this.#appliedRest = rest;
+      this.#appliedExtrasJson = extrasJson;
     }
-    this.#acknowledged = observed;
-    for (const waiter of this.#waiters) this.#check(waiter);
+    this.#acknowledgedChanges = observed;
+    for (const waiter of this.#waiters) this.#resolveIfWithdrawn(waiter);
   }
 
   #setRouted(routed: RoutedEndpoints): void {
-    for (const key of [...this.#routed.keys(), ...routed.keys()]) this.#observedServices.recompute(key);
-    this.#routed = routed;
+    for (const key of [...this.#routedEndpoints.keys(), ...routed.keys()]) this.#observedServices.recompute(key);
+    this.#routedEndpoints = routed;
   }
 
   #httpState(
@@ -374,10 +374,10 @@ class Controller implements ProxyController {
       serverPorts,
       recordedServerPorts,
     });
-    if (routes.listeners.length === 0 || this.#restricted.size === 0) return routes;
+    if (routes.listeners.length === 0 || this.#restrictedAddresses.size === 0) return routes;
     const addresses = this.#nodes.list().flatMap(nodeAddresses);
-    const frontends = new Frontends([...serviceListeners, ...hostListeners], addresses, this.#restricted);
-    return applyRoutePolicies(routes, this.#admitted, frontends);
+    const frontends = new Frontends([...serviceListeners, ...hostListeners], addresses, this.#restrictedAddresses);
+    return applyRoutePolicies(routes, this.#admittedClients, frontends);
   }
 
   /** Returns the additional addresses on which this node serves DNS, taken from the kube-dns EndpointSlices. */
@@ -391,7 +391,7 @@ class Controller implements ProxyController {
     const hostPortPods = pods?.list().filter(hasHostPorts) ?? [];
     const isNeeded = hostPortPods.length > 0 || onAllAddresses.length > 0;
     const hostProcessPorts = isNeeded ? await listeningPorts?.() : [];
-    const { rejected, ...found } = hostPorts(hostPortPods, {
+    const { rejected, ...result } = hostPorts(hostPortPods, {
       serviceCidr,
       serverPorts,
       httpRecord: this.#routes && this.#observedServices.recordedServerPorts,
@@ -401,15 +401,15 @@ class Controller implements ProxyController {
     this.#reportRejectedHostPorts(rejected);
     if (isNeeded && !this.#signal.aborted)
       this.#pollTimer = clock.schedule(listeningPortsPollMs, () => this.#changed());
-    return found;
+    return result;
   }
 
   #reportServiceProblems(problems: readonly ServiceProblem[]): void {
     if (problems === this.#reportedProblems) return;
-    const known = new Set(this.#reportedProblems.map(problemKey));
+    const alreadyReported = new Set(this.#reportedProblems.map(problemKey));
     this.#reportedProblems = problems;
     for (const problem of problems) {
-      if (known.has(problemKey(problem))) continue;
+      if (alreadyReported.has(problemKey(problem))) continue;
       const { service, reason, message } = problem;
       const { namespace, name } = service.metadata;
       this.#options.log.warn("part of a Service's configuration is not applied", {
@@ -457,9 +457,9 @@ const nodeAddresses = ({ status }: Observed<Node>) =>
  */
 function withHostListeners(serviceListeners: readonly Listener[], hostListeners: readonly Listener[]): Listener[] {
   const portOf = ({ frontend, protocol }: Listener) => `${frontend.port}/${protocol}`;
-  const held = new Set(hostListeners.filter(({ key }) => key.endsWith("/all")).map(portOf));
+  const loadBalancerPorts = new Set(hostListeners.filter(({ key }) => key.endsWith("/all")).map(portOf));
   const isDisplaced = (listener: Listener) =>
-    listener.frontend.type === "nodePort" && !listener.key.endsWith("/all") && held.has(portOf(listener));
+    listener.frontend.type === "nodePort" && !listener.key.endsWith("/all") && loadBalancerPorts.has(portOf(listener));
   return [...serviceListeners, ...hostListeners]
     .filter((listener) => !isDisplaced(listener))
     .sort((a, b) => (a.key < b.key ? -1 : 1));

@@ -5,14 +5,14 @@ import { stored } from "../ingress/objects.test_support.ts";
 import type { Node } from "../kinds/core/node.ts";
 import { weightedEndpoints, withUnavailablePorts } from "./gateway_ports.ts";
 
-const rejecting = { address: "rejected", port: 9 };
+const rejectEndpoint = { address: "rejected", port: 9 };
 const backend = (weight: number, ...addresses: string[]) => ({
   weight,
   endpoints: addresses.map((address) => ({ address, port: 1 })),
 });
 const counts = (...backends: ReturnType<typeof backend>[]) =>
   Object.fromEntries(
-    [...Map.groupBy(weightedEndpoints(backends, rejecting), ({ address }) => address)].map(([address, all]) => [
+    [...Map.groupBy(weightedEndpoints(backends, rejectEndpoint), ({ address }) => address)].map(([address, all]) => [
       address,
       all.length,
     ]),

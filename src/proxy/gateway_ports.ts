@@ -16,10 +16,10 @@ export type RoutedEndpoints = ReadonlyMap<string, ReadonlyMap<string, readonly E
 export function routedEndpoints(ports: readonly ForwardedPort[], serviceCidr: string): RoutedEndpoints {
   // An endpoint that rejects every connection. No Service has the Service CIDR's network address, and the kernel
   // rejects traffic to unused addresses in that CIDR.
-  const rejecting = { address: serviceCidr.split("/")[0] ?? "", port: 9 };
+  const rejectEndpoint = { address: serviceCidr.split("/")[0] ?? "", port: 9 };
   const byService = new Map<string, Map<string, readonly EndpointAddress[]>>();
   for (const port of ports) {
-    const endpoints = weightedEndpoints(port.backends, rejecting);
+    const endpoints = weightedEndpoints(port.backends, rejectEndpoint);
     for (const key of port.services)
       byService.set(key, (byService.get(key) ?? new Map()).set(portName(port), endpoints));
   }
@@ -33,11 +33,11 @@ const gcd = (a: number, b: number): number => (b === 0 ? a : gcd(b, a % b));
 
 /**
  * Returns a list in which each endpoint is repeated in proportion to its backend's weight, because the kernel picks
- * uniformly from the list. If a backend has no endpoints, its share goes to `rejecting`, as the Gateway API requires.
+ * uniformly from the list. If a backend has no endpoints, its share goes to `rejectEndpoint`, as the Gateway API requires.
  */
 export function weightedEndpoints(
   backends: ForwardedPort["backends"],
-  rejecting: EndpointAddress,
+  rejectEndpoint: EndpointAddress,
 ): readonly EndpointAddress[] {
   if (backends.length === 1 || backends.every(({ endpoints }) => endpoints.length === 0))
     return backends[0]?.endpoints ?? [];
@@ -45,7 +45,7 @@ export function weightedEndpoints(
   const size = Math.max(resolution, 2 * backends.reduce((sum, { endpoints }) => sum + endpoints.length, 0));
   const shares = backends.flatMap(({ weight, endpoints }) => {
     const slots = Math.max(1, Math.round((size * weight) / total));
-    const targets = endpoints.length === 0 ? [rejecting] : endpoints;
+    const targets = endpoints.length === 0 ? [rejectEndpoint] : endpoints;
     return targets.map((endpoint, at) => ({ endpoint, count: Math.ceil((slots - at) / targets.length) }));
   });
   const used = shares.filter(({ count }) => count > 0);

@@ -59,6 +59,6 @@ test("the proxy's own HTTP ports do not count as host process ports", async () =
   const listeners = [{ port: 80 }, { port: 443, problem: "port 443 is in use by apache2" }];
   const link: ProxyLink = { apply: async () => {}, status: async () => ({ http: { listeners } }) };
   const portOf = (port: number): HostListeningPort => ({ protocol: "TCP", address: "0.0.0.0", port });
-  const others = portsOfOtherProcesses(async () => [22, 80, 443].map(portOf), link);
-  expect((await others()).map(({ port }) => port)).toEqual([22, 443]);
+  const listOtherPorts = portsOfOtherProcesses(async () => [22, 80, 443].map(portOf), link);
+  expect((await listOtherPorts()).map(({ port }) => port)).toEqual([22, 443]);
 });

@@ -83,8 +83,9 @@ export function portsOfOtherProcesses(
 ): () => Promise<readonly HostListeningPort[]> {
   return async () => {
     const status = await link.status?.().catch(() => undefined);
-    const own = status?.http?.listeners.filter(({ problem }) => problem === undefined).map(({ port }) => port) ?? [];
-    return (await listeningPorts()).filter(({ protocol, port }) => protocol !== "TCP" || !own.includes(port));
+    const proxyPorts =
+      status?.http?.listeners.filter(({ problem }) => problem === undefined).map(({ port }) => port) ?? [];
+    return (await listeningPorts()).filter(({ protocol, port }) => protocol !== "TCP" || !proxyPorts.includes(port));
   };
 }
 
@@ -104,9 +105,9 @@ async function updateCondition(
     const now = rfc3339(clock.now());
     const lastTransitionTime = before?.status === status ? (before.lastTransitionTime ?? now) : now;
     const copy = editable(node);
-    const others = (copy.status.conditions ?? []).filter(({ type }) => type !== ingressReady);
+    const otherConditions = (copy.status.conditions ?? []).filter(({ type }) => type !== ingressReady);
     copy.status.conditions = [
-      ...others,
+      ...otherConditions,
       { type: ingressReady, status, reason, message, lastTransitionTime, lastHeartbeatTime: now },
     ];
     try {

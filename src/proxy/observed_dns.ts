@@ -3,8 +3,8 @@ import type { Informer } from "../client/informer.ts";
 import type { ClusterRecords, ForwardedZone, HostEntry, NamedService } from "../dns/cluster_records.ts";
 import {
   hostsFileRecords,
-  joined,
   lineOf,
+  mergeRecords,
   noRecords,
   overrideRecords,
   type StaticRecords,
@@ -39,9 +39,9 @@ export class ObservedDns {
   readonly #options: DnsOptions;
   readonly synced: Promise<unknown>;
   #staticRecords = noRecords;
-  #last: ClusterRecords | undefined;
+  #lastRecords: ClusterRecords | undefined;
   /** The last records, excluding Services, as JSON. Used to detect changes. */
-  #rest = "";
+  #nonServiceRecordsJson = "";
   /** Whether a namespace, node or ConfigMap has changed since the records were last built. */
   #isStale = true;
 
@@ -62,7 +62,7 @@ export class ObservedDns {
     });
     const read = (configMap: Observed<ConfigMap>) => {
       if (!dnsConfigMapNames.includes(configMap.metadata.name)) return;
-      this.#read();
+      this.#readConfigMaps();
       changed();
     };
     for (const informer of configMaps) informer.on({ add: read, update: read, delete: read });
@@ -76,9 +76,9 @@ export class ObservedDns {
     const { domain, address, namespaces, nodes, forwards } = this.#options;
     const addresses = [address, ...nodeAddresses];
     // Fast path: nearly all changes affect only endpoints, so avoid rebuilding the records of every node.
-    if (!this.#isStale && this.#last?.addresses.join() === addresses.join()) {
-      if (this.#last.services !== services) this.#last = { ...this.#last, services };
-      return this.#last;
+    if (!this.#isStale && this.#lastRecords?.addresses.join() === addresses.join()) {
+      if (this.#lastRecords.services !== services) this.#lastRecords = { ...this.#lastRecords, services };
+      return this.#lastRecords;
     }
     this.#isStale = false;
     const { hosts, aliases, rules } = this.#staticRecords;
@@ -92,25 +92,26 @@ export class ObservedDns {
       rules,
       forwards: [...forwards, ...this.#staticRecords.forwards],
     };
-    const rest = JSON.stringify({ ...names, services: [] });
-    if (this.#last?.services !== services || rest !== this.#rest) this.#last = names;
-    this.#rest = rest;
-    return this.#last;
+    const nonServiceRecordsJson = JSON.stringify({ ...names, services: [] });
+    if (this.#lastRecords?.services !== services || nonServiceRecordsJson !== this.#nonServiceRecordsJson)
+      this.#lastRecords = names;
+    this.#nonServiceRecordsJson = nonServiceRecordsJson;
+    return this.#lastRecords;
   }
 
-  #read(): void {
+  #readConfigMaps(): void {
     const { configMaps, log, events } = this.#options;
     const read = dnsConfigMapNames.flatMap((name) =>
       configMaps.flatMap((informer) => informer.get("kube-system", name) ?? []),
     );
     const parts = read.map((configMap) => ({ configMap, names: recordsIn(configMap) }));
-    this.#staticRecords = joined(parts.map(({ names }) => names));
+    this.#staticRecords = mergeRecords(parts.map(({ names }) => names));
     // Compile all rules together, as the proxy does, because their regular expressions share one size limit.
     const { rejected } = new CustomRules(this.#staticRecords.rules);
     for (const { configMap, names } of parts) {
-      const own = new Set(names.rules.flatMap(({ directives }) => directives));
+      const ownDirectives = new Set(names.rules.flatMap(({ directives }) => directives));
       const invalid = rejected
-        .filter(({ directive }) => own.has(directive))
+        .filter(({ directive }) => ownDirectives.has(directive))
         .map(({ directive, reason }) => ({ line: lineOf(directive), reason }));
       for (const { line, reason } of [...names.ignored, ...invalid]) {
         log.warn("ignoring a line of the DNS configuration", { configMap: configMap.metadata.name, line, reason });
@@ -131,7 +132,7 @@ function recordsIn({ data = {} }: Observed<ConfigMap>): StaticRecords {
     const reason = "only the keys *.override, *.server, Corefile and NodeHosts are read";
     return { ...noRecords, ignored: [{ line: key, reason }] };
   });
-  return joined(parts);
+  return mergeRecords(parts);
 }
 
 /** Returns the record that resolves a node's name to its IP, as k3s provides. */

@@ -119,10 +119,10 @@ export class ObservedServices {
       const old = this.#results.get(key) ?? emptyResult;
       const service = this.#services.byKey(key);
       const now = service === undefined ? emptyResult : this.#compute(service, this.slicesOf(key));
-      const kept = { ...now, listeners: reuseUnchanged(old.listeners, now.listeners) };
-      for (const part of parts) if (differs(old[part], kept[part])) stale.add(part);
+      const result = { ...now, listeners: reuseUnchanged(old.listeners, now.listeners) };
+      for (const field of viewFields) if (differs(old[field], result[field])) stale.add(field);
       if (service === undefined) this.#results.delete(key);
-      else this.#results.set(key, kept);
+      else this.#results.set(key, result);
     }
     this.#changed.clear();
     if (stale.size === 0) return this.#view;
@@ -130,18 +130,18 @@ export class ObservedServices {
       // Append a colon, as listener keys do, so that the listeners end up sorted by key too.
       this.#order = [...this.#results.keys()].sort((a, b) => (`${a}:` < `${b}:` ? -1 : 1));
     const before = this.#view;
-    const all = <P extends keyof ServicesView>(part: P): ServicesView[P][number][] => {
+    const concatField = <P extends keyof ServicesView>(field: P): ServicesView[P][number][] => {
       const list: ServicesView[P][number][] = [];
-      for (const key of this.#order) list.push(...(this.#results.get(key)?.[part] ?? []));
+      for (const key of this.#order) list.push(...(this.#results.get(key)?.[field] ?? []));
       return list;
     };
     this.#view = {
-      listeners: stale.has("listeners") ? all("listeners") : before.listeners,
-      onAllAddresses: stale.has("onAllAddresses") ? all("onAllAddresses") : before.onAllAddresses,
-      ownEndpoints: stale.has("ownEndpoints") ? [...new Set(all("ownEndpoints"))].sort() : before.ownEndpoints,
-      healthChecks: stale.has("healthChecks") ? all("healthChecks") : before.healthChecks,
-      named: stale.has("named") ? all("named") : before.named,
-      problems: stale.has("problems") ? all("problems") : before.problems,
+      listeners: stale.has("listeners") ? concatField("listeners") : before.listeners,
+      onAllAddresses: stale.has("onAllAddresses") ? concatField("onAllAddresses") : before.onAllAddresses,
+      ownEndpoints: stale.has("ownEndpoints") ? [...new Set(concatField("ownEndpoints"))].sort() : before.ownEndpoints,
+      healthChecks: stale.has("healthChecks") ? concatField("healthChecks") : before.healthChecks,
+      named: stale.has("named") ? concatField("named") : before.named,
+      problems: stale.has("problems") ? concatField("problems") : before.problems,
     };
     return this.#view;
   }
@@ -171,7 +171,7 @@ export class ObservedServices {
   }
 }
 
-const parts = ["listeners", "onAllAddresses", "ownEndpoints", "healthChecks", "named", "problems"] as const;
+const viewFields = ["listeners", "onAllAddresses", "ownEndpoints", "healthChecks", "named", "problems"] as const;
 
 function serviceKeyOf({ metadata }: Observed<EndpointSlice>): [string] | undefined {
   const name = metadata.labels?.[serviceNameLabel];

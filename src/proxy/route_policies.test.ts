@@ -12,10 +12,10 @@ const backend = (...pods: string[]): HttpBackend => ({
   protocol: "http",
   endpoints: pods.map((address) => ({ address, port: 80 })),
 });
-const only = (...allowed: string[]) => ({ type: "sources", allowed }) as const;
+const sourcesFilter = (...allowed: string[]) => ({ type: "sources", allowed }) as const;
 
-function withPolicies(parts: Pick<HttpRoute, "backends" | "filters">): HttpRoute | undefined {
-  const routes = [{ key: "web", path: { type: "prefix", value: "/" } as const, ...parts }];
+function withPolicies(overrides: Pick<HttpRoute, "backends" | "filters">): HttpRoute | undefined {
+  const routes = [{ key: "web", path: { type: "prefix", value: "/" } as const, ...overrides }];
   const state = { certificates: [], listeners: [{ port: 80, tls: false, hosts: [{ name: "", routes }] }] };
   return applyRoutePolicies(state, (address) => admitted[address]).listeners[0]?.hosts[0]?.routes[0];
 }
@@ -24,8 +24,11 @@ test("a backend serves only the clients that all of its pods admit", () => {
   const backendFor = (...pods: string[]) => withPolicies({ backends: [backend(...pods)] })?.backends[0];
   expect(backendFor("open")).toEqual(backend("open"));
   expect(backendFor()).toEqual(backend());
-  expect(backendFor("closed")?.filters).toEqual([only()]);
-  expect(backendFor("office", "office", "open", "desk")?.filters).toEqual([only("192.0.2.0/24"), only("192.0.2.7/32")]);
+  expect(backendFor("closed")?.filters).toEqual([sourcesFilter()]);
+  expect(backendFor("office", "office", "open", "desk")?.filters).toEqual([
+    sourcesFilter("192.0.2.0/24"),
+    sourcesFilter("192.0.2.7/32"),
+  ]);
   expect(backendFor("closed", "open")).toEqual(backend("open"));
 });
 
@@ -47,7 +50,7 @@ test("an authentication service is subject to its own pods' policies", () => {
   };
   const filter = { type: "forwardAuth", subrequest, authority: "sso", backend: backend("office") } as const;
   const route = withPolicies({ filters: [filter], backends: [backend("open")] });
-  expect(route?.filters).toMatchObject([{ backend: { filters: [only("192.0.2.0/24")] } }]);
+  expect(route?.filters).toMatchObject([{ backend: { filters: [sourcesFilter("192.0.2.0/24")] } }]);
 });
 
 test("applies the pods' policies to a backend at a node port, load balancer or external IP", () => {
@@ -63,16 +66,16 @@ test("applies the pods' policies to a backend at a node port, load balancer or e
     { key: "a/p:.82/TCP/host", protocol: "TCP", frontend: { type: "nodePort", port: 82 }, endpoints },
   ];
   const frontends = new Frontends(listeners, ["192.0.2.1"], new Set(["office"]));
-  const through = (address: string, port: number) => {
+  const backendAt = (address: string, port: number) => {
     const backends = [{ ...backend(), endpoints: [{ address, port }] }];
     const routes = [{ key: "web", path: { type: "prefix", value: "/" } as const, backends }];
     const state = { certificates: [], listeners: [{ port: 80, tls: false, hosts: [{ name: "", routes }] }] };
     return applyRoutePolicies(state, (pod) => admitted[pod], frontends).listeners[0]?.hosts[0]?.routes[0]?.backends[0];
   };
-  expect(through("192.0.2.1", 30080)).toMatchObject({ endpoints, filters: [only("192.0.2.0/24")] });
-  expect(through("192.0.2.9", 81)).toMatchObject({ endpoints, filters: [only("192.0.2.0/24")] });
-  expect(through("192.0.2.1", 9000)?.filters).toBeUndefined();
-  expect(through("198.51.100.1", 30080)?.filters).toBeUndefined();
+  expect(backendAt("192.0.2.1", 30080)).toMatchObject({ endpoints, filters: [sourcesFilter("192.0.2.0/24")] });
+  expect(backendAt("192.0.2.9", 81)).toMatchObject({ endpoints, filters: [sourcesFilter("192.0.2.0/24")] });
+  expect(backendAt("192.0.2.1", 9000)?.filters).toBeUndefined();
+  expect(backendAt("198.51.100.1", 30080)?.filters).toBeUndefined();
   expect(frontends.forProxy).toEqual({
     addressed: ["192.0.2.9:81"],
     nodePorts: [30080, 82],

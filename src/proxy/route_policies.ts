@@ -24,8 +24,8 @@ export function applyRoutePolicies(state: HttpState, admitted: AdmittedClients, 
    */
   const restrictBackend = (backend: HttpBackend): HttpBackend => {
     const all = podsOf(backend).map((endpoint) => ({ endpoint, allowed: admitted(endpoint.address, endpoint.port) }));
-    const open = all.filter(({ allowed }) => allowed?.length !== 0);
-    const selected = open.length > 0 ? open : all;
+    const reachable = all.filter(({ allowed }) => allowed?.length !== 0);
+    const selected = reachable.length > 0 ? reachable : all;
     const guards = new Map<string, HttpFilter>();
     for (const { allowed } of selected)
       if (allowed !== undefined) guards.set(allowed.join(), { type: "sources", allowed });

@@ -52,9 +52,9 @@ const terminating = { ready: false, serving: true, terminating: true };
 describe("proxyListeners", () => {
   test("the DNS Service has no listener unless it selects pods", () => {
     const options = { dnsAddress: "10.43.0.9", nodeName: "a" };
-    const own = service("kube-dns", {}, "kube-system");
+    const builtinDns = service("kube-dns", {}, "kube-system");
     const selecting = service("kube-dns", { selector: { app: "coredns" } }, "kube-system");
-    expect(proxyListeners([own], [], options)).toEqual([]);
+    expect(proxyListeners([builtinDns], [], options)).toEqual([]);
     expect(proxyListeners([selecting], [], options)).toHaveLength(1);
     const nodes = ["a", "b"].map((nodeName, n) => ({ ...endpoint(`10.42.${n}.1`), nodeName }));
     const dnsSlice = slice("kube-dns", nodes);
@@ -378,8 +378,8 @@ describe("proxyListeners", () => {
 });
 
 test("forwards a running pod's host ports unless they conflict with a server port or Service IP", () => {
-  type Parts = { ports: ContainerPort[]; status?: Pod["status"]; hostNetwork?: boolean };
-  const pod = (name: string, { ports, status, hostNetwork = false }: Parts): Live<Pod> => ({
+  type PodOptions = { ports: ContainerPort[]; status?: Pod["status"]; hostNetwork?: boolean };
+  const pod = (name: string, { ports, status, hostNetwork = false }: PodOptions): Live<Pod> => ({
     apiVersion: "v1",
     kind: "Pod",
     metadata: { ...identity, namespace: "default", name },
@@ -462,16 +462,16 @@ test("offersAsReady requires an endpoint that is ready and not terminating", () 
   expect(offersAsReady([slice("web", [endpoint("10.42.0.5", { ready: true, terminating: true })])], "10.42.0.5")).toBe(
     false,
   );
-  const mine = { ...endpoint("192.0.2.7"), targetRef: { kind: "Pod", uid: "mine" } };
-  const theirs = { ...endpoint("192.0.2.7"), targetRef: { kind: "Pod", uid: "theirs" } };
-  expect(offersAsReady([slice("web", [theirs])], "192.0.2.7", "mine")).toBe(false);
-  expect(offersAsReady([slice("web", [theirs, mine])], "192.0.2.7", "mine")).toBe(true);
+  const ownEndpoint = { ...endpoint("192.0.2.7"), targetRef: { kind: "Pod", uid: "mine" } };
+  const otherPodEndpoint = { ...endpoint("192.0.2.7"), targetRef: { kind: "Pod", uid: "theirs" } };
+  expect(offersAsReady([slice("web", [otherPodEndpoint])], "192.0.2.7", "mine")).toBe(false);
+  expect(offersAsReady([slice("web", [otherPodEndpoint, ownEndpoint])], "192.0.2.7", "mine")).toBe(true);
 });
 
 describe("a load balancer on all addresses", () => {
   const options = { nodeName: "a", nodeIp: "192.0.2.1" };
-  const listenersOf = (ip: string, nodeNames: readonly string[], more: NonNullable<Service["spec"]> = {}) => {
-    const plain = service("web", { type: "LoadBalancer", ...more });
+  const listenersOf = (ip: string, nodeNames: readonly string[], specOverrides: NonNullable<Service["spec"]> = {}) => {
+    const plain = service("web", { type: "LoadBalancer", ...specOverrides });
     const metadata = { ...plain.metadata, annotations: { "wherry.io/all-addresses": "true" } };
     const balanced = { ...plain, metadata, status: { loadBalancer: { ingress: [{ ip }] } } };
     const endpoints = nodeNames.map((nodeName, at) => ({ ...endpoint(`10.42.${at}.5`), nodeName }));

@@ -49,7 +49,7 @@ export function proxyListeners(
   options: RuleOptions = {},
 ): Listener[] {
   const slicesOf = groupByService(slices);
-  return byKey(
+  return sortByKey(
     [...services].flatMap((service) => serviceListeners(service, slicesOf.get(keyOf(service)) ?? [], options)),
   );
 }
@@ -171,7 +171,7 @@ function portListeners(
     local.length === 0 && cluster.length > 0 ? ({ endpoints: local, isSilent: true } as const) : { endpoints: local };
   // If all endpoints are local, replies pass through this node anyway, so the source IP can be preserved as in Docker.
   const isAllLocal = cluster.every(({ address }) => local.some((own) => own.address === address));
-  const fromOutside =
+  const externalTraffic =
     spec.externalTrafficPolicy === "Local" && routed === undefined
       ? ({ exposure: "local", ...localOnly, inside: cluster } as const)
       : ({ exposure: hasAllAddresses(service) && isAllLocal ? "host" : "outside", endpoints: cluster } as const);
@@ -192,7 +192,7 @@ function portListeners(
       ...shared,
       key: `${key}/node`,
       frontend: { type: "nodePort", port: port.nodePort },
-      ...fromOutside,
+      ...externalTraffic,
     });
   const loadBalancerIps = loadBalancerAddresses(service);
   for (const address of new Set([...(spec.externalIPs ?? []).filter(isIpv4), ...loadBalancerIps])) {
@@ -205,7 +205,7 @@ function portListeners(
       ...shared,
       key: `${key}/at/${address}`,
       frontend: { type: "clusterIP", address, port: port.port },
-      ...fromOutside,
+      ...externalTraffic,
       ...(loadBalancerIps.includes(address) && sources.length > 0 ? { sources } : {}),
     });
   }
@@ -267,7 +267,7 @@ function loadBalancerAddresses({ spec, status }: Observed<Service>): string[] {
 
 const isIpv4 = (address: string) => /^\d+\.\d+\.\d+\.\d+$/.test(address);
 
-function byKey(listeners: Listener[]): Listener[] {
+function sortByKey(listeners: Listener[]): Listener[] {
   return listeners.sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0));
 }
 

@@ -26,7 +26,9 @@ test("every non-trivial Raft function cites a section of the thesis", () => {
   const files = readdirSync(import.meta.dirname).filter((name) => /^\w+\.ts$/.test(name));
   expect(files).toContain("raft.ts");
   const missing = files.flatMap((name) =>
-    withoutSection(readFileSync(join(import.meta.dirname, name), "utf8")).map((which) => `${name}: ${which}`),
+    withoutSection(readFileSync(join(import.meta.dirname, name), "utf8")).map(
+      (functionName) => `${name}: ${functionName}`,
+    ),
   );
   expect(missing).toEqual([]);
   const uncited = "/** Votes. */\nfunction vote() {\n  a();\n  b();\n}\n  count(\n    a: number,\n  ) {\n  }";

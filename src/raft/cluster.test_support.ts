@@ -64,7 +64,7 @@ export interface ClusterOptions {
 }
 
 /** The contents of a member's disk. */
-export interface Durable {
+export interface DiskState {
   hardState: HardState;
   snapshot: SnapshotMeta;
   entries: Entry[];
@@ -72,7 +72,7 @@ export interface Durable {
 
 class Member {
   readonly id: MemberId;
-  readonly durable: Durable;
+  readonly durable: DiskState;
   raft: Raft | undefined;
   /** The write in flight. */
   writing: Ready | undefined;
@@ -105,8 +105,8 @@ class Witness {
 const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 
 export function encodeChange(change: ConfChange): Uint8Array {
-  const named = (_: string, value: unknown) => (typeof value === "bigint" ? `n${value}` : value);
-  return change.type === "leave" ? new Uint8Array(0) : new TextEncoder().encode(JSON.stringify(change, named));
+  const encodeBigint = (_: string, value: unknown) => (typeof value === "bigint" ? `n${value}` : value);
+  return change.type === "leave" ? new Uint8Array(0) : new TextEncoder().encode(JSON.stringify(change, encodeBigint));
 }
 
 function decodeChange(bytes: Uint8Array): ConfChange {
@@ -143,8 +143,8 @@ export class Cluster {
         this.witnesses.set(id, new Witness());
         continue;
       }
-      const known = conf.voters.includes(id) || conf.learners.includes(id);
-      this.members.set(id, new Member(id, known ? conf : noConf));
+      const isInitialMember = conf.voters.includes(id) || conf.learners.includes(id);
+      this.members.set(id, new Member(id, isInitialMember ? conf : noConf));
       this.restart(id);
     }
   }
@@ -197,7 +197,10 @@ export class Cluster {
       maxUncommittedBytes: 1000,
       reads: this.#options.reads ?? "readIndex",
       confAfter: (changes) =>
-        changes.reduce((conf, { data }) => changed(conf, data), member.raft?.conf ?? member.durable.snapshot.conf),
+        changes.reduce(
+          (conf, { data }) => applyConfEntry(conf, data),
+          member.raft?.conf ?? member.durable.snapshot.conf,
+        ),
       ...(this.#mutations.leaseForEver ? { leaseMarginTicks: -1000 } : {}),
     });
     if (snapshot.index > 0) member.raft.snapshotMade(snapshot);
@@ -219,12 +222,12 @@ export class Cluster {
   }
 
   /** Returns a copy of the member's disk. */
-  image(id: MemberId): Durable {
+  image(id: MemberId): DiskState {
     return { ...this.#member(id).durable };
   }
 
   /** Rolls back the disk of a member that is down. */
-  rollBack(id: MemberId, image: Durable): void {
+  rollBack(id: MemberId, image: DiskState): void {
     Object.assign(this.#member(id).durable, image);
   }
 
@@ -385,12 +388,14 @@ export class Cluster {
     if (entry.index !== member.appliedIndex + 1)
       throw new Error(`Member ${member.id} applies ${entry.index} after ${member.appliedIndex}`);
     member.appliedIndex = entry.index;
-    const what = `${entry.term} ${entry.type} ${text(entry.data)}`;
+    const description = `${entry.term} ${entry.type} ${text(entry.data)}`;
     const before = this.committed[entry.index];
-    if (before !== undefined && before !== what)
-      throw new Error(`Index ${entry.index}: member ${member.id} applies "${what}", "${before}" was applied before`);
-    this.committed[entry.index] = what;
-    if (entry.type === "confChange") raft.applyConf(changed(raft.conf, entry.data));
+    if (before !== undefined && before !== description)
+      throw new Error(
+        `Index ${entry.index}: member ${member.id} applies "${description}", "${before}" was applied before`,
+      );
+    this.committed[entry.index] = description;
+    if (entry.type === "confChange") raft.applyConf(applyConfEntry(raft.conf, entry.data));
   }
 
   #completeRead(context: number, index: number): void {
@@ -422,12 +427,12 @@ export class Cluster {
     this.#pump(member);
   }
 
-  /** Delivers messages and completes writes until the cluster is idle. `cut` selects messages to drop. */
-  settle(cut: (message: Message) => boolean = () => false): void {
+  /** Delivers messages and completes writes until the cluster is idle. `shouldDrop` selects messages to drop. */
+  settle(shouldDrop: (message: Message) => boolean = () => false): void {
     for (let round = 0; round < 10_000; round++) {
       const message = this.network.shift();
       if (message !== undefined) {
-        if (!cut(message)) this.deliver(message);
+        if (!shouldDrop(message)) this.deliver(message);
         continue;
       }
       const writer =
@@ -441,7 +446,7 @@ export class Cluster {
 }
 
 /** Applies a membership change. An invalid change is ignored, consistently on all members. */
-function changed(conf: ConfState, data: Uint8Array): ConfState {
+function applyConfEntry(conf: ConfState, data: Uint8Array): ConfState {
   try {
     return data.length === 0 ? leaveJoint(conf) : changeConf(conf, decodeChange(data));
   } catch (error) {

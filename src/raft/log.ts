@@ -1,7 +1,7 @@
 import type { Entry, SnapshotMeta } from "./types.ts";
 
 /** A placeholder for a compacted entry, so that its data can be freed immediately. */
-const gone: Entry = { index: 0, term: 0, type: "normal", data: new Uint8Array(0) };
+const compactedEntry: Entry = { index: 0, term: 0, type: "normal", data: new Uint8Array(0) };
 
 /**
  * The in-memory part of the replicated log (§3.3, §3.5): the entries after the last compaction. `stable` is the last
@@ -124,7 +124,7 @@ export class RaftLog {
     const term = this.term(index);
     if (term === undefined) return;
     this.#bytes -= this.bytesBetween(this.#compactedIndex, index);
-    this.#entries.fill(gone, this.#dropped, index - this.#compactedIndex + this.#dropped);
+    this.#entries.fill(compactedEntry, this.#dropped, index - this.#compactedIndex + this.#dropped);
     this.#dropped += index - this.#compactedIndex;
     this.#compactedIndex = index;
     this.#compactedTerm = term;

@@ -95,7 +95,7 @@ export class Progress {
    * Records a send, and advances `next` optimistically when pipelining (§10.2.2). `round` is the current heartbeat
    * round.
    */
-  sent(lastIndex: number, count: number, bytes: number, round: number): void {
+  recordSend(lastIndex: number, count: number, bytes: number, round: number): void {
     this.nudge = false;
     this.#sentRound = round;
     if (this.state === "probe") {
@@ -127,14 +127,14 @@ export class Progress {
   }
 
   /** Marks the follower as active (§6.2). */
-  heard(): void {
+  recordActivity(): void {
     this.recentActive = true;
     this.#silentTicks = 0;
   }
 
   /** Records a heartbeat response (§6.4). Messages sent before that heartbeat have arrived by now, or are lost. */
   heartbeatAcked(round: number): void {
-    this.heard();
+    this.recordActivity();
     this.ackedRound = Math.max(this.ackedRound, round);
     if (round <= this.#sentRound) return;
     this.probeSent = false;
@@ -174,8 +174,8 @@ export class Progress {
    */
   tick(lastIndex: number, limit: number): void {
     this.#silentTicks++;
-    const moves = this.match > this.#matchAtTick || this.match >= lastIndex;
-    this.stuckTicks = moves ? 0 : this.stuckTicks + 1;
+    const isProgressing = this.match > this.#matchAtTick || this.match >= lastIndex;
+    this.stuckTicks = isProgressing ? 0 : this.stuckTicks + 1;
     this.#matchAtTick = this.match;
     if (this.inSync) {
       if (this.#silentTicks >= limit || this.stuckTicks >= limit) this.markOutOfSync(lastIndex);

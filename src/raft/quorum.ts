@@ -25,20 +25,20 @@ export function majority(voters: readonly MemberId[]): number {
  * Returns the highest value that a majority of the voters has reached (§3.5). This runs on every write, so it avoids
  * sorting if there are at most three voters.
  */
-function reached(voters: readonly MemberId[], of: (id: MemberId) => number): number {
+function majorityValue(voters: readonly MemberId[], getValue: (id: MemberId) => number): number {
   const [a, b, c] = voters;
   if (a === undefined) return 0;
-  if (b === undefined) return of(a);
-  if (c === undefined) return Math.min(of(a), of(b));
-  if (voters.length > 3) return voters.map(of).sort((x, y) => y - x)[Math.floor(voters.length / 2)] ?? 0;
-  const [x, y, z] = [of(a), of(b), of(c)];
+  if (b === undefined) return getValue(a);
+  if (c === undefined) return Math.min(getValue(a), getValue(b));
+  if (voters.length > 3) return voters.map(getValue).sort((x, y) => y - x)[Math.floor(voters.length / 2)] ?? 0;
+  const [x, y, z] = [getValue(a), getValue(b), getValue(c)];
   return Math.max(Math.min(x, y), Math.min(Math.max(x, y), z));
 }
 
 /** The highest value that a quorum has reached (§3.5, §3.6.2). A joint configuration needs both majorities (§4.3). */
-export function quorumValue(conf: ConfState, of: (id: MemberId) => number): number {
-  const incoming = reached(conf.voters, of);
-  return isJoint(conf) ? Math.min(incoming, reached(conf.votersOutgoing, of)) : incoming;
+export function quorumValue(conf: ConfState, getValue: (id: MemberId) => number): number {
+  const incoming = majorityValue(conf.voters, getValue);
+  return isJoint(conf) ? Math.min(incoming, majorityValue(conf.votersOutgoing, getValue)) : incoming;
 }
 
 /** Tallies the votes so far (§3.4, §4.3). `voteOf` returns undefined for a member that has not responded. */
@@ -47,9 +47,9 @@ export function voteResult(conf: ConfState, voteOf: (id: MemberId) => boolean | 
   for (const voters of isJoint(conf) ? [conf.voters, conf.votersOutgoing] : [conf.voters]) {
     const need = majority(voters);
     const yes = voters.filter((id) => voteOf(id) === true).length;
-    const open = voters.filter((id) => voteOf(id) === undefined).length;
+    const undecided = voters.filter((id) => voteOf(id) === undefined).length;
     if (yes >= need) continue;
-    if (yes + open < need) return "lost";
+    if (yes + undecided < need) return "lost";
     result = "pending";
   }
   return result;

@@ -19,7 +19,7 @@ import {
 } from "./types.ts";
 import { markable, needsWitness } from "./witness_commit.ts";
 
-type Of<T extends Message["type"]> = Message extends infer M
+type MessageOf<T extends Message["type"]> = Message extends infer M
   ? M extends { readonly type: infer U }
     ? T extends U
       ? M
@@ -95,7 +95,7 @@ export class Raft {
   #hasForgotten = false;
   readonly #recovery: Recovery;
   /** A term in which this member must not vote, because it may have voted before startup and lost the record. */
-  #spentTerm = 0;
+  #noVoteTerm = 0;
 
   // Leader state
   #progress = new Map<MemberId, Progress>();
@@ -245,7 +245,7 @@ export class Raft {
     this.#retryReads(this.#config.electionTicks);
     if (!this.#recovery.isOver) {
       if (this.#now % this.#config.electionTicks === 1) this.#queryVoters();
-      this.#considerRecovery();
+      this.#maybeFinishRecovery();
     }
     // A member that cannot campaign does not reset its timer, which would look like recent contact with a leader
     // (§4.2.3).
@@ -258,11 +258,11 @@ export class Raft {
   #tickLeader(): void {
     const { electionTicks, heartbeatTicks } = this.#config;
     for (const [id, progress] of this.#progress) {
-      if (id === this.id) progress.heard();
+      if (id === this.id) progress.recordActivity();
       if (!this.#isWitness(id)) progress.tick(this.log.lastIndex, electionTicks);
     }
-    this.#considerWitness();
-    this.#considerOwnDisk();
+    this.#updateWitnessNeeded();
+    this.#transferIfDiskStalled();
     if (this.#electionElapsed >= electionTicks) {
       this.#electionElapsed = 0;
       // Abort a leadership transfer that has timed out (§3.10).
@@ -281,7 +281,7 @@ export class Raft {
    * Transfers leadership (§3.10) if none of the leader's writes has completed for two election timeouts. A leader with
    * a hung disk applies nothing and serves no clients, even though the others can still commit.
    */
-  #considerOwnDisk(): void {
+  #transferIfDiskStalled(): void {
     const self = this.#progress.get(this.id);
     if (self === undefined || self.stuckTicks < 2 * this.#config.electionTicks || this.#transferee !== noMember) return;
     this.transferLeadership(this.#bestSuccessor());
@@ -305,9 +305,9 @@ export class Raft {
    */
   campaign(): boolean {
     if (this.#role === "leader" || !this.#mayCampaign()) return false;
-    const alone = votersOf(this.#conf).length === 1;
-    if (!alone && this.#sinceLeader < this.#config.electionTicks) return false;
-    this.#campaign(alone ? "election" : "preElection");
+    const isOnlyVoter = votersOf(this.#conf).length === 1;
+    if (!isOnlyVoter && this.#sinceLeader < this.#config.electionTicks) return false;
+    this.#campaign(isOnlyVoter ? "election" : "preElection");
     return true;
   }
 
@@ -316,7 +316,7 @@ export class Raft {
    * membership change, because that change may remove this member.
    */
   #mayCampaign(): boolean {
-    this.#considerRecovery();
+    this.#maybeFinishRecovery();
     const { lastTerm, lastIndex } = this.log;
     if (!this.#recovery.isOver || !this.#recovery.allows(lastTerm, lastIndex, this.#now)) return false;
     return this.#mayLead(this.id) && !this.log.hasConfChange(this.log.applied, this.log.commit);
@@ -385,7 +385,7 @@ export class Raft {
   applyConf(conf: ConfState): void {
     // Persist the commit index, which other entries do not require. Otherwise a restarted member would use the old
     // configuration, and could wait for a lost member even though the others are now a quorum.
-    if (textOf(conf) !== textOf(this.#conf)) this.#hardStateDirty = true;
+    if (confKey(conf) !== confKey(this.#conf)) this.#hardStateDirty = true;
     this.#conf = conf;
     if (this.#role !== "leader") return;
     const members = membersOf(conf);
@@ -409,7 +409,7 @@ export class Raft {
       return;
     }
     if (this.#transferee !== noMember && !conf.voters.includes(this.#transferee)) this.#transferee = noMember;
-    this.#considerWitness();
+    this.#updateWitnessNeeded();
     this.#maybeCommit();
     this.#confirmReads();
     this.#replicateWanted = true;
@@ -496,11 +496,11 @@ export class Raft {
 
   /** Whether committed entries remain to be applied. The driver may yield to other work first. */
   get canApply(): boolean {
-    return this.#appliable > this.log.applied;
+    return this.#applicableIndex > this.log.applied;
   }
 
   /** The highest index that can be applied. Nothing can be applied while a snapshot is waiting to be installed. */
-  get #appliable(): number {
+  get #applicableIndex(): number {
     return this.#snapshotToInstall !== undefined ? this.log.applied : Math.min(this.log.commit, this.log.stable);
   }
 
@@ -513,9 +513,9 @@ export class Raft {
    * `advance` once it is durable.
    */
   ready(applies = true): Ready {
-    this.#gather();
+    this.#batchMessages();
     const { maxAppliedEntries, maxAppliedBytes } = this.#config;
-    const until = applies ? Math.min(this.#appliable, this.log.applied + maxAppliedEntries) : this.log.applied;
+    const until = applies ? Math.min(this.#applicableIndex, this.log.applied + maxAppliedEntries) : this.log.applied;
     const { entries: committedEntries } = this.log.batch(this.log.applied + 1, maxAppliedBytes, until);
     this.log.applied += committedEntries.length;
     const writes = this.#appending === undefined && this.#mustWrite() ? this.#startAppend() : undefined;
@@ -535,9 +535,9 @@ export class Raft {
   }
 
   /** Batches everything requested since the last Ready into as few messages as possible (§10.2.2). */
-  #gather(): void {
+  #batchMessages(): void {
     if (this.#role !== "leader") {
-      this.#gatherRequests();
+      this.#forwardRequests();
       return;
     }
     if (this.#leaveIsDue()) this.#push("confChange", noData);
@@ -549,7 +549,7 @@ export class Raft {
   }
 
   /** Forwards reads and proposals to the leader (§6.2). */
-  #gatherRequests(): void {
+  #forwardRequests(): void {
     if (this.#leader === noMember) return;
     if (this.#readForwardWanted) {
       this.#readForwardWanted = false;
@@ -704,7 +704,7 @@ export class Raft {
    * Leader stickiness (§4.2.3, §6.4.1). The leader, and a member that has heard from it within the minimum election
    * timeout, ignore vote requests of any term. A leadership transfer is exempt.
    */
-  #supportsLeader(message: Of<"requestVote"> | Of<"requestPreVote">): boolean {
+  #supportsLeader(message: MessageOf<"requestVote"> | MessageOf<"requestPreVote">): boolean {
     if (message.transfer) return false;
     return this.#role === "leader" || this.#sinceLeader < this.#config.electionTicks;
   }
@@ -773,9 +773,9 @@ export class Raft {
    * Responds to a recovery query (§3.8). The response is only informational, so it is sent even during this member's
    * own recovery, and does not wait for the disk.
    */
-  #onRecoveryQuery({ from, context }: Of<"recovery">): void {
+  #onRecoveryQuery({ from, context }: MessageOf<"recovery">): void {
     const progress = this.#progress.get(from);
-    progress?.heard();
+    progress?.recordActivity();
     const match = progress?.match ?? 0;
     const { lastIndex, lastTerm } = this.log;
     this.#send(from, {
@@ -802,26 +802,26 @@ export class Raft {
   }
 
   /** Records a recovery response, or stops this member if the response proves that it lost data (§3.8). */
-  #onRecoveryResponse(message: Of<"recoveryResponse">): void {
+  #onRecoveryResponse(message: MessageOf<"recoveryResponse">): void {
     if (this.#recovery.isOver || message.context !== this.#recovery.context) return;
     if (!message.pair && provesLostWrites(message, this)) {
-      this.#forget();
+      this.#stopAfterDataLoss();
       return;
     }
-    this.#recovery.heard(message, this.#now);
+    this.#recovery.recordResponse(message, this.#now);
     // Do not take the commit index from a witness. The leader may not know yet that the witness's last acknowledged
     // entry is committed, so applying that entry here could make the leader's reads stale (§6.4).
     if (votersOf(this.#conf).includes(message.from) && !this.#isWitness(message.from)) this.#learnCommit(message);
-    this.#considerRecovery();
+    this.#maybeFinishRecovery();
   }
 
   /** Completes recovery once enough members have responded (§3.8), and processes the messages held meanwhile. */
-  #considerRecovery(): void {
+  #maybeFinishRecovery(): void {
     // The voters are unknown until committed membership changes are applied.
     if (this.#recovery.isOver || this.log.hasConfChange(this.log.applied, this.log.commit)) return;
-    if (!this.#recovery.end(this.#otherVoters(), this.#now)) return;
+    if (!this.#recovery.tryFinish(this.#otherVoters(), this.#now)) return;
     if (this.#recovery.term > this.#term) this.#becomeFollower(this.#recovery.term, noMember);
-    if (this.#vote === noMember) this.#spentTerm = this.#term;
+    if (this.#vote === noMember) this.#noVoteTerm = this.#term;
     for (const message of this.#recovery.takeHeld()) this.step(message);
   }
 
@@ -916,28 +916,28 @@ export class Raft {
   }
 
   /** Grants at most one vote per term (§3.4), and only to a candidate with an up-to-date log (§3.6.1). */
-  #onVoteRequest(message: Of<"requestVote"> | Of<"requestPreVote">): void {
-    const pre = message.type === "requestPreVote";
+  #onVoteRequest(message: MessageOf<"requestVote"> | MessageOf<"requestPreVote">): void {
+    const isPreVote = message.type === "requestPreVote";
     const mayVote =
       this.#vote === message.from ||
-      (this.#vote === noMember && this.#leader === noMember && this.#term !== this.#spentTerm) ||
-      (pre && message.term > this.#term);
+      (this.#vote === noMember && this.#leader === noMember && this.#term !== this.#noVoteTerm) ||
+      (isPreVote && message.term > this.#term);
     const { lastIndex, lastTerm } = message;
     const isLongEnough =
       this.log.isUpToDate(lastIndex, lastTerm) && this.#recovery.allows(lastTerm, lastIndex, this.#now);
     const grant = mayVote && isLongEnough;
-    if (grant && !pre) {
+    if (grant && !isPreVote) {
       this.#electionElapsed = 0;
       if (this.#vote !== message.from) this.#hardStateDirty = true;
       this.#vote = message.from;
     }
     this.#messagesAfterAppend.push({
-      type: pre ? "requestPreVoteResponse" : "requestVoteResponse",
+      type: isPreVote ? "requestPreVoteResponse" : "requestVoteResponse",
       from: this.id,
       to: message.from,
       // A pre-candidate ignores messages from terms older than its own. So send a rejection in at least its term, to
       // let it learn the commit index.
-      term: grant ? message.term : Math.max(this.#term, message.term - (pre ? 1 : 0)),
+      term: grant ? message.term : Math.max(this.#term, message.term - (isPreVote ? 1 : 0)),
       reject: !grant,
       ...this.#commitPoint(),
     });
@@ -962,9 +962,9 @@ export class Raft {
   }
 
   /** Counts a vote or pre-vote, and acts on the result once it is decided (§3.4, §9.6). */
-  #onVoteResponse(message: Of<"requestVoteResponse"> | Of<"requestPreVoteResponse">): void {
-    const wanted = message.type === "requestVoteResponse" ? "candidate" : "preCandidate";
-    if (this.#role !== wanted || this.#votes.has(message.from)) return;
+  #onVoteResponse(message: MessageOf<"requestVoteResponse"> | MessageOf<"requestPreVoteResponse">): void {
+    const expectedRole = message.type === "requestVoteResponse" ? "candidate" : "preCandidate";
+    if (this.#role !== expectedRole || this.#votes.has(message.from)) return;
     // Ignore a granted pre-vote from an earlier term.
     if (message.type === "requestPreVoteResponse" && !message.reject && message.term !== this.#term + 1) return;
     this.#votes.set(message.from, !message.reject);
@@ -986,7 +986,7 @@ export class Raft {
     // Assume that all members are in sync except the silent former leader, so that a brief delay does not involve the
     // witness.
     this.#progress.get(this.#silentLeader)?.markOutOfSync(this.log.lastIndex + 1);
-    this.#considerWitness();
+    this.#updateWitnessNeeded();
     this.#pingWitness();
     this.#uncommittedBytes = this.log.bytesBetween(this.log.commit, this.log.lastIndex);
     this.#push("normal", noData);
@@ -1069,7 +1069,7 @@ export class Raft {
     this.#send(to, { type: "appendEntries", prevIndex, prevTerm, entries, commit: this.log.commit });
     const last = prevIndex + entries.length;
     progress.sentCommit = Math.max(progress.sentCommit, Math.min(last, this.log.commit));
-    progress.sent(last, entries.length, bytes, this.#round);
+    progress.recordSend(last, entries.length, bytes, this.#round);
     return progress.state === "replicate" && entries.length > 0;
   }
 
@@ -1098,7 +1098,7 @@ export class Raft {
   }
 
   /** Runs the follower's consistency check, then appends the leader's entries (§3.5). */
-  #onAppend(message: Of<"appendEntries">): void {
+  #onAppend(message: MessageOf<"appendEntries">): void {
     const { prevIndex, prevTerm, entries, from } = message;
     if (this.#conf.voters.length === 0) {
       // A member with no configuration needs a snapshot first, because each membership change builds on the previous
@@ -1119,7 +1119,7 @@ export class Raft {
     }
     if (this.log.term(prevIndex) !== prevTerm) {
       if (prevIndex <= this.#reportedMatch) {
-        this.#forget();
+        this.#stopAfterDataLoss();
         return;
       }
       // Hint at the last index where the logs may match, skipping entire terms.
@@ -1156,9 +1156,9 @@ export class Raft {
   }
 
   /** Handles a heartbeat from the leader, and acknowledges it if it belongs to a round (§3.4, §6.4). */
-  #onHeartbeat(message: Of<"heartbeat">): void {
+  #onHeartbeat(message: MessageOf<"heartbeat">): void {
     if (message.lease) this.#leaderLeases = true;
-    this.#learnHeld(message);
+    this.#onHeartbeatCommit(message);
     if (message.context === 0 || this.#hasForgotten) return;
     const response: Body = { type: "heartbeatResponse", context: message.context };
     // The response vouches only for the term. If the term is already durable, the response need not wait for a slow
@@ -1174,15 +1174,15 @@ export class Raft {
    * Entries written before startup are committed only if they are known to match the leader's log: the entry is from
    * this term, or an append has verified it.
    */
-  #learnHeld({ commit, from }: Of<"heartbeat">): void {
+  #onHeartbeatCommit({ commit, from }: MessageOf<"heartbeat">): void {
     if (!this.#recovery.isResending(from)) this.#reportedMatch = Math.max(this.#reportedMatch, commit);
-    if (this.#reportedMatch > this.log.lastIndex) this.#forget();
+    if (this.#reportedMatch > this.log.lastIndex) this.#stopAfterDataLoss();
     else if (commit <= this.#verifiedIndex || this.log.term(commit) === this.#term)
       this.log.commit = Math.max(this.log.commit, commit);
   }
 
   /** Silences a member that has lost persistent state (§3.8), and drops its queued messages. */
-  #forget(): void {
+  #stopAfterDataLoss(): void {
     this.#hasForgotten = true;
     this.#messages = [];
     this.#messagesAfterAppend = [];
@@ -1192,7 +1192,7 @@ export class Raft {
    * Handles a snapshot (§5, figure 5.3). If its last entry is already committed, the snapshot is ignored. If the log
    * contains that entry, only the commit index advances. Otherwise the snapshot replaces the log.
    */
-  #onSnapshot(message: Of<"installSnapshot">): void {
+  #onSnapshot(message: MessageOf<"installSnapshot">): void {
     const { snapshot, from } = message;
     if (snapshot.index <= this.log.commit) {
       this.#acknowledge(from, this.log.commit);
@@ -1210,10 +1210,10 @@ export class Raft {
   }
 
   /** Handles an append response from a follower or a witness (§3.5). */
-  #onAppendResponse(message: Of<"appendEntriesResponse">): void {
+  #onAppendResponse(message: MessageOf<"appendEntriesResponse">): void {
     const progress = this.#progress.get(message.from);
     if (progress === undefined) return;
-    progress.heard();
+    progress.recordActivity();
     if (!message.reject && message.index > this.log.lastIndex)
       throw new Error(
         `Member ${message.from} holds entry ${message.index} of term ${this.#term}, but the log of its leader ${this.id} ends at ${this.log.lastIndex}: the leader's log was lost`,
@@ -1254,7 +1254,7 @@ export class Raft {
   // The witness (witness.ts)
 
   /** Decides whether commits need the witness (§3.5). */
-  #considerWitness(): void {
+  #updateWitnessNeeded(): void {
     const needed = needsWitness(this.#conf, (id) => this.#progress.get(id)?.inSync === true);
     if (needed && !this.#witnessNeeded) {
       this.#replicateWanted = true;
@@ -1290,7 +1290,7 @@ export class Raft {
     });
     if (index <= this.log.commit || index <= progress.match || this.log.term(index) !== this.#term) return;
     // Only one mark is in flight. The next one covers the entries that arrive meanwhile.
-    progress.sent(index, 0, 0, this.#round);
+    progress.recordSend(index, 0, 0, this.#round);
     this.#send(id, { type: "witnessAppend", index });
   }
 
@@ -1314,7 +1314,7 @@ export class Raft {
   }
 
   /** Records a heartbeat response, and completes the reads that it confirms (§6.4). */
-  #onHeartbeatResponse(message: Of<"heartbeatResponse">): void {
+  #onHeartbeatResponse(message: MessageOf<"heartbeatResponse">): void {
     const progress = this.#progress.get(message.from);
     if (progress === undefined) return;
     progress.heartbeatAcked(message.context);
@@ -1348,10 +1348,11 @@ export class Raft {
   /** Responds to the reads whose heartbeat round a quorum has acknowledged (§6.4). */
   #confirmReads(): void {
     if (this.#reads.length === 0) return;
-    const alone = votersOf(this.#conf).length === 1;
-    const confirmed = alone ? Number.POSITIVE_INFINITY : this.#confirmedRound();
-    const open = this.#reads.findIndex(({ round }) => round > confirmed);
-    for (const read of this.#reads.splice(0, open < 0 ? this.#reads.length : open)) this.#respondToRead(read);
+    const isOnlyVoter = votersOf(this.#conf).length === 1;
+    const confirmed = isOnlyVoter ? Number.POSITIVE_INFINITY : this.#confirmedRound();
+    const firstUnconfirmed = this.#reads.findIndex(({ round }) => round > confirmed);
+    for (const read of this.#reads.splice(0, firstUnconfirmed < 0 ? this.#reads.length : firstUnconfirmed))
+      this.#respondToRead(read);
   }
 
   /**
@@ -1407,6 +1408,6 @@ function isRequest(message: Message): boolean {
   return message.type === "propose" || message.type === "readIndex";
 }
 
-function textOf({ voters, votersOutgoing, learners, learnersNext, witnesses, autoLeave }: ConfState): string {
+function confKey({ voters, votersOutgoing, learners, learnersNext, witnesses, autoLeave }: ConfState): string {
   return `${[voters, votersOutgoing, learners, learnersNext, witnesses].map((ids) => ids.join()).join(";")};${autoLeave}`;
 }

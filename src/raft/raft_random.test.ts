@@ -14,11 +14,11 @@ function seedRange(range: string | undefined): readonly [number, number] {
 }
 
 /** Calls the function once for each seed, and returns the mean result. */
-function tryAll(of: (seed: number) => number): number {
+function meanOverSeeds(runSeed: (seed: number) => number): number {
   let sum = 0;
   for (let seed = from; seed <= to; seed++) {
     try {
-      sum += of(seed);
+      sum += runSeed(seed);
     } catch (error) {
       throw new Error(`seed ${seed}: ${error instanceof Error ? error.message : error}`, { cause: error });
     }
@@ -28,12 +28,12 @@ function tryAll(of: (seed: number) => number): number {
 
 const steps = ({ lease }: { readonly lease?: boolean }) => (lease ? 6000 : 3000);
 const committed = (trial: Omit<Trial, "seed" | "steps">) =>
-  tryAll((seed) => runTrial({ ...trial, seed, steps: steps(trial) }).committed.length);
+  meanOverSeeds((seed) => runTrial({ ...trial, seed, steps: steps(trial) }).committed.length);
 
 /**
  * A fault mix in which messages and writes take as long as elections, so leaders are usually replaced in mid-operation.
  */
-const restless = {
+const leaderChurn = {
   slow: true,
   often: { deliver: 25, tick: 60, write: 30, crash: 2, restart: 4, cut: 0, hang: 0, propose: 3, read: 0 },
 };
@@ -59,8 +59,8 @@ describe("Under message loss, duplication, reordering, crashes, hung disks and p
   test(
     "agree and make progress despite constant leader changes",
     () => {
-      expect(committed({ members: 3, ...restless })).toBeGreaterThan(10);
-      expect(committed({ members: 2, witness: "register", ...restless })).toBeGreaterThan(5);
+      expect(committed({ members: 3, ...leaderChurn })).toBeGreaterThan(10);
+      expect(committed({ members: 2, witness: "register", ...leaderChurn })).toBeGreaterThan(5);
     },
     timeoutMs,
   );
@@ -119,7 +119,7 @@ describe("A healthy cluster", () => {
   for (const loss of cases)
     test(
       `survives the loss of any ${loss.lost} of ${loss.members}${loss.witness ? ` and a witness (${loss.witness})` : ""}: ${loss.how}`,
-      () => expect(tryAll((seed) => runLoss({ ...loss, seed }))).toBeLessThan(60),
+      () => expect(meanOverSeeds((seed) => runLoss({ ...loss, seed }))).toBeLessThan(60),
       timeoutMs,
     );
 });
@@ -136,14 +136,14 @@ describe("A cluster with one rolled-back disk", () => {
     for (const powerCut of [false, true])
       test(
         `loses nothing and makes progress: ${rollback.members}${rollback.witness ? ` and a witness (${rollback.witness})` : ""}${powerCut ? ", after a cluster-wide power cut" : ""}`,
-        () => expect(tryAll((seed) => runRollback({ ...rollback, powerCut, seed }))).toBeLessThan(60),
+        () => expect(meanOverSeeds((seed) => runRollback({ ...rollback, powerCut, seed }))).toBeLessThan(60),
         timeoutMs,
       );
 
   test("fails the checks if startup recovery is skipped", () => {
     const mutations = { skipsRecovery: true };
     for (const powerCut of [false, true])
-      expect(() => tryAll((seed) => runRollback({ members: 3, powerCut, seed, mutations }))).toThrow(
+      expect(() => meanOverSeeds((seed) => runRollback({ members: 3, powerCut, seed, mutations }))).toThrow(
         /log was lost|[Tt]wo leaders|applied before/,
       );
   });
@@ -154,17 +154,17 @@ describe("The invariant checks", () => {
   const crashing = {
     often: { deliver: 80, tick: 200, write: 40, crash: 6, restart: 12, cut: 1, heal: 3, hang: 0, read: 0 },
   };
-  const rivals = {
+  const competingCandidates = {
     slow: true,
     often: { deliver: 80, tick: 60, write: 40, crash: 0, cut: 3, propose: 8, read: 0, campaign: 5 },
   };
-  const parted = {
+  const longPartitions = {
     slow: true,
     often: { tick: 40, write: 120, crash: 0, cut: 1, heal: 0, read: 10, hang: 0, campaign: 0 },
   };
 
   /** Returns the error of the first seed that exposes the bug. */
-  const caught = (mutations: Mutations, trial: Omit<Trial, "seed" | "steps"> = { members: 3 }): string => {
+  const firstFailure = (mutations: Mutations, trial: Omit<Trial, "seed" | "steps"> = { members: 3 }): string => {
     for (let seed = 1; seed <= 500; seed++) {
       try {
         runTrial({ ...trial, seed, steps: steps(trial), mutations });
@@ -174,49 +174,55 @@ describe("The invariant checks", () => {
     }
     return "not caught";
   };
-  const diverges = /applied before|committed up to|log was lost/;
+  const divergencePattern = /applied before|committed up to|log was lost/;
 
   test("catch a leader that commits without a quorum", () => {
-    expect(caught({ commitsWithoutQuorum: true })).toMatch(/do not go on|applied before|committed up to|log was lost/);
+    expect(firstFailure({ commitsWithoutQuorum: true })).toMatch(
+      /do not go on|applied before|committed up to|log was lost/,
+    );
   }, 120_000);
 
   test("catch a member that votes twice in a term", () => {
-    expect(caught({ votesTwice: true })).toContain("Two leaders of term");
+    expect(firstFailure({ votesTwice: true })).toContain("Two leaders of term");
   }, 120_000);
 
   // Startup recovery usually hides a forgotten vote, so it is disabled here.
   test("catch a member that does not persist its vote", () => {
     const mutations = { forgetsVotes: true, skipsRecovery: true };
-    expect(caught(mutations, { members: 3, cuts: "member", ...crashing })).toContain("Two leaders of term");
+    expect(firstFailure(mutations, { members: 3, cuts: "member", ...crashing })).toContain("Two leaders of term");
   }, 120_000);
 
   test("catch a member that acknowledges entries without writing them", () => {
-    expect(caught({ skipsWrites: true })).toMatch(/applied before|applies|go on|Raft log|Two leaders|committed up to/);
-  }, 120_000);
-
-  test("catch a leader that commits an earlier term's entry by counting replicas", () => {
-    expect(caught({ commitsEarlierTerms: true }, { members: 3, cuts: "member", ...rivals })).toMatch(diverges);
-  }, 120_000);
-
-  test("catch a witness that forgets its last acknowledged entry", () => {
-    expect(caught({ witnessForgetsMark: true }, { members: 2, witness: "process" })).toMatch(diverges);
-  }, 120_000);
-
-  test("catch a lease that never expires", () => {
-    expect(caught({ leaseForEver: true }, { members: 3, lease: true })).toContain("was applied before it began");
-  }, 120_000);
-
-  test("catch voters that ignore the leader's lease", () => {
-    expect(caught({ votersIgnoreLease: true }, { members: 3, lease: true, cuts: "pair", ...parted })).toContain(
-      "was applied before it began",
+    expect(firstFailure({ skipsWrites: true })).toMatch(
+      /applied before|applies|go on|Raft log|Two leaders|committed up to/,
     );
   }, 120_000);
 
+  test("catch a leader that commits an earlier term's entry by counting replicas", () => {
+    expect(firstFailure({ commitsEarlierTerms: true }, { members: 3, cuts: "member", ...competingCandidates })).toMatch(
+      divergencePattern,
+    );
+  }, 120_000);
+
+  test("catch a witness that forgets its last acknowledged entry", () => {
+    expect(firstFailure({ witnessForgetsMark: true }, { members: 2, witness: "process" })).toMatch(divergencePattern);
+  }, 120_000);
+
+  test("catch a lease that never expires", () => {
+    expect(firstFailure({ leaseForEver: true }, { members: 3, lease: true })).toContain("was applied before it began");
+  }, 120_000);
+
+  test("catch voters that ignore the leader's lease", () => {
+    expect(
+      firstFailure({ votersIgnoreLease: true }, { members: 3, lease: true, cuts: "pair", ...longPartitions }),
+    ).toContain("was applied before it began");
+  }, 120_000);
+
   test("catch a member that applies entries out of order", () => {
-    expect(caught({ appliesOutOfOrder: true })).toMatch(/applies \d+ after/);
+    expect(firstFailure({ appliesOutOfOrder: true })).toMatch(/applies \d+ after/);
   }, 120_000);
 
   test("catch a leader that serves reads without a quorum", () => {
-    expect(caught({ readsWithoutQuorum: true })).toContain("was applied before it began");
+    expect(firstFailure({ readsWithoutQuorum: true })).toContain("was applied before it began");
   }, 120_000);
 });

@@ -76,11 +76,11 @@ const stepTypes = {
   remove: "remove",
 } as const;
 
-function parseChange(words: readonly string[]): ConfChange {
-  const [first = "", ...rest] = words;
+function parseChange(args: readonly string[]): ConfChange {
+  const [first = "", ...rest] = args;
   if (first === "leave") return { type: "leave" };
   const joint = first === "joint" || first === "explicit";
-  const pairs = joint ? rest : words;
+  const pairs = joint ? rest : args;
   const steps: ConfStep[] = [];
   for (let at = 0; at < pairs.length; at += 2) {
     const type = Object.entries(stepTypes).find(([name]) => name === pairs[at])?.[1];
@@ -122,56 +122,56 @@ class Script {
   }
 
   run(line: string): string[] {
-    const [command = "", ...words] = line.split(" ");
-    const id = BigInt(/^\d+$/.test(words[0] ?? "") ? (words[0] ?? "0") : "0");
-    const other = BigInt(/^\d+$/.test(words[1] ?? "") ? (words[1] ?? "0") : "0");
+    const [command = "", ...args] = line.split(" ");
+    const id = BigInt(/^\d+$/.test(args[0] ?? "") ? (args[0] ?? "0") : "0");
+    const other = BigInt(/^\d+$/.test(args[1] ?? "") ? (args[1] ?? "0") : "0");
     const cluster = this.#cluster;
     const raft = cluster.members.get(id)?.raft;
     switch (command) {
       case "cluster": {
         const conf = {
           ...noConf,
-          voters: listOf(words, "voters"),
-          learners: listOf(words, "learners"),
-          witnesses: listOf(words, "witnesses"),
+          voters: listOf(args, "voters"),
+          learners: listOf(args, "learners"),
+          witnesses: listOf(args, "witnesses"),
         };
-        const ids = [...conf.voters, ...conf.learners, ...listOf(words, "also")];
-        const reads = words.includes("reads=lease") ? "lease" : "readIndex";
-        const witnesses = listOf(words, "later-witness");
+        const ids = [...conf.voters, ...conf.learners, ...listOf(args, "also")];
+        const reads = args.includes("reads=lease") ? "lease" : "readIndex";
+        const witnesses = listOf(args, "later-witness");
         this.#cluster = new Cluster({ ids, conf, reads, witnesses, random: () => 0.5, mutations: this.#mutations });
         this.#cut.clear();
         return [];
       }
       case "campaign": {
-        let stands = true;
+        let hasCampaigned = true;
         cluster.act(id, (member) => {
-          stands = member.campaign();
+          hasCampaigned = member.campaign();
         });
-        return stands ? [] : ["may not stand"];
+        return hasCampaigned ? [] : ["may not stand"];
       }
       case "propose": {
         let result = "";
         cluster.act(id, (member) => {
-          for (const word of words.slice(1)) result = member.propose(new TextEncoder().encode(word));
+          for (const arg of args.slice(1)) result = member.propose(new TextEncoder().encode(arg));
         });
         return [result];
       }
       case "change": {
         let result = "";
         cluster.act(id, (member) => {
-          result = member.propose(encodeChange(parseChange(words.slice(1))), "confChange");
+          result = member.propose(encodeChange(parseChange(args.slice(1))), "confChange");
         });
         return [result];
       }
       case "tick":
-        for (let count = Number(words[1] ?? "1"); count > 0; count--) cluster.act(id, (member) => member.tick());
+        for (let count = Number(args[1] ?? "1"); count > 0; count--) cluster.act(id, (member) => member.tick());
         return [];
       case "transfer": {
-        let taken = true;
+        let isAccepted = true;
         cluster.act(id, (member) => {
-          taken = member.transferLeadership(other);
+          isAccepted = member.transferLeadership(other);
         });
-        return taken ? [] : ["refused"];
+        return isAccepted ? [] : ["refused"];
       }
       case "read":
         cluster.read(id);
@@ -186,7 +186,7 @@ class Script {
         return [raft?.snapshotWanted ? "yes" : "no"];
       case "forget": {
         // Compacts the in-memory log without taking a snapshot.
-        raft?.log.compactTo(Number(words[1]));
+        raft?.log.compactTo(Number(args[1]));
         return [];
       }
       case "snapshot-arrived":
@@ -215,22 +215,22 @@ class Script {
         cluster.hang(id, command === "hang");
         return [];
       case "cut":
-        this.#cut.add(words.join("-"));
+        this.#cut.add(args.join("-"));
         return [];
       case "heal":
         this.#cut.clear();
         return [];
       case "deliver":
       case "drop":
-        for (const message of cluster.network.splice(0, Number(words[0] ?? "1")))
+        for (const message of cluster.network.splice(0, Number(args[0] ?? "1")))
           if (command === "deliver") cluster.deliver(message);
         return [];
       case "messages":
         return cluster.network.map(describeMessage);
       case "settle": {
         const trace: string[] = [];
-        const verbose = words.includes("tell");
-        let left = words[0] === "first" ? Number(words[1]) : Number.POSITIVE_INFINITY;
+        const verbose = args.includes("tell");
+        let left = args[0] === "first" ? Number(args[1]) : Number.POSITIVE_INFINITY;
         cluster.settle((message) => {
           const lost = this.#isCut(message) || !cluster.isUp(message.to) || left <= 0;
           left--;
@@ -267,11 +267,8 @@ class Script {
   }
 }
 
-const listOf = (words: readonly string[], name: string): MemberId[] =>
-  (words.find((word) => word.startsWith(`${name}=`))?.slice(name.length + 1) ?? "")
-    .split(",")
-    .filter(Boolean)
-    .map(BigInt);
+const listOf = (args: readonly string[], name: string): MemberId[] =>
+  (args.find((arg) => arg.startsWith(`${name}=`))?.slice(name.length + 1) ?? "").split(",").filter(Boolean).map(BigInt);
 
 /** Runs a script and returns it with the actual output filled in. */
 function runScript(source: string, mutations: Mutations = {}): string {

@@ -1,5 +1,5 @@
 import { SeededRandom } from "../sim/random.ts";
-import { Cluster, type Durable, encodeChange, type Mutations } from "./cluster.test_support.ts";
+import { Cluster, type DiskState, encodeChange, type Mutations } from "./cluster.test_support.ts";
 import { isJoint } from "./quorum.ts";
 import type { ConfChange, ConfStep } from "./raft.ts";
 import { type ConfState, type MemberId, type Message, noConf } from "./types.ts";
@@ -29,7 +29,7 @@ export interface Trial {
 const bytes = (text: string) => new TextEncoder().encode(text);
 
 /** Makes seeded random choices. */
-export class Dice {
+export class RandomChoices {
   readonly #source: SeededRandom;
 
   constructor(seed: number) {
@@ -51,11 +51,11 @@ export class Dice {
 export class DriftingClocks {
   readonly #clocks: { readonly id: MemberId; readonly speed: number; time: number }[];
 
-  constructor(ids: readonly MemberId[], dice: Dice) {
+  constructor(ids: readonly MemberId[], dice: RandomChoices) {
     this.#clocks = ids.map((id) => ({ id, speed: 0.85 + 0.3 * dice.fraction(), time: dice.fraction() }));
   }
 
-  pass(cluster: Cluster): void {
+  advance(cluster: Cluster): void {
     for (const clock of this.#clocks) {
       clock.time += clock.speed;
       for (; clock.time >= 1; clock.time--) cluster.act(clock.id, (raft) => raft.tick());
@@ -63,7 +63,7 @@ export class DriftingClocks {
   }
 }
 
-function start({ members, witness, changes, lease, slow, mutations }: Trial, dice: Dice): Cluster {
+function start({ members, witness, changes, lease, slow, mutations }: Trial, dice: RandomChoices): Cluster {
   const data = Array.from({ length: members }, (_, at) => BigInt(at + 1));
   const witnesses = witness === undefined ? [] : [BigInt(members + 1)];
   const first = changes === undefined ? data : data.slice(0, 3);
@@ -83,8 +83,8 @@ function start({ members, witness, changes, lease, slow, mutations }: Trial, dic
 }
 
 /** The weight of each action. Fault rates vary by seed, because unusual mixes find rare bugs. */
-function actionWeights(trial: Trial, dice: Dice) {
-  const some = (weight: number) => weight * (dice.pick([0, 0.3, 1, 2]) ?? 1);
+function actionWeights(trial: Trial, dice: RandomChoices) {
+  const randomized = (weight: number) => weight * (dice.pick([0, 0.3, 1, 2]) ?? 1);
   return {
     // Lease runs need many events per tick, or the leases would expire before they are used.
     deliver: trial.lease ? 200 : 60,
@@ -92,16 +92,16 @@ function actionWeights(trial: Trial, dice: Dice) {
     write: trial.lease ? 60 : 20,
     propose: 6,
     read: trial.lease ? 15 : 3,
-    crash: some(0.5),
+    crash: randomized(0.5),
     restart: 1.5,
-    cut: some(1),
+    cut: randomized(1),
     heal: 0.5,
-    hang: some(0.2),
+    hang: randomized(0.2),
     unhang: 0.4,
-    compact: some(1),
-    transfer: some(0.2),
-    campaign: some(0.1),
-    unreachable: some(0.1),
+    compact: randomized(1),
+    transfer: randomized(0.2),
+    campaign: randomized(0.1),
+    unreachable: randomized(0.1),
     change: trial.changes === undefined ? 0 : 0.5,
   };
 }
@@ -112,7 +112,7 @@ type Action = keyof ReturnType<typeof actionWeights>;
  * Injects random faults while checking the invariants. Once the faults stop, all members must agree and make progress.
  */
 export function runTrial(trial: Trial): Cluster {
-  const dice = new Dice(trial.seed);
+  const dice = new RandomChoices(trial.seed);
   const cluster = start(trial, dice);
   const ids = [...cluster.members.keys(), ...cluster.witnesses.keys()];
   const clocks = new DriftingClocks([...cluster.members.keys()], dice);
@@ -127,7 +127,7 @@ export function runTrial(trial: Trial): Cluster {
     return "tick";
   };
   const loss = dice.pick([0, 0.05, 0.15]) ?? 0;
-  const doubling = dice.pick([0, 0.05]) ?? 0;
+  const duplicationRate = dice.pick([0, 0.05]) ?? 0;
   /** The directed links that drop all messages. */
   let cuts = new Set<string>();
   let proposal = 0;
@@ -138,11 +138,11 @@ export function runTrial(trial: Trial): Cluster {
       const { network } = cluster;
       const [message] = network.splice(Math.floor(dice.fraction() * Math.min(network.length, 8)), 1);
       if (message === undefined || cuts.has(`${message.from}-${message.to}`) || dice.chance(loss)) return;
-      if (dice.chance(doubling)) network.push(message);
+      if (dice.chance(duplicationRate)) network.push(message);
       cluster.deliver(message);
     },
     tick: (id) => {
-      if (trial.lease) clocks.pass(cluster);
+      if (trial.lease) clocks.advance(cluster);
       else cluster.act(id, (raft) => raft.tick());
     },
     write: (id) => cluster.completeWrite(id),
@@ -191,14 +191,14 @@ export function runTrial(trial: Trial): Cluster {
 type CutKind = "any" | "member" | "pair";
 
 /** Cuts random directed links, all links of one member, or both directions between two members. */
-function randomCuts(ids: readonly MemberId[], dice: Dice, wanted?: CutKind): Set<string> {
-  const one = dice.pick(ids);
+function randomCuts(ids: readonly MemberId[], dice: RandomChoices, requestedKind?: CutKind): Set<string> {
+  const firstId = dice.pick(ids);
   const other = dice.pick(ids);
-  const kind = wanted ?? dice.pick<CutKind>(["any", "member", "pair"]);
+  const kind = requestedKind ?? dice.pick<CutKind>(["any", "member", "pair"]);
   const cut = (from: MemberId, to: MemberId): boolean => {
     if (kind === "any") return dice.chance(0.25);
-    if (kind === "member") return from === one || to === one;
-    return (from === one && to === other) || (from === other && to === one);
+    if (kind === "member") return from === firstId || to === firstId;
+    return (from === firstId && to === other) || (from === other && to === firstId);
   };
   return new Set(ids.flatMap((from) => ids.filter((to) => cut(from, to)).map((to) => `${from}-${to}`)));
 }
@@ -228,10 +228,10 @@ function checkProgress(cluster: Cluster, ids: readonly MemberId[]): void {
     }
     if (goal > 0 && cluster.committed[goal] !== undefined && round > 120) {
       const conf = leader?.raft?.conf;
-      const behind = cluster.alive.filter(
+      const partitionCandidates = cluster.alive.filter(
         ({ id, appliedIndex }) => appliedIndex < goal && (conf?.voters.includes(id) || conf?.learners.includes(id)),
       );
-      if (behind.length === 0) return;
+      if (partitionCandidates.length === 0) return;
     }
   }
   throw new Error(`After the faults the members do not go on (goal ${goal}): ${describe(cluster)}`);
@@ -251,7 +251,7 @@ function describe(cluster: Cluster): string {
 }
 
 /** A random change that may be invalid, in which case it is rejected or has no effect. */
-function randomChange(conf: ConfState, cluster: Cluster, dice: Dice, joint: boolean): ConfChange {
+function randomChange(conf: ConfState, cluster: Cluster, dice: RandomChoices, joint: boolean): ConfChange {
   const step = (): ConfStep => {
     const id = dice.pick([...cluster.members.keys(), ...cluster.witnesses.keys()]) ?? 1n;
     if (cluster.witnesses.has(id)) return { type: conf.voters.includes(id) ? "remove" : "addWitness", id };
@@ -280,15 +280,15 @@ export interface Loss {
  * entries. Returns how many ticks that took.
  */
 export function runLoss({ seed, members, witness, lost, how }: Loss): number {
-  const dice = new Dice(seed);
+  const dice = new RandomChoices(seed);
   const cluster = start({ seed, members, steps: 0, ...(witness === undefined ? {} : { witness }) }, dice);
   const ids = [...cluster.members.keys(), ...cluster.witnesses.keys()];
   const clocks = new DriftingClocks([...cluster.members.keys()], dice);
-  const gone = new Set<MemberId>();
-  let parted: MemberId = 0n;
+  const lostIds = new Set<MemberId>();
+  let isolatedFrom: MemberId = 0n;
   const isLost = ({ from, to }: Message) => {
-    if (how === "cut") return gone.has(from) || gone.has(to);
-    return how === "part" && ((gone.has(from) && to === parted) || (gone.has(to) && from === parted));
+    if (how === "cut") return lostIds.has(from) || lostIds.has(to);
+    return how === "part" && ((lostIds.has(from) && to === isolatedFrom) || (lostIds.has(to) && from === isolatedFrom));
   };
   let proposal = 0;
   /** Runs pending work in random order. Many such steps fit in one tick. */
@@ -304,7 +304,7 @@ export function runLoss({ seed, members, witness, lost, how }: Loss): number {
   };
   const pass = (ticks: number) => {
     for (let tick = 0; tick < ticks; tick++) {
-      clocks.pass(cluster);
+      clocks.advance(cluster);
       work(60);
     }
   };
@@ -315,10 +315,10 @@ export function runLoss({ seed, members, witness, lost, how }: Loss): number {
   // In a healthy cluster, the witness must not be written to.
   if ([...cluster.witnesses.values()].some((it, at) => it.writes !== writes[at]))
     throw new Error(`The witness was written to without need: ${describe(cluster)}`);
-  if (how === "part") parted = cluster.leader?.id ?? 1n;
-  const candidates = how === "hang" ? [...cluster.members.keys()] : ids.filter((id) => id !== parted);
-  while (gone.size < lost) gone.add(dice.pick(candidates.filter((id) => !gone.has(id))) ?? 1n);
-  for (const id of gone) {
+  if (how === "part") isolatedFrom = cluster.leader?.id ?? 1n;
+  const candidates = how === "hang" ? [...cluster.members.keys()] : ids.filter((id) => id !== isolatedFrom);
+  while (lostIds.size < lost) lostIds.add(dice.pick(candidates.filter((id) => !lostIds.has(id))) ?? 1n);
+  for (const id of lostIds) {
     if (how === "crash") cluster.crash(id);
     else if (how === "hang") cluster.hang(id, true);
   }
@@ -328,7 +328,7 @@ export function runLoss({ seed, members, witness, lost, how }: Loss): number {
     // Require several new entries, so that those already in flight are not enough.
     if (cluster.committed.length > before + 5) return ticks;
   }
-  throw new Error(`Without ${[...gone]} (${how}) the others do not go on: ${describe(cluster)}`);
+  throw new Error(`Without ${[...lostIds]} (${how}) the others do not go on: ${describe(cluster)}`);
 }
 
 export interface Rollback {
@@ -346,14 +346,14 @@ export interface Rollback {
  * progress. Returns how many ticks that took.
  */
 export function runRollback({ seed, members, witness, powerCut, mutations }: Rollback): number {
-  const dice = new Dice(seed);
+  const dice = new RandomChoices(seed);
   const trial = { seed, members, steps: 0, ...(witness === undefined ? {} : { witness }) };
   const cluster = start({ ...trial, ...(mutations === undefined ? {} : { mutations }) }, dice);
   const ids = [...cluster.members.keys()];
   const all = [...ids, ...cluster.witnesses.keys()];
   const clocks = new DriftingClocks(ids, dice);
   let partitioned: MemberId = 0n;
-  const old = new Map<MemberId, Durable>();
+  const savedImages = new Map<MemberId, DiskState>();
   let proposal = 0;
   const work = (steps: number) => {
     for (let step = 0; step < steps; step++) {
@@ -368,30 +368,30 @@ export function runRollback({ seed, members, witness, powerCut, mutations }: Rol
   };
   const pass = (ticks: number) => {
     for (let tick = 0; tick < ticks; tick++) {
-      clocks.pass(cluster);
+      clocks.advance(cluster);
       work(60);
       // Do not save disk images from term 0, because a member restored to one looks like a new member (§3.4).
       for (const id of ids)
-        if (dice.chance(0.02) && cluster.image(id).hardState.term > 0) old.set(id, cluster.image(id));
+        if (dice.chance(0.02) && cluster.image(id).hardState.term > 0) savedImages.set(id, cluster.image(id));
     }
   };
-  const behind = witness === undefined ? ids : [];
+  const partitionCandidates = witness === undefined ? ids : [];
   pass(Math.floor(80 * dice.fraction()));
-  const back = (dice.chance(0.5) ? cluster.leader?.id : undefined) ?? dice.pick(ids) ?? 1n;
-  partitioned = dice.chance(0.7) ? (dice.pick(behind.filter((id) => id !== back)) ?? 0n) : 0n;
+  const rolledBackId = (dice.chance(0.5) ? cluster.leader?.id : undefined) ?? dice.pick(ids) ?? 1n;
+  partitioned = dice.chance(0.7) ? (dice.pick(partitionCandidates.filter((id) => id !== rolledBackId)) ?? 0n) : 0n;
   pass(Math.floor(40 * dice.fraction()));
   partitioned = 0n;
   work(Math.floor(20 * dice.fraction()));
-  for (const id of powerCut ? all : [back]) cluster.crash(id);
+  for (const id of powerCut ? all : [rolledBackId]) cluster.crash(id);
   if (powerCut) cluster.network = [];
-  cluster.rollBack(back, old.get(back) ?? cluster.image(back));
-  for (const id of powerCut ? all : [back]) cluster.restart(id);
+  cluster.rollBack(rolledBackId, savedImages.get(rolledBackId) ?? cluster.image(rolledBackId));
+  for (const id of powerCut ? all : [rolledBackId]) cluster.restart(id);
   const before = cluster.committed.length;
   for (let ticks = 1; ticks <= 300; ticks++) {
     pass(1);
     // A member that detects its data loss stops, and the others continue without it.
-    if (cluster.raft(back)?.hasForgotten === true) cluster.crash(back);
+    if (cluster.raft(rolledBackId)?.hasForgotten === true) cluster.crash(rolledBackId);
     if (cluster.committed.length > before + 5) return ticks;
   }
-  throw new Error(`After the disk of ${back} went back the members do not go on: ${describe(cluster)}`);
+  throw new Error(`After the disk of ${rolledBackId} went back the members do not go on: ${describe(cluster)}`);
 }

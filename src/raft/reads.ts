@@ -36,8 +36,8 @@ export class ForwardedReads {
 
   /** Queues a read, or requeues it if it was already sent (§6.4). */
   add(context: number): void {
-    const before = this.#reads.find((read) => read.context === context);
-    if (before !== undefined) before.sentAt = undefined;
+    const existing = this.#reads.find((read) => read.context === context);
+    if (existing !== undefined) existing.sentAt = undefined;
     else this.#reads.push({ context, number: this.#next++, sentAt: undefined });
   }
 

@@ -86,8 +86,8 @@ test("detects data loss if a peer reports an acknowledgement or candidacy that i
     respond(raft, 1n, proof);
     expect(raft.hasForgotten).toBe(true);
   }
-  const nothing: readonly Response[] = [{ match: 3, matchTerm: 1 }, { term: 2, match: 9, matchTerm: 2 }, { vote: 2n }];
-  for (const response of [...nothing, { term: 4, vote: 2n, pair: true }]) {
+  const harmless: readonly Response[] = [{ match: 3, matchTerm: 1 }, { term: 2, match: 9, matchTerm: 2 }, { vote: 2n }];
+  for (const response of [...harmless, { term: 4, vote: 2n, pair: true }]) {
     const raft = startMember();
     respond(raft, 1n, response);
     expect(raft.hasForgotten).toBe(false);

@@ -11,8 +11,8 @@ const logStart: LogPoint = { term: 0, index: 0 };
 /** The maximum number of messages held during recovery. Senders resend the ones that are dropped. */
 const maxHeldMessages = 64;
 
-/** Whether a log that ends at `end` is at least as up to date as one that ends at `point` (§3.6.1). */
-function reaches(end: LogPoint, point: LogPoint): boolean {
+/** Whether a log that ends at `tryFinish` is at least as up to date as one that ends at `point` (§3.6.1). */
+function isAtLeast(end: LogPoint, point: LogPoint): boolean {
   return end.term > point.term || (end.term === point.term && end.index >= point.index);
 }
 
@@ -26,8 +26,8 @@ export function provesLostWrites(
 ): boolean {
   if (term > member.term) return vote === member.id || match > 0;
   if (term < member.term || match === 0) return false;
-  const own = member.log.term(match);
-  return match > member.log.lastIndex || (own !== undefined && matchTerm > 0 && own !== matchTerm);
+  const localTerm = member.log.term(match);
+  return match > member.log.lastIndex || (localTerm !== undefined && matchTerm > 0 && localTerm !== matchTerm);
 }
 
 /**
@@ -89,22 +89,22 @@ export class Recovery {
   /**
    * Records a response (§3.8). A witness has no log, so it reports the last entry that it acknowledged (witness.ts).
    */
-  heard(response: Extract<Message, { readonly type: "recoveryResponse" }>, now: number): void {
+  recordResponse(response: Extract<Message, { readonly type: "recoveryResponse" }>, now: number): void {
     this.#firstMessageAt ??= now;
     this.#responded.add(response.from);
     if (response.pair) this.#resending.add(response.from);
     this.term = Math.max(this.term, response.term);
     const committed = { term: response.commitTerm, index: response.commit };
     const end = { term: response.lastTerm, index: response.lastIndex };
-    if (reaches(committed, this.#committed)) this.#committed = committed;
-    if (reaches(end, this.#longest)) this.#longest = end;
+    if (isAtLeast(committed, this.#committed)) this.#committed = committed;
+    if (isAtLeast(end, this.#longest)) this.#longest = end;
   }
 
   /**
    * Completes recovery if all voters have responded, or an election timeout has passed since the first message from any
    * member (§3.8). Returns true only from the call that completes it.
    */
-  end(others: readonly MemberId[], now: number): boolean {
+  tryFinish(others: readonly MemberId[], now: number): boolean {
     if (this.isOver) return false;
     const isLate = this.#firstMessageAt !== undefined && now - this.#firstMessageAt >= this.#electionTicks;
     if (!isLate && !others.every((id) => this.#responded.has(id))) return false;
@@ -120,7 +120,7 @@ export class Recovery {
    */
   allows(lastTerm: number, lastIndex: number, now: number): boolean {
     const end = { term: lastTerm, index: lastIndex };
-    if (!reaches(end, this.#committed)) return false;
-    return reaches(end, this.#longest) || now - (this.#overAt ?? now) >= 4 * this.#electionTicks;
+    if (!isAtLeast(end, this.#committed)) return false;
+    return isAtLeast(end, this.#longest) || now - (this.#overAt ?? now) >= 4 * this.#electionTicks;
   }
 }

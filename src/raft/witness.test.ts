@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { Dice } from "./random_runs.test_support.ts";
+import { RandomChoices } from "./random_runs.test_support.ts";
 import type { MemberId, Message } from "./types.ts";
 import { emptyWitnessRecord, stepWitness, stepWitnessOn, type WitnessRecord, type WitnessRegister } from "./witness.ts";
 
@@ -27,7 +27,7 @@ const heartbeat = (from: MemberId, term: number): Message => ({
 });
 
 /** Steps an empty witness through the messages. */
-function after(...messages: readonly Message[]) {
+function replay(...messages: readonly Message[]) {
   let record: WitnessRecord = emptyWitnessRecord;
   let reply: Message | undefined;
   for (const message of messages) ({ record, reply } = stepWitness(witness, record, message));
@@ -36,43 +36,43 @@ function after(...messages: readonly Message[]) {
 
 describe("A witness", () => {
   test("votes once per term, and repeats its vote to the same candidate", () => {
-    expect(after(vote(1n, 3, 0, 0))).toMatchObject({
+    expect(replay(vote(1n, 3, 0, 0))).toMatchObject({
       record: { term: 3, vote: 1n },
       reply: { reject: false, term: 3 },
     });
-    expect(after(vote(1n, 3, 0, 0), vote(2n, 3, 5, 50)).reply).toMatchObject({ reject: true, term: 3 });
-    expect(after(vote(1n, 3, 0, 0), vote(1n, 3, 0, 0)).reply).toMatchObject({ reject: false });
-    expect(after(vote(1n, 3, 0, 0), vote(2n, 2, 5, 50)).reply).toMatchObject({ reject: true, term: 3 });
+    expect(replay(vote(1n, 3, 0, 0), vote(2n, 3, 5, 50)).reply).toMatchObject({ reject: true, term: 3 });
+    expect(replay(vote(1n, 3, 0, 0), vote(1n, 3, 0, 0)).reply).toMatchObject({ reject: false });
+    expect(replay(vote(1n, 3, 0, 0), vote(2n, 2, 5, 50)).reply).toMatchObject({ reject: true, term: 3 });
   });
 
   test("votes only for a candidate that has its last acknowledged entry (the mark)", () => {
     const acknowledged = [vote(1n, 3, 0, 0), append(1n, 3, 8)];
-    expect(after(...acknowledged)).toMatchObject({
+    expect(replay(...acknowledged)).toMatchObject({
       record: { term: 3, lastTerm: 3, lastIndex: 8 },
       reply: { type: "appendEntriesResponse", reject: false, index: 8 },
     });
-    expect(after(...acknowledged, vote(2n, 4, 3, 7)).reply).toMatchObject({ reject: true, term: 4 });
-    expect(after(...acknowledged, vote(2n, 4, 2, 90)).reply).toMatchObject({ reject: true });
-    expect(after(...acknowledged, vote(2n, 4, 3, 8)).reply).toMatchObject({ reject: false });
-    expect(after(...acknowledged, vote(2n, 5, 4, 1)).reply).toMatchObject({ reject: false });
+    expect(replay(...acknowledged, vote(2n, 4, 3, 7)).reply).toMatchObject({ reject: true, term: 4 });
+    expect(replay(...acknowledged, vote(2n, 4, 2, 90)).reply).toMatchObject({ reject: true });
+    expect(replay(...acknowledged, vote(2n, 4, 3, 8)).reply).toMatchObject({ reject: false });
+    expect(replay(...acknowledged, vote(2n, 5, 4, 1)).reply).toMatchObject({ reject: false });
   });
 
   test("rejects stale leaders, and rival candidates in the current leader's term", () => {
-    expect(after(vote(1n, 4, 0, 0), append(2n, 3, 8))).toMatchObject({
+    expect(replay(vote(1n, 4, 0, 0), append(2n, 3, 8))).toMatchObject({
       record: { lastIndex: 0 },
       reply: { reject: true, term: 4 },
     });
-    expect(after(append(1n, 4, 8), vote(2n, 4, 4, 9)).reply).toMatchObject({ reject: true });
+    expect(replay(append(1n, 4, 8), vote(2n, 4, 4, 9)).reply).toMatchObject({ reject: true });
   });
 
   test("does not move its mark back for a reordered message", () => {
-    expect(after(append(1n, 3, 8), append(1n, 3, 5))).toMatchObject({ record: { lastIndex: 8 }, reply: { index: 8 } });
+    expect(replay(append(1n, 3, 8), append(1n, 3, 5))).toMatchObject({ record: { lastIndex: 8 }, reply: { index: 8 } });
     // A new leader's log may be shorter, because the entries that it replaces were never committed.
-    expect(after(append(1n, 3, 8), append(2n, 4, 6))).toMatchObject({ record: { lastTerm: 4, lastIndex: 6 } });
+    expect(replay(append(1n, 3, 8), append(2n, 4, 6))).toMatchObject({ record: { lastTerm: 4, lastIndex: 6 } });
   });
 
   test("does not change its record for a heartbeat, a pre-vote, a rejection or a duplicate", () => {
-    const { record } = after(vote(1n, 3, 0, 0), append(1n, 3, 8));
+    const { record } = replay(vote(1n, 3, 0, 0), append(1n, 3, 8));
     for (const message of [
       heartbeat(1n, 3),
       heartbeat(2n, 7),
@@ -92,8 +92,8 @@ describe("A witness", () => {
   });
 });
 
-type End = Pick<WitnessRecord, "lastTerm" | "lastIndex">;
-const reaches = (log: End, mark: End): boolean =>
+type LogPosition = Pick<WitnessRecord, "lastTerm" | "lastIndex">;
+const reaches = (log: LogPosition, mark: LogPosition): boolean =>
   log.lastTerm > mark.lastTerm || (log.lastTerm === mark.lastTerm && log.lastIndex >= mark.lastIndex);
 
 /**
@@ -104,13 +104,13 @@ class FlakyRegister implements WitnessRegister<number> {
   #version = 0;
   readonly history: WitnessRecord[] = [];
   readonly #waiting: (() => void)[] = [];
-  readonly #dice: Dice;
+  readonly #dice: RandomChoices;
 
-  constructor(dice: Dice) {
+  constructor(dice: RandomChoices) {
     this.#dice = dice;
   }
 
-  #turn(): Promise<void> {
+  #waitUntilResumed(): Promise<void> {
     return new Promise((resolve) => this.#waiting.push(resolve));
   }
 
@@ -123,12 +123,12 @@ class FlakyRegister implements WitnessRegister<number> {
   }
 
   async read() {
-    await this.#turn();
+    await this.#waitUntilResumed();
     return { record: this.record, version: this.#version };
   }
 
   async swap(expected: number, record: WitnessRecord): Promise<boolean> {
-    await this.#turn();
+    await this.#waitUntilResumed();
     if (expected !== this.#version) return false;
     this.record = record;
     this.#version++;
@@ -143,17 +143,17 @@ describe("A witness's register", () => {
     let votes = 0;
     let acknowledgements = 0;
     for (let seed = 1; seed <= 300; seed++) {
-      const dice = new Dice(seed);
+      const dice = new RandomChoices(seed);
       const register = new FlakyRegister(dice);
       const replies: { readonly message: Message; readonly reply: Message }[] = [];
-      let open = 0;
+      let inFlight = 0;
       const send = (message: Message) => {
-        open++;
+        inFlight++;
         stepWitnessOn(register, witness, message)
           .then((reply) => reply !== undefined && replies.push({ message, reply }))
           // A failure counts as a lost message.
           .catch(() => undefined)
-          .finally(() => open--);
+          .finally(() => inFlight--);
       };
       for (let count = 0; count < 30; count++) {
         // Two members access the register. Each term has one leader, which is chosen here by the term's parity.
@@ -163,7 +163,7 @@ describe("A witness's register", () => {
         if (dice.chance(0.5)) send(vote(from, term, Math.floor(dice.fraction() * term), index));
         else send(append(term % 2 === 0 ? 1n : 2n, term, index));
       }
-      while (open > 0) {
+      while (inFlight > 0) {
         register.resumeOne();
         await Promise.resolve();
         await Promise.resolve();

@@ -28,8 +28,8 @@ export function stepWitness(id: MemberId, record: WitnessRecord, message: Messag
   switch (message.type) {
     case "requestVote": {
       // Grant one vote per term (§3.4), and only to a candidate that has the marked entry (§3.6.1).
-      const free = message.term > record.term || (message.term === record.term && isFreeFor(record, message.from));
-      const grant = free && reachesMark(record, message);
+      const mayVote = message.term > record.term || (message.term === record.term && isFreeFor(record, message.from));
+      const grant = mayVote && reachesMark(record, message);
       const voted = { ...record, term: message.term, vote: message.from };
       return {
         // A rejection does not change the record, so it needs no write.
@@ -46,8 +46,8 @@ export function stepWitness(id: MemberId, record: WitnessRecord, message: Messag
     }
     case "requestPreVote": {
       // Report whether the vote would be granted, without changing the record (§9.6).
-      const free = message.term > record.term || (message.term === record.term && isFreeFor(record, message.from));
-      const grant = free && reachesMark(record, message);
+      const mayVote = message.term > record.term || (message.term === record.term && isFreeFor(record, message.from));
+      const grant = mayVote && reachesMark(record, message);
       return {
         record,
         reply: {
@@ -62,7 +62,7 @@ export function stepWitness(id: MemberId, record: WitnessRecord, message: Messag
       };
     }
     case "witnessAppend": {
-      if (message.term < record.term) return { record, reply: outdated(id, record, message) };
+      if (message.term < record.term) return { record, reply: staleTermRejection(id, record, message) };
       // Replication without a log (§3.5). The mark never moves back, even if messages are reordered.
       const advances = message.term > record.lastTerm || message.index > record.lastIndex;
       const next: WitnessRecord = {
@@ -88,7 +88,7 @@ export function stepWitness(id: MemberId, record: WitnessRecord, message: Messag
     case "heartbeat":
       // Confirm leadership unless the record has a later term (§6.4). The record does not change, so no write is
       // needed.
-      if (message.term < record.term) return { record, reply: outdated(id, record, message) };
+      if (message.term < record.term) return { record, reply: staleTermRejection(id, record, message) };
       if (message.context === 0) return { record, reply: undefined };
       return {
         record,
@@ -129,7 +129,7 @@ function reachesMark(record: WitnessRecord, log: { readonly lastTerm: number; re
 }
 
 /** Builds the rejection for a message from an earlier term (§3.3). */
-function outdated(id: MemberId, record: WitnessRecord, message: Message): Message {
+function staleTermRejection(id: MemberId, record: WitnessRecord, message: Message): Message {
   return {
     from: id,
     to: message.from,

@@ -11,16 +11,16 @@ import type { ConfState, Entry, MemberId } from "./types.ts";
  * the witness always took part, its mark could be ahead of the follower's log when the leader fails. The follower could
  * then not be elected, so a single failure would stop the cluster.
  */
-export function needsWitness(conf: ConfState, keepsUp: (id: MemberId) => boolean): boolean {
-  const lacks = (voters: readonly MemberId[]): boolean => {
+export function needsWitness(conf: ConfState, isInSync: (id: MemberId) => boolean): boolean {
+  const lacksQuorum = (voters: readonly MemberId[]): boolean => {
     if (!voters.some((id) => conf.witnesses.includes(id))) return false;
-    const able = voters.filter((id) => !conf.witnesses.includes(id) && keepsUp(id));
-    return able.length < majority(voters);
+    const inSyncVoters = voters.filter((id) => !conf.witnesses.includes(id) && isInSync(id));
+    return inSyncVoters.length < majority(voters);
   };
-  return conf.witnesses.length > 0 && (lacks(conf.voters) || lacks(conf.votersOutgoing));
+  return conf.witnesses.length > 0 && (lacksQuorum(conf.voters) || lacksQuorum(conf.votersOutgoing));
 }
 
-export interface Marking {
+export interface MarkInputs {
   readonly conf: ConfState;
   readonly log: RaftLog;
   /** The index of the newest membership change. */
@@ -38,7 +38,7 @@ export interface Marking {
  * the only member in both the old and the new majority (§4.1), and the removed member could have the only copy of the
  * data.
  */
-export function markable({ conf: current, log, pendingConfIndex, match, confAfter }: Marking): number {
+export function markable({ conf: current, log, pendingConfIndex, match, confAfter }: MarkInputs): number {
   let index = quorumValue(current, (id) => (current.witnesses.includes(id) ? Number.POSITIVE_INFINITY : match(id)));
   if (pendingConfIndex <= log.applied) return index;
   const changes: Entry[] = [];
@@ -47,8 +47,8 @@ export function markable({ conf: current, log, pendingConfIndex, match, confAfte
     if (entry?.type !== "confChange") continue;
     changes.push(entry);
     const conf = confAfter(changes);
-    const held = Math.max(...votersOf(conf).map((id) => (conf.witnesses.includes(id) ? 0 : match(id))));
-    index = held < at ? at - 1 : Math.min(index, held);
+    const highestDataMatch = Math.max(...votersOf(conf).map((id) => (conf.witnesses.includes(id) ? 0 : match(id))));
+    index = highestDataMatch < at ? at - 1 : Math.min(index, highestDataMatch);
   }
   return index;
 }

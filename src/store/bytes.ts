@@ -60,12 +60,12 @@ export class ByteWriter {
   varint(value: number): void {
     if (!Number.isSafeInteger(value) || value < 0) throw new RangeError(`${value} is not a non-negative safe integer`);
     this.#reserve(8);
-    let rest = value;
-    while (rest >= 0x80) {
-      this.#bytes[this.length++] = (rest % 0x80) | 0x80;
-      rest = rest < 0x8000_0000 ? rest >>> 7 : Math.floor(rest / 0x80);
+    let remaining = value;
+    while (remaining >= 0x80) {
+      this.#bytes[this.length++] = (remaining % 0x80) | 0x80;
+      remaining = remaining < 0x8000_0000 ? remaining >>> 7 : Math.floor(remaining / 0x80);
     }
-    this.#bytes[this.length++] = rest;
+    this.#bytes[this.length++] = remaining;
   }
 
   raw(bytes: Uint8Array): void {

@@ -45,11 +45,11 @@ test("a watch at the compaction revision gets both a put and a delete from that 
   const subject = await storeOn(new SimulatedDisk({ random: new SeededRandom(7) }), "/data", () => {});
   let { store } = subject;
   const key = new TextEncoder().encode("a");
-  const of = (...success: Operation[]): TxnRequest => ({ compare: [], success, failure: [] });
+  const txnOf = (...success: Operation[]): TxnRequest => ({ compare: [], success, failure: [] });
   const put: Operation = { type: "put", key, value: key };
-  const nested = (operation: Operation): Operation => ({ type: "txn", request: of(operation) });
-  await store.txn(of(put));
-  await store.txn(of(nested(put), nested({ type: "deleteRange", key })));
+  const nested = (operation: Operation): Operation => ({ type: "txn", request: txnOf(operation) });
+  await store.txn(txnOf(put));
+  await store.txn(txnOf(nested(put), nested({ type: "deleteRange", key })));
   await store.compact(3);
   const firstEvents = () =>
     new Promise<string[]>((resolve, reject) => {
@@ -63,10 +63,10 @@ test("a watch at the compaction revision gets both a put and a delete from that 
   if (subject.reopen === undefined) throw new Error("It cannot be opened again");
   store = await subject.reopen();
   expect(await firstEvents()).toEqual(["3 put", "3 delete"]);
-  await store.txn(of(put));
-  await store.txn(of({ type: "deleteRange", key }));
+  await store.txn(txnOf(put));
+  await store.txn(txnOf({ type: "deleteRange", key }));
   await store.compact(5);
-  await store.txn(of({ type: "put", key: new TextEncoder().encode("b"), value: key }));
+  await store.txn(txnOf({ type: "put", key: new TextEncoder().encode("b"), value: key }));
   await store.compact(6);
   // The deleted key's versions have been freed.
   expect(store.status().bytesInUse).toBeLessThan(before.bytesInUse);

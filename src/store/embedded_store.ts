@@ -123,18 +123,18 @@ export async function startEmbeddedStore(
     return await startFromDisk(options);
   } catch (error) {
     if (!(error instanceof StoreError && error.code === "Corrupt") || options.cluster === undefined) throw error;
-    const known = await readMembersFile(disk, directory);
-    const others = known?.members.filter(({ publicKey }) => publicKey !== options.cluster?.publicKey) ?? [];
-    if (known === undefined || others.length === 0) throw error;
+    const membersFile = await readMembersFile(disk, directory);
+    const others = membersFile?.members.filter(({ publicKey }) => publicKey !== options.cluster?.publicKey) ?? [];
+    if (membersFile === undefined || others.length === 0) throw error;
     options.log.error("the store is damaged; fetching its data from the other members", {
       error: describeError(error),
     });
-    const slot = await requestMemberSlot(known, options.cluster, options);
-    const aside = await replaceStore(disk, directory, async (target) => {
+    const slot = await requestMemberSlot(membersFile, options.cluster, options);
+    const preservedDirectory = await replaceStore(disk, directory, async (target) => {
       await createInitialSnapshot({ ...options, directory: target, slot });
       await writeMembersFile(disk, target, slot);
     });
-    options.log.warn("the damaged files were kept for inspection", { aside });
+    options.log.warn("the damaged files were kept for inspection", { aside: preservedDirectory });
     return startFromDisk({ ...options, slot });
   }
 }
@@ -368,9 +368,9 @@ class EmbeddedStore implements ClusterStore {
       throw new StoreError("InvalidArgument", `Invalid lease TTL ${ttlSeconds} s: must be from 1 to 9000000000`);
     if (id < 0n || id > 0x7fff_ffff_ffff_ffffn)
       throw new StoreError("InvalidArgument", `Invalid lease ID ${id}: must be a positive 63-bit integer`);
-    const chosen = id === 0n ? randomId(this.#options.random) : id;
-    await this.#replica.propose({ type: "leaseGrant", id: chosen, ttlSeconds });
-    return { id: chosen, ttlSeconds };
+    const leaseId = id === 0n ? randomId(this.#options.random) : id;
+    await this.#replica.propose({ type: "leaseGrant", id: leaseId, ttlSeconds });
+    return { id: leaseId, ttlSeconds };
   }
 
   async leaseRevoke(id: bigint): Promise<void> {
@@ -472,12 +472,12 @@ class EmbeddedStore implements ClusterStore {
     const { state } = this.#replica;
     switch (call.type) {
       case "leaseKeepAlive": {
-        if (!(await this.#stillLeads())) return { type: "notLeader" };
+        if (!(await this.#confirmLeadership())) return { type: "notLeader" };
         const ttlSeconds = await state.leases.keepAlive(call.id);
         return { type: "lease", grantedSeconds: ttlSeconds, remainingSeconds: ttlSeconds, keys: [] };
       }
       case "leaseTimeToLive": {
-        if (!(await this.#stillLeads())) return { type: "notLeader" };
+        if (!(await this.#confirmLeadership())) return { type: "notLeader" };
         const lease = state.leases.timeToLive(call.id);
         return { type: "lease", ...lease, keys: lease.keys.map(keyBytes) };
       }
@@ -494,7 +494,7 @@ class EmbeddedStore implements ClusterStore {
    * Confirms that no other leader was elected before this call, so that this member's clock is authoritative for
    * leases. A read barrier alone does not prove that, because another leader may have served it.
    */
-  async #stillLeads(): Promise<boolean> {
+  async #confirmLeadership(): Promise<boolean> {
     const { raft } = this.#replica;
     const { term } = raft;
     await this.#replica.readBarrier();

@@ -96,7 +96,7 @@ const toOperation = (from: Step): Operation =>
  * Converts a model state to the rows that a range should return, sorted by key. String order differs from byte order
  * only beyond U+FFFF, which these keys do not use.
  */
-const expected = (state: State) =>
+const expectedRows = (state: State) =>
   [...state].sort(([a], [b]) => (a < b ? -1 : 1)).map(([name, e]) => [name, e.value, e.create, e.mod, e.version]);
 
 describe("Keys, transactions, compaction and watches", () => {
@@ -117,14 +117,16 @@ describe("Keys, transactions, compaction and watches", () => {
           });
         let store: Store = await open();
         const model = new Model();
-        const seen: string[] = [];
+        const watchedEvents: string[] = [];
         const watchFrom = (startRevision: number) =>
           store.watch(
             { key: Uint8Array.of(0), end: Uint8Array.of(0), startRevision },
             {
               events: (revision, events) => {
                 for (const { type, kv } of events)
-                  seen.push(`${revision} ${type} ${text(kv.key)}${type === "put" ? `=${text(kv.value)}` : ""}`);
+                  watchedEvents.push(
+                    `${revision} ${type} ${text(kv.key)}${type === "put" ? `=${text(kv.value)}` : ""}`,
+                  );
               },
               ended: () => {},
             },
@@ -146,12 +148,12 @@ describe("Keys, transactions, compaction and watches", () => {
             if (!rejected) model.compacted = to;
           } else if (next.type === "txn") {
             const names = next.steps.flatMap((s) => (s.type === "put" ? [s.key] : []));
-            const clash =
+            const hasDuplicateKey =
               new Set(names).size < names.length ||
               next.steps.some((s) => s.type === "delete" && names.some((name) => name >= s.from && name < s.to));
             const guard = next.guard;
             const operand = guard === null ? 0 : (model.now().get(guard.key)?.mod ?? 0) - guard.back;
-            const holds = guard === null || guard.back === 0;
+            const guardPasses = guard === null || guard.back === 0;
             if (operand < 0) continue;
             const result = await store
               .txn({
@@ -161,11 +163,11 @@ describe("Keys, transactions, compaction and watches", () => {
               })
               .catch((error: StoreError) => error);
             if (result instanceof Error) {
-              expect([result.code, clash]).toEqual(["DuplicateKey", true]);
+              expect([result.code, hasDuplicateKey]).toEqual(["DuplicateKey", true]);
               continue;
             }
-            expect([result.succeeded, clash]).toEqual([holds, false]);
-            if (holds) model.change(next.steps);
+            expect([result.succeeded, hasDuplicateKey]).toEqual([guardPasses, false]);
+            if (guardPasses) model.change(next.steps);
             expect(result.revision).toBe(model.revision);
           } else {
             const revision = Math.max(1, model.revision - next.back);
@@ -177,7 +179,7 @@ describe("Keys, transactions, compaction and watches", () => {
               continue;
             }
             expect(revision).toBeGreaterThanOrEqual(model.compacted);
-            const all = expected(model.states[revision] ?? new Map());
+            const all = expectedRows(model.states[revision] ?? new Map());
             const limited = next.limit > 0 ? all.slice(0, next.limit) : all;
             expect(result.count).toBe(all.length);
             expect(result.more).toBe(limited.length < all.length);
@@ -186,7 +188,7 @@ describe("Keys, transactions, compaction and watches", () => {
             ).toEqual(limited);
           }
         }
-        expect(seen).toEqual(model.events);
+        expect(watchedEvents).toEqual(model.events);
         await store.close();
       }),
       { numRuns: 150 },

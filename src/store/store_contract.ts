@@ -41,7 +41,7 @@ const txn = (success: Operation[], more: Partial<TxnRequest> = {}): TxnRequest =
   failure: [],
   ...more,
 });
-const brief = (kv: KeyValue) => `${text(kv.key)}=${text(kv.value)}`;
+const formatKv = (kv: KeyValue) => `${text(kv.key)}=${text(kv.value)}`;
 
 async function rejection(promise: Promise<unknown>): Promise<StoreError> {
   try {
@@ -76,13 +76,13 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
 
     const write = async (key: string, value: string) => (await store.txn(txn([put(key, value)]))).revision;
     const get = async (key: string, revision = 0) => (await store.range({ key: bytes(key), revision })).kvs[0];
-    const list = async (request = {}) => (await store.range({ ...everything, ...request })).kvs.map(brief);
+    const list = async (request = {}) => (await store.range({ ...everything, ...request })).kvs.map(formatKv);
 
     /** Collects a watch's events. `until` waits for a condition on them. */
     const watcher = (request: Partial<WatchRequest> = {}, range: KeyRange = everything) => {
-      const seen: string[] = [];
+      const received: string[] = [];
       const batches: { revision: number; events: readonly WatchEvent[] }[] = [];
-      const ends: StoreError[] = [];
+      const endReasons: StoreError[] = [];
       const progress: number[] = [];
       let wake = () => {};
       const watch = store.watch(
@@ -91,7 +91,9 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
           events: (revision, events) => {
             batches.push({ revision, events });
             for (const event of events)
-              seen.push(`${revision} ${event.type} ${event.type === "put" ? brief(event.kv) : text(event.kv.key)}`);
+              received.push(
+                `${revision} ${event.type} ${event.type === "put" ? formatKv(event.kv) : text(event.kv.key)}`,
+              );
             wake();
           },
           progress: (revision) => {
@@ -99,7 +101,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
             wake();
           },
           ended: (reason) => {
-            ends.push(reason);
+            endReasons.push(reason);
             wake();
           },
         },
@@ -111,7 +113,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
           });
       };
       const { cancel, requestProgress } = watch;
-      return { seen, batches, ends, progress, cancel, requestProgress, until };
+      return { seen: received, batches, ends: endReasons, progress, cancel, requestProgress, until };
     };
 
     test("a fresh store is at revision 1 and empty", async () => {
@@ -124,14 +126,14 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect(await write("a", "1")).toBe(2);
       expect(await write("a", "2")).toBe(3);
       const kv = await get("a");
-      expect(kv && brief(kv)).toBe("a=2");
+      expect(kv && formatKv(kv)).toBe("a=2");
       expect([kv?.createRevision, kv?.modRevision, kv?.version, kv?.lease]).toEqual([2, 3, 2, 0n]);
     });
 
     test("a deleted key starts again at version 1", async () => {
       await write("a", "1");
-      const gone = await store.txn(txn([remove("a")]));
-      expect(gone.results).toMatchObject([{ type: "deleteRange", deleted: 1 }]);
+      const deletion = await store.txn(txn([remove("a")]));
+      expect(deletion.results).toMatchObject([{ type: "deleteRange", deleted: 1 }]);
       expect(await get("a")).toBeUndefined();
       await write("a", "2");
       const kv = await get("a");
@@ -155,23 +157,23 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
     test("a range includes its start but not its end", async () => {
       for (const key of ["a", "b", "c"]) await write(key, key);
       const between = async (from: string, to: string) =>
-        (await store.range({ key: bytes(from), end: bytes(to) })).kvs.map(brief);
+        (await store.range({ key: bytes(from), end: bytes(to) })).kvs.map(formatKv);
       expect(await between("a", "c")).toEqual(["a=a", "b=b"]);
       expect(await between("b", "b")).toEqual([]);
       expect(await between("c", "a")).toEqual([]);
-      expect((await store.range({ key: bytes("b"), end: Uint8Array.of(0) })).kvs.map(brief)).toEqual(["b=b", "c=c"]);
+      expect((await store.range({ key: bytes("b"), end: Uint8Array.of(0) })).kvs.map(formatKv)).toEqual(["b=b", "c=c"]);
     });
 
     test("limit bounds the results, and count is the total", async () => {
       for (const key of ["a", "b", "c"]) await write(key, key);
       const two = await store.range({ ...everything, limit: 2 });
-      expect([two.kvs.map(brief), two.count, two.more]).toEqual([["a=a", "b=b"], 3, true]);
+      expect([two.kvs.map(formatKv), two.count, two.more]).toEqual([["a=a", "b=b"], 3, true]);
       const three = await store.range({ ...everything, limit: 3 });
       expect([three.kvs.length, three.count, three.more]).toEqual([3, 3, false]);
       const counted = await store.range({ ...everything, countOnly: true });
       expect([counted.kvs.length, counted.count]).toEqual([0, 3]);
       const keys = await store.range({ ...everything, keysOnly: true });
-      expect(keys.kvs.map(brief)).toEqual(["a=", "b=", "c="]);
+      expect(keys.kvs.map(formatKv)).toEqual(["a=", "b=", "c="]);
     });
 
     test("results are sorted by key, version, revisions or value, and filtered by revisions", async () => {
@@ -179,13 +181,16 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       await write("b", "y");
       await write("c", "x");
       await write("a", "w");
-      const by = (sortBy: "key" | "version" | "create" | "mod" | "value", order: "ascend" | "descend", limit = 0) =>
-        list({ sort: { by: sortBy, order }, limit });
-      expect(await by("key", "descend")).toEqual(["c=x", "b=y", "a=w"]);
-      expect(await by("value", "ascend")).toEqual(["a=w", "c=x", "b=y"]);
-      expect(await by("mod", "ascend")).toEqual(["b=y", "c=x", "a=w"]);
-      expect(await by("create", "descend")).toEqual(["c=x", "b=y", "a=w"]);
-      expect(await by("version", "descend", 1)).toEqual(["a=w"]);
+      const sortedBy = (
+        sortBy: "key" | "version" | "create" | "mod" | "value",
+        order: "ascend" | "descend",
+        limit = 0,
+      ) => list({ sort: { by: sortBy, order }, limit });
+      expect(await sortedBy("key", "descend")).toEqual(["c=x", "b=y", "a=w"]);
+      expect(await sortedBy("value", "ascend")).toEqual(["a=w", "c=x", "b=y"]);
+      expect(await sortedBy("mod", "ascend")).toEqual(["b=y", "c=x", "a=w"]);
+      expect(await sortedBy("create", "descend")).toEqual(["c=x", "b=y", "a=w"]);
+      expect(await sortedBy("version", "descend", 1)).toEqual(["a=w"]);
       expect(await list({ minModRevision: 4 })).toEqual(["a=w", "c=x"]);
       expect(await list({ maxModRevision: 4 })).toEqual(["b=y", "c=x"]);
       expect(await list({ minCreateRevision: 3, maxCreateRevision: 3 })).toEqual(["b=y"]);
@@ -224,24 +229,24 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
 
     test("the success branch runs only if all comparisons hold", async () => {
       await write("a", "m");
-      const choose = async (...compare: TxnRequest["compare"]) =>
+      const succeeds = async (...compare: TxnRequest["compare"]) =>
         (await store.txn({ compare, success: [read("a")], failure: [] })).succeeded;
       const a = { key: bytes("a") };
       const none = { key: bytes("none") };
-      expect(await choose()).toBe(true);
-      expect(await choose({ ...a, target: "mod", result: "=", operand: 2 })).toBe(true);
-      expect(await choose({ ...a, target: "mod", result: "=", operand: 1 })).toBe(false);
-      expect(await choose({ ...a, target: "mod", result: "!=", operand: 1 })).toBe(true);
-      expect(await choose({ ...a, target: "create", result: "<", operand: 3 })).toBe(true);
-      expect(await choose({ ...a, target: "version", result: ">", operand: 1 })).toBe(false);
-      expect(await choose({ ...a, target: "value", result: "=", operand: bytes("m") })).toBe(true);
-      expect(await choose({ ...a, target: "value", result: "<", operand: bytes("n") })).toBe(true);
-      expect(await choose({ ...a, target: "value", result: ">", operand: bytes("n") })).toBe(false);
-      expect(await choose({ ...a, target: "lease", result: "=", operand: 0n })).toBe(true);
-      expect(await choose({ ...none, target: "create", result: "=", operand: 0 })).toBe(true);
-      expect(await choose({ ...none, target: "value", result: "!=", operand: bytes("x") })).toBe(false);
+      expect(await succeeds()).toBe(true);
+      expect(await succeeds({ ...a, target: "mod", result: "=", operand: 2 })).toBe(true);
+      expect(await succeeds({ ...a, target: "mod", result: "=", operand: 1 })).toBe(false);
+      expect(await succeeds({ ...a, target: "mod", result: "!=", operand: 1 })).toBe(true);
+      expect(await succeeds({ ...a, target: "create", result: "<", operand: 3 })).toBe(true);
+      expect(await succeeds({ ...a, target: "version", result: ">", operand: 1 })).toBe(false);
+      expect(await succeeds({ ...a, target: "value", result: "=", operand: bytes("m") })).toBe(true);
+      expect(await succeeds({ ...a, target: "value", result: "<", operand: bytes("n") })).toBe(true);
+      expect(await succeeds({ ...a, target: "value", result: ">", operand: bytes("n") })).toBe(false);
+      expect(await succeeds({ ...a, target: "lease", result: "=", operand: 0n })).toBe(true);
+      expect(await succeeds({ ...none, target: "create", result: "=", operand: 0 })).toBe(true);
+      expect(await succeeds({ ...none, target: "value", result: "!=", operand: bytes("x") })).toBe(false);
       expect(
-        await choose(
+        await succeeds(
           { ...a, target: "mod", result: "=", operand: 2 },
           { ...none, target: "version", result: ">", operand: 0 },
         ),
@@ -251,11 +256,11 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
     test("a range comparison holds only if it holds for every key in the range", async () => {
       await write("a", "1");
       await write("b", "2");
-      const choose = async (compare: TxnRequest["compare"][number]) =>
+      const succeeds = async (compare: TxnRequest["compare"][number]) =>
         (await store.txn({ compare: [compare], success: [], failure: [read("a")] })).succeeded;
-      expect(await choose({ ...everything, target: "version", result: "=", operand: 1 })).toBe(true);
-      expect(await choose({ ...everything, target: "mod", result: "=", operand: 2 })).toBe(false);
-      expect(await choose({ ...everything, target: "mod", result: ">", operand: 1 })).toBe(true);
+      expect(await succeeds({ ...everything, target: "version", result: "=", operand: 1 })).toBe(true);
+      expect(await succeeds({ ...everything, target: "mod", result: "=", operand: 2 })).toBe(false);
+      expect(await succeeds({ ...everything, target: "mod", result: ">", operand: 1 })).toBe(true);
     });
 
     test("all changes of a transaction share one revision, and later operations see earlier ones", async () => {
@@ -263,9 +268,9 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       const response = await store.txn(txn([put("a", "2", { previous: true }), put("b", "1"), read("a"), remove("c")]));
       expect(response.revision).toBe(3);
       const [first, second, third, fourth] = response.results;
-      expect(first?.type === "put" && first.previous && brief(first.previous)).toBe("a=1");
+      expect(first?.type === "put" && first.previous && formatKv(first.previous)).toBe("a=1");
       expect(second?.type === "put" && second.previous).toBeUndefined();
-      expect(third?.type === "range" && third.kvs.map(brief)).toEqual(["a=2"]);
+      expect(third?.type === "range" && third.kvs.map(formatKv)).toEqual(["a=2"]);
       expect(fourth?.type === "deleteRange" && fourth.deleted).toBe(0);
       expect((await store.range(everything)).kvs.map((kv) => kv.modRevision)).toEqual([3, 3]);
     });
@@ -332,7 +337,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       await w.until(() => w.seen.length >= 4);
       expect(w.seen).toEqual(["3 put a=1", "3 put b=1", "3 delete a", "3 delete b"]);
       // Previous values are those from before the transaction.
-      expect(w.batches[0]?.events.map(({ previous }) => previous && brief(previous))).toEqual([
+      expect(w.batches[0]?.events.map(({ previous }) => previous && formatKv(previous))).toEqual([
         "a=before",
         undefined,
         "a=before",
@@ -390,7 +395,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       await write("a", "1");
       const response = await store.txn(txn([put("a", "", { ignoreValue: true, previous: true })]));
       const [result] = response.results;
-      expect(result?.type === "put" && result.previous && brief(result.previous)).toBe("a=1");
+      expect(result?.type === "put" && result.previous && formatKv(result.previous)).toBe("a=1");
     });
 
     test("limit applies after filtering and sorting, and count ignores filters", async () => {
@@ -404,10 +409,10 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
         await write(key, value);
       const page = async (request: Partial<RangeRequest>) => {
         const response = await store.range({ ...everything, ...request });
-        return [response.kvs.map(brief).join(" "), response.count, response.more];
+        return [response.kvs.map(formatKv).join(" "), response.count, response.more];
       };
-      const sort = (by: NonNullable<RangeRequest["sort"]>["by"], order: "ascend" | "descend" = "descend") => ({
-        sort: { by, order },
+      const sort = (sortedBy: NonNullable<RangeRequest["sort"]>["by"], order: "ascend" | "descend" = "descend") => ({
+        sort: { by: sortedBy, order },
       });
       expect(await page({ limit: 1, minModRevision: 5 })).toEqual(["b=5", 4, true]);
       expect(await page({ limit: 2, minModRevision: 5 })).toEqual(["b=5 d=0", 4, false]);
@@ -442,7 +447,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect((await get("a"))?.lease).toBe(id);
       await store.txn(txn([put("a", "", { ignoreValue: true })]));
       const kv = await get("a");
-      expect([kv && brief(kv), kv?.lease, kv?.version]).toEqual(["a=2", 0n, 3]);
+      expect([kv && formatKv(kv), kv?.lease, kv?.version]).toEqual(["a=2", 0n, 3]);
     });
 
     test("a rejected transaction applies none of its operations", async () => {
@@ -466,7 +471,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       for (const key of ["a1", "a2", "b1"]) await write(key, key);
       const response = await store.txn(txn([{ type: "deleteRange", ...prefix("a"), previous: true }]));
       const [result] = response.results;
-      expect(result?.type === "deleteRange" && result.previous.map(brief)).toEqual(["a1=a1", "a2=a2"]);
+      expect(result?.type === "deleteRange" && result.previous.map(formatKv)).toEqual(["a1=a1", "a2=a2"]);
       expect(await list()).toEqual(["b1=b1"]);
     });
 
@@ -518,8 +523,8 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
     });
 
     test("a watch delivers only events that match its range and filters", async () => {
-      const one = watcher({}, { key: bytes("b") });
-      const single = watcher({ ...prefix("b") });
+      const exactKey = watcher({}, { key: bytes("b") });
+      const byPrefix = watcher({ ...prefix("b") });
       const puts = watcher({ filter: { noDelete: true } });
       const deletes = watcher({ filter: { noPut: true } });
       await write("a", "1");
@@ -528,15 +533,15 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       await write("b", "3");
       await Promise.all([
         puts.until(() => puts.seen.length >= 3),
-        single.until(() => single.seen.length >= 2),
-        one.until(() => one.seen.length >= 2),
+        byPrefix.until(() => byPrefix.seen.length >= 2),
+        exactKey.until(() => exactKey.seen.length >= 2),
         deletes.until(() => deletes.seen.length >= 1),
       ]);
-      expect(single.seen).toEqual(["3 put b=2", "5 put b=3"]);
-      expect(one.seen).toEqual(single.seen);
+      expect(byPrefix.seen).toEqual(["3 put b=2", "5 put b=3"]);
+      expect(exactKey.seen).toEqual(byPrefix.seen);
       expect(puts.seen).toEqual(["2 put a=1", "3 put b=2", "5 put b=3"]);
       expect(deletes.seen).toEqual(["4 delete a"]);
-      for (const w of [one, single, puts, deletes]) w.cancel();
+      for (const w of [exactKey, byPrefix, puts, deletes]) w.cancel();
     });
 
     test("a watch includes previous values on request", async () => {
@@ -546,7 +551,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       await store.txn(txn([remove("a")]));
       await write("a", "3");
       await w.until(() => w.seen.length >= 3);
-      const previous = w.batches.map(({ events }) => events[0]?.previous && brief(events[0].previous));
+      const previous = w.batches.map(({ events }) => events[0]?.previous && formatKv(events[0].previous));
       expect(previous).toEqual(["a=1", "a=2", undefined]);
       w.cancel();
     });
@@ -557,10 +562,10 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       const w = watcher({ startRevision: 2 });
       await w.until(() => w.ends.length > 0);
       expect([w.ends[0]?.code, w.ends[0]?.compactRevision]).toEqual(["Compacted", 4]);
-      const rest = watcher({ startRevision: 4 });
-      await rest.until(() => rest.seen.length >= 2);
-      expect(rest.seen).toEqual(["4 put a=2", "5 put a=3"]);
-      rest.cancel();
+      const resumed = watcher({ startRevision: 4 });
+      await resumed.until(() => resumed.seen.length >= 2);
+      expect(resumed.seen).toEqual(["4 put a=2", "5 put a=3"]);
+      resumed.cancel();
     });
 
     test("a watch of an empty or reversed range stays open and gets no events", async () => {
@@ -690,7 +695,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
     test("a transaction is rejected if its term is not the leader's current term", async () => {
       const terms: (number | undefined)[] = [];
       let wake = () => {};
-      const forget = store.onLeadership((term) => {
+      const unsubscribe = store.onLeadership((term) => {
         terms.push(term);
         wake();
       });
@@ -702,10 +707,10 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
         });
       const term = terms.at(-1) ?? 0;
       expect([store.status().term, store.status().isLeader]).toEqual([term, true]);
-      const mine = () => list(prefix("a"));
+      const listOwnKeys = () => list(prefix("a"));
       await expectRejected(store.txn(txn([put("a", "1")], { term: term + 1 })), "Unavailable");
       await expectRejected(store.txn(txn([put("a", "1")], { term: 0 })), "Unavailable");
-      expect(await mine()).toEqual([]);
+      expect(await listOwnKeys()).toEqual([]);
       const response = await store.txn(
         txn([put("a", "1"), read("a")], {
           term,
@@ -724,8 +729,8 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       );
       expect(second).toMatchObject({ succeeded: false, results: [{ type: "range", count: 1 }] });
       await expectRejected(store.txn(txn([put("b", ""), put("b", "")], { term })), "DuplicateKey");
-      expect(await mine()).toEqual(["a=1"]);
-      forget();
+      expect(await listOwnKeys()).toEqual(["a=1"]);
+      unsubscribe();
     });
 
     test("concurrent writes all succeed, each with a different revision", async () => {

@@ -127,9 +127,9 @@ export async function readArchive(
 ): Promise<Backup> {
   let manifest: Manifest | undefined;
   let sums: string | undefined;
-  const found: Partial<Record<CredentialFile, Uint8Array>> = {};
+  const credentialContents: Partial<Record<CredentialFile, Uint8Array>> = {};
   const decoder = new SnapshotDecoder(`the state in ${name}`, options);
-  const actual: string[] = [];
+  const actualSums: string[] = [];
   try {
     for await (const { path, content } of readTar(archive)) {
       const isState = path.startsWith("store/");
@@ -142,10 +142,10 @@ export async function readArchive(
       }
       const bytes = new Uint8Array(Buffer.concat(pieces));
       if (path === sumsPath) sums = new TextDecoder().decode(bytes);
-      else actual.push(`${hash.digest("hex")}  ${path}\n`);
+      else actualSums.push(`${hash.digest("hex")}  ${path}\n`);
       if (path === "manifest.json") manifest = readManifest(name, bytes);
       const file = path.replace(/^pki\//, "");
-      if (file !== path && isCredential(file)) found[file] = bytes;
+      if (file !== path && isCredential(file)) credentialContents[file] = bytes;
     }
   } catch (cause) {
     if (cause instanceof TruncatedArchive)
@@ -153,11 +153,11 @@ export async function readArchive(
     throw cause;
   }
   if (manifest === undefined) throw new BackupError(`${name} is not a Wherry backup: it has no manifest.json`);
-  if (sums !== actual.join(""))
+  if (sums !== actualSums.join(""))
     throw new BackupError(
       `${name} is ${sums === undefined ? "truncated" : "damaged"}: ${sumsPath} ${sums === undefined ? "is missing" : "does not match the contents"}. Use another copy of the backup`,
     );
-  const [key, certificate, token, keys] = credentialFiles.map((file) => found[file]);
+  const [key, certificate, token, keys] = credentialFiles.map((file) => credentialContents[file]);
   if (!key || !certificate || !token || !keys)
     throw new BackupError(
       `${name} cannot be restored because at least one of these files is missing: ${credentialFiles.join(", ")}`,

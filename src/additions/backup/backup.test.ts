@@ -16,7 +16,7 @@ import { listBackups, saveBackup } from "./save.ts";
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 const text = (value: Uint8Array | undefined) => new TextDecoder().decode(value);
-const everything = { key: Uint8Array.of(0), end: Uint8Array.of(0) };
+const allKeys = { key: Uint8Array.of(0), end: Uint8Array.of(0) };
 const info = { created: "2026-11-23T12:00:00Z", clusterUid: "the-uid", wherry: "0.1.0", settings: {} };
 const credentials: Credentials = {
   "ca.key": bytes("the key"),
@@ -56,7 +56,7 @@ async function archive(): Promise<Uint8Array[]> {
   return pieces;
 }
 
-async function* from(pieces: readonly Uint8Array[]): AsyncGenerator<Uint8Array> {
+async function* streamOf(pieces: readonly Uint8Array[]): AsyncGenerator<Uint8Array> {
   yield* pieces;
 }
 
@@ -64,8 +64,8 @@ let archived: readonly Uint8Array[];
 beforeAll(async () => {
   archived = await archive();
 });
-const read = (pieces = archived): Promise<Backup> => readArchive("x", from(pieces));
-const failure = (work: Promise<unknown>) => work.then(() => "no failure", describeError);
+const read = (pieces = archived): Promise<Backup> => readArchive("x", streamOf(pieces));
+const errorMessageOf = (work: Promise<unknown>) => work.then(() => "no failure", describeError);
 
 describe("a restored data directory", () => {
   test("contains the state and the credentials, with one member and a new cluster ID", async () => {
@@ -74,7 +74,7 @@ describe("a restored data directory", () => {
     expect(restored).toEqual({ revision: 5, keys: 1, nodes: ["n1"] });
     expect(text(await disk.readFile("/b/pki/ca.key"))).toBe("the key");
     const store = await openStore(disk, "/b/store");
-    const { kvs } = await store.range(everything);
+    const { kvs } = await store.range(allKeys);
     expect(kvs.map(({ key }) => text(key))).toEqual(["/registry/core/nodes/n1"]);
     expect(store.status().revision).toBeGreaterThan(1_000_000);
     expect(store.members()).toHaveLength(1);
@@ -87,21 +87,21 @@ describe("a restored data directory", () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(3) });
     await restoreBackup(await read(), { dataDir: "/b", revision: 3 }, envOf(disk));
     const store = await openStore(disk, "/b/store");
-    expect((await store.range(everything)).kvs.map(({ value }) => text(value))).toEqual(["2"]);
+    expect((await store.range(allKeys)).kvs.map(({ value }) => text(value))).toEqual(["2"]);
     await store.close();
     const later = restoreBackup(await read(), { dataDir: "/c", revision: 6 }, envOf(disk));
-    expect(await failure(later)).toBe("--revision 6 is not in this backup, which has revisions 1 to 5");
+    expect(await errorMessageOf(later)).toBe("--revision 6 is not in this backup, which has revisions 1 to 5");
   });
 
   test("never overwrites an existing cluster, but can overwrite an interrupted restore", async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(3) });
     await restoreBackup(await read(), { dataDir: "/b" }, envOf(disk));
     const again = restoreBackup(await read(), { dataDir: "/b" }, envOf(disk));
-    expect(await failure(again)).toContain("/b already contains a cluster (store exists)");
+    expect(await errorMessageOf(again)).toContain("/b already contains a cluster (store exists)");
     for (const capacityBytes of [1000, 3000, 9000, 20_000]) {
       const small = new SimulatedDisk({ random: new SeededRandom(3), capacityBytes });
-      const cut = await failure(restoreBackup(await read(), { dataDir: "/b" }, envOf(small)));
-      expect(cut).toContain("Cannot restore to /b: its disk is full");
+      const errorMessage = await errorMessageOf(restoreBackup(await read(), { dataDir: "/b" }, envOf(small)));
+      expect(errorMessage).toContain("Cannot restore to /b: its disk is full");
       expect(await small.exists("/b/store")).toBe(false);
       small.capacityBytes = 1e9;
       expect((await restoreBackup(await read(), { dataDir: "/b" }, envOf(small))).keys).toBe(1);
@@ -113,77 +113,83 @@ describe("an archive", () => {
   test("is rejected if it is truncated or corrupt", async () => {
     const complete = Buffer.concat([...archived]);
     for (let end = 0; end < complete.length - 1024; end += 700)
-      expect(await failure(read([complete.subarray(0, end)]))).toMatch(/truncated|not a Wherry backup/);
-    const wrong = Buffer.from(complete);
-    wrong.write("THE KEY", complete.indexOf("the key"));
-    expect(await failure(read([wrong]))).toContain("SHA256SUMS does not match");
+      expect(await errorMessageOf(read([complete.subarray(0, end)]))).toMatch(/truncated|not a Wherry backup/);
+    const corrupted = Buffer.from(complete);
+    corrupted.write("THE KEY", complete.indexOf("the key"));
+    expect(await errorMessageOf(read([corrupted]))).toContain("SHA256SUMS does not match");
   });
 
   test("is rejected if its format is newer, and the error names the release that wrote it", async () => {
     const complete = Buffer.concat([...archived]);
     complete.write('"version": 2', complete.indexOf('"version": 1'));
-    expect(await failure(read([complete]))).toContain("was written by a newer Wherry, 0.1.0: its format is version 2");
+    expect(await errorMessageOf(read([complete]))).toContain(
+      "was written by a newer Wherry, 0.1.0: its format is version 2",
+    );
   });
 });
 
 describe("a backup directory", () => {
-  const at = (disk: SimulatedDisk) => directoryDestination(disk, "/backups");
+  const destinationOn = (disk: SimulatedDisk) => directoryDestination(disk, "/backups");
   const save = (disk: SimulatedDisk) =>
-    saveBackup({ archive: from(archived), encryption, destination: at(disk), nowMs: atMs });
+    saveBackup({ archive: streamOf(archived), encryption, destination: destinationOn(disk), nowMs: atMs });
   const open = async (disk: SimulatedDisk, name: string, decryption: Decryption) =>
-    readArchive(name, await decryptBackup(name, at(disk).read(name), decryption));
-  const empty = async () => {
+    readArchive(name, await decryptBackup(name, destinationOn(disk).read(name), decryption));
+  const diskWithEmptyDirectory = async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(4) });
     await disk.makeDirectory("/backups");
     return disk;
   };
 
   test("stores a backup that can be decrypted only with the correct passphrase", async () => {
-    const disk = await empty();
+    const disk = await diskWithEmptyDirectory();
     const { name } = await save(disk);
     expect(name).toBe("wherry-20261123T120000Z.tar.gz.age");
     expect((await open(disk, name, { passphrase })).manifest).toMatchObject({ ...info, revision: 5 });
-    expect(await failure(open(disk, name, { passphrase: "wrong" }))).toContain("encrypted with another passphrase");
+    expect(await errorMessageOf(open(disk, name, { passphrase: "wrong" }))).toContain(
+      "encrypted with another passphrase",
+    );
     const encryptedBytes = await disk.readFile(`/backups/${name}`);
     await disk.writeFileAtomic("/backups/cut", encryptedBytes.subarray(0, encryptedBytes.length - 100));
-    expect(await failure(open(disk, "cut", { passphrase }))).toContain("cut is damaged or truncated");
+    expect(await errorMessageOf(open(disk, "cut", { passphrase }))).toContain("cut is damaged or truncated");
     await disk.writeFileAtomic("/backups/text", bytes("a letter to my aunt"));
-    expect(await failure(open(disk, "text", { passphrase }))).toContain("it is not an encrypted backup");
+    expect(await errorMessageOf(open(disk, "text", { passphrase }))).toContain("it is not an encrypted backup");
   });
 
   test("stores backups that are encrypted for age recipients", async () => {
     const { generateX25519Identity, identityToRecipient } = await import("age-encryption");
     const identity = await generateX25519Identity();
-    const disk = await empty();
+    const disk = await diskWithEmptyDirectory();
     const recipients = [await identityToRecipient(identity)];
     const { name } = await saveBackup({
-      archive: from(archived),
+      archive: streamOf(archived),
       encryption: { recipients },
-      destination: at(disk),
+      destination: destinationOn(disk),
       nowMs: atMs,
     });
     expect((await open(disk, name, { identities: [identity] })).manifest.revision).toBe(5);
     const bad = saveBackup({
-      archive: from(archived),
+      archive: streamOf(archived),
       encryption: { recipients: ["age1x"] },
-      destination: at(disk),
+      destination: destinationOn(disk),
       nowMs: 0,
     });
-    expect(await failure(bad)).toContain('"age1x" is not an age recipient');
+    expect(await errorMessageOf(bad)).toContain('"age1x" is not an age recipient');
   });
 
   test("keeps the newest backups and leaves no incomplete files behind", async () => {
-    const disk = await empty();
+    const disk = await diskWithEmptyDirectory();
     const owner = ownerOf("the-uid", "1", "nightly");
     let latest = "";
     for (const minute of [0, 1, 2]) {
       const nowMs = atMs + minute * 60_000;
-      latest = (await saveBackup({ archive: from(archived), encryption, destination: at(disk), nowMs, owner })).name;
+      latest = (
+        await saveBackup({ archive: streamOf(archived), encryption, destination: destinationOn(disk), nowMs, owner })
+      ).name;
     }
     await disk.writeFileAtomic("/backups/letter", bytes("mine"));
     const retention = { schedule: { keep: 2 }, owner, incarnation: "1", latest };
-    expect(await prune(at(disk), retention, new AbortController().signal)).toEqual({ unadopted: 0 });
-    expect((await listBackups(at(disk))).map(({ created }) => created)).toEqual([
+    expect(await prune(destinationOn(disk), retention, new AbortController().signal)).toEqual({ unadopted: 0 });
+    expect((await listBackups(destinationOn(disk))).map(({ created }) => created)).toEqual([
       "2026-11-23T12:02:00Z",
       "2026-11-23T12:01:00Z",
     ]);
@@ -191,15 +197,15 @@ describe("a backup directory", () => {
       yield* archived.slice(0, 2);
       throw new Error("the server went away");
     };
-    const destination = at(disk);
-    expect(await failure(saveBackup({ archive: broken(), encryption, destination, nowMs: 0 }))).toContain(
+    const destination = destinationOn(disk);
+    expect(await errorMessageOf(saveBackup({ archive: broken(), encryption, destination, nowMs: 0 }))).toContain(
       "the server went away",
     );
     expect(await disk.list("/backups")).toHaveLength(3);
   });
 
   test("must exist, because a missing directory may be an unmounted disk", async () => {
-    expect(await failure(save(new SimulatedDisk({ random: new SeededRandom(4) })))).toContain(
+    expect(await errorMessageOf(save(new SimulatedDisk({ random: new SeededRandom(4) })))).toContain(
       "Directory /backups does not exist: mount the backup disk there",
     );
   });

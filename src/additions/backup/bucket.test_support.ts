@@ -12,7 +12,7 @@ export const testAccess: S3Access = {
   secretAccessKey: "secret",
 };
 
-export interface SeenRequest {
+export interface RecordedRequest {
   readonly method: string;
   readonly url: URL;
   readonly headers: Headers;
@@ -22,19 +22,19 @@ export const s3Failure = (status: number, code: string, message = code, headers:
   new Response(`<Error><Code>${code}</Code><Message>${message}</Message></Error>`, { status, headers });
 
 /** Escapes text like Go's XML encoder. */
-const escaped = (text: string) => text.replace(/[&'"<>]/g, (character) => `&#${character.charCodeAt(0)};`);
+const escapeText = (text: string) => text.replace(/[&'"<>]/g, (character) => `&#${character.charCodeAt(0)};`);
 
 export class TestBucket {
   /** All object versions, oldest first. A version without a body is a delete marker. */
   versions: { readonly key: string; readonly id: string; readonly body?: Uint8Array<ArrayBuffer> }[] = [];
   isVersioned = false;
-  readonly requests: SeenRequest[] = [];
+  readonly requests: RecordedRequest[] = [];
   /** The retry delays that the client requested. They are recorded, but not waited for. */
   readonly delaysMs: number[] = [];
   /**
    * Called for every request. If it returns a response, that response is sent and the bucket does not see the request.
    */
-  intercept: (request: SeenRequest) => Response | undefined = () => undefined;
+  intercept: (request: RecordedRequest) => Response | undefined = () => undefined;
   readonly #parts: Uint8Array[] = [];
 
   readonly #clock: Clock = {
@@ -78,7 +78,7 @@ export class TestBucket {
     return this.versions.findLast((version) => version.key === key)?.body;
   }
 
-  #serve({ method, url, headers }: SeenRequest, body: Uint8Array<ArrayBuffer>): Response {
+  #serve({ method, url, headers }: RecordedRequest, body: Uint8Array<ArrayBuffer>): Response {
     const key = decodeURIComponent(
       url.pathname
         .split("/")
@@ -100,7 +100,9 @@ export class TestBucket {
       this.versions.push({ key, id: `marker${this.requests.length}` });
       return new Response("", { headers: { "x-amz-delete-marker": "true" } });
     } else
-      this.versions = this.versions.filter((one) => one.key !== key || one.id !== (query.get("versionId") ?? "null"));
+      this.versions = this.versions.filter(
+        (version) => version.key !== key || version.id !== (query.get("versionId") ?? "null"),
+      );
     return new Response("");
   }
 
@@ -112,14 +114,16 @@ export class TestBucket {
         .filter(({ key }) => key.startsWith(prefix))
         .map(({ key, id, body }) => {
           const element = body === undefined ? "DeleteMarker" : "Version";
-          return `<${element}><Key>${escaped(key)}</Key><VersionId>${id}</VersionId></${element}>`;
+          return `<${element}><Key>${escapeText(key)}</Key><VersionId>${id}</VersionId></${element}>`;
         });
       return new Response(`<ListVersionsResult>${entries.join("")}</ListVersionsResult>`);
     }
-    const rest = this.keys().filter((key) => key.startsWith(prefix) && key > (query.get("continuation-token") ?? ""));
-    const page = rest.slice(0, 2).map(escaped);
+    const remainingKeys = this.keys().filter(
+      (key) => key.startsWith(prefix) && key > (query.get("continuation-token") ?? ""),
+    );
+    const page = remainingKeys.slice(0, 2).map(escapeText);
     const entries = page.map((key) => `<Contents><Key>${key}</Key><Size>1</Size></Contents>`).join("");
-    const more = `<IsTruncated>${rest.length > 2}</IsTruncated><NextContinuationToken>${page[1]}</NextContinuationToken>`;
-    return new Response(`<ListBucketResult xmlns="s3">${more}${entries}</ListBucketResult>`);
+    const paginationXml = `<IsTruncated>${remainingKeys.length > 2}</IsTruncated><NextContinuationToken>${page[1]}</NextContinuationToken>`;
+    return new Response(`<ListBucketResult xmlns="s3">${paginationXml}${entries}</ListBucketResult>`);
   }
 }

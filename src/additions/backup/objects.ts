@@ -32,17 +32,17 @@ export function objectsOf(
   revision: number | undefined,
   random: Random,
 ): BackedUpNamespace {
-  const at = checkRevision(manifest, revision);
+  const targetRevision = checkRevision(manifest, revision);
   const keys = new TextDecoder().decode(credentials["encryption.keys"]).trim().split("\n");
   const encryption = new ValueCipher(
     random,
     keys.map((key) => new Uint8Array(Buffer.from(key, "base64"))),
     [],
   );
-  const found: BackedUpObject[] = [];
+  const namespaceObjects: BackedUpObject[] = [];
   const volumes: BackedUpObject[] = [];
   const names = new Set<string>();
-  for (const head of headsAt(snapshot, at)) {
+  for (const head of headsAt(snapshot, targetRevision)) {
     const key = keyOfName(head.name);
     const [, root, group, plural = "", first, second] = key.split("/");
     if (root !== "registry") continue;
@@ -53,14 +53,14 @@ export function objectsOf(
     const plain = head.value[0] === encryptedValueVersion ? encryption.decrypt(key, head.value) : head.value;
     const entry = { plural, object: { ...decodeStored(key, plain, head.modRevision) } };
     if (isVolume) volumes.push(entry);
-    else if (isNamespace) found.unshift(entry);
-    else found.push(entry);
+    else if (isNamespace) namespaceObjects.unshift(entry);
+    else namespaceObjects.push(entry);
   }
   if (!names.has(namespace))
     throw new BackupError(
-      `Namespace "${namespace}" did not exist at revision ${at}. The namespaces were: ${[...names].sort().join(", ")}`,
+      `Namespace "${namespace}" did not exist at revision ${targetRevision}. The namespaces were: ${[...names].sort().join(", ")}`,
     );
-  return { objects: found, volumes };
+  return { objects: namespaceObjects, volumes };
 }
 
 /** The names of the nodes or namespaces as of `revision` (default: the newest). */
@@ -81,10 +81,10 @@ function namesUnder({ manifest, snapshot }: Backup, prefix: string, revision: nu
 }
 
 function checkRevision(manifest: Backup["manifest"], revision: number | undefined): number {
-  const at = revision ?? manifest.revision;
-  if (at < manifest.oldestRevision || at > manifest.revision)
+  const targetRevision = revision ?? manifest.revision;
+  if (targetRevision < manifest.oldestRevision || targetRevision > manifest.revision)
     throw new BackupError(
-      `--revision ${at} is not in this backup, which has revisions ${manifest.oldestRevision} to ${manifest.revision}`,
+      `--revision ${targetRevision} is not in this backup, which has revisions ${manifest.oldestRevision} to ${manifest.revision}`,
     );
-  return at;
+  return targetRevision;
 }

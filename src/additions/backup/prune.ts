@@ -63,20 +63,21 @@ export interface PruneResult {
  */
 export async function prune(destination: Destination, retention: Retention, signal: AbortSignal): Promise<PruneResult> {
   const problems: string[] = [];
-  const note = (error: unknown) => void problems.push(describeError(error));
-  const names = (await destination.list().catch(note))?.map(({ name }) => name) ?? [];
+  const recordProblem = (error: unknown) => void problems.push(describeError(error));
+  const names = (await destination.list().catch(recordProblem))?.map(({ name }) => name) ?? [];
   const { remove, unadopted } = planPrune(names, retention);
   // One locked file must not keep the others from being deleted.
-  const left = new Set(names);
-  for (const name of remove) if (!signal.aborted) await destination.remove(name).then(() => left.delete(name), note);
+  const remaining = new Set(names);
+  for (const name of remove)
+    if (!signal.aborted) await destination.remove(name).then(() => remaining.delete(name), recordProblem);
   // A key file or manifest is deleted only after its archive, which may be locked.
   for (const name of names) {
     const backup = backupOfSidecar(name);
-    if (backup !== undefined && !left.has(backup) && isManaged(backup, retention) && !signal.aborted)
-      await destination.remove(name).catch(note);
+    if (backup !== undefined && !remaining.has(backup) && isManaged(backup, retention) && !signal.aborted)
+      await destination.remove(name).catch(recordProblem);
   }
   const isOwn = (name: string) => isWrittenBy(backupOfSidecar(name) ?? name, retention.owner);
-  if (!signal.aborted) await destination.removeIncomplete?.(isOwn).catch(note);
+  if (!signal.aborted) await destination.removeIncomplete?.(isOwn).catch(recordProblem);
   const [first] = problems;
   if (first === undefined) return { unadopted };
   return { unadopted, problem: problems.length === 1 ? first : `${first} (and ${problems.length - 1} more)` };

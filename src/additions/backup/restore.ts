@@ -25,7 +25,7 @@ export interface RestoreOptions {
   readonly files?: Readonly<Record<string, Uint8Array>>;
 }
 
-export interface Restored {
+export interface RestoreResult {
   readonly revision: number;
   /** The number of keys in the restored store. */
   readonly keys: number;
@@ -54,7 +54,7 @@ export async function checkEmpty(disk: Disk, dataDir: string): Promise<void> {
  * everything else is durable. If the restore is interrupted before that, `wherry up` does not create a new cluster in
  * the directory, and the restore can be run again.
  */
-export async function restoreBackup(backup: Backup, options: RestoreOptions, env: RestoreEnv): Promise<Restored> {
+export async function restoreBackup(backup: Backup, options: RestoreOptions, env: RestoreEnv): Promise<RestoreResult> {
   const { disk } = env;
   const { dataDir } = options;
   const { manifest, credentials, snapshot } = backup;
@@ -89,10 +89,10 @@ export async function restoreBackup(backup: Backup, options: RestoreOptions, env
     await disk.syncDirectory(dataDir);
   } catch (cause) {
     if (!(cause instanceof DiskError)) throw cause;
-    const why =
+    const reason =
       cause.code === "ENOSPC" ? `its disk is full (the backup needs ${formatFileSize(snapshot.bytes)})` : cause.message;
     throw new BackupError(
-      `Cannot restore to ${dataDir}: ${why}. Free up space or choose another --data-dir, then run the command again`,
+      `Cannot restore to ${dataDir}: ${reason}. Free up space or choose another --data-dir, then run the command again`,
       {
         cause,
       },

@@ -1,17 +1,17 @@
 import { describe, expect, test } from "bun:test";
 import { type AnyRecord, restorableObjects } from "./restored_objects.ts";
 
-const object = (name: string, more: AnyRecord = {}, metadata: AnyRecord = {}) => ({
-  ...more,
+const object = (name: string, fields: AnyRecord = {}, metadata: AnyRecord = {}) => ({
+  ...fields,
   metadata: { name, namespace: "shop", uid: `uid of ${name}`, resourceVersion: "7", ...metadata },
 });
 const ownedBy = (owner: string) => ({ ownerReferences: [{ name: owner, uid: `uid of ${owner}`, controller: true }] });
-const names = (found: ReturnType<typeof restorableObjects>) =>
-  found.map(({ plural, object: { metadata } }) => `${plural}/${(metadata as { name: string }).name}`);
+const names = (restoredObjects: ReturnType<typeof restorableObjects>) =>
+  restoredObjects.map(({ plural, object: { metadata } }) => `${plural}/${(metadata as { name: string }).name}`);
 
 describe("restoring a namespace", () => {
   test("re-creates the objects that no controller generates, in dependency order", () => {
-    const found = restorableObjects([
+    const restoredObjects = restorableObjects([
       { plural: "resourcequotas", object: object("limit") },
       { plural: "pods", object: object("web-1", {}, ownedBy("web-abc")) },
       { plural: "pods", object: object("lonely", { status: { phase: "Running" } }) },
@@ -29,7 +29,7 @@ describe("restoring a namespace", () => {
       { plural: "jobs", object: object("over", { status: { conditions: [{ type: "Complete", status: "True" }] } }) },
       { plural: "namespaces", object: object("shop") },
     ]);
-    expect(names(found)).toEqual([
+    expect(names(restoredObjects)).toEqual([
       "namespaces/shop",
       "secrets/till",
       "services/front",
@@ -39,11 +39,12 @@ describe("restoring a namespace", () => {
       "pods/lonely",
       "resourcequotas/limit",
     ]);
-    expect(found[1]?.object).toEqual({ metadata: { name: "till", namespace: "shop" } });
+    expect(restoredObjects[1]?.object).toEqual({ metadata: { name: "till", namespace: "shop" } });
   });
 
   test("removes node assignments, volume bindings and generated Job labels", () => {
-    const restored = (plural: string, given: AnyRecord) => restorableObjects([{ plural, object: given }])[0]?.object;
+    const restored = (plural: string, original: AnyRecord) =>
+      restorableObjects([{ plural, object: original }])[0]?.object;
     expect(restored("pods", object("p", { spec: { nodeName: "n1", containers: [] } }))?.spec).toEqual({
       containers: [],
     });

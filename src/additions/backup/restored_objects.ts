@@ -33,21 +33,21 @@ export const hasGeneratedData = (plural: string): boolean => plural === "secrets
 
 /** Returns the objects to restore, in creation order. */
 export function restorableObjects(objects: readonly BackedUpObject[]): RestorableObject[] {
-  const uids = new Set(objects.map(({ object }) => record(object.metadata).uid));
+  const uids = new Set(objects.map(({ object }) => asRecord(object.metadata).uid));
   const services = new Set(
-    objects.filter(({ plural }) => plural === "services").map(({ object }) => record(object.metadata).name),
+    objects.filter(({ plural }) => plural === "services").map(({ object }) => asRecord(object.metadata).name),
   );
-  const idle = new Set(objects.flatMap(idleTarget));
+  const idleTargets = new Set(objects.flatMap(idleTarget));
   const isIdle = ({ apiVersion, kind, metadata, spec }: AnyRecord) =>
-    record(spec).replicas === 0 && idle.has(targetKey({ apiVersion, kind, name: record(metadata).name }));
+    asRecord(spec).replicas === 0 && idleTargets.has(targetKey({ apiVersion, kind, name: asRecord(metadata).name }));
   const rank = (plural: string) => {
     const early = createdFirst.indexOf(plural);
     return early >= 0 ? early - createdFirst.length : createdLast.indexOf(plural) + 1;
   };
   return objects
     .filter(({ plural, object }) => {
-      const metadata = record(object.metadata);
-      const owners = Array.isArray(metadata.ownerReferences) ? metadata.ownerReferences.map(record) : [];
+      const metadata = asRecord(object.metadata);
+      const owners = Array.isArray(metadata.ownerReferences) ? metadata.ownerReferences.map(asRecord) : [];
       // Skip an object that its controller will re-create. A re-created PersistentVolumeClaim would be empty, so a
       // claim is skipped only if it is a pod's ephemeral volume.
       const isControlled =
@@ -64,7 +64,7 @@ export function restorableObjects(objects: readonly BackedUpObject[]): Restorabl
         isTerminating ||
         transientResources.has(plural) ||
         defaultObjects[plural] === metadata.name ||
-        hasFinished(plural, record(object.status))
+        hasFinished(plural, asRecord(object.status))
       );
     })
     .map(({ plural, object }) => ({
@@ -78,10 +78,10 @@ export function restorableObjects(objects: readonly BackedUpObject[]): Restorabl
  * If the object is an autoscaler that has scaled its target to zero, returns the target's key. Otherwise returns [].
  */
 function idleTarget({ plural, object: { spec, status } }: BackedUpObject): string[] {
-  const { conditions } = record(status);
+  const { conditions } = asRecord(status);
   if (plural !== "horizontalpodautoscalers" || !Array.isArray(conditions)) return [];
-  const isAtZero = conditions.map(record).some(({ type, status }) => type === "ScaledToZero" && status === "True");
-  return isAtZero ? [targetKey(record(record(spec).scaleTargetRef))] : [];
+  const isAtZero = conditions.map(asRecord).some(({ type, status }) => type === "ScaledToZero" && status === "True");
+  return isAtZero ? [targetKey(asRecord(asRecord(spec).scaleTargetRef))] : [];
 }
 
 function targetKey({ apiVersion, kind, name }: AnyRecord): string {
@@ -93,22 +93,25 @@ function targetKey({ apiVersion, kind, name }: AnyRecord): string {
  * Sets the replicas of a workload that an autoscaler had scaled to zero. The restored autoscaler has no status, so it
  * would assume that a user had paused the workload, and would never scale it up.
  */
-const withOneReplica = (object: AnyRecord): AnyRecord => ({ ...object, spec: { ...record(object.spec), replicas: 1 } });
+const withOneReplica = (object: AnyRecord): AnyRecord => ({
+  ...object,
+  spec: { ...asRecord(object.spec), replicas: 1 },
+});
 
 /** Whether a pod or Job has finished. It is then not restored, because it would run again. */
 function hasFinished(plural: string, { phase, conditions }: AnyRecord): boolean {
   if (plural === "pods") return phase === "Succeeded" || phase === "Failed";
   if (plural !== "jobs" || !Array.isArray(conditions)) return false;
   return conditions
-    .map(record)
+    .map(asRecord)
     .some(({ type, status }) => status === "True" && (type === "Complete" || type === "Failed"));
 }
 
 export type AnyRecord = Readonly<Record<string, unknown>>;
-const record = (value: unknown): AnyRecord => (isRecord(value) ? value : {});
+const asRecord = (value: unknown): AnyRecord => (isRecord(value) ? value : {});
 
 function without(value: unknown, ...names: readonly string[]): Record<string, unknown> {
-  return Object.fromEntries(Object.entries(record(value)).filter(([name]) => !names.includes(name)));
+  return Object.fromEntries(Object.entries(asRecord(value)).filter(([name]) => !names.includes(name)));
 }
 
 /**
@@ -116,7 +119,7 @@ function without(value: unknown, ...names: readonly string[]): Record<string, un
  * caller decides which volume a restored claim is bound to.
  */
 function withoutClusterState(plural: string, object: AnyRecord): AnyRecord {
-  const { name, namespace, labels, annotations, finalizers } = record(object.metadata);
+  const { name, namespace, labels, annotations, finalizers } = asRecord(object.metadata);
   const metadata = { name, namespace, labels, annotations, finalizers };
   const base = { ...without(object, "status"), metadata };
   const { spec } = object;
@@ -126,7 +129,7 @@ function withoutClusterState(plural: string, object: AnyRecord): AnyRecord {
     case "pods":
       return { ...base, spec: without(spec, "nodeName") };
     case "persistentvolumeclaims": {
-      const kept = Object.entries(record(annotations)).filter(([key]) => !claimAnnotations.test(key));
+      const kept = Object.entries(asRecord(annotations)).filter(([key]) => !claimAnnotations.test(key));
       const newMetadata = { name, namespace, labels, annotations: Object.fromEntries(kept) };
       return { ...base, metadata: newMetadata, spec: without(spec, "volumeName") };
     }
@@ -137,16 +140,16 @@ function withoutClusterState(plural: string, object: AnyRecord): AnyRecord {
       return { ...without(base, "data"), metadata: newMetadata };
     }
     case "jobs": {
-      const { manualSelector, template } = record(spec);
+      const { manualSelector, template } = asRecord(spec);
       if (manualSelector === true) return base;
-      const { metadata: newMetadata, ...rest } = record(template);
-      const podLabels = without(record(newMetadata).labels, ...jobLabels);
+      const { metadata: newMetadata, ...templateFields } = asRecord(template);
+      const podLabels = without(asRecord(newMetadata).labels, ...jobLabels);
       return {
         ...base,
         metadata: { ...metadata, labels: without(labels, ...jobLabels) },
         spec: {
           ...without(spec, "selector"),
-          template: { ...rest, metadata: { ...record(newMetadata), labels: podLabels } },
+          template: { ...templateFields, metadata: { ...asRecord(newMetadata), labels: podLabels } },
         },
       };
     }
@@ -158,13 +161,13 @@ function withoutClusterState(plural: string, object: AnyRecord): AnyRecord {
 /** A Service's spec without its cluster IPs and node ports. */
 export function withoutAllocatedAddresses(spec: unknown): AnyRecord {
   if (!isRecord(spec)) return {};
-  const { clusterIP: _ip, clusterIPs: _ips, healthCheckNodePort: _port, ports, ...rest } = spec;
-  const free = Array.isArray(ports)
+  const { clusterIP: _ip, clusterIPs: _ips, healthCheckNodePort: _port, ports, ...templateFields } = spec;
+  const portsWithoutNodePort = Array.isArray(ports)
     ? ports.map((port: unknown) => {
         if (!isRecord(port)) return port;
         const { nodePort: _, ...others } = port;
         return others;
       })
     : ports;
-  return { ...rest, ports: free };
+  return { ...templateFields, ports: portsWithoutNodePort };
 }

@@ -14,8 +14,8 @@ async function write(destination: Destination, file: string, bytes = 10): Promis
   const content = async function* () {
     yield new Uint8Array(bytes).fill(7);
   };
-  await destination.write(file, content(), async (back) => {
-    expect(Buffer.concat(await Array.fromAsync(back)).length).toBe(bytes);
+  await destination.write(file, content(), async (readBack) => {
+    expect(Buffer.concat(await Array.fromAsync(readBack)).length).toBe(bytes);
   });
 }
 
@@ -74,7 +74,7 @@ test("a malformed or endless listing is an error", async () => {
 });
 
 describe("in a versioned bucket", () => {
-  async function versioned() {
+  async function setUpVersioned() {
     const { bucket, destination } = setUp();
     bucket.isVersioned = true;
     for (const key of ["p/a", "p/a", "p/a.copy"]) bucket.put(key);
@@ -82,7 +82,7 @@ describe("in a versioned bucket", () => {
   }
 
   test("a deletion removes every version of the object and leaves other objects alone", async () => {
-    const { bucket, destination } = await versioned();
+    const { bucket, destination } = await setUpVersioned();
     await destination.remove("a");
     expect(bucket.versions.map(({ key }) => key)).toEqual(["p/a.copy"]);
   });
@@ -90,7 +90,7 @@ describe("in a versioned bucket", () => {
   test.each(["versions", "versionId"])(
     "if ?%s is denied, the object is only hidden and an error is reported",
     async (name) => {
-      const { bucket, destination } = await versioned();
+      const { bucket, destination } = await setUpVersioned();
       bucket.intercept = ({ url }) => (url.searchParams.has(name) ? s3Failure(403, "AccessDenied") : undefined);
       await expect(destination.remove("a")).rejects.toThrow("p/a is hidden but still uses space");
       expect(bucket.keys()).toEqual(["p/a.copy"]);
@@ -98,7 +98,7 @@ describe("in a versioned bucket", () => {
   );
 
   test("a locked object stays visible, so that it is deleted later", async () => {
-    const { bucket, destination } = await versioned();
+    const { bucket, destination } = await setUpVersioned();
     const message = "Access Denied because object protected by object lock.";
     bucket.intercept = ({ url }) =>
       url.searchParams.has("versionId") ? s3Failure(403, "AccessDenied", message) : undefined;

@@ -78,7 +78,7 @@ export function s3Destination(
 }
 
 async function upload(client: S3Client, key: string, content: AsyncIterable<Uint8Array>): Promise<void> {
-  const parts = inParts(content);
+  const parts = splitIntoParts(content);
   try {
     const first = await parts.next();
     const second = await parts.next();
@@ -155,7 +155,7 @@ async function versionsOf(client: S3Client, key: string): Promise<string[]> {
 }
 
 /** Splits a stream into parts of equal size, except for the last one. */
-async function* inParts(content: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array<ArrayBuffer>, undefined> {
+async function* splitIntoParts(content: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array<ArrayBuffer>, undefined> {
   let part = new Uint8Array(partBytes);
   let filled = 0;
   for await (let piece of content)

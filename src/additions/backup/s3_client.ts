@@ -156,9 +156,11 @@ export class S3Client {
     const { endpoint, region } = this.#access;
     const code = textIn(text, "Code");
     const reason = textIn(text, "Message") || code || "no reason given";
-    const actual = headers.get("x-amz-bucket-region") ?? textIn(text, "Region");
+    const bucketRegion = headers.get("x-amz-bucket-region") ?? textIn(text, "Region");
     const hint =
-      actual !== "" && actual !== region ? ` (the bucket is in ${actual}: check AWS_REGION and AWS_ENDPOINT_URL)` : "";
+      bucketRegion !== "" && bucketRegion !== region
+        ? ` (the bucket is in ${bucketRegion}: check AWS_REGION and AWS_ENDPOINT_URL)`
+        : "";
     return new S3Error(
       `${endpoint} rejected ${this.#describe(request)}: ${status}, ${reason}${hint}`,
       status,

@@ -1,6 +1,6 @@
 /** Reads S3's responses, which use a small part of XML: elements with text, and no CDATA. */
 
-const named: Readonly<Record<string, string>> = { amp: "&", lt: "<", gt: ">", quot: '"', apos: "'" };
+const namedEntities: Readonly<Record<string, string>> = { amp: "&", lt: "<", gt: ">", quot: '"', apos: "'" };
 
 /** The raw content of every element called `name`. */
 export function elements(xml: string, name: string): string[] {
@@ -14,7 +14,7 @@ export function textIn(xml: string, name: string): string {
   return content.replace(
     /&(?:#x([\da-f]+)|#(\d+)|(\w+));/gi,
     (match, hex?: string, decimal?: string, entity?: string) => {
-      if (entity !== undefined) return Object.hasOwn(named, entity) ? (named[entity] ?? match) : match;
+      if (entity !== undefined) return Object.hasOwn(namedEntities, entity) ? (namedEntities[entity] ?? match) : match;
       const code = hex === undefined ? Number(decimal) : Number.parseInt(hex, 16);
       return code <= 0x10ffff ? String.fromCodePoint(code) : match;
     },

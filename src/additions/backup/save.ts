@@ -45,25 +45,25 @@ export async function saveBackup({
   yieldToOthers,
 }: SaveOptions): Promise<SavedBackup> {
   const name = backupName(nowMs, owner);
-  const written = createHash("sha256");
+  const writtenHash = createHash("sha256");
   let bytes = 0;
   const content = async function* () {
     for await (const piece of await encryptBackup(archive, encryption)) {
-      written.update(piece);
+      writtenHash.update(piece);
       bytes += piece.length;
       yield piece;
       await yieldToOthers?.();
     }
   };
   let sha256 = "";
-  await destination.write(name, content(), async (readAgain) => {
-    sha256 = written.digest("hex");
-    const read = createHash("sha256");
-    for await (const piece of readAgain) {
-      read.update(piece);
+  await destination.write(name, content(), async (storedContent) => {
+    sha256 = writtenHash.digest("hex");
+    const readHash = createHash("sha256");
+    for await (const piece of storedContent) {
+      readHash.update(piece);
       await yieldToOthers?.();
     }
-    if (read.digest("hex") !== sha256)
+    if (readHash.digest("hex") !== sha256)
       throw new BackupError(
         `Verification failed: ${name}, read back from ${destination.name}, differs from what was written. This destination is unreliable: choose another`,
       );

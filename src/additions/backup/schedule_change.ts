@@ -77,22 +77,22 @@ function volumesAfter(
 }
 
 /** Returns the S3 settings after the change. Stored credentials are reused only if the endpoint is unchanged. */
-function bucketAccess(to: string, given: ScheduleChange["s3"], stored: BackupSchedule["s3"]): BackupSchedule["s3"] {
+function bucketAccess(to: string, requested: ScheduleChange["s3"], stored: BackupSchedule["s3"]): BackupSchedule["s3"] {
   if (!to.startsWith("s3://")) {
-    if (given !== undefined) throw new BackupError(`${to} is a directory, so it takes no S3 settings`);
+    if (requested !== undefined) throw new BackupError(`${to} is a directory, so it takes no S3 settings`);
     return undefined;
   }
-  if (given === undefined) {
+  if (requested === undefined) {
     if (stored === undefined) throw new BackupError(`${to} needs an endpoint and keys`);
     return stored;
   }
-  const { endpoint, accessKeyId, secretAccessKey } = given;
-  const known = stored?.endpoint === endpoint ? stored : undefined;
+  const { endpoint, accessKeyId, secretAccessKey } = requested;
+  const reusable = stored?.endpoint === endpoint ? stored : undefined;
   // A session token is valid only with the key it was issued for, so a new key discards the stored token.
   if (secretAccessKey !== undefined) {
-    const base = { region: "us-east-1", ...known, endpoint, accessKeyId, secretAccessKey, sessionToken: undefined };
-    return overlay<BucketAccess>(base, given);
+    const base = { region: "us-east-1", ...reusable, endpoint, accessKeyId, secretAccessKey, sessionToken: undefined };
+    return overlay<BucketAccess>(base, requested);
   }
-  if (known?.accessKeyId === accessKeyId) return overlay(known, given);
+  if (reusable?.accessKeyId === accessKeyId) return overlay(reusable, requested);
   throw new BackupError("the secret access key is required for a new endpoint or access key ID");
 }

@@ -155,9 +155,9 @@ export async function describeUnrecognizedEntries(disk: DiskReader, dataDir: str
   const entries = await entriesWithOwnNames(disk, dataDir).catch(() => []);
   if (entries.length === 0 || (await isDataDirectory(disk, dataDir, entries))) return undefined;
   const kept = await keptEntriesIn(disk, dataDir);
-  const unknown = entries.filter((name) => name !== "lock" && !kept.includes(name));
-  if (unknown.length === 0) return undefined;
-  return `${dataDir} is not recognized as a data directory, so these entries are kept: ${unknown.join(", ")}. If an earlier node left them, delete them, because they may contain its keys`;
+  const unrecognized = entries.filter((name) => name !== "lock" && !kept.includes(name));
+  if (unrecognized.length === 0) return undefined;
+  return `${dataDir} is not recognized as a data directory, so these entries are kept: ${unrecognized.join(", ")}. If an earlier node left them, delete them, because they may contain its keys`;
 }
 
 /**

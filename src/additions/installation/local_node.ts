@@ -60,6 +60,6 @@ export async function findLocalNode(
 }
 
 export function isSamePath(a: string, b: string): boolean {
-  const normal = (path: string) => path.replace(/\/+/g, "/").replace(/\/$/, "");
-  return normal(a) === normal(b);
+  const normalize = (path: string) => path.replace(/\/+/g, "/").replace(/\/$/, "");
+  return normalize(a) === normalize(b);
 }

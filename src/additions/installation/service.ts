@@ -39,7 +39,7 @@ export interface Service {
   readonly environment: Readonly<Record<string, string>>;
   /** The settings from ExecStart and the environment variables, by flag name. They are not validated. */
   readonly given: Settings;
-  /** The settings in `given`, merged over those in the configuration file. */
+  /** The settings in `explicitSettings`, merged over those in the configuration file. */
   readonly settings: Settings;
 }
 
@@ -79,11 +79,11 @@ export async function readService(disk: DiskReader, kind: ServiceKind): Promise<
   const commandAt = args.indexOf(kind.command, 1);
   const executable = args[commandAt - 1]?.replace(/^[-@:+!]+/, "");
   if (executable === undefined) return undefined;
-  const given = { ...settingsInEnvironment(environment), ...settingsInArguments(args.slice(commandAt + 1)) };
-  const settings = { ...(await settingsInFile(disk, given.config)), ...given };
+  const explicitSettings = { ...settingsInEnvironment(environment), ...settingsInArguments(args.slice(commandAt + 1)) };
+  const settings = { ...(await settingsInFile(disk, explicitSettings.config)), ...explicitSettings };
   if (environment.DOCKER_HOST && kind === nodeService && settings["docker-host"] === undefined)
-    given["docker-host"] = settings["docker-host"] = environment.DOCKER_HOST;
-  return { executable, files, environmentFiles, environment, given, settings };
+    explicitSettings["docker-host"] = settings["docker-host"] = environment.DOCKER_HOST;
+  return { executable, files, environmentFiles, environment, given: explicitSettings, settings };
 }
 
 /** The data directory of the node that the service last ran, or was set up for. */

@@ -35,12 +35,12 @@ export async function whyNoNewCluster(disk: DiskReader, dataDir: string): Promis
       `${failure}, because this host has had a node or has tried to join a cluster. If the data is on another disk, ` +
       `mount it. Otherwise join with "wherry up --server", or run "wherry restore". To create a new cluster, delete ${pointer}`
     );
-  const other = recorded ?? ((await containsNode(disk, defaultDataDir)) ? defaultDataDir : undefined);
-  const toCreate = `To create a new cluster, ${recorded === undefined ? 'run "wherry up" once' : `delete ${pointer}`}`;
-  if (other !== undefined)
-    return `${failure}, because this host's node is in ${other}. Set ${formatAssignment("WHERRY_DATA_DIR", other)} in ${environmentFile}. ${toCreate}`;
+  const otherDataDir = recorded ?? ((await containsNode(disk, defaultDataDir)) ? defaultDataDir : undefined);
+  const createHint = `To create a new cluster, ${recorded === undefined ? 'run "wherry up" once' : `delete ${pointer}`}`;
+  if (otherDataDir !== undefined)
+    return `${failure}, because this host's node is in ${otherDataDir}. Set ${formatAssignment("WHERRY_DATA_DIR", otherDataDir)} in ${environmentFile}. ${createHint}`;
   if ((await disk.exists(witnessService.pointer)) || (await containsNode(disk, witnessService.defaultDataDir)))
-    return `${failure}, because this host is a witness. Run "systemctl disable --now wherry", and enable wherry-witness instead. ${toCreate}`;
+    return `${failure}, because this host is a witness. Run "systemctl disable --now wherry", and enable wherry-witness instead. ${createHint}`;
   return undefined;
 }
 

@@ -1,10 +1,10 @@
 /** The parts of systemd.syntax(7) and systemd.exec(5) that determine a service's arguments and environment. */
 
-const withoutLineEndings = (text: string) => text.replace(/^\uFEFF/, "").replaceAll("\r\n", "\n");
+const normalizeText = (text: string) => text.replace(/^\uFEFF/, "").replaceAll("\r\n", "\n");
 
 /** The assignments in the [Service] section of a unit, in order. */
 export function serviceDirectives(unit: string): [name: string, value: string][] {
-  const lines = withoutLineEndings(unit)
+  const lines = normalizeText(unit)
     .replace(/^[ \t]*[#;].*\n?/gm, "")
     .replaceAll("\\\n", " ")
     .split("\n");
@@ -44,7 +44,7 @@ const assignment = /^[ \t]*([A-Za-z_]\w*)[ \t]*=[ \t]*(?:"((?:\\[\s\S]|[^"\\])*)
 /** The variables of an EnvironmentFile. The last assignment wins. */
 export function parseEnvironmentFile(text: string): Record<string, string> {
   const variables: Record<string, string> = {};
-  for (const [, name = "", double, single, bare = ""] of withoutLineEndings(text).matchAll(assignment))
+  for (const [, name = "", double, single, bare = ""] of normalizeText(text).matchAll(assignment))
     variables[name] =
       single ?? double?.replace(/\\\n|\\(["\\`$])/g, "$1") ?? bare.replace(/\\\n|\\(.)/g, "$1").trimEnd();
   return variables;

@@ -8,7 +8,7 @@ export interface DataCopy {
 }
 
 /** A planned deletion or overwrite of one copy, the target. */
-export interface Destruction {
+export interface PlannedDeletion {
   readonly target: DataCopy;
   /** The other copies of the same data that are known to exist afterwards. */
   readonly remaining: readonly DataCopy[];
@@ -21,7 +21,7 @@ export interface Destruction {
 export type KeepReason = "last-good-copy" | "newer-than-replacement" | "not-an-ancestor";
 
 /** Why the target must be kept, or undefined if it may be destroyed. */
-export function whyKeep({ target, remaining, replacement, isReleased }: Destruction): KeepReason | undefined {
+export function whyKeep({ target, remaining, replacement, isReleased }: PlannedDeletion): KeepReason | undefined {
   if (isReleased === true) return undefined;
   if (replacement !== undefined && !replacement.descends)
     return target.timeMs > replacement.timeMs ? "newer-than-replacement" : "not-an-ancestor";

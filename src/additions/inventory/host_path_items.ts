@@ -15,7 +15,7 @@ export const includeMountsAnnotation = "wherry.io/backup-mounts";
  */
 export const skipMountsAnnotation = "wherry.io/backup-skip-mounts";
 
-const normalized = (path: string): string =>
+const normalizePath = (path: string): string =>
   `/${path
     .split("/")
     .filter((part) => part !== "" && part !== ".")
@@ -48,8 +48,8 @@ export function writableMounts(workload: Workload): Mount[] {
   return volumes.flatMap(({ name, hostPath }) => {
     const targets = mounts.filter((mount) => mount.name === name && mount.readOnly !== true);
     if (hostPath?.path === undefined || targets.length === 0) return [];
-    const path = normalized(hostPath.path);
-    const names = [name, path, ...targets.map(({ mountPath }) => normalized(mountPath))];
+    const path = normalizePath(hostPath.path);
+    const names = [name, path, ...targets.map(({ mountPath }) => normalizePath(mountPath))];
     return [{ workload, path, type: hostPath.type ?? "", names }];
   });
 }
@@ -67,19 +67,19 @@ export function hostPathItems(
   namespaces: readonly Observed<Namespace>[],
 ): UngroupedItem[] {
   const mounts = workloads.flatMap(writableMounts).filter(({ workload }) => mayMountHostPaths(workload, namespaces));
-  const items = [...Map.groupBy(mounts, idOf)].flatMap(([id, same]): UngroupedItem[] => {
-    const [first] = same;
+  const items = [...Map.groupBy(mounts, idOf)].flatMap(([id, samePathMounts]): UngroupedItem[] => {
+    const [first] = samePathMounts;
     if (first === undefined) return [];
     const { namespace, service } = first.workload;
-    const users = [...new Set(same.map(({ workload }) => workload))];
+    const users = [...new Set(samePathMounts.map(({ workload }) => workload))];
     const node = users.find((workload) => workload.node !== undefined)?.node;
     const excludes = [...new Set(users.flatMap(({ annotations }) => listOf(annotations[excludeAnnotation])))];
     const kind = service === undefined ? "host-path" : "bind-mount";
     const title = `${kind.replace("-", " ")} ${first.path} of ${namespace}`;
-    const coverage = coverageOf(first, same, excludes, node);
+    const coverage = coverageOf(first, samePathMounts, excludes, node);
     return [{ id, kind, title, namespace, node, coverage, excludes, workloads: users, path: first.path }];
   });
-  return items.map((item) => ({ ...item, excludes: [...item.excludes, ...skippedInside(item, items)] }));
+  return items.map((item) => ({ ...item, excludes: [...item.excludes, ...nestedExcludePatterns(item, items)] }));
 }
 
 /** Whether the data of `inner` is also part of `outer`. */
@@ -93,7 +93,7 @@ export function isNestedIn(inner: UngroupedItem, outer: UngroupedItem): boolean 
  * Returns exclude patterns for the excluded mounts inside `outer`, such as a media library. Otherwise they would be
  * backed up as part of their parent directory.
  */
-function skippedInside(outer: UngroupedItem, items: readonly UngroupedItem[]): string[] {
+function nestedExcludePatterns(outer: UngroupedItem, items: readonly UngroupedItem[]): string[] {
   return items
     .filter((inner) => inner.coverage.action === "excluded" && isNestedIn(inner, outer))
     .filter((inner) => outer.workloads.every((workload) => inner.workloads.includes(workload)))
@@ -111,36 +111,36 @@ export function mountAnnotationProblems(workload: Workload): string[] {
       .filter(({ hostPath, persistentVolumeClaim }) => (isHostPath ? hostPath : persistentVolumeClaim) !== undefined)
       .flatMap((volume) => [
         volume.name,
-        normalized(volume.hostPath?.path ?? ""),
-        ...mounts.filter((mount) => mount.name === volume.name).map(({ mountPath }) => normalized(mountPath)),
+        normalizePath(volume.hostPath?.path ?? ""),
+        ...mounts.filter((mount) => mount.name === volume.name).map(({ mountPath }) => normalizePath(mountPath)),
       ]);
-  const unmatched = (annotation: string, known: readonly string[], advice: string) =>
+  const describeUnmatched = (annotation: string, validNames: readonly string[], advice: string) =>
     listOf(annotations[annotation])
-      .filter((entry) => !known.includes(entry.startsWith("/") ? normalized(entry) : entry))
+      .filter((entry) => !validNames.includes(entry.startsWith("/") ? normalizePath(entry) : entry))
       .map(
         (entry) =>
           `the annotation ${annotation} of ${name} in ${namespace} names "${entry}", which is not one of its writable bind mounts or host paths: use the mount's path in the container${advice}`,
       );
   return [
-    ...unmatched(includeMountsAnnotation, [...writable, ...namesOf(false)], ""),
-    ...unmatched(skipMountsAnnotation, namesOf(true), ', or annotate a claim with wherry.io/backup: "false"'),
+    ...describeUnmatched(includeMountsAnnotation, [...writable, ...namesOf(false)], ""),
+    ...describeUnmatched(skipMountsAnnotation, namesOf(true), ', or annotate a claim with wherry.io/backup: "false"'),
   ];
 }
 
 function coverageOf(
   first: Mount,
-  same: readonly Mount[],
+  samePathMounts: readonly Mount[],
   excludes: readonly string[],
   node: string | undefined,
 ): Coverage {
   const isNamedIn = (annotation: string) =>
-    same.some(({ workload, names }) =>
+    samePathMounts.some(({ workload, names }) =>
       listOf(workload.annotations[annotation]).some((entry) =>
-        names.includes(entry.startsWith("/") ? normalized(entry) : entry),
+        names.includes(entry.startsWith("/") ? normalizePath(entry) : entry),
       ),
     );
   if (isSystemPath(first.path)) return { action: "system", reason: "it is part of the host's system" };
-  if (same.some(({ type }) => /Socket|Device/.test(type)) || first.path.endsWith(".sock"))
+  if (samePathMounts.some(({ type }) => /Socket|Device/.test(type)) || first.path.endsWith(".sock"))
     return { action: "system", reason: "it is a socket or a device" };
   if (isNamedIn(skipMountsAnnotation))
     return { action: "excluded", reason: `the annotation ${skipMountsAnnotation} names it` };

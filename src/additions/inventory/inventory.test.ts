@@ -3,7 +3,7 @@ import { whyKeep } from "./gate.ts";
 import { groupOfVolume, takeInventory } from "./inventory.ts";
 import { claim, deployment, pod, podSpec, volume } from "./objects.test_support.ts";
 
-const bound = (...names: string[]) => ({
+const boundVolumes = (...names: string[]) => ({
   volumes: names.map((name) => volume(name)),
   claims: names.map((name) => claim(name)),
 });
@@ -16,7 +16,7 @@ const membersOf = (input: Parameters<typeof takeInventory>[0], name: string) =>
 
 test("groups the volumes that a workload uses together, even if the workload has no pod", () => {
   const input = {
-    ...bound("a", "b", "c", "d"),
+    ...boundVolumes("a", "b", "c", "d"),
     pods: [pod("one", podSpec(["b", "c"])), pod("done", podSpec(["c", "d"]), {}, "Succeeded")],
     deployments: [deployment("idle", podSpec(["a", "b"]))],
   };
@@ -28,17 +28,17 @@ test("each ordinal of a StatefulSet that is scaled to zero has its own group", (
   const volumeClaimTemplates = [{ metadata: { name: "data" } }, { metadata: { name: "wal" } }];
   const spec = { replicas: 0, volumeClaimTemplates, template: { spec: podSpec([]) } };
   const statefulSets = [{ metadata: { name: "db", namespace: "shop" }, spec }] as never;
-  const input = { ...bound("data-db-0", "wal-db-0", "data-db-1", "wal-db-1"), statefulSets };
+  const input = { ...boundVolumes("data-db-0", "wal-db-0", "data-db-1", "wal-db-1"), statefulSets };
   expect(membersOf(input, "wal-db-1")).toEqual(["data-db-1", "wal-db-1"]);
 });
 
 test("only the claim named in a volume's claimRef owns the volume", () => {
-  const off = { annotations: { "wherry.io/backup": "false" } };
-  const pointer = claim("data", { ...off, namespace: "tenant", uid: "other" });
-  expect(coverage({ volumes: [volume("data")], claims: [claim("data"), pointer] })).toEqual({
+  const backupDisabled = { annotations: { "wherry.io/backup": "false" } };
+  const foreignClaim = claim("data", { ...backupDisabled, namespace: "tenant", uid: "other" });
+  expect(coverage({ volumes: [volume("data")], claims: [claim("data"), foreignClaim] })).toEqual({
     "claim/shop/data": "save",
   });
-  const recreated = claim("data", { ...off, uid: "second" });
+  const recreated = claim("data", { ...backupDisabled, uid: "second" });
   const retained = volume("data", { phase: "Released", spec: { persistentVolumeReclaimPolicy: "Retain" } });
   expect(coverage({ volumes: [retained], claims: [recreated] })).toEqual({ "volume/pv-data": "save" });
 });

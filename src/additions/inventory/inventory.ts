@@ -40,7 +40,7 @@ export function takeInventory(input: InventoryInput): Item[] {
     ...hostPathItems(workloads, input.namespaces ?? []),
   ];
   const others = [...dumpItems(input), ...imageItems(input.localImages ?? [])];
-  return [...grouped(storage), ...others.map((item) => ({ ...item, group: item.id }))].sort((a, b) =>
+  return [...assignGroups(storage), ...others.map((item) => ({ ...item, group: item.id }))].sort((a, b) =>
     a.id < b.id ? -1 : 1,
   );
 }
@@ -63,15 +63,15 @@ export function groupOfVolume(items: readonly Item[], volumeName: string): Group
  * Assigns each item to a group. Two items are in the same group if one workload uses both, such as a database's data
  * and its write-ahead log.
  */
-function grouped(items: readonly UngroupedItem[]): Item[] {
+function assignGroups(items: readonly UngroupedItem[]): Item[] {
   const parents = new Map<string, string>();
   const rootOf = (id: string): string => {
     let root = id;
     for (let parent = parents.get(root); parent !== undefined; parent = parents.get(root)) root = parent;
     return root;
   };
-  const join = (one: string, other: string): void => {
-    const [low = one, high = one] = [rootOf(one), rootOf(other)].sort();
+  const join = (first: string, second: string): void => {
+    const [low = first, high = first] = [rootOf(first), rootOf(second)].sort();
     if (low !== high) parents.set(high, low);
   };
   // Do not group by Docker's socket, log directories or file servers, because unrelated workloads share them.
@@ -95,23 +95,28 @@ function grouped(items: readonly UngroupedItem[]): Item[] {
 function dumpItems(input: InventoryInput): UngroupedItem[] {
   // Ignore terminating pods. The controller's template represents the workload instead.
   const pods = input.pods?.filter(({ metadata }) => metadata.deletionTimestamp === undefined);
-  const dumped = workloadsOf({ ...input, pods }).filter(({ annotations }) => annotations[dumpAnnotation] !== undefined);
-  return [...Map.groupBy(dumped, ({ namespace, name }) => `dump/${namespace}/${name}`)].flatMap(([id, replicas]) =>
-    withoutStarting(replicas)
-      .toSorted((a, b) => ((a.pod?.metadata.name ?? "") < (b.pod?.metadata.name ?? "") ? -1 : 1))
-      .map((workload, rank): UngroupedItem => {
-        const { namespace, name, node, pod } = workload;
-        const title = `dump of ${pod === undefined ? `${name} in ${namespace}` : `pod ${namespace}/${pod.metadata.name}`}`;
-        const item = { kind: "dump", title, namespace, node, excludes: [], workloads: [workload] } as const;
-        return { ...item, id: rank === 0 ? id : `${id}#${rank}`, coverage: dumpCoverage(workload) };
-      }),
+  const workloadsWithDump = workloadsOf({ ...input, pods }).filter(
+    ({ annotations }) => annotations[dumpAnnotation] !== undefined,
+  );
+  return [...Map.groupBy(workloadsWithDump, ({ namespace, name }) => `dump/${namespace}/${name}`)].flatMap(
+    ([id, replicas]) =>
+      withoutPendingPods(replicas)
+        .toSorted((a, b) => ((a.pod?.metadata.name ?? "") < (b.pod?.metadata.name ?? "") ? -1 : 1))
+        .map((workload, rank): UngroupedItem => {
+          const { namespace, name, node, pod } = workload;
+          const title = `dump of ${pod === undefined ? `${name} in ${namespace}` : `pod ${namespace}/${pod.metadata.name}`}`;
+          const item = { kind: "dump", title, namespace, node, excludes: [], workloads: [workload] } as const;
+          return { ...item, id: rank === 0 ? id : `${id}#${rank}`, coverage: dumpCoverage(workload) };
+        }),
   );
 }
 
 /** Omits a Deployment's pending pods if one of its pods is running. During a rollout, the running pod has the data. */
-function withoutStarting(replicas: readonly Workload[]): readonly Workload[] {
-  const isServed = replicas.some(({ name, pod }) => name.startsWith("deployment/") && pod?.status.phase === "Running");
-  return isServed ? replicas.filter(({ pod }) => pod?.status.phase !== "Pending") : replicas;
+function withoutPendingPods(replicas: readonly Workload[]): readonly Workload[] {
+  const hasRunningPod = replicas.some(
+    ({ name, pod }) => name.startsWith("deployment/") && pod?.status.phase === "Running",
+  );
+  return hasRunningPod ? replicas.filter(({ pod }) => pod?.status.phase !== "Pending") : replicas;
 }
 
 function dumpCoverage({ pod, isIdle }: Workload): Coverage {

@@ -1,9 +1,9 @@
 /** Builders of Kubernetes objects, for tests of the inventory and of the modules that use it. */
 
-const meta = (name: string, more = {}) => ({ name, namespace: "shop", uid: `uid-${name}`, ...more });
+const meta = (name: string, overrides = {}) => ({ name, namespace: "shop", uid: `uid-${name}`, ...overrides });
 
-export const claim = (name: string, more = {}) =>
-  ({ metadata: meta(name, more), spec: { volumeName: `pv-${name}` }, status: { phase: "Bound" } }) as never;
+export const claim = (name: string, overrides = {}) =>
+  ({ metadata: meta(name, overrides), spec: { volumeName: `pv-${name}` }, status: { phase: "Bound" } }) as never;
 
 export const volume = (name: string, { annotations = {}, spec = {}, phase = "Bound" } = {}) =>
   ({
@@ -27,7 +27,7 @@ export const volume = (name: string, { annotations = {}, spec = {}, phase = "Bou
  * Builds a pod spec with one volume per source. A source that starts with "/" is a host path, and any other source is a
  * claim name. Each volume is mounted at /mnt/INDEX.
  */
-export const podSpec = (sources: readonly string[], more = {}, container = {}) => ({
+export const podSpec = (sources: readonly string[], overrides = {}, container = {}) => ({
   volumes: sources.map((source, index) => ({
     name: `v${index}`,
     ...(source.startsWith("/") ? { hostPath: { path: source } } : { persistentVolumeClaim: { claimName: source } }),
@@ -40,7 +40,7 @@ export const podSpec = (sources: readonly string[], more = {}, container = {}) =
       ...container,
     },
   ],
-  ...more,
+  ...overrides,
 });
 
 export const pod = (name: string, spec: object, metadata = {}, phase = "Running") =>

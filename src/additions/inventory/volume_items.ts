@@ -48,11 +48,11 @@ export function volumeOfClaim(claim: Claim, volumes: readonly Volume[]): Volume 
  * node in the volume's node affinity.
  */
 export function nodeOfVolume(volume: Volume): string | undefined {
-  const named = (volume.spec.nodeAffinity?.required?.nodeSelectorTerms ?? [])
+  const affinityNodes = (volume.spec.nodeAffinity?.required?.nodeSelectorTerms ?? [])
     .flatMap(({ matchExpressions = [], matchFields = [] }) => [...matchExpressions, ...matchFields])
     .filter(({ key, operator }) => operator === "In" && (key === "kubernetes.io/hostname" || key === "metadata.name"))
     .flatMap(({ values = [] }) => values);
-  return replicaRecordOf(volume)?.holder ?? (named.length === 1 ? named[0] : undefined);
+  return replicaRecordOf(volume)?.holder ?? (affinityNodes.length === 1 ? affinityNodes[0] : undefined);
 }
 
 /** Whether the volume is being deleted. Such a volume is no longer a workload's state. */
@@ -72,9 +72,9 @@ export function volumeItems(
     return claim !== undefined && isOwner(claim, volume) ? claim : undefined;
   };
   const byNamespace = Map.groupBy(workloads, ({ namespace }) => namespace);
-  const kept = volumes.filter((volume) => !isReclaimed(volume));
-  const claimedImageVolumes = kept.flatMap((volume) => (ownerOf(volume) && imageVolumeOf(volume)) ?? []);
-  return kept.flatMap((volume): UngroupedItem[] => {
+  const liveVolumes = volumes.filter((volume) => !isReclaimed(volume));
+  const claimedImageVolumes = liveVolumes.flatMap((volume) => (ownerOf(volume) && imageVolumeOf(volume)) ?? []);
+  return liveVolumes.flatMap((volume): UngroupedItem[] => {
     const { metadata, spec } = volume;
     const claim = ownerOf(volume);
     const namespace = spec.claimRef?.namespace;
@@ -116,12 +116,21 @@ export function volumeItems(
   });
 }
 
-function coverageOf(volume: Volume, wanted: string, excludes: readonly string[], node: string | undefined): Coverage {
-  if (wanted === "false") return { action: "excluded", reason: `its annotation ${backupAnnotation} is "false"` };
+function coverageOf(
+  volume: Volume,
+  annotationValue: string,
+  excludes: readonly string[],
+  node: string | undefined,
+): Coverage {
+  if (annotationValue === "false")
+    return { action: "excluded", reason: `its annotation ${backupAnnotation} is "false"` };
   if ((volume.spec.local === undefined && !isReplicated(volume)) || volume.spec.volumeMode === "Block")
     return { action: "unsupported", reason: "only local and replicated volumes are saved" };
-  if (wanted !== "true")
-    return { action: "invalid", reason: `its annotation ${backupAnnotation} is "${wanted}": use "true" or "false"` };
+  if (annotationValue !== "true")
+    return {
+      action: "invalid",
+      reason: `its annotation ${backupAnnotation} is "${annotationValue}": use "true" or "false"`,
+    };
   const unknownNode = "its node is unknown, because its node affinity does not name one node and no pod uses it";
   const reason = whyInvalidExcludes(excludes) ?? (node === undefined ? unknownNode : undefined);
   return reason === undefined ? { action: "save" } : { action: "invalid", reason };

@@ -10,7 +10,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { type ComposeService, composeServiceOf } from "../wherry_api/storage/image_volumes.ts";
 
-type Texts = Readonly<Record<string, string>>;
+type StringMap = Readonly<Record<string, string>>;
 
 export interface WorkloadObjects {
   readonly pods?: readonly Observed<Pod>[] | undefined;
@@ -29,8 +29,8 @@ export interface Workload {
    * names, such as "pod/db-0".
    */
   readonly name: string;
-  readonly labels: Texts;
-  readonly annotations: Texts;
+  readonly labels: StringMap;
+  readonly annotations: StringMap;
   readonly spec: DeepReadonly<PodSpec>;
   /** The names of the PersistentVolumeClaims that the workload uses. */
   readonly claims: readonly string[];
@@ -59,14 +59,14 @@ export function workloadsOf(objects: WorkloadObjects): Workload[] {
   const running = pods.filter((pod) => !isFinished(pod)).map(workloadOfPod);
   const templates = [
     ...deployments.flatMap(({ metadata, spec }) =>
-      ofTemplate(metadata.namespace, `deployment/${metadata.name}`, spec.template, spec.replicas === 0),
+      workloadsOfTemplate(metadata.namespace, `deployment/${metadata.name}`, spec.template, spec.replicas === 0),
     ),
-    ...statefulSets.flatMap((set) => ofStatefulSet(set, claims)),
+    ...statefulSets.flatMap((set) => workloadsOfStatefulSet(set, claims)),
     ...daemonSets.flatMap(({ metadata, spec }) =>
-      ofTemplate(metadata.namespace, `daemonset/${metadata.name}`, spec.template, true),
+      workloadsOfTemplate(metadata.namespace, `daemonset/${metadata.name}`, spec.template, true),
     ),
     ...cronJobs.flatMap(({ metadata, spec }) =>
-      ofTemplate(metadata.namespace, `cronjob/${metadata.name}`, spec.jobTemplate?.spec?.template, true),
+      workloadsOfTemplate(metadata.namespace, `cronjob/${metadata.name}`, spec.jobTemplate?.spec?.template, true),
     ),
   ];
   const keyOf = ({ namespace, name }: Workload) => `${namespace}/${name}`;
@@ -108,7 +108,7 @@ function stableName({ metadata }: Observed<Pod>): string {
   return cronJob === undefined ? `${owner.kind.toLowerCase()}/${owner.name}` : `cronjob/${cronJob}`;
 }
 
-function ofTemplate(
+function workloadsOfTemplate(
   namespace = "",
   name: string,
   template: DeepReadonly<PodTemplateSpec> | undefined,
@@ -140,30 +140,30 @@ function ofTemplate(
  * Returns a workload for the first ordinal, and for every other ordinal that has claims. Claims remain after a
  * scale-down, so these ordinals may no longer have pods.
  */
-function ofStatefulSet(
+function workloadsOfStatefulSet(
   { metadata, spec }: Observed<StatefulSet>,
   claims: readonly Observed<PersistentVolumeClaim>[],
 ): Workload[] {
   const start = spec.ordinals?.start ?? 0;
   const names = (spec.volumeClaimTemplates ?? []).flatMap((template) => template.metadata?.name ?? []);
-  const claimed = claims.flatMap(({ metadata: { namespace, name } }) =>
+  const ordinalsWithClaims = claims.flatMap(({ metadata: { namespace, name } }) =>
     names.flatMap((template) => {
       const prefix = `${template}-${metadata.name}-`;
       const ordinal = namespace === metadata.namespace && name.startsWith(prefix) ? name.slice(prefix.length) : "";
       return /^\d+$/.test(ordinal) ? [Number(ordinal)] : [];
     }),
   );
-  return [...new Set([start, ...claimed])].flatMap((ordinal) => {
+  return [...new Set([start, ...ordinalsWithClaims])].flatMap((ordinal) => {
     const podName = `${metadata.name}-${ordinal}`;
     const isIdle = ordinal < start || ordinal >= start + (spec.replicas ?? 1);
-    return ofTemplate(metadata.namespace, `pod/${podName}`, spec.template, isIdle).map((workload) => {
+    return workloadsOfTemplate(metadata.namespace, `pod/${podName}`, spec.template, isIdle).map((workload) => {
       // A claim template replaces a volume of the same name.
       const volumes = [
         ...(workload.spec.volumes ?? []).filter(({ name }) => !names.includes(name)),
         ...names.map((name) => ({ name, persistentVolumeClaim: { claimName: `${name}-${podName}` } })),
       ];
-      const used = volumes.flatMap((volume) => volume.persistentVolumeClaim?.claimName ?? []);
-      return { ...workload, spec: { ...workload.spec, volumes }, claims: used };
+      const claimNames = volumes.flatMap((volume) => volume.persistentVolumeClaim?.claimName ?? []);
+      return { ...workload, spec: { ...workload.spec, volumes }, claims: claimNames };
     });
   });
 }

@@ -40,13 +40,13 @@ export function nodeCaller(transport: NodeTransport, clock: Clock): NodeCaller {
       const call = { nodeName, operation: operation.name, body };
       const { signal, timeoutMs } = options;
       if (timeoutMs === undefined) return run(call, operation, options);
-      const limit = signal === undefined ? new AbortController() : abortedWith(signal);
+      const timeoutController = signal === undefined ? new AbortController() : abortedWith(signal);
       const timer = clock.schedule(timeoutMs, () =>
-        limit.abort(unavailable(call, `the request timed out after ${timeoutMs / 1000} s`)),
+        timeoutController.abort(unavailable(call, `the request timed out after ${timeoutMs / 1000} s`)),
       );
-      return run(call, operation, { ...options, signal: limit.signal }).finally(() => {
+      return run(call, operation, { ...options, signal: timeoutController.signal }).finally(() => {
         timer.cancel();
-        limit.abort();
+        timeoutController.abort();
       });
     },
 
@@ -70,8 +70,8 @@ export function nodeCaller(transport: NodeTransport, clock: Clock): NodeCaller {
   };
 }
 
-function unavailable({ nodeName, operation }: Call, why: string, cause?: unknown): StatusError {
-  const message = `the operation "${operation}" on node "${nodeName}" failed: ${why}`;
+function unavailable({ nodeName, operation }: Call, reason: string, cause?: unknown): StatusError {
+  const message = `the operation "${operation}" on node "${nodeName}" failed: ${reason}`;
   return new StatusError(503, "ServiceUnavailable", message, undefined, cause);
 }
 
@@ -89,7 +89,7 @@ async function open(
   const connection = signal === undefined ? new AbortController() : abortedWith(signal);
   let interrupt = (_reason: unknown) => {};
   connection.signal.addEventListener("abort", () => interrupt(connection.signal.reason), { once: true });
-  const wait = async <T>(start: () => Promise<T>): Promise<T> => {
+  const withIdleTimeout = async <T>(start: () => Promise<T>): Promise<T> => {
     connection.signal.throwIfAborted();
     const timer = clock.schedule(idleTimeoutMs, () =>
       connection.abort(unavailable(call, `the node has not responded for ${idleTimeoutMs / 1000} s`)),
@@ -107,18 +107,20 @@ async function open(
       timer.cancel();
     }
   };
-  const body = await wait(() => transport({ ...call, signal: connection.signal })).catch((error: unknown) => {
-    // Handlers report their errors inside the response body. A 404 status therefore means that a server runs a release
-    // without this route.
-    if (!(error instanceof StatusError) || error.code !== 404) throw error;
-    const problem = `node "${call.nodeName}" or the server in use runs a release without volume operations`;
-    throw new StatusError(501, "NotImplemented", `${problem}: upgrade Wherry there`);
-  });
+  const body = await withIdleTimeout(() => transport({ ...call, signal: connection.signal })).catch(
+    (error: unknown) => {
+      // Handlers report their errors inside the response body. A 404 status therefore means that a server runs a release
+      // without this route.
+      if (!(error instanceof StatusError) || error.code !== 404) throw error;
+      const problem = `node "${call.nodeName}" or the server in use runs a release without volume operations`;
+      throw new StatusError(501, "NotImplemented", `${problem}: upgrade Wherry there`);
+    },
+  );
   const source = body[Symbol.asyncIterator]();
   return (async function* () {
     try {
       for (;;) {
-        const next = await wait(() => source.next());
+        const next = await withIdleTimeout(() => source.next());
         if (next.done) return;
         yield next.value;
       }

@@ -40,7 +40,7 @@ export class ExpiredCredential extends StatusError {
 
 const format = /^Wherry-RPC (\d{1,15})\.([\w-]{43})\.([\w-]{43})$/;
 const digestOf = (body: Uint8Array) => createHash("sha256").update(body).digest("base64url");
-const rejected = (message: string) => new StatusError(401, "Unauthorized", message);
+const unauthorized = (message: string) => new StatusError(401, "Unauthorized", message);
 
 export class CallCredentials {
   readonly #key: Uint8Array;
@@ -85,13 +85,13 @@ export class CallCredentials {
   ): Promise<Uint8Array> {
     const [, time, digest, signature] = format.exec(authorization ?? "") ?? [];
     if (time === undefined || digest === undefined || signature === undefined)
-      throw rejected("only the cluster's servers can use this route");
+      throw unauthorized("only the cluster's servers can use this route");
     if (!timingSafeEqual(Buffer.from(signature), Buffer.from(this.#signature(server, request, time, digest))))
-      throw rejected("the credential was issued for another server or another request");
+      throw unauthorized("the credential was issued for another server or another request");
     if (Math.abs(this.#clock.now() - Number(time)) > validMs)
       throw new ExpiredCredential(this.#clock.now(), Number(time));
     const body = await readBody();
-    if (digestOf(body) !== digest) throw rejected("the credential was issued for another request body");
+    if (digestOf(body) !== digest) throw unauthorized("the credential was issued for another request body");
     return body;
   }
 

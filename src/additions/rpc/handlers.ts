@@ -44,7 +44,7 @@ export class NodeOperations implements OperationHandlers {
     handler: (request: Request, context: OperationContext<Progress>) => Promise<Result>,
   ): void {
     this.#register(operation, (request, signal) =>
-      messages(this.#clock, (report) => handler(request, { signal, report })),
+      operationMessages(this.#clock, (report) => handler(request, { signal, report })),
     );
   }
 
@@ -52,7 +52,7 @@ export class NodeOperations implements OperationHandlers {
     download: Download<Request>,
     handler: (request: Request, signal: AbortSignal) => Promise<AsyncIterable<Uint8Array>>,
   ): void {
-    this.#register(download, (request, signal) => frames(this.#clock, () => handler(request, signal)));
+    this.#register(download, (request, signal) => downloadFrames(this.#clock, () => handler(request, signal)));
   }
 
   has(operation: string): boolean {
@@ -86,7 +86,7 @@ export class NodeOperations implements OperationHandlers {
       if (allowed === "servers" && access !== "servers")
         throw new StatusError(403, "Forbidden", `only the cluster's servers can run the operation "${name}"`);
       const parsed = schema.safeParse(body);
-      if (parsed.success) return this.#abortable(signal, (own) => respond(parsed.data, own));
+      if (parsed.success) return this.#abortable(signal, (handlerAbort) => respond(parsed.data, handlerAbort));
       const problems = parsed.error.issues.map(({ path, message }) => `${path.join(".") || "body"}: ${message}`);
       throw badRequest(`the request for the operation "${name}" is invalid: ${problems.join("; ")}`);
     });
@@ -98,24 +98,24 @@ export class NodeOperations implements OperationHandlers {
     respond: (signal: AbortSignal) => AsyncIterable<Uint8Array>,
   ): AsyncGenerator<Uint8Array> {
     if (caller.aborted) return;
-    const own = abortedWith(this.#stopSignal);
-    const abort = () => own.abort(caller.reason);
+    const handlerAbort = abortedWith(this.#stopSignal);
+    const abort = () => handlerAbort.abort(caller.reason);
     caller.addEventListener("abort", abort, { once: true });
     try {
-      for await (const chunk of respond(own.signal)) {
+      for await (const chunk of respond(handlerAbort.signal)) {
         // End the stream early, which the caller reports as 503. Do not send the error that the abort caused in the
         // handler.
-        if (own.signal.aborted) return;
+        if (handlerAbort.signal.aborted) return;
         yield chunk;
       }
     } finally {
       caller.removeEventListener("abort", abort);
-      own.abort();
+      handlerAbort.abort();
     }
   }
 }
 
-async function* messages(
+async function* operationMessages(
   clock: Clock,
   run: (report: (progress: unknown) => void) => Promise<unknown>,
 ): AsyncGenerator<Uint8Array> {
@@ -151,7 +151,10 @@ async function* messages(
  * Encodes a download as frames. It pulls a chunk from the handler only when the caller reads, so a slow caller applies
  * backpressure to the handler.
  */
-async function* frames(clock: Clock, open: () => Promise<AsyncIterable<Uint8Array>>): AsyncGenerator<Uint8Array> {
+async function* downloadFrames(
+  clock: Clock,
+  open: () => Promise<AsyncIterable<Uint8Array>>,
+): AsyncGenerator<Uint8Array> {
   const source = (async function* () {
     yield* await open();
   })();

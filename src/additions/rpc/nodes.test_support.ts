@@ -15,7 +15,7 @@ export class FakeNodes {
   readonly calls: string[] = [];
   readonly #clock: Clock;
   readonly #nodes = new Map<string, { readonly operations: NodeOperations; readonly power: AbortController }>();
-  readonly #cuts = new Map<string, number>();
+  readonly #truncateAfterBytes = new Map<string, number>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -27,10 +27,10 @@ export class FakeNodes {
   node(name: string): OperationHandlers {
     const running = this.#nodes.get(name);
     if (running !== undefined) return running.operations;
-    const power = new AbortController();
-    const operations = new NodeOperations(name, this.#clock, power.signal);
+    const stopController = new AbortController();
+    const operations = new NodeOperations(name, this.#clock, stopController.signal);
     operations.start();
-    this.#nodes.set(name, { operations, power });
+    this.#nodes.set(name, { operations, power: stopController });
     return operations;
   }
 
@@ -42,7 +42,7 @@ export class FakeNodes {
 
   /** Truncates the next response to this operation or download after `afterBytes` bytes. */
   cutNext(operation: string, afterBytes: number): void {
-    this.#cuts.set(operation, afterBytes);
+    this.#truncateAfterBytes.set(operation, afterBytes);
   }
 
   #callerWith(access: OperationAccess): NodeCaller {
@@ -53,18 +53,18 @@ export class FakeNodes {
       if (node === undefined) throw new StatusError(503, "ServiceUnavailable", `node "${nodeName}" is unreachable`);
       const body: unknown = request.body === undefined ? undefined : JSON.parse(JSON.stringify(request.body));
       const chunks = node.operations.open({ ...request, body, access });
-      const limit = this.#cuts.get(operation);
-      this.#cuts.delete(operation);
+      const limit = this.#truncateAfterBytes.get(operation);
+      this.#truncateAfterBytes.delete(operation);
       return limit === undefined ? chunks : truncated(chunks, limit);
     }, this.#clock);
   }
 }
 
 async function* truncated(chunks: AsyncIterable<Uint8Array>, limit: number): AsyncGenerator<Uint8Array> {
-  let left = limit;
+  let remainingBytes = limit;
   for await (const chunk of chunks) {
-    yield chunk.subarray(0, left);
-    left -= chunk.length;
-    if (left <= 0) return;
+    yield chunk.subarray(0, remainingBytes);
+    remainingBytes -= chunk.length;
+    if (remainingBytes <= 0) return;
   }
 }

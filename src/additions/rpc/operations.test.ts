@@ -16,7 +16,7 @@ const count: Operation<{ to: number }, string, number> = {
   progress: z.number(),
 };
 const bytes: Download<object> = { name: "bytes", allowed: "servers", request: z.object({}) };
-const never = new AbortController().signal;
+const neverAborted = new AbortController().signal;
 const hourMs = 3_600_000;
 
 async function* streamOf(chunks: readonly Uint8Array[]) {
@@ -27,38 +27,40 @@ function setUp() {
   const clock = new VirtualClock();
   const nodes = new FakeNodes(clock);
   const run = <T>(work: Promise<T>) => clock.complete(work, 10 * hourMs);
-  const failure = (work: Promise<unknown>) => run(work.then(undefined, (error: unknown) => error));
+  const errorOfCall = (work: Promise<unknown>) => run(work.then(undefined, (error: unknown) => error));
   const read = async () => {
-    const chunks = await Array.fromAsync(await nodes.caller.stream("n1", bytes, {}, never));
+    const chunks = await Array.fromAsync(await nodes.caller.stream("n1", bytes, {}, neverAborted));
     return chunks.flatMap((chunk) => [...chunk]);
   };
-  return { clock, nodes, n1: nodes.node("n1"), run, failure, read };
+  return { clock, nodes, n1: nodes.node("n1"), run, failure: errorOfCall, read };
 }
 
 test("an operation does not time out if it reports progress only once an hour", async () => {
   const { clock, nodes, n1, run } = setUp();
   n1.handle(count, async ({ to }, { report }) => {
-    for (let at = 1; at <= to; at++) await sleep(clock, hourMs).then(() => report(at));
+    for (let step = 1; step <= to; step++) await sleep(clock, hourMs).then(() => report(step));
     return "done";
   });
-  const seen: number[] = [];
-  expect(await run(nodes.adminCaller.call("n1", count, { to: 2 }, { onProgress: (at) => seen.push(at) }))).toBe("done");
-  expect(seen).toEqual([1, 2]);
+  const reportedProgress: number[] = [];
+  expect(
+    await run(nodes.adminCaller.call("n1", count, { to: 2 }, { onProgress: (step) => reportedProgress.push(step) })),
+  ).toBe("done");
+  expect(reportedProgress).toEqual([1, 2]);
 });
 
 test("each kind of failure has its own status code", async () => {
-  const { nodes, n1, failure } = setUp();
-  expect(await failure(nodes.caller.call("n1", count, { to: 1 }))).toMatchObject({ code: 501 });
+  const { nodes, n1, failure: errorOfCall } = setUp();
+  expect(await errorOfCall(nodes.caller.call("n1", count, { to: 1 }))).toMatchObject({ code: 501 });
   n1.handle(count, () => Promise.reject(new StatusError(409, "Busy", "not now")));
   n1.serve(bytes, () => Promise.reject(new Error("disk on fire")));
-  expect(await failure(nodes.caller.call("n1", count, { to: 1 }))).toMatchObject({ code: 409, message: "not now" });
-  expect(await failure(nodes.caller.call("n1", count, { to: Number.NaN }))).toMatchObject({ code: 400 });
-  expect(await failure(nodes.caller.call("n2", count, { to: 1 }))).toMatchObject({ code: 503 });
-  expect(await failure(nodes.adminCaller.stream("n1", bytes, {}, never))).toMatchObject({ code: 403 });
+  expect(await errorOfCall(nodes.caller.call("n1", count, { to: 1 }))).toMatchObject({ code: 409, message: "not now" });
+  expect(await errorOfCall(nodes.caller.call("n1", count, { to: Number.NaN }))).toMatchObject({ code: 400 });
+  expect(await errorOfCall(nodes.caller.call("n2", count, { to: 1 }))).toMatchObject({ code: 503 });
+  expect(await errorOfCall(nodes.adminCaller.stream("n1", bytes, {}, neverAborted))).toMatchObject({ code: 403 });
 });
 
 test("a handler is aborted when the caller aborts or the node stops", async () => {
-  const { clock, nodes, n1, failure } = setUp();
+  const { clock, nodes, n1, failure: errorOfCall } = setUp();
   const signals: AbortSignal[] = [];
   n1.handle(count, async (_, { signal }) => {
     signals.push(signal);
@@ -68,32 +70,32 @@ test("a handler is aborted when the caller aborts or the node stops", async () =
   const caller = new AbortController();
   clock.schedule(1000, () => caller.abort(new Error("gave up")));
   const aborted = nodes.caller.call("n1", count, { to: 1 }, { signal: caller.signal });
-  expect(await failure(aborted)).toMatchObject({ message: "gave up" });
+  expect(await errorOfCall(aborted)).toMatchObject({ message: "gave up" });
   clock.schedule(1000, () => nodes.stop("n1"));
-  expect(await failure(nodes.caller.call("n1", count, { to: 1 }))).toMatchObject({ code: 503 });
+  expect(await errorOfCall(nodes.caller.call("n1", count, { to: 1 }))).toMatchObject({ code: 503 });
   expect(signals.map((signal) => signal.aborted)).toEqual([true, true]);
 });
 
 test("a call fails after 30 s if the node stops responding", async () => {
-  const { clock, failure } = setUp();
+  const { clock, failure: errorOfCall } = setUp();
   const caller = nodeCaller(() => new Promise(() => {}), clock);
-  expect(await failure(caller.call("n1", count, { to: 1 }))).toMatchObject({ code: 503 });
+  expect(await errorOfCall(caller.call("n1", count, { to: 1 }))).toMatchObject({ code: 503 });
   expect(clock.monotonicMs()).toBe(30_000);
 });
 
 test("a download throws if it is truncated at any offset", async () => {
-  const { nodes, n1, run, failure, read } = setUp();
+  const { nodes, n1, run, failure: errorOfCall, read } = setUp();
   n1.serve(bytes, async () => streamOf([Uint8Array.of(1, 2), new Uint8Array(), Uint8Array.of(3)]));
   expect(await run(read())).toEqual([1, 2, 3]);
   // Five frames with five bytes of header each, and three bytes of data.
   for (let length = 0; length < 28; length++) {
     nodes.cutNext("bytes", length);
-    expect(await failure(read())).toMatchObject({ code: 503 });
+    expect(await errorOfCall(read())).toMatchObject({ code: 503 });
   }
 });
 
 test("a slow download applies backpressure and delivers the handler's error", async () => {
-  const { clock, nodes, n1, failure } = setUp();
+  const { clock, nodes, n1, failure: errorOfCall } = setUp();
   let produced = 0;
   n1.serve(bytes, async () =>
     (async function* () {
@@ -102,15 +104,15 @@ test("a slow download applies backpressure and delivers the handler's error", as
       throw new StatusError(507, "NoSpace", "the disk is full");
     })(),
   );
-  const ahead: number[] = [];
-  const reading = async () => {
-    for await (const [value = 0] of await nodes.caller.stream("n1", bytes, {}, never)) {
+  const chunksReadAhead: number[] = [];
+  const readSlowly = async () => {
+    for await (const [value = 0] of await nodes.caller.stream("n1", bytes, {}, neverAborted)) {
       await sleep(clock, hourMs);
-      ahead.push(produced - value);
+      chunksReadAhead.push(produced - value);
     }
   };
-  expect(await failure(reading())).toMatchObject({ code: 507, message: "the disk is full" });
-  expect(ahead).toEqual([0, 0]);
+  expect(await errorOfCall(readSlowly())).toMatchObject({ code: 507, message: "the disk is full" });
+  expect(chunksReadAhead).toEqual([0, 0]);
 });
 
 test("frames are decoded when they arrive one byte at a time", async () => {

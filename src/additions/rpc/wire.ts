@@ -33,11 +33,11 @@ export const encodeMessage = (type: "progress" | "heartbeat" | "result" | "error
 /** Decodes newline-delimited JSON messages. An incomplete last line is dropped. */
 export async function* decodeMessages(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Message> {
   const decoder = new TextDecoder();
-  let rest = "";
+  let partialLine = "";
   for await (const chunk of chunks) {
     const lines = decoder.decode(chunk, { stream: true }).split("\n");
-    lines[0] = rest + lines[0];
-    rest = lines.pop() ?? "";
+    lines[0] = partialLine + lines[0];
+    partialLine = lines.pop() ?? "";
     for (const line of lines) yield Message.parse(JSON.parse(line));
   }
 }
@@ -64,23 +64,23 @@ export interface FramePart {
 /** Decodes frames. Payloads are yielded in parts as they arrive, without buffering or copying. */
 export async function* decodeFrames(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<FramePart> {
   const header = new Uint8Array(headerBytes);
-  let [filled, left] = [0, 0];
+  let [filled, remainingBytes] = [0, 0];
   for await (const chunk of chunks) {
-    let at = 0;
-    while (at < chunk.length) {
+    let offset = 0;
+    while (offset < chunk.length) {
       if (filled < headerBytes) {
-        const part = chunk.subarray(at, at + headerBytes - filled);
+        const part = chunk.subarray(offset, offset + headerBytes - filled);
         header.set(part, filled);
         filled += part.length;
-        at += part.length;
+        offset += part.length;
         if (filled < headerBytes) break;
-        left = new DataView(header.buffer).getUint32(1);
+        remainingBytes = new DataView(header.buffer).getUint32(1);
       }
-      const bytes = chunk.subarray(at, at + left);
-      at += bytes.length;
-      left -= bytes.length;
-      if (left === 0) filled = 0;
-      yield { type: header[0] ?? 0, bytes, isLast: left === 0 };
+      const bytes = chunk.subarray(offset, offset + remainingBytes);
+      offset += bytes.length;
+      remainingBytes -= bytes.length;
+      if (remainingBytes === 0) filled = 0;
+      yield { type: header[0] ?? 0, bytes, isLast: remainingBytes === 0 };
     }
   }
 }

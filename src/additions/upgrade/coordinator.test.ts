@@ -10,15 +10,15 @@ import type { NodeRequest, NodeStatus } from "./node_protocol.ts";
 import { upgradeService } from "./service.ts";
 import { isRunning, type Upgrade, UpgradeRequest } from "./status.ts";
 
-const [old, next] = ["0.2.0", "0.3.0"];
+const [oldVersion, newVersion] = ["0.2.0", "0.3.0"];
 const archive = { sha256: "a".repeat(64), size: 10, node: "s1" };
 const [armArchive, laterArchive] = [
   { ...archive, sha256: "b".repeat(64) },
   { ...archive, sha256: "c".repeat(64) },
 ];
 const contents = {
-  [archive.sha256]: { version: next, architecture: "amd64" },
-  [armArchive.sha256]: { version: next, architecture: "arm64" },
+  [archive.sha256]: { version: newVersion, architecture: "amd64" },
+  [armArchive.sha256]: { version: newVersion, architecture: "arm64" },
   [laterArchive.sha256]: { version: "0.4.0", architecture: "amd64" },
 };
 
@@ -50,7 +50,7 @@ class FakeCluster {
     this.nodes = names.map((name) => ({
       name,
       role: name.startsWith("s") ? "server" : name.startsWith("w") ? "witness" : "agent",
-      status: { version: old, isReady: true, architecture: "amd64" },
+      status: { version: oldVersion, isReady: true, architecture: "amd64" },
       isDown: false,
     }));
   }
@@ -58,7 +58,7 @@ class FakeCluster {
   node = (name: string) => this.nodes.find((node) => node.name === name) ?? expect.unreachable();
   versions = () => this.nodes.map(({ status }) => status.version);
 
-  overview = async () => (await upgradeService(this.#view(), this.#sim.random).overview()).upgrade;
+  overview = async () => (await upgradeService(this.#asUpgradeCluster(), this.#sim.random).overview()).upgrade;
   secondsBetween = (from: string, to: string) => ((this.timesMs[to] ?? 0) - (this.timesMs[from] ?? 0)) / 1000;
 
   /** Interrupts the coordinator, as an election does. */
@@ -68,15 +68,18 @@ class FakeCluster {
   }
 
   async run(request: object): Promise<Upgrade> {
-    this.upgrade = await upgradeService(this.#view(), this.#sim.random).start(UpgradeRequest.parse(request), "admin");
+    this.upgrade = await upgradeService(this.#asUpgradeCluster(), this.#sim.random).start(
+      UpgradeRequest.parse(request),
+      "admin",
+    );
     while (isRunning(this.upgrade)) {
       this.#term = new AbortController();
-      await runUpgrade(this.#view(), this.#sim.log, this.#term.signal);
+      await runUpgrade(this.#asUpgradeCluster(), this.#sim.log, this.#term.signal);
     }
     return this.upgrade;
   }
 
-  #view(): UpgradeCluster {
+  #asUpgradeCluster(): UpgradeCluster {
     return {
       nodeName: this.#leader,
       client: this.#client,
@@ -122,7 +125,7 @@ class FakeCluster {
       if (node.fault === "crashes after 15 s")
         this.#sim.clock.schedule(17_000, () => {
           if (node.status.attempt?.phase === "trying")
-            this.#restart(node, { version: old, attempt: { id, phase: "failed", error: "it was killed" } });
+            this.#restart(node, { version: oldVersion, attempt: { id, phase: "failed", error: "it was killed" } });
         });
     }
     return status;
@@ -150,19 +153,20 @@ const failureOf = (work: Promise<unknown>) => work.then(() => "no failure", Stri
 scenario("nodes restart one at a time, and the leader last", ["a1", "s1", "s2", "w1"], async (cluster) => {
   expect((await cluster.run({ archive })).phase).toBe("succeeded");
   expect([cluster.restarts, cluster.maxDown, cluster.backups]).toEqual([["s2", "w1", "a1", "s1"], 1, 1]);
-  expect(cluster.versions()).toEqual([next, next, next, next]);
+  expect(cluster.versions()).toEqual([newVersion, newVersion, newVersion, newVersion]);
 });
 
 scenario("a single server upgrades itself", ["s1"], async (cluster) => {
   expect((await cluster.run({ archive })).phase).toBe("succeeded");
-  expect(cluster.versions()).toEqual([next]);
+  expect(cluster.versions()).toEqual([newVersion]);
 });
 
 scenario(
   "an upgrade continues across leader changes without restarting a node twice",
   ["s1", "s2", "s3"],
   async (cluster, sim) => {
-    for (let at = 1; at <= 8; at++) sim.clock.schedule(at * 3100, () => cluster.elect(`s${(at % 3) + 1}`));
+    for (let election = 1; election <= 8; election++)
+      sim.clock.schedule(election * 3100, () => cluster.elect(`s${(election % 3) + 1}`));
     expect((await cluster.run({ archive })).phase).toBe("succeeded");
     expect([cluster.restarts.sort(), cluster.maxDown]).toEqual([["s1", "s2", "s3"], 1]);
   },
@@ -171,7 +175,7 @@ scenario(
 scenario("a failed upgrade stops, and can be continued", ["s1", "s2", "s3"], async (cluster) => {
   cluster.node("s3").fault = "crashes";
   expect((await cluster.run({ archive })).error).toBe('node "s3": rolled back to 0.2.0: it exited');
-  expect(cluster.versions()).toEqual([old, next, old]);
+  expect(cluster.versions()).toEqual([oldVersion, newVersion, oldVersion]);
   cluster.node("s3").fault = undefined;
   expect((await cluster.run({ archive })).phase).toBe("succeeded");
   expect(cluster.restarts).toEqual(["s2", "s3", "s3", "s1"]);
@@ -181,7 +185,7 @@ scenario("a rollback restarts only the nodes that were upgraded", ["s1", "s2", "
   cluster.node("s3").fault = "crashes";
   await cluster.run({ archive });
   expect((await cluster.run({ rollback: true })).phase).toBe("succeeded");
-  expect([cluster.restarts, cluster.versions()]).toEqual([["s2", "s3", "s2"], Array(3).fill(old)]);
+  expect([cluster.restarts, cluster.versions()]).toEqual([["s2", "s3", "s2"], Array(3).fill(oldVersion)]);
 });
 
 scenario("no other node restarts if a restarted node never comes back", ["s1", "s2", "s3"], async (cluster) => {
@@ -219,7 +223,7 @@ for (const names of [["s1"], ["s1", "s2"], ["a1", "s1"]])
   scenario(`a release that crashes after 15 s reaches only one of ${names.join(", ")}`, names, async (cluster) => {
     for (const node of cluster.nodes) node.fault = "crashes after 15 s";
     expect((await cluster.run({ archive })).error).toContain("rolled back to 0.2.0: it was killed");
-    expect([cluster.restarts.length, cluster.versions()]).toEqual([1, names.map(() => old)]);
+    expect([cluster.restarts.length, cluster.versions()]).toEqual([1, names.map(() => oldVersion)]);
   });
 
 scenario("every node but the last must stay ready for the full soak time", ["s1", "s2", "s3"], async (cluster) => {
@@ -246,27 +250,35 @@ scenario("the upgrade stops if a node crashes after its soak time", ["s1", "s2",
 
 scenario("the overview reports a node that rolled itself back after the upgrade", ["s1", "s2"], async (cluster) => {
   const { id } = await cluster.run({ archive });
-  Object.assign(cluster.node("s2").status, { version: old, attempt: { id, phase: "failed", error: "it crashed" } });
+  Object.assign(cluster.node("s2").status, {
+    version: oldVersion,
+    attempt: { id, phase: "failed", error: "it crashed" },
+  });
   expect(await cluster.overview()).toMatchObject({
     phase: "failed",
     error: 'node "s2": rolled back to 0.2.0: it crashed',
   });
 });
 
-for (const down of ["a1", "s3", "w1"])
+for (const downNode of ["a1", "s3", "w1"])
   scenario(
-    `a rollback names ${down}, which is down, and can be completed later`,
+    `a rollback names ${downNode}, which is down, and can be completed later`,
     ["a1", "s1", "s2", "s3", "w1"],
     async (cluster) => {
       await cluster.run({ archive });
-      cluster.node(down).isDown = true;
+      cluster.node(downNode).isDown = true;
       const { phase, nodes } = await cluster.run({ rollback: true });
-      expect([phase, nodes.filter(({ skipped }) => skipped).map(({ name }) => name)]).toEqual(["succeeded", [down]]);
-      expect(cluster.versions()).toEqual(cluster.nodes.map(({ name }) => (name === down ? next : old)));
-      expect(await failureOf(cluster.run({ rollback: true }))).toContain(`${down}: it is unreachable`);
-      cluster.node(down).isDown = false;
+      expect([phase, nodes.filter(({ skipped }) => skipped).map(({ name }) => name)]).toEqual([
+        "succeeded",
+        [downNode],
+      ]);
+      expect(cluster.versions()).toEqual(
+        cluster.nodes.map(({ name }) => (name === downNode ? newVersion : oldVersion)),
+      );
+      expect(await failureOf(cluster.run({ rollback: true }))).toContain(`${downNode}: it is unreachable`);
+      cluster.node(downNode).isDown = false;
       await cluster.run({ rollback: true });
-      expect(cluster.versions()).toEqual(Array(5).fill(old));
+      expect(cluster.versions()).toEqual(Array(5).fill(oldVersion));
       expect(await failureOf(cluster.run({ rollback: true }))).toContain("there is nothing to roll back");
     },
   );
@@ -275,7 +287,10 @@ scenario("a rollback skips a node that goes down before its executable is staged
   await cluster.run({ archive });
   cluster.onBackup = () => Object.assign(cluster.node("a1"), { isDown: true });
   const { nodes } = await cluster.run({ rollback: true });
-  expect([nodes[0]?.skipped, cluster.versions()]).toEqual([expect.stringContaining("cannot stage"), [next, old]]);
+  expect([nodes[0]?.skipped, cluster.versions()]).toEqual([
+    expect.stringContaining("cannot stage"),
+    [newVersion, oldVersion],
+  ]);
 });
 
 scenario("a rollback does not change a node that was upgraded manually", ["s1", "s2"], async (cluster) => {
@@ -283,7 +298,7 @@ scenario("a rollback does not change a node that was upgraded manually", ["s1", 
   cluster.node("s2").status.version = "0.4.0";
   await cluster.run({ archive: laterArchive });
   await cluster.run({ rollback: true });
-  expect(cluster.versions()).toEqual([next, "0.4.0"]);
+  expect(cluster.versions()).toEqual([newVersion, "0.4.0"]);
 });
 
 scenario(
@@ -295,20 +310,20 @@ scenario(
     cluster.node("s3").fault = undefined;
     for (const _ of ["continued", "repeated"]) await cluster.run({ archive });
     await cluster.run({ rollback: true });
-    expect(cluster.versions()).toEqual([old, old, old]);
+    expect(cluster.versions()).toEqual([oldVersion, oldVersion, oldVersion]);
   },
 );
 
-for (const arm of ["s1", "s2", "a1"])
+for (const armNode of ["s1", "s2", "a1"])
   scenario(
-    `each node gets the archive for its architecture, if ${arm} is arm64`,
+    `each node gets the archive for its architecture, if ${armNode} is arm64`,
     ["a1", "s1", "s2"],
     async (cluster) => {
       // A node of an earlier release reports no architecture.
       for (const { name, status } of cluster.nodes)
-        status.architecture = name === arm ? "arm64" : name === "s1" ? "amd64" : undefined;
+        status.architecture = name === armNode ? "arm64" : name === "s1" ? "amd64" : undefined;
       expect(await failureOf(cluster.run({ archive }))).toContain(
-        `${arm}: it needs an archive for arm64, but got only amd64`,
+        `${armNode}: it needs an archive for arm64, but got only amd64`,
       );
       expect(await failureOf(cluster.run({ archive: armArchive }))).toContain("it needs an archive for amd64");
       expect(await failureOf(cluster.run({ archive, otherArchives: [laterArchive] }))).toContain("two of the archives");
@@ -318,6 +333,6 @@ for (const arm of ["s1", "s2", "a1"])
       );
       expect(cluster.restarts).toEqual([]);
       await cluster.run({ archive, otherArchives: [armArchive] });
-      expect(cluster.versions()).toEqual([next, next, next]);
+      expect(cluster.versions()).toEqual([newVersion, newVersion, newVersion]);
     },
   );

@@ -67,7 +67,7 @@ function soakMsOf(node: NodeProgress, { archive, nodes, soakSeconds, timeoutSeco
   return isLast && isProven ? Math.min(soakMs, settleMs) : soakMs;
 }
 
-function rejectIfFailed(id: string, { attempt, version, crashes = 0 }: NodeStatus): void {
+function throwIfFailed(id: string, { attempt, version, crashes = 0 }: NodeStatus): void {
   if (attempt?.id === id && attempt.phase === "failed")
     throw new UpgradeFailed(`rolled back to ${version}: ${attempt.error}`);
   if (crashes > 0) throw new UpgradeFailed(`version ${version} crashed after it was installed; see the node's log`);
@@ -95,13 +95,17 @@ class Step {
     } catch (error) {
       const node = this.#node;
       if (node === undefined) return { ...this.#upgrade, phase: "failed", error: describeError(error) };
-      return { ...this.#with(node, "failed"), phase: "failed", error: `node "${node.name}": ${describeError(error)}` };
+      return {
+        ...this.#withNodeState(node, "failed"),
+        phase: "failed",
+        error: `node "${node.name}": ${describeError(error)}`,
+      };
     }
   }
 
   async #advance(): Promise<Upgrade> {
     const upgrade = this.#upgrade;
-    const find = (wanted: NodeProgress["state"]) => upgrade.nodes.find(({ state }) => state === wanted);
+    const find = (wantedState: NodeProgress["state"]) => upgrade.nodes.find(({ state }) => state === wantedState);
     if (upgrade.nodes.every(({ state }) => state === "done" || state === "unchanged")) {
       await this.#checkUpgradedNodes();
       return { ...upgrade, phase: "succeeded" };
@@ -120,8 +124,8 @@ class Step {
     if (next === undefined) return { ...upgrade, phase: "succeeded" };
     await this.#checkUpgradedNodes();
     await this.#waitForMembers(next);
-    if (next.name === this.#cluster.nodeName) await this.#handOver();
-    return this.#with(next, "restarting");
+    if (next.name === this.#cluster.nodeName) await this.#transferLeadership();
+    return this.#withNodeState(next, "restarting");
   }
 
   async #stage(node: NodeProgress): Promise<Upgrade> {
@@ -129,18 +133,19 @@ class Step {
     const cluster = this.#cluster;
     const source = this.#upgrade.archive;
     const archive = source && { ...source, ...node.archive };
-    const retry = <T>(action: () => Promise<T>) => this.#until("cannot stage the executable", this.#timeoutMs, action);
+    const retry = <T>(action: () => Promise<T>) =>
+      this.#retryUntil("cannot stage the executable", this.#timeoutMs, action);
     if (archive !== undefined && archive.node !== node.name) {
       const { sha256, size } = archive;
       for (let offset = 0; offset < size; offset += chunkBytes)
         await retry(async () => {
-          const holder = { name: archive.node, role: "server" } as const;
-          const { data = "" } = await cluster.call(holder, { type: "read", sha256, offset });
+          const archiveSource = { name: archive.node, role: "server" } as const;
+          const { data = "" } = await cluster.call(archiveSource, { type: "read", sha256, offset });
           await cluster.call(node, { type: "write", sha256, size, offset, data });
         });
     }
     const { staged } = await retry(() => cluster.call(node, { type: "stage", archive }));
-    if (staged === node.to) return this.#with(node, "staged");
+    if (staged === node.to) return this.#withNodeState(node, "staged");
     const advice = node.archive === undefined ? "" : "; use archives of one release for all architectures";
     throw new UpgradeFailed(`it staged version ${staged} instead of ${node.to}${advice}`);
   }
@@ -151,7 +156,7 @@ class Step {
    */
   #skip(node: NodeProgress, error: unknown): Upgrade {
     if (this.#upgrade.archive !== undefined || !(error instanceof TimedOut)) throw error;
-    return this.#with(node, "unchanged", { skipped: error.message });
+    return this.#withNodeState(node, "unchanged", { skipped: error.message });
   }
 
   /** Checks the upgraded nodes again, so that a release that fails after its soak does not reach more nodes. */
@@ -160,9 +165,9 @@ class Step {
     if (archive === undefined) return;
     for (const node of nodes.filter(({ state }) => state === "done")) {
       this.#node = node;
-      await this.#until("it stopped responding after its upgrade", this.#timeoutMs, async () => {
+      await this.#retryUntil("it stopped responding after its upgrade", this.#timeoutMs, async () => {
         const status = await this.#cluster.call(node, { type: "status" });
-        rejectIfFailed(id, status);
+        throwIfFailed(id, status);
         if (status.version !== node.to) throw new UpgradeFailed(`it has gone back to ${status.version}; see its log`);
         if (!status.isReady) throw new Error("it is not ready");
       });
@@ -174,7 +179,7 @@ class Step {
     const { nodes } = this.#upgrade;
     const versions = nodes.flatMap(({ state, from, to }) => (state === "staged" ? [from, to] : []));
     const oldest = versions.reduce((a, b) => (isOlderRelease(b, a) ? b : a));
-    await this.#until("cannot check the stored formats", this.#timeoutMs, () =>
+    await this.#retryUntil("cannot check the stored formats", this.#timeoutMs, () =>
       pinFormats(this.#cluster.client, oldest),
     );
     return { ...this.#upgrade, phase: "restarting" };
@@ -188,7 +193,7 @@ class Step {
   async #waitForMembers(next: NodeProgress): Promise<void> {
     const cluster = this.#cluster;
     const { archive, nodes } = this.#upgrade;
-    await this.#until(`node "${next.name}" was not restarted`, this.#timeoutMs, async () => {
+    await this.#retryUntil(`node "${next.name}" was not restarted`, this.#timeoutMs, async () => {
       for (const node of archive ? await cluster.nodes() : nodes.filter(({ state }) => state === "done")) {
         if (node.role === "agent") continue;
         if (!cluster.isConnected(node) || !(await cluster.call(node, { type: "status" })).isReady)
@@ -201,7 +206,7 @@ class Step {
    * Transfers leadership to another server. If that fails, this server restarts as the leader, which causes an
    * election.
    */
-  async #handOver(): Promise<void> {
+  async #transferLeadership(): Promise<void> {
     const { moveLeader, clock } = this.#cluster;
     const successor = this.#upgrade.nodes.find(
       (node) => node.role === "server" && node.state !== "staged" && this.#cluster.isConnected(node),
@@ -218,7 +223,7 @@ class Step {
     const soakMs = soakMsOf(node, this.#upgrade);
     const limitMs = 2 * this.#timeoutMs + soakMs + shutdownMs;
     let readySinceMs: number | undefined;
-    await this.#until("it did not come back; check that host", limitMs, async () => {
+    await this.#retryUntil("it did not come back; check that host", limitMs, async () => {
       const sinceMs = readySinceMs ?? cluster.clock.monotonicMs();
       readySinceMs = undefined;
       const status = await cluster.call(node, { type: "status" });
@@ -228,7 +233,7 @@ class Step {
         throw new Error("it is restarting");
       }
       // Until the node runs the new version, any crashes belong to the old one.
-      rejectIfFailed(id, version === node.to ? status : { ...status, crashes: 0 });
+      throwIfFailed(id, version === node.to ? status : { ...status, crashes: 0 });
       if (version !== node.to || !isReady || !cluster.isConnected(node)) throw new Error("it is not ready");
       readySinceMs = sinceMs;
       const isSoaked = cluster.clock.monotonicMs() - sinceMs >= soakMs;
@@ -236,11 +241,11 @@ class Step {
       if (isSoaked) await cluster.call(node, { type: "confirm", id, isSoaked, backup });
       throw new Error("the new executable is not installed yet");
     });
-    return this.#with(node, "done");
+    return this.#withNodeState(node, "done");
   }
 
   /** Retries `action` until it succeeds. After `limitMs`, throws TimedOut with a message that starts with `failure`. */
-  async #until<T>(failure: string, limitMs: number, action: () => Promise<T>): Promise<T> {
+  async #retryUntil<T>(failure: string, limitMs: number, action: () => Promise<T>): Promise<T> {
     const { clock } = this.#cluster;
     const deadlineMs = clock.monotonicMs() + limitMs;
     for (;;) {
@@ -257,10 +262,10 @@ class Step {
     }
   }
 
-  #with(node: NodeProgress, state: NodeProgress["state"], more: Partial<NodeProgress> = {}): Upgrade {
+  #withNodeState(node: NodeProgress, state: NodeProgress["state"], changes: Partial<NodeProgress> = {}): Upgrade {
     return {
       ...this.#upgrade,
-      nodes: this.#upgrade.nodes.map((one) => (one === node ? { ...one, ...more, state } : one)),
+      nodes: this.#upgrade.nodes.map((entry) => (entry === node ? { ...entry, ...changes, state } : entry)),
     };
   }
 }

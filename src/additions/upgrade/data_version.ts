@@ -4,14 +4,17 @@ import type { Requirement } from "../../client/stored_formats.ts";
 import type { Disk } from "../../env/disk.ts";
 import { isOlderRelease, releaseOf } from "../../lib/version.ts";
 
-const Stored = z.object({ release: z.string().refine((text) => releaseOf(text) !== undefined), format: z.string() });
+const StoredRequirement = z.object({
+  release: z.string().refine((text) => releaseOf(text) !== undefined),
+  format: z.string(),
+});
 const pathIn = (dataDir: string) => `${dataDir}/minimum-version.json`;
 
 async function read(disk: Disk, dataDir: string): Promise<Requirement | "damaged" | undefined> {
   if (!(await disk.exists(pathIn(dataDir)))) return undefined;
   const text = new TextDecoder().decode(await disk.readFile(pathIn(dataDir)));
   try {
-    return Stored.parse(JSON.parse(text));
+    return StoredRequirement.parse(JSON.parse(text));
   } catch {
     return "damaged";
   }
@@ -29,7 +32,7 @@ export async function whyTooOld(disk: Disk, dataDir: string, version: string): P
 /** Records the minimum version for the data directory, unless the recorded minimum is already at least as high. */
 export async function requireVersion(disk: Disk, dataDir: string, requirement: Requirement): Promise<void> {
   if (releaseOf(requirement.release) === undefined) return;
-  const present = await read(disk, dataDir);
-  if (typeof present === "object" && !isOlderRelease(present.release, requirement.release)) return;
+  const current = await read(disk, dataDir);
+  if (typeof current === "object" && !isOlderRelease(current.release, requirement.release)) return;
   await disk.writeFileAtomic(pathIn(dataDir), new TextEncoder().encode(`${JSON.stringify(requirement)}\n`));
 }

@@ -6,7 +6,7 @@ import type { UpgradeCluster, UpgradeNode } from "./cluster.ts";
 import type { NodeStatus } from "./node_protocol.ts";
 import type { ArchiveInfo, NodeProgress, Upgrade } from "./status.ts";
 
-export const rejected = (message: string) => new StatusError(409, "Conflict", message);
+export const conflictError = (message: string) => new StatusError(409, "Conflict", message);
 
 type Plan = Pick<Upgrade, "version" | "nodes" | "archive">;
 
@@ -17,7 +17,7 @@ interface Report {
   readonly error?: unknown;
 }
 
-async function survey(cluster: UpgradeCluster): Promise<Report[]> {
+async function collectStatuses(cluster: UpgradeCluster): Promise<Report[]> {
   const report = (node: UpgradeNode): Promise<Report> =>
     cluster.call(node, { type: "status" }).then(
       (status) => ({ node, status }),
@@ -39,17 +39,20 @@ export async function planUpgrade(
   const sourceStatus = await cluster.call(source, { type: "status" });
   const archives = new Map<string, ArchiveInfo>();
   for (const { sha256, size } of uploaded) {
-    const found = sourceStatus.architecture && (await cluster.call(source, { type: "inspect", sha256 })).data;
+    const inspectedArchitecture =
+      sourceStatus.architecture && (await cluster.call(source, { type: "inspect", sha256 })).data;
     // If the architecture is unknown, assume that it matches this server's. Staging fails later if the executable does
     // not run.
-    const architecture = found ?? architectureOf(sourceStatus);
+    const architecture = inspectedArchitecture ?? architectureOf(sourceStatus);
     if (archives.has(architecture))
-      throw rejected(`nothing was changed, because two of the archives are for ${architecture}; specify one of them`);
+      throw conflictError(
+        `nothing was changed, because two of the archives are for ${architecture}; specify one of them`,
+      );
     archives.set(architecture, { sha256, size });
   }
-  const noArchive = (architecture: string) =>
+  const describeMissingArchive = (architecture: string) =>
     `it needs an archive for ${architecture}, but got only ${[...archives.keys()].join(" and ")}; specify wherry-VERSION-linux-${architecture}.tar.xz`;
-  const reports = await survey(cluster);
+  const reports = await collectStatuses(cluster);
   const archive = archives.get(architectureOf(sourceStatus));
   // The version is found by running the executable, so stage the archive for the holder's own architecture.
   const version = archive && (await cluster.call(source, { type: "stage", archive })).staged;
@@ -68,22 +71,25 @@ export async function planUpgrade(
       nodes.push({ ...node, from, to: from, state: "unchanged", architecture, origin });
       continue;
     }
-    const own = archives.get(architecture);
-    const problem = own === undefined ? noArchive(architecture) : version && blockerOf(status, version);
+    const nodeArchive = archives.get(architecture);
+    const problem =
+      nodeArchive === undefined ? describeMissingArchive(architecture) : version && blockerOf(status, version);
     if (problem !== undefined) problems.push(`${node.name}: ${problem}`);
     const progress = { ...node, from, to: version ?? from, state: "pending", architecture, origin: from } as const;
-    nodes.push(own === archive ? progress : { ...progress, archive: own });
+    nodes.push(nodeArchive === archive ? progress : { ...progress, archive: nodeArchive });
   }
-  if (problems.length > 0 || archive === undefined || version === undefined) throw unfit("upgraded", problems);
+  if (problems.length > 0 || archive === undefined || version === undefined)
+    throw nodesNotReadyError("upgraded", problems);
   if (nodes.some(({ state }) => state === "pending")) await checkVersion(cluster.client, version);
   return { version, nodes, archive: { ...archive, node: holder } };
 }
 
 export async function planRollback(cluster: UpgradeCluster, last: Upgrade | undefined): Promise<Plan> {
-  if (last === undefined) throw rejected("there is nothing to roll back: wherry upgrade has not run in this cluster");
+  if (last === undefined)
+    throw conflictError("there is nothing to roll back: wherry upgrade has not run in this cluster");
   const { version } = last;
   const problems: string[] = [];
-  const nodes = (await survey(cluster)).flatMap(({ node, status, error }): NodeProgress[] => {
+  const nodes = (await collectStatuses(cluster)).flatMap(({ node, status, error }): NodeProgress[] => {
     const origin = originOf(last, node.name, status);
     const from = status?.version ?? version;
     const unchanged = { ...node, from, to: from, state: "unchanged", origin } as const;
@@ -97,12 +103,12 @@ export async function planRollback(cluster: UpgradeCluster, last: Upgrade | unde
     if (blocker !== undefined) problems.push(`${node.name}: ${blocker}`);
     return [{ ...unchanged, to: origin, state: "pending" }];
   });
-  if (problems.length > 0) throw unfit("rolled back", problems);
+  if (problems.length > 0) throw nodesNotReadyError("rolled back", problems);
   const targets = new Set(nodes.filter(({ state }) => state === "pending").map(({ to }) => to));
   if (targets.size === 0) {
     const skipped = nodes.flatMap(({ name, skipped }) => (skipped === undefined ? [] : `${name}: ${skipped}`));
-    if (skipped.length > 0) throw unfit("rolled back", skipped);
-    throw rejected(`there is nothing to roll back: no node runs ${version} as a result of the last upgrade`);
+    if (skipped.length > 0) throw nodesNotReadyError("rolled back", skipped);
+    throw conflictError(`there is nothing to roll back: no node runs ${version} as a result of the last upgrade`);
   }
   for (const target of targets) await checkVersion(cluster.client, target);
   return { version, nodes };
@@ -113,7 +119,7 @@ export async function planRollback(cluster: UpgradeCluster, last: Upgrade | unde
  * the node.
  */
 function originOf(last: Upgrade, name: string, status: NodeStatus | undefined): string | null {
-  const node = last.nodes.find((one) => one.name === name);
+  const node = last.nodes.find((entry) => entry.name === name);
   if (node === undefined) return null;
   // Earlier releases do not record `origin`. In that case, use the previous version that the node reports.
   if (node.state === "unchanged") return node.origin === undefined ? (status?.previous ?? null) : node.origin;
@@ -123,8 +129,8 @@ function originOf(last: Upgrade, name: string, status: NodeStatus | undefined): 
 
 const blockerOf = ({ blocker, replacement }: NodeStatus, to: string) => (replacement === to ? undefined : blocker);
 
-const unfit = (verb: string, problems: string[]) =>
-  rejected(`nothing was changed, because these nodes cannot be ${verb}:\n  ${problems.sort().join("\n  ")}`);
+const nodesNotReadyError = (verb: string, problems: string[]) =>
+  conflictError(`nothing was changed, because these nodes cannot be ${verb}:\n  ${problems.sort().join("\n  ")}`);
 
 function whyNoStatus(error: unknown): string {
   if (error instanceof StatusError && error.code === 501)

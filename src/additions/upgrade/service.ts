@@ -2,7 +2,7 @@
 import { rfc3339, sleep } from "../../env/clock.ts";
 import { type Random, uuid } from "../../env/random.ts";
 import type { UpgradeCluster } from "./cluster.ts";
-import { planRollback, planUpgrade, rejected } from "./plan.ts";
+import { conflictError, planRollback, planUpgrade } from "./plan.ts";
 import { defaultSoakSeconds, isRunning, type NodeProgress, type Upgrade, type UpgradeService } from "./status.ts";
 
 /** How long to wait for a node's status, so that an unreachable node does not delay the overview. */
@@ -13,7 +13,7 @@ export function upgradeService(cluster: UpgradeCluster, random: Random): Upgrade
   const loadIdle = async () => {
     const stored = await cluster.load();
     if (stored.upgrade === undefined || !isRunning(stored.upgrade)) return stored;
-    throw rejected('another upgrade is in progress: follow it with "wherry upgrade --wait"');
+    throw conflictError('another upgrade is in progress: follow it with "wherry upgrade --wait"');
   };
   return {
     async overview() {
@@ -32,7 +32,9 @@ export function upgradeService(cluster: UpgradeCluster, random: Random): Upgrade
       const { archive, otherArchives, timeoutSeconds, soakSeconds = defaultSoakSeconds, skipBackup } = request;
       try {
         if (!skipBackup && cluster.backUp === undefined)
-          throw rejected("Wherry cannot back up an external etcd: run etcdctl snapshot save, then pass --skip-backup");
+          throw conflictError(
+            "Wherry cannot back up an external etcd: run etcdctl snapshot save, then pass --skip-backup",
+          );
         const upgrade: Upgrade = {
           id: uuid(random),
           clusterId: cluster.clusterId(),
@@ -53,7 +55,7 @@ export function upgradeService(cluster: UpgradeCluster, random: Random): Upgrade
             .catch(() => undefined);
         throw error;
       }
-      throw rejected('another upgrade has just started: follow it with "wherry upgrade --wait"');
+      throw conflictError('another upgrade has just started: follow it with "wherry upgrade --wait"');
     },
   };
 }
@@ -65,11 +67,11 @@ export function upgradeService(cluster: UpgradeCluster, random: Random): Upgrade
 async function withLaterRollbacks(cluster: UpgradeCluster, upgrade: Upgrade): Promise<Upgrade> {
   if (isRunning(upgrade) || upgrade.archive === undefined) return upgrade;
   const finished = new AbortController();
-  const late = sleep(cluster.clock, statusTimeoutMs, finished.signal).then(() => undefined);
+  const timeout = sleep(cluster.clock, statusTimeoutMs, finished.signal).then(() => undefined);
   const errors: string[] = [];
   const check = async (node: NodeProgress): Promise<NodeProgress> => {
     if (node.state !== "done") return node;
-    const status = await Promise.race([cluster.call(node, { type: "status" }), late]).catch(() => undefined);
+    const status = await Promise.race([cluster.call(node, { type: "status" }), timeout]).catch(() => undefined);
     if (status?.attempt?.id !== upgrade.id || status.attempt.phase !== "failed") return node;
     errors.push(`node "${node.name}": rolled back to ${node.from}: ${status.attempt.error}`);
     return { ...node, state: "failed" };

@@ -1,16 +1,16 @@
 /** Matches RBAC rules against requests, and formats rules as Kubernetes does. */
-import { coversPath, coversResource, has, type Rule } from "../../kinds/rbac/grants.ts";
+import { coversPath, coversResource, includesOrWildcard, type Rule } from "../../kinds/rbac/grants.ts";
 import type { Attributes } from "../authorization.ts";
 
 const none: readonly string[] = [];
 
 export function ruleAllows(rule: Rule, attributes: Attributes): boolean {
-  if (!has(rule.verbs, attributes.verb)) return false;
+  if (!includesOrWildcard(rule.verbs, attributes.verb)) return false;
   if ("path" in attributes) return coversPath(rule.nonResourceURLs ?? none, attributes.path);
   const { group, resource, subresource, name = "" } = attributes;
   const full = subresource === undefined || subresource === "" ? resource : `${resource}/${subresource}`;
   return (
-    has(rule.apiGroups ?? none, group) &&
+    includesOrWildcard(rule.apiGroups ?? none, group) &&
     coversResource(rule.resources ?? none, full) &&
     (!rule.resourceNames?.length || rule.resourceNames.includes(name))
   );

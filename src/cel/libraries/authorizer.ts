@@ -62,14 +62,14 @@ function check({ authorizer, attributes }: AuthorizerValue, verb: string, run: R
 /** Kubernetes' cost of a check, which limits an expression to two checks. */
 const checkCost = fixed(350_000);
 const resource = `${prefix}ResourceCheck`;
-const step =
+const builderMethod =
   (type: "PathCheck" | "GroupCheck" | "ResourceCheck", field: keyof AccessCheck) =>
   ({ authorizer, attributes }: AuthorizerValue, value: string) =>
     new AuthorizerValue(type, authorizer, { ...attributes, [field]: value });
 
 export const authorizerLibrary = new Library()
-  .add(`${prefix}Authorizer.path(string) -> ${prefix}PathCheck`, step("PathCheck", "path"))
-  .add(`${prefix}Authorizer.group(string) -> ${prefix}GroupCheck`, step("GroupCheck", "group"))
+  .add(`${prefix}Authorizer.path(string) -> ${prefix}PathCheck`, builderMethod("PathCheck", "path"))
+  .add(`${prefix}Authorizer.group(string) -> ${prefix}GroupCheck`, builderMethod("GroupCheck", "group"))
   .add(
     `${prefix}Authorizer.serviceAccount(string, string) -> ${prefix}Authorizer`,
     ({ authorizer }: AuthorizerValue, namespace: string, name: string) =>
@@ -77,12 +77,12 @@ export const authorizerLibrary = new Library()
         ? new CelError("invalid service account: namespace and name must not be empty")
         : new AuthorizerValue("Authorizer", authorizer, { serviceAccount: `${namespace}:${name}` }),
   )
-  .add(`${prefix}GroupCheck.resource(string) -> ${resource}`, step("ResourceCheck", "resource"))
-  .add(`${resource}.subresource(string) -> ${resource}`, step("ResourceCheck", "subresource"))
-  .add(`${resource}.namespace(string) -> ${resource}`, step("ResourceCheck", "namespace"))
-  .add(`${resource}.name(string) -> ${resource}`, step("ResourceCheck", "name"))
-  .add(`${resource}.fieldSelector(string) -> ${resource}`, step("ResourceCheck", "fieldSelector"))
-  .add(`${resource}.labelSelector(string) -> ${resource}`, step("ResourceCheck", "labelSelector"))
+  .add(`${prefix}GroupCheck.resource(string) -> ${resource}`, builderMethod("ResourceCheck", "resource"))
+  .add(`${resource}.subresource(string) -> ${resource}`, builderMethod("ResourceCheck", "subresource"))
+  .add(`${resource}.namespace(string) -> ${resource}`, builderMethod("ResourceCheck", "namespace"))
+  .add(`${resource}.name(string) -> ${resource}`, builderMethod("ResourceCheck", "name"))
+  .add(`${resource}.fieldSelector(string) -> ${resource}`, builderMethod("ResourceCheck", "fieldSelector"))
+  .add(`${resource}.labelSelector(string) -> ${resource}`, builderMethod("ResourceCheck", "labelSelector"))
   .add(
     [`${prefix}PathCheck.check(string) -> ${prefix}Decision`, `${resource}.check(string) -> ${prefix}Decision`],
     check,

@@ -7,7 +7,7 @@ import {
   nameProblems,
   qualifiedNameProblems,
 } from "../../kinds/machinery/names.ts";
-import { type CostRule, costs, scaled, unknownSize, walk } from "../cost.ts";
+import { type CostRule, costs, scaled, traversalCost, unknownSize } from "../cost.ts";
 import { Library } from "../functions.ts";
 import { parseTimestamp } from "../time.ts";
 import { ObjectValue, Optional, PlainList, type Value } from "../values.ts";
@@ -28,12 +28,12 @@ class FormatValue extends ObjectValue {
   }
 }
 
-const plain =
+const checkWith =
   (valid: (text: string) => boolean, problem: string): NameCheck =>
   (text) =>
     valid(text) ? [] : [problem];
 
-const day = (text: string) => /^\d{4}-\d\d-\d\d$/.test(text) && parseTimestamp(`${text}T00:00:00Z`) !== undefined;
+const isDate = (text: string) => /^\d{4}-\d\d-\d\d$/.test(text) && parseTimestamp(`${text}T00:00:00Z`) !== undefined;
 
 const formats: Readonly<Record<string, NameCheck>> = {
   dns1123Label: dnsLabelProblems,
@@ -48,25 +48,25 @@ const formats: Readonly<Record<string, NameCheck>> = {
     const url = urlOf(text);
     return url instanceof UrlValue ? [] : [url.message];
   },
-  uuid: plain(
+  uuid: checkWith(
     (text) => /^[0-9a-f]{8}(?:-?[0-9a-f]{4}){3}-?[0-9a-f]{12}$/i.test(text),
     "does not match the UUID format",
   ),
-  byte: plain(
+  byte: checkWith(
     (text) => /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/.test(text),
     "invalid base64",
   ),
-  date: plain(day, "invalid date"),
-  datetime: plain((text) => parseTimestamp(text) !== undefined, "invalid datetime"),
+  date: checkWith(isDate, "invalid date"),
+  datetime: checkWith((text) => parseTimestamp(text) !== undefined, "invalid datetime"),
 };
 
 const values = new Map(Object.entries(formats).map(([name, check]) => [name, new FormatValue(name, check)]));
 
 /** The cost of matching the longest of the formats' patterns. */
 const patternCost = 128 * costs.pattern;
-const matched: CostRule = {
+const validateCost: CostRule = {
   estimate: ([, text = unknownSize]) => ({ cost: scaled(scaled(text, costs.text), patternCost) }),
-  actual: walk(1).actual,
+  actual: traversalCost(1).actual,
 };
 
 export const formatLibrary = new Library()
@@ -80,6 +80,6 @@ export const formatLibrary = new Library()
       const problems = check(text);
       return problems.length === 0 ? new Optional() : new Optional(new PlainList(problems));
     },
-    matched,
+    validateCost,
   );
 for (const [name, value] of values) formatLibrary.add(`global format.${name}() -> kubernetes.NamedFormat`, () => value);

@@ -1,5 +1,5 @@
 import { ipFamily } from "../../lib/ip.ts";
-import { type CostRule, costs, exactly, walk } from "../cost.ts";
+import { type CostRule, costs, exactly, traversalCost } from "../cost.ts";
 import { Library } from "../functions.ts";
 import { CelError, compareBytes, ObjectValue, type Value } from "../values.ts";
 
@@ -134,7 +134,7 @@ const isGlobalUnicast = (ip: IpValue) =>
  * The cost of containsIP and containsCIDR in Kubernetes: two traversals of at most 16 bytes. `more` is 1 for
  * containsCIDR, which also masks its argument. `parsed` is true if the argument is a string to parse.
  */
-function containment(more: number, parsed: boolean): CostRule {
+function containmentCost(more: number, parsed: boolean): CostRule {
   return {
     estimate: ([, text = exactly(0)]) => ({
       cost: { min: 1 + more, max: 4 + more * 3 + (parsed ? Math.ceil(text.max * costs.text) : 0) },
@@ -144,15 +144,15 @@ function containment(more: number, parsed: boolean): CostRule {
 }
 
 export const addressLibrary = new Library()
-  .add("ip(string) -> net.IP", ipOf, walk())
-  .add("isIP(string) -> bool", (text: string) => parseOctets(text) !== undefined, walk())
+  .add("ip(string) -> net.IP", ipOf, traversalCost())
+  .add("isIP(string) -> bool", (text: string) => parseOctets(text) !== undefined, traversalCost())
   .add(
     "global ip.isCanonical(string) -> bool",
     (text: string) => {
       const ip = ipOf(text);
       return ip instanceof CelError ? ip : ip.toString() === text;
     },
-    walk(0, 2 * costs.text),
+    traversalCost(0, 2 * costs.text),
   )
   .add("string(net.IP) -> string", String)
   .add("net.IP.family() -> int", (ip: IpValue) => (isV4(ip) ? 4n : 6n))
@@ -161,8 +161,8 @@ export const addressLibrary = new Library()
   .add("net.IP.isLinkLocalMulticast() -> bool", isLinkLocalMulticast)
   .add("net.IP.isLinkLocalUnicast() -> bool", isLinkLocalUnicast)
   .add("net.IP.isGlobalUnicast() -> bool", isGlobalUnicast)
-  .add("cidr(string) -> net.CIDR", cidrOf, walk())
-  .add("isCIDR(string) -> bool", (text: string) => cidrOf(text) instanceof CidrValue, walk())
+  .add("cidr(string) -> net.CIDR", cidrOf, traversalCost())
+  .add("isCIDR(string) -> bool", (text: string) => cidrOf(text) instanceof CidrValue, traversalCost())
   .add("string(net.CIDR) -> string", String)
   .add("net.CIDR.ip() -> net.IP", ({ address }: CidrValue) => address)
   .add("net.CIDR.prefixLength() -> int", ({ length }: CidrValue) => BigInt(length))
@@ -170,15 +170,15 @@ export const addressLibrary = new Library()
     "net.CIDR.masked() -> net.CIDR",
     ({ address, length }: CidrValue) => new CidrValue(new IpValue(masked(address, length)), length),
   )
-  .add("net.CIDR.containsIP(net.IP) -> bool", containsIp, containment(0, false))
+  .add("net.CIDR.containsIP(net.IP) -> bool", containsIp, containmentCost(0, false))
   .add(
     "net.CIDR.containsIP(string) -> bool",
     (cidr: CidrValue, text: string) => containsIp(cidr, ipOf(text)),
-    containment(0, true),
+    containmentCost(0, true),
   )
-  .add("net.CIDR.containsCIDR(net.CIDR) -> bool", containsCidr, containment(1, false))
+  .add("net.CIDR.containsCIDR(net.CIDR) -> bool", containsCidr, containmentCost(1, false))
   .add(
     "net.CIDR.containsCIDR(string) -> bool",
     (cidr: CidrValue, text: string) => containsCidr(cidr, cidrOf(text)),
-    containment(1, true),
+    containmentCost(1, true),
   );

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { shown } from "../cel.test_support.ts";
+import { evaluateToJson } from "../cel.test_support.ts";
 
 /** The functions of Kubernetes' libraries, as its documentation describes them. A leading "!" marks an error. */
 const cases: Readonly<Record<string, readonly (readonly [string, unknown])[]>> = {
@@ -115,5 +115,5 @@ const cases: Readonly<Record<string, readonly (readonly [string, unknown])[]>> =
 
 for (const [subject, table] of Object.entries(cases))
   describe(subject, () => {
-    for (const [source, value] of table) test(source, () => expect(shown(source)).toEqual(value));
+    for (const [source, value] of table) test(source, () => expect(evaluateToJson(source)).toEqual(value));
   });

@@ -2,9 +2,9 @@ import {
   type CallEstimate,
   type CostRule,
   costs,
-  everyItem,
   exactly,
-  pairs,
+  listTraversalCost,
+  pairwiseCost,
   plus,
   type SizeEstimate,
   scaled,
@@ -111,9 +111,9 @@ function slice(list: ListValue, from: bigint, to: bigint, run: Meter): Value {
 }
 
 function distinct(list: ListValue, run: Meter): Value {
-  const kept: Value[] = [];
-  for (const item of itemsOf(list, run)) if (!includes(new PlainList(kept), item, run)) kept.push(item);
-  return new PlainList(kept);
+  const unique: Value[] = [];
+  for (const item of itemsOf(list, run)) if (!includes(new PlainList(unique), item, run)) unique.push(item);
+  return new PlainList(unique);
 }
 
 const findIndex = (from: "first" | "last") => (list: ListValue, item: Value, run: Meter) => {
@@ -125,71 +125,72 @@ const findIndex = (from: "first" | "last") => (list: ListValue, item: Value, run
 };
 
 /** The estimate for creating a list of this size. `factor` is the cost per item. */
-const allocated = (size: SizeEstimate, factor = 1): CallEstimate => ({
+const allocationEstimate = (size: SizeEstimate, factor = 1): CallEstimate => ({
   cost: plus(scaled(size, factor), exactly(1 + costs.list)),
   size,
 });
-const copied: CostRule = {
-  estimate: ([list = unknownSize]) => allocated({ min: list.min, max: list.max }),
+const copyCost: CostRule = {
+  estimate: ([list = unknownSize]) => allocationEstimate({ min: list.min, max: list.max }),
   actual: ([list]) => 1 + costSize(list ?? null),
 };
 /** The cost of comparing every pair of items. */
-const squared: CostRule = {
-  estimate: ([list = unknownSize]) => allocated(times(list, list), 2),
+const distinctCost: CostRule = {
+  estimate: ([list = unknownSize]) => allocationEstimate(times(list, list), 2),
   actual: ([list]) => 1 + costSize(list ?? null) ** 2,
 };
 /** The cost of sorting by the list in argument `index`. String items cost extra. */
-const ordered = (index: number): CostRule => ({
+const sortCost = (index: number): CostRule => ({
   estimate: (sizes) => {
     const list = sizes[index] ?? unknownSize;
-    return allocated(times(list, list), list.items === undefined ? 2 : 2 + costs.text);
+    return allocationEstimate(times(list, list), list.items === undefined ? 2 : 2 + costs.text);
   },
   actual: ([list]) => 1 + costSize(list ?? null),
 });
 /** The cost of `slice`. */
 const part: CostRule = {
   estimate: ([list = unknownSize, from, to]) =>
-    allocated(exactly(Math.max(0, (to?.literal ?? list.max) - (from?.literal ?? 0)))),
-  actual: copied.actual,
+    allocationEstimate(exactly(Math.max(0, (to?.literal ?? list.max) - (from?.literal ?? 0)))),
+  actual: copyCost.actual,
 };
-const built: CostRule = {
+const flattenCost: CostRule = {
   estimate: ([list = unknownSize, depth]) =>
-    allocated({ min: list.min, max: list.max }, depth ? (depth.literal ?? unknownSize.max) : 1),
+    allocationEstimate({ min: list.min, max: list.max }, depth ? (depth.literal ?? unknownSize.max) : 1),
   actual: (_, result) => 1 + costSize(result),
 };
-const counted: CostRule = {
-  estimate: ([count]) => allocated(exactly(count?.literal ?? unknownSize.max)),
-  actual: built.actual,
+const rangeCost: CostRule = {
+  estimate: ([count]) => allocationEstimate(exactly(count?.literal ?? unknownSize.max)),
+  actual: flattenCost.actual,
 };
 const maxRange = 1_000_000n;
 
-const of = (types: readonly string[], rest: string) => types.map((type) => rest.replaceAll("T", type));
+const signaturesFor = (types: readonly string[], template: string) =>
+  types.map((type) => template.replaceAll("T", type));
 
 export const listLibrary = new Library()
-  .add(of(comparable, "list(T).isSorted() -> bool"), isSorted, everyItem)
-  .add(of(comparable, "list(T).min() -> T"), extreme("min"), everyItem)
-  .add(of(comparable, "list(T).max() -> T"), extreme("max"), everyItem)
-  .add("list(int).sum() -> int", sum(0n), everyItem)
-  .add("list(uint).sum() -> uint", sum(new Uint(0n)), everyItem)
-  .add("list(double).sum() -> double", sum(0), everyItem)
-  .add("list(duration).sum() -> duration", sum(new Duration(0n)), everyItem)
-  .add("list(A).indexOf(A) -> int", findIndex("first"), everyItem)
-  .add("list(A).lastIndexOf(A) -> int", findIndex("last"), everyItem)
+  .add(signaturesFor(comparable, "list(T).isSorted() -> bool"), isSorted, listTraversalCost)
+  .add(signaturesFor(comparable, "list(T).min() -> T"), extreme("min"), listTraversalCost)
+  .add(signaturesFor(comparable, "list(T).max() -> T"), extreme("max"), listTraversalCost)
+  .add("list(int).sum() -> int", sum(0n), listTraversalCost)
+  .add("list(uint).sum() -> uint", sum(new Uint(0n)), listTraversalCost)
+  .add("list(double).sum() -> double", sum(0), listTraversalCost)
+  .add("list(duration).sum() -> duration", sum(new Duration(0n)), listTraversalCost)
+  .add("list(A).indexOf(A) -> int", findIndex("first"), listTraversalCost)
+  .add("list(A).lastIndexOf(A) -> int", findIndex("last"), listTraversalCost)
   .add(
-    of(comparable, "list(T).sort() -> list(T)"),
+    signaturesFor(comparable, "list(T).sort() -> list(T)"),
     (list: ListValue, run: Meter) => sorted(list, list, run),
-    ordered(0),
+    sortCost(0),
   )
-  .add(of(comparable, "list(A).@sortByAssociatedKeys(list(T)) -> list(A)"), sorted, ordered(1))
+  .add(signaturesFor(comparable, "list(A).@sortByAssociatedKeys(list(T)) -> list(A)"), sorted, sortCost(1))
   .add("list(A).slice(int, int) -> list(A)", slice, part)
-  .add("list(list(A)).flatten() -> list(A)", (list: ListValue, run: Meter) => flatten(list, 1n, run), built)
-  .add("list(dyn).flatten(int) -> list(dyn)", flatten, built)
+  .add("list(list(A)).flatten() -> list(A)", (list: ListValue, run: Meter) => flatten(list, 1n, run), flattenCost)
+  .add("list(dyn).flatten(int) -> list(dyn)", flatten, flattenCost)
   .add(
     "list(A).reverse() -> list(A)",
     (list: ListValue, run: Meter) => new PlainList(itemsOf(list, run).reverse()),
-    copied,
+    copyCost,
   )
-  .add("list(A).distinct() -> list(A)", distinct, squared)
+  .add("list(A).distinct() -> list(A)", distinct, distinctCost)
   .add(
     "global lists.range(int) -> list(int)",
     (count: bigint, run: Meter) => {
@@ -198,7 +199,7 @@ export const listLibrary = new Library()
       run.work(Number(count));
       return new PlainList(Array.from({ length: Number(count) }, (_, index) => BigInt(index)));
     },
-    counted,
+    rangeCost,
   )
   .add(
     "list(A).first() -> optional_type(A)",
@@ -209,18 +210,18 @@ export const listLibrary = new Library()
     (list: ListValue) => new Optional(list.size === 0 ? undefined : list.at(list.size - 1)),
   );
 
-const within = (whole: ListValue, part: ListValue, run: Meter) =>
+const containsAll = (whole: ListValue, part: ListValue, run: Meter) =>
   itemsOf(part, run).every((item) => includes(whole, item, run));
 
 export const setLibrary = new Library()
-  .add("global sets.contains(list(A), list(A)) -> bool", within, pairs(1))
+  .add("global sets.contains(list(A), list(A)) -> bool", containsAll, pairwiseCost(1))
   .add(
     "global sets.equivalent(list(A), list(A)) -> bool",
-    (a: ListValue, b: ListValue, run: Meter) => within(a, b, run) && within(b, a, run),
-    pairs(2),
+    (a: ListValue, b: ListValue, run: Meter) => containsAll(a, b, run) && containsAll(b, a, run),
+    pairwiseCost(2),
   )
   .add(
     "global sets.intersects(list(A), list(A)) -> bool",
     (a: ListValue, b: ListValue, run: Meter) => itemsOf(a, run).some((item) => includes(b, item, run)),
-    pairs(1),
+    pairwiseCost(1),
   );

@@ -8,11 +8,11 @@ import {
   subtractQuantities,
   tryParseQuantity,
 } from "../../kinds/machinery/quantity.ts";
-import { walk } from "../cost.ts";
+import { traversalCost } from "../cost.ts";
 import { Library } from "../functions.ts";
 import { CelError, fitsInt, ObjectValue, type Value } from "../values.ts";
 
-const unit = 1_000_000_000n;
+const nanosPerUnit = 1_000_000_000n;
 
 /** A Kubernetes resource.Quantity, such as "1.5Gi". */
 export class QuantityValue extends ObjectValue {
@@ -39,12 +39,13 @@ function quantityOf(text: string): Value {
   }
 }
 
-const integer = (nanos: bigint) => (nanos % unit === 0n && fitsInt(nanos / unit) ? nanos / unit : undefined);
-const fromInteger = (value: bigint): Quantity => ({ nanos: value * unit, format: "DecimalSI" });
+const integer = (nanos: bigint) =>
+  nanos % nanosPerUnit === 0n && fitsInt(nanos / nanosPerUnit) ? nanos / nanosPerUnit : undefined;
+const fromInteger = (value: bigint): Quantity => ({ nanos: value * nanosPerUnit, format: "DecimalSI" });
 
 export const quantityLibrary = new Library()
-  .add("quantity(string) -> kubernetes.Quantity", quantityOf, walk())
-  .add("isQuantity(string) -> bool", (text: string) => tryParseQuantity(text) !== undefined, walk())
+  .add("quantity(string) -> kubernetes.Quantity", quantityOf, traversalCost())
+  .add("isQuantity(string) -> bool", (text: string) => tryParseQuantity(text) !== undefined, traversalCost())
   .add("kubernetes.Quantity.sign() -> int", ({ quantity: { nanos } }: QuantityValue) =>
     nanos > 0n ? 1n : nanos < 0n ? -1n : 0n,
   )

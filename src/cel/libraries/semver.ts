@@ -1,4 +1,4 @@
-import { walk } from "../cost.ts";
+import { traversalCost } from "../cost.ts";
 import { Library } from "../functions.ts";
 import { CelError, ObjectValue } from "../values.ts";
 
@@ -17,7 +17,7 @@ export class VersionValue extends ObjectValue {
   }
 }
 
-const strict =
+const semverPattern =
   /^(0|[1-9]\d{0,18})\.(0|[1-9]\d{0,18})\.(0|[1-9]\d{0,18})(?:-((?:0|[1-9]\d*|\d*[A-Za-z-][0-9A-Za-z-]*)(?:\.(?:0|[1-9]\d*|\d*[A-Za-z-][0-9A-Za-z-]*))*))?(?:\+[0-9A-Za-z-]+(?:\.[0-9A-Za-z-]+)*)?$/;
 
 /** Normalizes a loosely written version. For example, "v1.02" becomes "1.2.0". */
@@ -29,7 +29,7 @@ function normalized(text: string): string {
 }
 
 function versionOf(text: string, normalize: boolean): VersionValue | CelError {
-  const match = strict.exec(text.length > 1_000 ? "" : normalize ? normalized(text) : text);
+  const match = semverPattern.exec(text.length > 1_000 ? "" : normalize ? normalized(text) : text);
   if (match === null)
     return new CelError(
       `Semver ${JSON.stringify(text)} parse error during conversion from string: ${/^[^.]*\.[^.]*\./.test(text) ? "not a semantic version" : "No Major.Minor.Patch elements found"}`,
@@ -58,13 +58,13 @@ function compareVersions(a: VersionValue, b: VersionValue): number {
 }
 
 export const versionLibrary = new Library()
-  .add("semver(string) -> kubernetes.Semver", (text: string) => versionOf(text, false), walk())
-  .add("semver(string, bool) -> kubernetes.Semver", versionOf, walk())
-  .add("isSemver(string) -> bool", (text: string) => versionOf(text, false) instanceof VersionValue, walk())
+  .add("semver(string) -> kubernetes.Semver", (text: string) => versionOf(text, false), traversalCost())
+  .add("semver(string, bool) -> kubernetes.Semver", versionOf, traversalCost())
+  .add("isSemver(string) -> bool", (text: string) => versionOf(text, false) instanceof VersionValue, traversalCost())
   .add(
     "isSemver(string, bool) -> bool",
     (text: string, normalize: boolean) => versionOf(text, normalize) instanceof VersionValue,
-    walk(),
+    traversalCost(),
   )
   .add("kubernetes.Semver.major() -> int", ({ numbers }: VersionValue) => numbers[0])
   .add("kubernetes.Semver.minor() -> int", ({ numbers }: VersionValue) => numbers[1])

@@ -52,14 +52,14 @@ function clause(verb: string, value: Value, digits: number, run: Meter): string 
       return textOf(value, run);
     case "d":
       if (integer !== undefined) return String(integer);
-      if (typeof value === "number" && !Number.isFinite(value)) return special(value);
+      if (typeof value === "number" && !Number.isFinite(value)) return nonFiniteText(value);
       throw formatError("decimal clause can only be used on integers");
     case "f":
     case "e": {
       const number = typeof value === "number" ? value : integer === undefined ? undefined : Number(integer);
       if (number === undefined)
         throw formatError(`${verb === "f" ? "fixed-point" : "scientific"} clause can only be used on doubles`);
-      if (!Number.isFinite(number)) return special(number);
+      if (!Number.isFinite(number)) return nonFiniteText(number);
       if (verb === "f") return fixed(number, digits);
       return number.toExponential(digits).replace(/e([+-])(\d)$/, "e$10$2");
     }
@@ -87,7 +87,7 @@ function fixed(value: number, digits: number): string {
   return `${BigInt(value)}${digits === 0 ? "" : `.${"0".repeat(digits)}`}`;
 }
 
-const special = (value: number) => (Number.isNaN(value) ? "NaN" : value > 0 ? "Infinity" : "-Infinity");
+const nonFiniteText = (value: number) => (Number.isNaN(value) ? "NaN" : value > 0 ? "Infinity" : "-Infinity");
 
 function hex(value: Value): string | undefined {
   const data = typeof value === "string" ? new TextEncoder().encode(value) : value;
@@ -98,7 +98,7 @@ function hex(value: Value): string | undefined {
 function textOf(value: Value, run: Meter): string {
   run.work(1);
   if (value === null) return "null";
-  if (typeof value === "number") return Number.isFinite(value) ? formatGoFloat(value) : special(value);
+  if (typeof value === "number") return Number.isFinite(value) ? formatGoFloat(value) : nonFiniteText(value);
   if (typeof value !== "object") return String(value);
   if (value instanceof Uint) return String(value.value);
   if (value instanceof Uint8Array) return new TextDecoder().decode(value);

@@ -1,4 +1,4 @@
-import { type CostRule, costs, exactly, plus, type Range, scaled, times, unknownSize, walk } from "../cost.ts";
+import { type CostRule, costs, exactly, plus, type Range, scaled, times, traversalCost, unknownSize } from "../cost.ts";
 import { Library } from "../functions.ts";
 import { CelError, costSize, type ListValue, type Meter, PlainList } from "../values.ts";
 import { formatText } from "./string_format.ts";
@@ -6,7 +6,7 @@ import { formatText } from "./string_format.ts";
 /** cel-go's strings extension, version 2. Positions count code points. */
 
 /** Returns a value that can be indexed by code point: the string itself if it has no surrogates, otherwise an array. */
-function points(text: string, run: Meter): string | readonly string[] {
+function codePoints(text: string, run: Meter): string | readonly string[] {
   run.work(text.length / 16);
   if (!/[\ud800-\udfff]/.test(text)) return text;
   run.work(text.length);
@@ -16,7 +16,7 @@ function points(text: string, run: Meter): string | readonly string[] {
 const outOfRange = (index: bigint) => new CelError(`index out of range: ${index}`);
 
 function indexOf(text: string, part: string, from: bigint, run: Meter): bigint | CelError {
-  const all = points(text, run);
+  const all = codePoints(text, run);
   if (from < 0n || from > all.length) return outOfRange(from);
   if (typeof all === "string") return BigInt(all.indexOf(part, Number(from)));
   const start = all.slice(0, Number(from)).join("").length;
@@ -25,7 +25,7 @@ function indexOf(text: string, part: string, from: bigint, run: Meter): bigint |
 }
 
 function lastIndexOf(text: string, part: string, from: bigint | undefined, run: Meter): bigint | CelError {
-  const all = points(text, run);
+  const all = codePoints(text, run);
   if (from !== undefined && (from < 0n || from > all.length)) return outOfRange(from);
   if (part === "") return from ?? BigInt(all.length);
   const start = from === undefined ? text.length : [...all.slice(0, Number(from))].join("").length;
@@ -34,7 +34,7 @@ function lastIndexOf(text: string, part: string, from: bigint | undefined, run: 
 }
 
 function substring(text: string, from: bigint, to: bigint | undefined, run: Meter): string | CelError {
-  const all = points(text, run);
+  const all = codePoints(text, run);
   const end = to ?? BigInt(all.length);
   if (from < 0n || from > all.length) return outOfRange(from);
   if (end < 0n || end > all.length) return outOfRange(end);
@@ -46,14 +46,14 @@ function substring(text: string, from: bigint, to: bigint | undefined, run: Mete
 /**
  * Replaces up to `limit` occurrences, or all of them if `limit` is negative. `run.work` bounds the size of the result.
  */
-function replace(text: string, old: string, fresh: string, limit: bigint, run: Meter): string {
+function replace(text: string, old: string, replacement: string, limit: bigint, run: Meter): string {
   if (limit === 0n) return text;
   const pieces = old === "" ? ["", ...text, ""] : text.split(old);
-  const joints = pieces.length - 1;
-  const count = limit < 0n || limit > joints ? joints : Number(limit);
-  run.work(text.length + count * fresh.length);
+  const separatorCount = pieces.length - 1;
+  const count = limit < 0n || limit > separatorCount ? separatorCount : Number(limit);
+  run.work(text.length + count * replacement.length);
   return (
-    pieces.slice(0, count + 1).join(fresh) +
+    pieces.slice(0, count + 1).join(replacement) +
     pieces
       .slice(count + 1)
       .map((piece) => old + piece)
@@ -95,60 +95,60 @@ function trimmed(text: string): string {
 const ascii = (text: string, from: RegExp, convert: (char: string) => string) => text.replace(from, convert);
 
 /** The cost of a function that traverses a string once and returns a string that is no longer than the input. */
-const kept: CostRule = walk(0, costs.text, ([text = unknownSize]) => text);
-const twice = 2 * costs.text;
+const kept: CostRule = traversalCost(0, costs.text, ([text = unknownSize]) => text);
+const twoPassFactor = 2 * costs.text;
 
-const splitCost: CostRule = walk(0, twice, ([text = unknownSize, , limit]) => ({
+const splitCost: CostRule = traversalCost(0, twoPassFactor, ([text = unknownSize, , limit]) => ({
   min: 0,
   max: limit?.literal ?? text.max,
 }));
 const joinCost: CostRule = {
   estimate: ([list = unknownSize, separator = exactly(0)]) => {
-    const joints = { min: Math.max(0, list.min - 1), max: Math.max(0, list.max - 1) };
-    const size = plus(times(list, list.items ?? unknownSize), times(separator, joints));
+    const separatorCount = { min: Math.max(0, list.min - 1), max: Math.max(0, list.max - 1) };
+    const size = plus(times(list, list.items ?? unknownSize), times(separator, separatorCount));
     return { cost: scaled(size, costs.text), size };
   },
-  actual: (_, result) => Math.ceil(costSize(result) * twice),
+  actual: (_, result) => Math.ceil(costSize(result) * twoPassFactor),
 };
 
 /** Estimates the result's minimum and maximum size from the possible number of replacements. */
 const replaceCost: CostRule = {
-  estimate: ([text = unknownSize, old = unknownSize, fresh = unknownSize]) => {
+  estimate: ([text = unknownSize, old = unknownSize, replacement = unknownSize]) => {
     const size: Range = {
-      min: replacedSize(text.min, old.max, fresh.min, "shortest"),
-      max: replacedSize(text.max, old.min, fresh.max, "longest"),
+      min: replacedSize(text.min, old.max, replacement.min, "shortest"),
+      max: replacedSize(text.max, old.min, replacement.max, "longest"),
     };
-    return { cost: scaled(text, twice), size };
+    return { cost: scaled(text, twoPassFactor), size };
   },
-  actual: ([text]) => Math.ceil(costSize(text ?? null) * twice),
+  actual: ([text]) => Math.ceil(costSize(text ?? null) * twoPassFactor),
 };
 
-function replacedSize(text: number, old: number, fresh: number, wanted: "shortest" | "longest"): number {
+function replacedSize(text: number, old: number, replacement: number, bound: "shortest" | "longest"): number {
   // The empty string matches before and after every character.
-  if (old === 0) return times(exactly(text + 1), exactly(fresh)).max + text;
-  if (wanted === "longest" ? fresh <= old : old <= fresh) return text;
-  return times(exactly(Math.ceil(text / old)), exactly(fresh)).max;
+  if (old === 0) return times(exactly(text + 1), exactly(replacement)).max + text;
+  if (bound === "longest" ? replacement <= old : old <= replacement) return text;
+  return times(exactly(Math.ceil(text / old)), exactly(replacement)).max;
 }
 
-const positions: CostRule = walk(0);
+const searchCost: CostRule = traversalCost(0);
 
 export const textLibrary = new Library()
   .add("string.charAt(int) -> string", (text: string, index: bigint, run: Meter) => {
-    const all = points(text, run);
+    const all = codePoints(text, run);
     return index < 0n || index > all.length ? outOfRange(index) : (all[Number(index)] ?? "");
   })
   .add(
     "string.indexOf(string) -> int",
     (text: string, part: string, run: Meter) => indexOf(text, part, 0n, run),
-    positions,
+    searchCost,
   )
-  .add("string.indexOf(string, int) -> int", indexOf, positions)
+  .add("string.indexOf(string, int) -> int", indexOf, searchCost)
   .add(
     "string.lastIndexOf(string) -> int",
     (text: string, part: string, run: Meter) => lastIndexOf(text, part, undefined, run),
-    positions,
+    searchCost,
   )
-  .add("string.lastIndexOf(string, int) -> int", lastIndexOf, positions)
+  .add("string.lastIndexOf(string, int) -> int", lastIndexOf, searchCost)
   .add("string.lowerAscii() -> string", (text: string) => ascii(text, /[A-Z]+/g, (part) => part.toLowerCase()), kept)
   .add("string.upperAscii() -> string", (text: string) => ascii(text, /[a-z]+/g, (part) => part.toUpperCase()), kept)
   .add("string.trim() -> string", trimmed, kept)
@@ -160,7 +160,7 @@ export const textLibrary = new Library()
   .add("string.substring(int, int) -> string", substring, kept)
   .add(
     "string.replace(string, string) -> string",
-    (text: string, old: string, fresh: string, run: Meter) => replace(text, old, fresh, -1n, run),
+    (text: string, old: string, replacement: string, run: Meter) => replace(text, old, replacement, -1n, run),
     replaceCost,
   )
   .add("string.replace(string, string, int) -> string", replace, replaceCost)
@@ -172,14 +172,14 @@ export const textLibrary = new Library()
   .add("string.split(string, int) -> list(string)", split, splitCost)
   .add("list(string).join() -> string", (list: ListValue, run: Meter) => join(list, "", run), joinCost)
   .add("list(string).join(string) -> string", join, joinCost)
-  .add("string.format(list(dyn)) -> string", formatText, walk(0))
+  .add("string.format(list(dyn)) -> string", formatText, traversalCost(0))
   .add(
     "global strings.quote(string) -> string",
     quote,
-    walk(0, costs.text, ([text = unknownSize]) => ({ min: text.min + 2, max: text.max * 2 + 2 })),
+    traversalCost(0, costs.text, ([text = unknownSize]) => ({ min: text.min + 2, max: text.max * 2 + 2 })),
   );
 
-const quoted: Readonly<Record<string, string>> = {
+const quoteEscapes: Readonly<Record<string, string>> = {
   "\x07": "\\a",
   "\b": "\\b",
   "\f": "\\f",
@@ -193,5 +193,5 @@ const quoted: Readonly<Record<string, string>> = {
 
 function quote(text: string): string {
   // biome-ignore lint/suspicious/noControlCharactersInRegex: control characters must be escaped.
-  return `"${text.replace(/[\x07-\r\\"]/g, (char) => quoted[char] ?? char)}"`;
+  return `"${text.replace(/[\x07-\r\\"]/g, (char) => quoteEscapes[char] ?? char)}"`;
 }

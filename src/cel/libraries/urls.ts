@@ -1,4 +1,4 @@
-import { costs, unknownSize, walk } from "../cost.ts";
+import { costs, traversalCost, unknownSize } from "../cost.ts";
 import { Library } from "../functions.ts";
 import { CelError, type Meter, ObjectValue, PlainList, PlainMap, type Value } from "../values.ts";
 
@@ -30,19 +30,19 @@ export class UrlValue extends ObjectValue {
   }
 }
 
-const form = /^(?:([A-Za-z][A-Za-z0-9+.-]*):)?(?:\/\/(?:([^/?]*)@)?([^/?@]*))?([^?]*)(?:\?([\s\S]*))?$/;
-const hostForm = /^(?:\[[0-9A-Fa-f:.%\w]+\]|(?:[^\s:[\]<>"%^`{|}\\]|%[0-9A-Fa-f]{2})*)(?::\d*)?$/;
+const urlPattern = /^(?:([A-Za-z][A-Za-z0-9+.-]*):)?(?:\/\/(?:([^/?]*)@)?([^/?@]*))?([^?]*)(?:\?([\s\S]*))?$/;
+const hostPattern = /^(?:\[[0-9A-Fa-f:.%\w]+\]|(?:[^\s:[\]<>"%^`{|}\\]|%[0-9A-Fa-f]{2})*)(?::\d*)?$/;
 
 export function urlOf(text: string): UrlValue | CelError {
-  const problem = (why: string) =>
-    new CelError(`URL parse error during conversion from string: parse ${JSON.stringify(text)}: ${why}`);
+  const problem = (reason: string) =>
+    new CelError(`URL parse error during conversion from string: parse ${JSON.stringify(text)}: ${reason}`);
   if (text === "") return problem("empty url");
   // biome-ignore lint/suspicious/noControlCharactersInRegex: control characters must be rejected.
   if (/[\x00-\x1f\x7f]/.test(text)) return problem("net/url: invalid control character in URL");
-  const match = form.exec(text);
+  const match = urlPattern.exec(text);
   const [, scheme = "", , host = "", path = "", query = ""] = match ?? [];
   if (match === null || (scheme === "" && !text.startsWith("/"))) return problem("invalid URI for request");
-  if (!hostForm.test(host)) return problem(`invalid character in host name or port`);
+  if (!hostPattern.test(host)) return problem(`invalid character in host name or port`);
   const stray = /%(?![0-9A-Fa-f]{2})[\s\S]{0,2}/.exec(path);
   if (stray) return problem(`invalid URL escape ${JSON.stringify(stray[0])}`);
   if (scheme !== "" && host === "" && !path.startsWith("/")) return problem("invalid URI for request");
@@ -73,8 +73,8 @@ function queryMap({ query }: UrlValue, run: Meter): Value {
     const key = decoded(at < 0 ? pair : pair.slice(0, at));
     const value = decoded(at < 0 ? "" : pair.slice(at + 1));
     if (pair === "" || pair.includes(";") || key === undefined || value === undefined) continue;
-    const known = found.get(`s${key}`);
-    if (known) known[1].push(value);
+    const existing = found.get(`s${key}`);
+    if (existing) existing[1].push(value);
     else found.set(`s${key}`, [key, [value]]);
   }
   return new PlainMap(new Map([...found].map(([text, [key, values]]) => [text, [key, new PlainList(values)]])));
@@ -84,7 +84,7 @@ export const urlLibrary = new Library()
   .add(
     "url(string) -> kubernetes.URL",
     urlOf,
-    walk(0, costs.text, ([text = unknownSize]) => text),
+    traversalCost(0, costs.text, ([text = unknownSize]) => text),
   )
   .add("isURL(string) -> bool", (text: string) => urlOf(text) instanceof UrlValue)
   .add("kubernetes.URL.getScheme() -> string", ({ scheme }: UrlValue) => scheme)

@@ -42,7 +42,7 @@ export function csrApprovalCommand(cli: Cli, verb: "approve" | "deny") {
           throw new UsageError(`${kind.plural} "${name}" is not a CertificateSigningRequest`);
         await printChange(
           cli,
-          anyObject(await decide(cli, name, { type, oppositeType, verb, force: force === true })),
+          anyObject(await setApprovalCondition(cli, name, { type, oppositeType, verb, force: force === true })),
           operation,
           {
             output,
@@ -60,7 +60,11 @@ interface Decision {
 }
 
 /** Adds the Approved or Denied condition to a CSR, retrying on conflicts. Returns the resulting CSR. */
-async function decide(cli: Cli, name: string, { verb, type, oppositeType, force }: Decision): Promise<unknown> {
+async function setApprovalCondition(
+  cli: Cli,
+  name: string,
+  { verb, type, oppositeType, force }: Decision,
+): Promise<unknown> {
   const { api } = await cli.session();
   for (let attempt = 1; ; attempt++) {
     const request = await readObject(api, certificateSigningRequestKind, undefined, name);

@@ -63,9 +63,9 @@ function reconcileRole(desired: AnyObject, existing: AnyObject | undefined, remo
   const extra = comparesRules && removeExtra ? missingGrants(rules, oldRules).map(ruleOfGrant) : [];
   const selectors = aggregationRule?.clusterRoleSelectors ?? [];
   const mergedSelectors = removeExtra ? selectors : union(old.aggregationRule?.clusterRoleSelectors, selectors);
-  const { aggregationRule: _, ...rest } = existing;
+  const { aggregationRule: _, ...withoutAggregationRule } = existing;
   const object = {
-    ...rest,
+    ...withoutAggregationRule,
     metadata: mergedMetadata(desired, existing),
     ...(aggregationRule === undefined ? {} : { aggregationRule: { clusterRoleSelectors: mergedSelectors } }),
     ...(missing.length + extra.length === 0 ? {} : { rules: removeExtra ? rules : [...oldRules, ...missing] }),

@@ -37,7 +37,7 @@ export async function readEncryptionKey(cli: Cli, { passphraseFile, recipient }:
  * Lowers the work factor of the passphrase key derivation if the host has little memory, and warns about it. The
  * default of the age encryption format needs 256 MiB, which would cause pod evictions on such a host.
  */
-export async function withinMemory(
+export async function adaptEncryptionToMemory(
   encryption: Encryption,
   memoryBytes: number | undefined,
   warn: (line: string) => Promise<void>,
@@ -68,16 +68,16 @@ async function passphraseOf(
   // A trailing newline is not part of the passphrase.
   if (file !== undefined) return (await readText(cli, file, "--passphrase-file")).replace(/\r?\n$/, "");
   const { terminal, environment } = cli.env;
-  const given = environment[passphraseVariable];
-  if (given) return given;
+  const fromEnvironment = environment[passphraseVariable];
+  if (fromEnvironment) return fromEnvironment;
   if (!terminal.inputIsTerminal)
     throw new UsageError(
       `backups are encrypted, and no passphrase or key was given: use --passphrase-file FILE or ${confirm ? "--recipient age1..." : "--identity FILE"}, or set ${passphraseVariable}`,
     );
-  const typed = readHiddenLines(cli);
+  const inputLines = readHiddenLines(cli);
   const prompt = async (question: string) => {
     await terminal.writeError(question);
-    const { value } = await typed.next();
+    const { value } = await inputLines.next();
     await terminal.writeError("\n");
     return value ?? "";
   };

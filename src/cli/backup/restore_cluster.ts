@@ -62,24 +62,27 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
   const { dataDir, revision } = flags;
   const { manifest } = backup;
   const nodeMap = parseNodeMap(flags.mapNode ?? [], namesIn(backup, "nodes", revision));
-  const opened = repository && localEffects(cli).restic.open(repository, new AbortController().signal);
+  const resticRepository = repository && requireRestoreTools(cli).restic.open(repository, new AbortController().signal);
   const input = savedInventoryInput(backup, namesIn(backup, "namespaces", revision), revision, env.random);
   const contents = new BackupContents(
     source,
-    (await opened?.snapshots().catch(offerObjectsOnly)) ?? [],
+    (await resticRepository?.snapshots().catch(rethrowWithNoVolumesHint)) ?? [],
     input.namespaces,
   );
   const { unsaved, ...chosen } = chooseClusterData(input, contents);
-  const [volumes, paths] = [await withSizes(opened, chosen.volumes), await withSizes(opened, chosen.paths)];
+  const [volumes, paths] = [
+    await withSizes(resticRepository, chosen.volumes),
+    await withSizes(resticRepository, chosen.paths),
+  ];
   const images = contents.images(imageFilter(() => allObjects(cli, backup, revision)));
   const version = paths.length === 0 ? 1 : 2;
   const plan: ClusterPlan = { version, source: path, repository, nodeMap, volumes, paths, images, begun: [] };
-  if (opened !== undefined) await checkSpace(cli, plan, dataDir);
+  if (resticRepository !== undefined) await checkSpace(cli, plan, dataDir);
   await cli.print(`Restoring cluster ${manifest.clusterUid} with its objects of ${manifest.created}`);
   for (const line of describeOrigins(plan)) await cli.print(line);
   for (const { image, time, backup } of images) await cli.print(`  image ${image}: from ${time} (${backup})`);
-  await warnOfGaps(cli, plan);
-  await warnOfPaths(cli, plan, unsaved, dataDir);
+  await warnAboutMissingData(cli, plan);
+  await warnAboutHostPaths(cli, plan, unsaved, dataDir);
   const credentials = describeCredentials(backup, revision, env);
   const settings = Object.entries(manifest.settings).filter(([name, value]) => defaultSettings[name] !== value);
   const files = {
@@ -107,14 +110,14 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
   );
 }
 
-function localEffects({ env: { restic, restoreFiles: files } }: Cli) {
+function requireRestoreTools({ env: { restic, restoreFiles: files } }: Cli) {
   if (restic === undefined || files === undefined)
     throw new BackupError("volume data cannot be restored here: add --no-volumes");
   return { restic, files };
 }
 
 /** Rethrows a restic error with a hint that the objects can still be restored without the volume data. */
-function offerObjectsOnly(error: unknown): never {
+function rethrowWithNoVolumesHint(error: unknown): never {
   if (!(error instanceof ResticError)) throw error;
   throw new BackupError(
     `the backup's volume data cannot be read, so nothing was restored: ${error.message}. To restore only the objects, run wherry restore with --no-volumes`,
@@ -133,7 +136,7 @@ async function withSizes<Pending extends PendingVolume | PendingPath>(
   for (const item of items)
     sized.push({
       ...item,
-      bytes: item.snapshot && (await repository?.sizeBytes(item.snapshot).catch(offerObjectsOnly)),
+      bytes: item.snapshot && (await repository?.sizeBytes(item.snapshot).catch(rethrowWithNoVolumesHint)),
     });
   return sized;
 }
@@ -158,7 +161,7 @@ async function hasData({ env }: Cli, path: string): Promise<boolean> {
 
 /** Checks the free space on this host. Each node checks again before it writes. */
 async function checkSpace(cli: Cli, plan: ClusterPlan, dataDir: string): Promise<void> {
-  const { files } = localEffects(cli);
+  const { files } = requireRestoreTools(cli);
   const check = async (subject: string, directory: string, bytes: number) => {
     const free = bytes === 0 ? Number.POSITIVE_INFINITY : await files.freeBytes(directory);
     if (free >= spaceNeeded(bytes)) return;
@@ -188,7 +191,7 @@ function describeRemainingWork({ volumes, paths, images }: ClusterPlan): string 
   return `When the server starts, it restores ${amount("volume", volumes)}${pathsText} and ${images.length} image(s). Each pod waits for its data`;
 }
 
-async function warnOfGaps(cli: Cli, { repository, volumes, paths }: ClusterPlan): Promise<void> {
+async function warnAboutMissingData(cli: Cli, { repository, volumes, paths }: ClusterPlan): Promise<void> {
   for (const item of [...volumes, ...paths])
     for (const warning of item.warnings) await cli.warn(`WARNING: ${titleOf(item)}: ${warning}`);
   const warnOfMissing = async (subject: string, items: readonly (PendingVolume | PendingPath)[], advice: string) => {
@@ -207,7 +210,7 @@ async function warnOfGaps(cli: Cli, { repository, volumes, paths }: ClusterPlan)
 }
 
 /** Warns about host paths that already contain files, are missing from the backup, or collide between nodes. */
-async function warnOfPaths(cli: Cli, plan: ClusterPlan, unsaved: readonly UnsavedPath[], dataDir: string) {
+async function warnAboutHostPaths(cli: Cli, plan: ClusterPlan, unsaved: readonly UnsavedPath[], dataDir: string) {
   const files = cli.env.restoreFiles;
   // A path that cannot be read counts as missing.
   const exists = async (path: string) => (await files?.kindOf(path).catch(() => undefined)) !== undefined;

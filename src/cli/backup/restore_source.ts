@@ -41,16 +41,16 @@ export interface OpenedSource extends RestoreSource {
 }
 
 /**
- * Opens the backup at `given`, which is an archive file or a destination (a directory or bucket) to choose an archive
+ * Opens the backup at `pathOrUrl`, which is an archive file or a destination (a directory or bucket) to choose an archive
  * from. `clusterUid` identifies the running cluster to restore into.
  */
 export async function openSource(
   cli: Cli,
-  given: string,
+  pathOrUrl: string,
   flags: SourceFlags,
   clusterUid?: string,
 ): Promise<OpenedSource> {
-  const location = resolveLocation(cli, given).replace(/(?<=.)\/+$/, "");
+  const location = resolveLocation(cli, pathOrUrl).replace(/(?<=.)\/+$/, "");
   const files = location.endsWith(".age") ? undefined : await listIfDestination(cli, location);
   if (files === undefined && flags.at !== undefined)
     throw new UsageError(`--at chooses among the backups in a directory or bucket, and ${location} is not one`);
@@ -74,7 +74,7 @@ export async function openSource(
 /** The archives of one destination. The user is prompted for the key once. */
 class Archives implements ArchiveReader {
   readonly #cli: Cli;
-  readonly #to: string;
+  readonly #location: string;
   readonly #destination: Destination;
   readonly #flags: SourceFlags;
   #decryption: Decryption | undefined;
@@ -83,7 +83,7 @@ class Archives implements ArchiveReader {
 
   private constructor(cli: Cli, to: string, destination: Destination, flags: SourceFlags) {
     this.#cli = cli;
-    this.#to = to;
+    this.#location = to;
     this.#destination = destination;
     this.#flags = flags;
   }
@@ -118,7 +118,7 @@ class Archives implements ArchiveReader {
   }
 
   async source(name: string): Promise<RestoreSource> {
-    const [cli, to, destination] = [this.#cli, this.#to, this.#destination];
+    const [cli, to, destination] = [this.#cli, this.#location, this.#destination];
     const { backup, decryption } = await this.#read(name);
     if (!this.#flags.volumes) return { path: this.#pathOf(name), backup, repository: undefined };
     const s3 = isBucket(to) ? await s3AccessOf(cli) : undefined;
@@ -127,7 +127,7 @@ class Archives implements ArchiveReader {
   }
 
   #pathOf(name: string): string {
-    return `${this.#to.replace(/\/$/, "")}/${name}`;
+    return `${this.#location.replace(/\/$/, "")}/${name}`;
   }
 
   async #read(name: string): Promise<{ readonly backup: Backup; readonly decryption: Decryption }> {
@@ -136,8 +136,8 @@ class Archives implements ArchiveReader {
     if (this.#decryption === undefined) for await (const _ of this.#destination.read(name)) break;
     this.#decryption ??= await readDecryptionKey(this.#cli, this.#flags);
     const decryption = this.#decryption;
-    const known = this.#recent.find((each) => each.name === name);
-    if (known !== undefined) return { backup: known.backup, decryption };
+    const cached = this.#recent.find((each) => each.name === name);
+    if (cached !== undefined) return { backup: cached.backup, decryption };
     const backup = await readArchive(path, await decryptBackup(path, this.#destination.read(name), decryption));
     this.#recent.splice(1, 1, { name, backup });
     return { backup, decryption };

@@ -37,7 +37,7 @@ export async function verifyVolumes(
   const path = resolveLocation(cli, file);
   const [to, backup] = [directoryOf(path), baseName(path)];
   const destination = await openDestination(cli, to);
-  const lost = (name: string, advice: string) =>
+  const missingFileError = (name: string, advice: string) =>
     new BackupError(
       `this backup has volume data, but ${to}/${name} is missing: it was lost, or the backup was interrupted. ${advice}`,
     );
@@ -45,15 +45,15 @@ export async function verifyVolumes(
   if (password === undefined) {
     if (hasVolumeData === undefined && !(await destination.contains(manifestFileName(backup))))
       return withoutData(cli, "note: there is no key file beside this backup, so it has no volume data");
-    throw lost(
+    throw missingFileError(
       keyFileName(backup),
       "Copy the key file of another backup with the same key to that name, or use another backup",
     );
   }
   const manifest = await readManifest(destination, backup, password);
   if (manifest === undefined && hasVolumeData === true)
-    throw lost(manifestFileName(backup), "The backup may be incomplete, so prefer another one");
-  if (manifest?.items.every(({ snapshot }) => snapshot === undefined)) return compare(manifest.items, []);
+    throw missingFileError(manifestFileName(backup), "The backup may be incomplete, so prefer another one");
+  if (manifest?.items.every(({ snapshot }) => snapshot === undefined)) return checkManifestItems(manifest.items, []);
   const access = { to, s3: isBucket(to) ? await s3AccessOf(cli) : undefined, password, memoryLimitBytes };
   const location = repositoryLocation(access);
   if (!(await hasRepository(destination, repositoryName(password))))
@@ -71,11 +71,14 @@ export async function verifyVolumes(
       );
     await cli.warn(`Reading back all data in ${location}`);
     await repository.check({ part: 1, parts: 1 });
-    return manifest === undefined ? listTagged(tagged) : compare(manifest.items, all);
+    return manifest === undefined ? listTagged(tagged) : checkManifestItems(manifest.items, all);
   } catch (error) {
     if (!(error instanceof ResticError && error.code === "NotInstalled")) throw error;
     await cli.warn(`WARNING: the volume data was NOT verified, because ${error.message}`);
-    return { ...compare(manifest?.items.filter(({ gap }) => gap !== undefined) ?? [], undefined), isUnread: true };
+    return {
+      ...checkManifestItems(manifest?.items.filter(({ gap }) => gap !== undefined) ?? [], undefined),
+      isUnread: true,
+    };
   }
 }
 
@@ -91,7 +94,7 @@ const section = (heading: string, lines: readonly string[]): string[] =>
  * Checks the manifest's items against the repository's snapshots. `snapshots` is undefined if the repository could not
  * be read.
  */
-function compare(items: readonly ManifestItem[], snapshots: readonly Snapshot[] | undefined): Verification {
+function checkManifestItems(items: readonly ManifestItem[], snapshots: readonly Snapshot[] | undefined): Verification {
   const intact: string[] = [];
   const faults: string[] = [];
   for (const { title, snapshot, gap, excludes } of items) {

@@ -54,8 +54,8 @@ function explanations(name: string): readonly (readonly [RegExp, string])[] {
 function codesAndMessages(error: unknown): string {
   if (!(error instanceof Error) && !isRecord(error)) return String(error);
   const causes = error instanceof AggregateError ? error.errors : error.cause === undefined ? [] : [error.cause];
-  const own = `${"code" in error ? error.code : ""} ${error.message}`;
-  return [own, ...causes.map(codesAndMessages)].join(" ");
+  const codeAndMessage = `${"code" in error ? error.code : ""} ${error.message}`;
+  return [codeAndMessage, ...causes.map(codesAndMessages)].join(" ");
 }
 
 /**
@@ -75,8 +75,8 @@ export function connectionFailure({ server, tls }: ClusterAccess, error: unknown
     return new ConnectionFailed(
       `The connection to the server ${host} was refused - did you specify the right host or port? Is "wherry up" running there?`,
     );
-  const known = isProxyError ? undefined : explanations(name).find(([pattern]) => pattern.test(text))?.[1];
-  return new ConnectionFailed(`Unable to connect to the server ${host}: ${known ?? withoutRuntimeAdvice(error)}`);
+  const explanation = isProxyError ? undefined : explanations(name).find(([pattern]) => pattern.test(text))?.[1];
+  return new ConnectionFailed(`Unable to connect to the server ${host}: ${explanation ?? withoutRuntimeAdvice(error)}`);
 }
 
 export function connectionLost({ server }: ClusterAccess): ConnectionFailed {

@@ -43,7 +43,7 @@ function connection(fetch: HttpClient["fetch"], clock: Clock, as?: Impersonation
 }
 
 /** Returns a promise that rejects when `signal` is aborted, as fetch does. */
-function aborted(signal: AbortSignal | null | undefined): Promise<never> {
+function rejectOnAbort(signal: AbortSignal | null | undefined): Promise<never> {
   return new Promise((_, reject) => signal?.addEventListener("abort", () => reject(signal.reason), { once: true }));
 }
 
@@ -53,7 +53,7 @@ const timeoutMessage = "error: the server https://boat:6443 did not finish respo
 describe("--request-timeout", () => {
   test("aborts only a request that gets no response in time", async () => {
     const { clock, timers, fireTimers } = manualClock();
-    const silent = connection((_url, init) => aborted(init?.signal), clock).json(request);
+    const silent = connection((_url, init) => rejectOnAbort(init?.signal), clock).json(request);
     fireTimers();
     await expect(silent).rejects.toThrow(timeoutMessage);
     expect(await connection(async () => Response.json({ items: [] }), clock).json(request)).toEqual({ items: [] });
@@ -67,7 +67,7 @@ describe("--request-timeout", () => {
       const api = connection(async (_url, init) => {
         const chunks = (async function* () {
           yield new TextEncoder().encode(event);
-          await aborted(init?.signal);
+          await rejectOnAbort(init?.signal);
         })();
         return new Response(
           new ReadableStream<Uint8Array>({

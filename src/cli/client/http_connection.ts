@@ -71,7 +71,7 @@ export function httpConnection({
       throw connectionFailure(access, cause);
     }
     for (const text of parseWarningHeader(response.headers.get("warning") ?? "")) (request.warn ?? warn)(text);
-    if (!response.ok) throw rejection(request.path, response.status, await textOf(response, signal));
+    if (!response.ok) throw errorFromResponse(request.path, response.status, await textOf(response, signal));
     return response;
   };
   const streamError = (error: unknown, signal: AbortSignal | undefined) =>
@@ -82,7 +82,7 @@ export function httpConnection({
    * Converts an error response into an Error. An HTML body with a 4xx or lower status means that the server is not an
    * API server, unless the response came through the proxy subresource.
    */
-  const rejection = (path: string, status: number, body: string): Error =>
+  const errorFromResponse = (path: string, status: number, body: string): Error =>
     /^\s*<(!doctype|html)/i.test(body) && status < 500 && !path.includes("/proxy")
       ? notAnApiServer(access, `it responded with a web page and HTTP status ${status}`)
       : readStatus(status, body);
@@ -101,8 +101,8 @@ export function httpConnection({
 
   return {
     server: access.server,
-    json: async (request, given) => {
-      const { signal, mapError, done } = withTimeout(given);
+    json: async (request, fromCaller) => {
+      const { signal, mapError, done } = withTimeout(fromCaller);
       let text: string;
       try {
         text = await textOf(await send(request, signal), signal);
@@ -117,8 +117,8 @@ export function httpConnection({
         throw notAnApiServer(access, `its response to ${request.method} ${request.path} is not JSON`);
       }
     },
-    stream: async (request, given) => {
-      const { signal, mapError, done } = withTimeout(given);
+    stream: async (request, fromCaller) => {
+      const { signal, mapError, done } = withTimeout(fromCaller);
       const failed = (error: unknown): never => {
         done();
         throw mapError(error);
@@ -134,8 +134,8 @@ export function httpConnection({
         }
       })();
     },
-    relay: ({ path, headers: given, ...request }) => {
-      const merged = new Headers(given);
+    relay: ({ path, headers: fromCaller, ...request }) => {
+      const merged = new Headers(fromCaller);
       const repeated: Record<string, readonly string[]> = {};
       for (const name of [...merged.keys()]) if (/^(authorization|impersonate-.*)$/.test(name)) merged.delete(name);
       for (const [name, value] of Object.entries(headers))
@@ -149,7 +149,7 @@ export function httpConnection({
       try {
         return await webSocketClient.connect(url, { protocols, headers, tls: access.tls });
       } catch (cause) {
-        if (cause instanceof WebSocketRejected) throw rejection(path, cause.status, cause.body);
+        if (cause instanceof WebSocketRejected) throw errorFromResponse(path, cause.status, cause.body);
         throw connectionFailure(access, cause);
       }
     },

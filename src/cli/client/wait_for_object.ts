@@ -5,16 +5,16 @@ import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
 
 /**
- * Watches an object until `seen` returns true or the timeout expires. Wraps `waitForObject` from deploy/wait.ts, using
+ * Watches an object until `isDone` returns true or the timeout expires. Wraps `waitForObject` from deploy/wait.ts, using
  * the command's API connection.
  */
 export async function waitForObject(
   cli: Cli,
   target: Target,
   timeoutMs: number,
-  seen: (object: AnyObject | undefined) => boolean | Promise<boolean>,
+  isDone: (object: AnyObject | undefined) => boolean | Promise<boolean>,
 ): Promise<boolean> {
-  return wait.waitForObject(await deployContext(cli), target, timeoutMs, seen);
+  return wait.waitForObject(await deployContext(cli), target, timeoutMs, isDone);
 }
 
 export async function waitForDeletion(cli: Cli, target: Target, uid: string, timeoutMs: number): Promise<void> {

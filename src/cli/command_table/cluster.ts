@@ -15,7 +15,7 @@ export const clusterCommands: readonly CommandEntry[] = [
       {
         name: "get-contexts",
         summary: "List contexts",
-        takes: "contexts",
+        completes: "contexts",
         load: () => import("../commands/config/get_contexts.ts"),
       },
       {
@@ -27,25 +27,25 @@ export const clusterCommands: readonly CommandEntry[] = [
         name: "use-context",
         aliases: ["use"],
         summary: "Switch to another context",
-        takes: "contexts",
+        completes: "contexts",
         load: () => import("../commands/config/use_context.ts"),
       },
       {
         name: "set-context",
         summary: "Create a context, or change its settings",
-        takes: "contexts",
+        completes: "contexts",
         load: () => import("../commands/config/set_context.ts"),
       },
       {
         name: "rename-context",
         summary: "Rename a context",
-        takes: "contexts",
+        completes: "contexts",
         load: () => import("../commands/config/rename_context.ts"),
       },
       {
         name: "delete-context",
         summary: "Delete a context",
-        takes: "contexts",
+        completes: "contexts",
         load: () => import("../commands/config/delete_context.ts"),
       },
     ],

@@ -19,7 +19,7 @@ export const composeCommands: readonly CommandEntry[] = [
       "--progress": "--progress",
       "--parallel": "--parallel",
     },
-    missing: {
+    unsupportedSubcommands: {
       build: "wherry compose up --build",
       events: "wherry events -n NAMESPACE",
       kill: "wherry compose stop --timeout 1",

@@ -13,7 +13,7 @@ export interface CommandEntry {
    * The kind of argument that shell completion offers: "objects" is TYPE NAME or TYPE/NAME, "pods" is a pod name or
    * TYPE/NAME, "nodes" is node names, "types" is a resource type, and "contexts" is a kubeconfig context.
    */
-  readonly takes?: "objects" | "pods" | "nodes" | "types" | "contexts";
+  readonly completes?: "objects" | "pods" | "nodes" | "types" | "contexts";
   readonly load?: () => Promise<{ readonly define: DefineCommand }>;
   /** The example in the `--help` of a command that only groups subcommands. */
   readonly example?: string;
@@ -24,7 +24,7 @@ export interface CommandEntry {
    */
   readonly leadingFlags?: Readonly<Record<string, string>>;
   /** For a command group that imitates another tool: maps each unsupported subcommand to the command to use instead. */
-  readonly missing?: Readonly<Record<string, string>>;
+  readonly unsupportedSubcommands?: Readonly<Record<string, string>>;
   /** If true, flag parsing stops at the first positional argument, because another program's command line follows. */
   readonly endsFlagsEarly?: boolean;
   readonly subcommands?: readonly Omit<CommandEntry, "group">[];

@@ -14,7 +14,7 @@ import { listObjects, workloadKinds } from "./target.ts";
  * Builds a request that removes the named workloads' anonymous volumes, together with the workloads that use them.
  * Returns undefined if no workload has an anonymous volume.
  */
-export async function renewalOf(
+export async function planAnonymousVolumeRenewal(
   cli: Cli,
   { target, composed, workloads }: Deployment,
   names: readonly string[],

@@ -11,8 +11,8 @@ import { deployContext } from "../deploy_context.ts";
 import type { PushResult } from "../images/push_image.ts";
 import { buildImages } from "./build.ts";
 import { listContainers, specOf } from "./containers.ts";
-import { checkHost, type Deployment, selection } from "./deployment.ts";
-import { checkPreview, reportConfirmed, unconfirmed, withHazardHints } from "./hazards.ts";
+import { checkHost, type Deployment, manifestFilter } from "./deployment.ts";
+import { checkPreview, reportConfirmed, unconfirmedHazards, withHazardHints } from "./hazards.ts";
 import { releaseHeldPorts } from "./held_ports.ts";
 import { workloadOf } from "./lifecycle.ts";
 import { outdatedContainers, reachableHosts } from "./node_images.ts";
@@ -38,16 +38,16 @@ export async function applyProject(cli: Cli, deployment: Deployment, options: Pr
   const { allow, isDry, others } = options;
   const { target, composed, bundle } = deployment;
   const context = await deployContext(cli);
-  const only = selection(deployment);
+  const isSelected = manifestFilter(deployment);
   await checkNamespace(cli, target.namespace, others);
   await checkHost(cli, deployment);
   for (const note of composed.notes) await cli.warn(`note: ${note}`);
   const check = async () => {
-    const result = await preview(context, bundle, { only, allow });
+    const result = await preview(context, bundle, { only: isSelected, allow });
     // If the non-Compose files have not been applied yet, fail only for a hazard (a risky change that needs --allow).
     // Ignore a data hazard if those files define claims, because the claims may supply the missing volume.
     const hasClaims = others.some(({ kind }) => kind.kind === "PersistentVolumeClaim");
-    const isCertain = unconfirmed(result.hazards, allow).some(({ kind }) => kind !== "data" || !hasClaims);
+    const isCertain = unconfirmedHazards(result.hazards, allow).some(({ kind }) => kind !== "data" || !hasClaims);
     if (others.length === 0 || isCertain) checkPreview(result, allow);
     return result;
   };
@@ -55,7 +55,7 @@ export async function applyProject(cli: Cli, deployment: Deployment, options: Pr
   await options.applyOthers();
   if (isDry) {
     for (const text of checked?.notes ?? []) await cli.warn(`note: ${text}`);
-    for (const manifest of bundle.manifests.filter(only)) {
+    for (const manifest of bundle.manifests.filter(isSelected)) {
       const action = checked?.changes.find(({ object }) => keyOf(object) === keyOf(refOf(manifest)))?.action;
       if (action === "replace") await options.show({ object: manifest.object, operation: "configured" });
       else await options.show(await options.write(manifest));
@@ -82,7 +82,7 @@ export async function applyProject(cli: Cli, deployment: Deployment, options: Pr
     const containers = hosts.length === 0 ? [] : await listContainers(cli, target);
     const checked = containers.filter((container) => checksAll || built.has(specOf(container)?.image ?? ""));
     for (const { container } of await outdatedContainers(hosts, checked)) outdated.add(workloadOf(container));
-    await releaseHeldPorts(cli, bundle.manifests.filter(only));
+    await releaseHeldPorts(cli, bundle.manifests.filter(isSelected));
   };
   const written = new Map<string, Applied>();
   const write = async (manifest: Manifest) => {
@@ -99,7 +99,7 @@ export async function applyProject(cli: Cli, deployment: Deployment, options: Pr
   };
   const mustRecreate = (manifest: Manifest) => outdated.has(manifest.name) || isRebuilt(built, manifest);
   const result = await withHazardHints(
-    applyBundle({ ...context, report }, bundle, { only, allow, onPreviewed, write, mustRecreate }),
+    applyBundle({ ...context, report }, bundle, { only: isSelected, allow, onPreviewed, write, mustRecreate }),
     2,
   );
   const orphans = result.preview.changes.filter(({ action }) => action === "orphan");

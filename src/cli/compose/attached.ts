@@ -31,7 +31,9 @@ export async function runAttached(
 ): Promise<void> {
   const { services, abortOn, exitCodeFrom } = attachment;
   const { nameOf } = await findServices(cli, target, []);
-  const earlier = (await listContainers(cli, target)).filter(({ state }) => state !== "running").map(({ id }) => id);
+  const previouslyStoppedIds = (await listContainers(cli, target))
+    .filter(({ state }) => state !== "running")
+    .map(({ id }) => id);
   const [interrupt, cancellation] = [new AbortController(), new AbortController()];
   // Remove the handler on the first signal, so that a second Ctrl-C exits immediately.
   const stopListening = cli.env.onSignal?.(["SIGINT", "SIGTERM"], () => {
@@ -45,12 +47,14 @@ export async function runAttached(
     { nameOf, selected },
     { ...attachment.logs, sinceMs: cli.env.clock.now() },
   );
-  printer.ignore(earlier);
+  printer.ignore(previouslyStoppedIds);
   const exits = new Map<string, number>();
   let cause: Container | undefined;
   let isStarted = false;
   const shouldStop = async (containers: readonly Container[]) => {
-    const exited = containers.filter(({ state, id }) => /^(exited|restarting)$/.test(state) && !earlier.includes(id));
+    const exited = containers.filter(
+      ({ state, id }) => /^(exited|restarting)$/.test(state) && !previouslyStoppedIds.includes(id),
+    );
     for (const { name, exitCode = 0 } of exited.filter(({ pod }) => !pod.metadata.deletionTimestamp))
       exits.set(name, exitCode);
     if (abortOn !== undefined)

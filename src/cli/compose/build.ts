@@ -15,8 +15,8 @@ async function platformFlags(cli: Cli, nodes: readonly DockerHost[]): Promise<st
   const architectures: string[] = [];
   for (const host of [shellDockerHost(cli), ...nodes])
     architectures.push(goArchitecture((await describeDaemon(host)).architecture));
-  const [local = "", ...others] = architectures;
-  return others.includes(local) ? [] : ["--platform", `linux/${others[0]}`];
+  const [local = "", ...nodeArchitectures] = architectures;
+  return nodeArchitectures.includes(local) ? [] : ["--platform", `linux/${nodeArchitectures[0]}`];
 }
 
 /** Builds images with the local Docker, and pushes the missing layers to the nodes. */

@@ -12,20 +12,20 @@ export const serviceSpec = ({ services }: Project, name: string) => readService(
  * null.
  */
 export async function environmentOf(project: Project, files: ProjectFiles, spec: ServiceSpec) {
-  const own = Object.entries(spec.environment ?? {}).map(
+  const inlineVariables = Object.entries(spec.environment ?? {}).map(
     ([name, value]) =>
       [name, value ?? (Object.hasOwn(project.environment, name) ? project.environment[name] : null) ?? null] as const,
   );
-  const outer = {
-    ...Object.fromEntries(own.map(([name, value]) => [name, value ?? undefined])),
+  const interpolationVariables = {
+    ...Object.fromEntries(inlineVariables.map(([name, value]) => [name, value ?? undefined])),
     ...project.environment,
   };
   let earlier: Record<string, string> = {};
   for (const { path, format } of spec.env_file ?? []) {
     const parse = format === "raw" ? parseRawEnvFile : parseEnvFile;
-    earlier = { ...earlier, ...parse((await files.readText(path)) ?? "", path, outer, { earlier }) };
+    earlier = { ...earlier, ...parse((await files.readText(path)) ?? "", path, interpolationVariables, { earlier }) };
   }
-  const all: Record<string, string | null> = { ...earlier, ...Object.fromEntries(own) };
+  const all: Record<string, string | null> = { ...earlier, ...Object.fromEntries(inlineVariables) };
   return all;
 }
 
@@ -41,18 +41,18 @@ const listOf = (value: unknown): Tree[] => (Array.isArray(value) ? value.filter(
 const isEmpty = (value: unknown) => value === null || (typeof value === "object" && Object.keys(value).length === 0);
 
 async function canonicalService(project: Project, files: ProjectFiles, name: string): Promise<Tree> {
-  const { env_file: _, ...given } = project.services[name] ?? {};
+  const { env_file: _, ...definition } = project.services[name] ?? {};
   const spec = serviceSpec(project, name);
-  const { build, healthcheck, networks, depends_on: needs } = given;
+  const { build, healthcheck, networks, depends_on: dependencies } = definition;
   const service: Tree = {
-    ...given,
+    ...definition,
     ...(isRecord(build)
       ? { build: { ...(build.dockerfile_inline ? {} : { dockerfile: "Dockerfile" }), ...build } }
       : {}),
     ...(isRecord(healthcheck) && typeof healthcheck.test === "string"
       ? { healthcheck: { ...healthcheck, test: ["CMD-SHELL", healthcheck.test] } }
       : {}),
-    depends_on: mapValues(isRecord(needs) ? needs : {}, (dependency) => ({
+    depends_on: mapValues(isRecord(dependencies) ? dependencies : {}, (dependency) => ({
       condition: "service_started",
       required: true,
       ...(isRecord(dependency) ? dependency : {}),
@@ -60,16 +60,16 @@ async function canonicalService(project: Project, files: ProjectFiles, name: str
     environment: sorted(await environmentOf(project, files, spec)),
     networks: isRecord(networks)
       ? mapValues(networks, (value) => (isEmpty(value) ? null : value))
-      : given.network_mode
+      : definition.network_mode
         ? {}
         : { default: null },
-    ports: listOf(given.ports).map(({ published, ...port }) => ({
+    ports: listOf(definition.ports).map(({ published, ...port }) => ({
       mode: "ingress",
       protocol: "tcp",
       ...port,
       ...(published === undefined ? {} : { published: String(published) }),
     })),
-    secrets: listOf(given.secrets).map((secret) => ({ target: `/run/secrets/${secret.source}`, ...secret })),
+    secrets: listOf(definition.secrets).map((secret) => ({ target: `/run/secrets/${secret.source}`, ...secret })),
   };
   // Drop empty fields, except `command` and `entrypoint`, where an empty value overrides the image's default.
   const isKept = ([key, value]: [string, unknown]) =>

@@ -51,15 +51,15 @@ export function publishersOf({ published }: Pick<View, "published">, container: 
     PublishedPort,
     Protocol: protocol.toLowerCase(),
   });
-  const balanced = (container.index === 0 ? [] : published)
+  const loadBalancerPorts = (container.index === 0 ? [] : published)
     .filter(({ spec }) => spec.type === "LoadBalancer" && spec.selector?.[composeServiceLabel] === container.name)
     .flatMap(publishedPortsOf)
     .filter(({ targetPort }) => targetPort !== closedTarget)
     .map(({ port, targetPort, protocol }) => publisher("0.0.0.0", Number(targetPort), port, protocol));
-  const onHost = (specOf(container)?.ports ?? []).flatMap(({ hostIP, hostPort, containerPort, protocol }) =>
+  const hostPorts = (specOf(container)?.ports ?? []).flatMap(({ hostIP, hostPort, containerPort, protocol }) =>
     hostPort ? [publisher(hostIP || "0.0.0.0", containerPort, hostPort, protocol)] : [],
   );
-  return container.state === "running" ? [...balanced, ...onHost] : [];
+  return container.state === "running" ? [...loadBalancerPorts, ...hostPorts] : [];
 }
 
 export function containerRow(view: View, container: Container) {
@@ -81,7 +81,9 @@ export function containerRow(view: View, container: Container) {
     Names: pod.metadata.name,
     Namespace: target.namespace,
     Node: pod.spec.nodeName ?? "",
-    Ports: publishers.map((one) => `${one.URL}:${one.PublishedPort}->${one.TargetPort}/${one.Protocol}`).join(", "),
+    Ports: publishers
+      .map((entry) => `${entry.URL}:${entry.PublishedPort}->${entry.TargetPort}/${entry.Protocol}`)
+      .join(", "),
     Project: target.name,
     Publishers: publishers,
     RunningFor: `${dockerDuration(nowMs - Date.parse(createdAt))} ago`,
@@ -94,14 +96,14 @@ export function containerRow(view: View, container: Container) {
 /** Returns a row for each service that has no pod, because it is stopped or its pod cannot be created. */
 export function stoppedRows({ target, services, nowMs }: View, containers: readonly Container[]): Row[] {
   return services.workloads
-    .filter(({ name }) => !containers.some((one) => workloadOf(one) === name))
+    .filter(({ name }) => !containers.some((entry) => workloadOf(entry) === name))
     .flatMap((workload) => {
       const { object } = workload;
       const hasExited = isStopped(object) || isFinished(object);
       return serviceNamesIn(object).map(
         (name): Row => ({
           ...{ Command: '""', CreatedAt: "", ExitCode: 0, Health: "", ID: "", Node: "", Ports: "", Publishers: [] },
-          Image: containersIn(object).find((one) => one.name === name)?.image ?? "",
+          Image: containersIn(object).find((entry) => entry.name === name)?.image ?? "",
           Name: workload.name,
           Names: workload.name,
           Namespace: target.namespace,

@@ -56,7 +56,7 @@ export function containersOf(pods: readonly Observed<Pod>[]): Container[] {
 
 export function containerOf(pod: Observed<Pod>, name: string, index: number): Container {
   const { initContainerStatuses = [], containerStatuses = [], phase } = pod.status;
-  const status = [...initContainerStatuses, ...containerStatuses].find((one) => one.name === name);
+  const status = [...initContainerStatuses, ...containerStatuses].find((candidate) => candidate.name === name);
   const { running, terminated, waiting } = status?.state ?? {};
   const exit = terminated ?? status?.lastState?.terminated;
   const isFinished = phase === "Succeeded" || phase === "Failed";
@@ -85,7 +85,7 @@ export function containerOf(pod: Observed<Pod>, name: string, index: number): Co
 }
 
 export const specOf = ({ pod, name }: Container) =>
-  [...(pod.spec.initContainers ?? []), ...pod.spec.containers].find((one) => one.name === name);
+  [...(pod.spec.initContainers ?? []), ...pod.spec.containers].find((candidate) => candidate.name === name);
 
 /**
  * How long an image's built-in HEALTHCHECK may take to pass. A fixed value, because the check's settings are not in the
@@ -131,7 +131,10 @@ export async function runningContainers(
   index: number | undefined,
 ): Promise<[Container, ...Container[]]> {
   const [first, ...others] = (await listContainers(cli, target)).filter(
-    (one) => one.name === objectName(service) && one.state === "running" && one.index === (index || one.index),
+    (candidate) =>
+      candidate.name === objectName(service) &&
+      candidate.state === "running" &&
+      candidate.index === (index || candidate.index),
   );
   if (first === undefined) throw new Error(`service "${service}" is not running${index ? ` container #${index}` : ""}`);
   return [first, ...others];
@@ -166,10 +169,13 @@ export async function findServices(
     dnsAliasesOf({ metadata: object.metadata ?? {} }).filter((alias) => /[a-z\d]/.test(alias)),
   );
   const declared = Object.keys(definition?.fullProject.services ?? {});
-  const nameOf = (name: string) => [...declared, ...aliases].find((one) => objectName(one) === name) ?? name;
+  const nameOf = (name: string) =>
+    [...declared, ...aliases].find((candidate) => objectName(candidate) === name) ?? name;
   checkServices(wanted, [...declared, ...present, ...present.map(nameOf)]);
   const all = isLimitedToFile && definition ? Object.keys((await definition.enabled()).services) : present;
   const selected = new Set((wanted.length > 0 ? wanted : all).map(objectName));
-  const selectedWorkloads = workloads.filter(({ object }) => serviceNamesIn(object).some((one) => selected.has(one)));
+  const selectedWorkloads = workloads.filter(({ object }) =>
+    serviceNamesIn(object).some((candidate) => selected.has(candidate)),
+  );
   return { workloads, nameOf, selected, selectedWorkloads };
 }

@@ -53,18 +53,25 @@ export async function findDefinition(cli: Cli, flags: ProjectFlags): Promise<Def
   const directory = flags.projectDirectory === undefined ? undefined : absolute(flags.projectDirectory);
   const start = directory ?? workingDirectory;
   // Read the env files before the project directory is known, because they may set COMPOSE_FILE.
-  const early: Record<string, string> = {};
+  const earlyVariables: Record<string, string> = {};
   if (flags.file === undefined)
     for (const path of envFiles ?? [`${start}/.env`])
-      Object.assign(early, parseEnvFile((await files.readText(path)) ?? "", path, shell, { earlier: early }));
-  const { COMPOSE_FILE: listed, COMPOSE_PATH_SEPARATOR: separator } = { ...early, ...shell };
+      Object.assign(
+        earlyVariables,
+        parseEnvFile((await files.readText(path)) ?? "", path, shell, { earlier: earlyVariables }),
+      );
+  const { COMPOSE_FILE: listed, COMPOSE_PATH_SEPARATOR: separator } = { ...earlyVariables, ...shell };
   const paths = flags.file ?? (listed ? listed.split(separator || ":") : await searchUpwards(cli, start));
   const sources: Source[] = [];
   for (const path of paths) sources.push(await readSource(cli, path));
   if (sources[0] === undefined) return undefined;
-  const isElsewhere = (directory ?? directoryOf(sources[0].path)) !== start;
+  const isInOtherDirectory = (directory ?? directoryOf(sources[0].path)) !== start;
   // --profile replaces COMPOSE_PROFILES.
-  const environment = { ...(isElsewhere ? early : {}), ...shell, ...(flags.profile ? { COMPOSE_PROFILES: "" } : {}) };
+  const environment = {
+    ...(isInOtherDirectory ? earlyVariables : {}),
+    ...shell,
+    ...(flags.profile ? { COMPOSE_PROFILES: "" } : {}),
+  };
   const name = flags.projectName ?? (shell.COMPOSE_PROJECT_NAME || undefined);
   const options = { environment, profiles: flags.profile ?? [], directory, envFiles };
   return readDefinition(cli, sources, options, name === undefined ? undefined : checkedProjectName(name));
@@ -86,7 +93,7 @@ export async function readDefinition(
       files: projectFiles(cli),
     });
 
-  async function named(name: string, givenName = name, overriddenName?: string): Promise<Definition> {
+  async function definitionNamed(name: string, givenName = name, overriddenName?: string): Promise<Definition> {
     const fullProject = await read(name, ["*"]);
     const enabled = (services: readonly string[] = []) => {
       checkServices(services, Object.keys(fullProject.services));
@@ -96,16 +103,16 @@ export async function readDefinition(
     return {
       ...{ name, givenName, overriddenName, paths, fullProject, enabled, generated },
       texts: sources.map(({ text }) => text),
-      renamed: (other) => named(other),
+      renamed: (other) => definitionNamed(other),
       withGenerated: (values) => readDefinition(cli, sources, options, name, values),
     };
   }
 
-  if (chosenName !== undefined) return named(chosenName);
+  if (chosenName !== undefined) return definitionNamed(chosenName);
   const given = await read(undefined, ["*"]);
   const name = normalisedProjectName(given.name);
   if (name === "") throw new Error(`"${given.name}" is not a valid project name: choose one with -p`);
-  return named(name, given.name, given.formerName);
+  return definitionNamed(name, given.name, given.formerName);
 }
 
 export async function requireDefinition(cli: Cli, flags: ProjectFlags): Promise<Definition> {
@@ -114,8 +121,8 @@ export async function requireDefinition(cli: Cli, flags: ProjectFlags): Promise<
   return definition;
 }
 
-export function checkServices(wanted: readonly string[], known: readonly string[]): void {
-  const unknown = wanted.find((service) => !known.includes(service));
+export function checkServices(wanted: readonly string[], knownServices: readonly string[]): void {
+  const unknown = wanted.find((service) => !knownServices.includes(service));
   if (unknown !== undefined) throw new Error(`no such service: ${unknown}`);
 }
 

@@ -87,7 +87,7 @@ export function withReplicas(project: Project, counts: ReadonlyMap<string, numbe
  * Returns a filter for the objects to apply: objects used by the chosen workloads, and objects not used by any
  * workload.
  */
-export function selection({ bundle, workloads, alsoApplies }: Deployment): (manifest: Manifest) => boolean {
+export function manifestFilter({ bundle, workloads, alsoApplies }: Deployment): (manifest: Manifest) => boolean {
   const all = bundle.manifests.map(({ object }) => object).filter(isWorkload);
   const chosen = workloads.map(({ object }) => object);
   return (manifest) =>
@@ -130,7 +130,7 @@ export async function checkDeployment(cli: Cli, deployment: Deployment, options:
   await checkOwnNamespace(cli, deployment.target);
   const context = await deployContext(cli);
   const check = async () => {
-    const result = await preview(context, deployment.bundle, { ...options, only: selection(deployment) });
+    const result = await preview(context, deployment.bundle, { ...options, only: manifestFilter(deployment) });
     checkPreview(result, options.allow);
     return result;
   };
@@ -144,7 +144,7 @@ export async function ensureNamespace(cli: Cli, { target, bundle }: Deployment):
   await api.json({ method: "POST", path: resourcePath(namespaceKind, undefined), body: manifest.object });
 }
 
-const steps = { created: "Created", configured: "Updated", unchanged: "Unchanged", deleted: "Removed" };
+const actionLabels = { created: "Created", configured: "Updated", unchanged: "Unchanged", deleted: "Removed" };
 
 export interface DeployOptions
   extends Pick<ApplyBundleOptions, "allow" | "awaited" | "prunes" | "mustRecreate" | "onPreviewed"> {
@@ -163,11 +163,12 @@ export async function composeContext(cli: Cli, recreated: ReadonlySet<string> = 
     if (event.type !== "object") return context.report(event);
     const { object, action } = event;
     const isRecreated = recreated.has(object.name) && (action === "configured" || action === "unchanged");
-    if (isWorkload(object)) return cli.warn(` Service ${object.name} ${isRecreated ? "Recreated" : steps[action]}`);
+    if (isWorkload(object))
+      return cli.warn(` Service ${object.name} ${isRecreated ? "Recreated" : actionLabels[action]}`);
     const noun = { PersistentVolumeClaim: "Volume", Ingress: "Ingress", Namespace: "Namespace" }[object.kind];
     return noun === undefined || action === "unchanged"
       ? undefined
-      : cli.warn(` ${noun} ${object.name} ${steps[action]}`);
+      : cli.warn(` ${noun} ${object.name} ${actionLabels[action]}`);
   };
   return { ...context, report };
 }
@@ -177,7 +178,7 @@ export async function applyDeployment(cli: Cli, deployment: Deployment, options:
   const { allow, awaited, prunes, signal, isQuiet } = options;
   const { target, bundle } = deployment;
   await checkOwnNamespace(cli, target);
-  const only = selection(deployment);
+  const only = manifestFilter(deployment);
   const recreated = new Set<string>();
   const context = await composeContext(cli, recreated);
   const report: DeployContext["report"] = (event) =>

@@ -32,16 +32,16 @@ export interface ComposeOptions {
  */
 export async function readComposeObjects(
   cli: Cli,
-  given: readonly Source[],
+  composeFiles: readonly Source[],
   namespace: string | undefined,
   { profiles, manifestOnlyFlag, isLenient, isOffline, onConverted, onLocated }: ComposeOptions,
 ): Promise<{ readonly objects: readonly ComposedObject[]; readonly namespace: string | undefined }> {
   if (manifestOnlyFlag !== undefined)
     throw new UsageError(
-      `${manifestOnlyFlag} works only with manifests, and ${given[0]?.path} is a Compose file. To deploy some services, use wherry compose up SERVICE. To delete services that have left the file, use wherry compose up --remove-orphans`,
+      `${manifestOnlyFlag} works only with manifests, and ${composeFiles[0]?.path} is a Compose file. To deploy some services, use wherry compose up SERVICE. To delete services that have left the file, use wherry compose up --remove-orphans`,
     );
   const { environment, workingDirectory } = cli.env;
-  const sources = given.map(({ path, text }) => ({
+  const sources = composeFiles.map(({ path, text }) => ({
     path: absolutePath(workingDirectory, path === "STDIN" || path.includes("://") ? "compose.yaml" : path),
     text,
   }));

@@ -16,7 +16,7 @@ export const allowOption = new Option(
 
 type Identified = Pick<Hazard, "id">;
 
-export const unconfirmed = <T extends Identified>(hazards: readonly T[], allow: readonly string[] = []) =>
+export const unconfirmedHazards = <T extends Identified>(hazards: readonly T[], allow: readonly string[] = []) =>
   hazards.filter(({ id }) => !allow.includes(id));
 
 /**
@@ -29,7 +29,7 @@ export const allowHint = (hazards: readonly Identified[]) =>
 export function checkPreview({ problems, hazards }: Preview, allow: readonly string[] | undefined): void {
   if (problems.length === 0) return;
   const message = `nothing was changed:\n  ${problems.join("\n  ")}`;
-  const remaining = unconfirmed(hazards, allow);
+  const remaining = unconfirmedHazards(hazards, allow);
   throw remaining.length > 0 ? new HazardError(message, remaining) : new DeployError(message);
 }
 
@@ -50,7 +50,7 @@ export async function withHazardHints<T>(work: Promise<T>, hazardCode: 1 | 2 = 1
 /** Logs what each --allow matched, because a script may keep the flag after the original hazard is gone. */
 export async function reportConfirmed(cli: Cli, { hazards }: Pick<Preview, "hazards">, allow: readonly string[] = []) {
   for (const id of allow) {
-    const hazard = hazards.find((one) => one.id === id);
+    const hazard = hazards.find((candidate) => candidate.id === id);
     await cli.warn(hazard ? `warning: ${hazard.message} (allowed)` : `note: --allow ${id} matches no hazard`);
   }
 }

@@ -22,34 +22,34 @@ const maxAttempts = 3;
  * Does nothing if this host is not a node. A failure only prints a note, because the reservation expires anyway.
  */
 export async function releaseHeldPorts(cli: Cli, manifests: readonly Manifest[]): Promise<void> {
-  const wanted = manifests
+  const publishedPorts = manifests
     .filter(({ object }) => fieldOf(object, "spec", "type") === "LoadBalancer")
     .flatMap(({ object }) => [fieldOf(object, "spec", "ports")].flat())
     .map((port) => `${fieldOf(port, "port")}/${fieldOf(port, "protocol") ?? "TCP"}`);
-  if (wanted.length === 0) return;
+  if (publishedPorts.length === 0) return;
   const nodeName = await localNodeName(cli).catch(() => undefined);
   if (nodeName === undefined) return;
   for (let attempt = 1; attempt <= maxAttempts; attempt++)
     try {
-      return await release(cli, nodeName, wanted);
+      return await release(cli, nodeName, publishedPorts);
     } catch (error) {
       if (!isConflict(error) || attempt === maxAttempts)
         return cli.warn(`note: cannot release the ports that ${nodeName} holds: ${describeError(error)}`);
     }
 }
 
-async function release(cli: Cli, nodeName: string, wanted: readonly string[]): Promise<void> {
+async function release(cli: Cli, nodeName: string, publishedPorts: readonly string[]): Promise<void> {
   const { api } = await cli.session();
   // A user who is allowed to deploy may still lack permission to read Nodes.
   const node = await readObject(api, nodeKind, undefined, nodeName).catch(() => undefined);
   const report = node && hostReportOf(node);
-  if (node === undefined || !report?.ports.some((port) => wanted.includes(port))) return;
+  if (node === undefined || !report?.ports.some((port) => publishedPorts.includes(port))) return;
   const listening = (await cli.env.listeningPorts?.()) ?? [];
   // The node process always listens on some port, so an empty list means that the kernel's socket tables cannot be
   // read.
   if (listening.length === 0) return;
   const used = listening.map(({ port, protocol }) => `${port}/${protocol}`);
-  const ports = report.ports.filter((port) => !wanted.includes(port) || used.includes(port));
+  const ports = report.ports.filter((port) => !publishedPorts.includes(port) || used.includes(port));
   if (ports.length === report.ports.length) return;
   // Send the resourceVersion, so that the patch cannot remove a port that the node reported after the read above.
   const { resourceVersion } = node.metadata;

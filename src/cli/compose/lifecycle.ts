@@ -19,7 +19,7 @@ export function ignoreNotFound(error: unknown): void {
 /** Prints a note for each unselected service that is affected because it shares a pod with a selected service. */
 export async function noteSharedPods(cli: Cli, { selected, selectedWorkloads, nameOf }: Services): Promise<void> {
   for (const { name, object } of selectedWorkloads)
-    for (const other of serviceNamesIn(object).filter((one) => !selected.has(one)))
+    for (const other of serviceNamesIn(object).filter((candidate) => !selected.has(candidate)))
       await cli.warn(`note: this also affects ${nameOf(other)}, because it runs in the pod of ${nameOf(name)}`);
 }
 
@@ -32,7 +32,10 @@ export async function haveAllExited(
 ): Promise<boolean> {
   if (containers.some(({ state }) => state !== "exited")) return false;
   const isDone = ({ name }: ProjectObject) =>
-    containers.some((one) => workloadOf(one) === name && !one.pod.metadata.deletionTimestamp && hasCompleted(one.pod));
+    containers.some(
+      (candidate) =>
+        workloadOf(candidate) === name && !candidate.pod.metadata.deletionTimestamp && hasCompleted(candidate.pod),
+    );
   return (await listObjects(cli, target, workloadKinds))
     .filter(({ object }) => serviceNamesIn(object).some((name) => services.has(name)))
     .every((workload) => isStopped(workload.object) || isFinished(workload.object) || isDone(workload));

@@ -23,7 +23,7 @@ const pollMs = 500;
 const colors = [36, 33, 32, 35, 34];
 
 /** Pads the fraction of a timestamp to nine digits, so that timestamps can be compared as strings. */
-const padded = (time: string) => time.replace(/(?:\.(\d+))?Z$/, (_, digits = "") => `.${digits.padEnd(9, "0")}Z`);
+const padTimestamp = (time: string) => time.replace(/(?:\.(\d+))?Z$/, (_, digits = "") => `.${digits.padEnd(9, "0")}Z`);
 
 export class LogPrinter {
   readonly #cli: Cli;
@@ -47,7 +47,9 @@ export class LogPrinter {
   async #containers(): Promise<Container[]> {
     const { index } = this.#options;
     const all = await listContainers(this.#cli, this.#target);
-    return all.filter((one) => this.#services.selected.has(one.name) && (index ?? one.index) === one.index);
+    return all.filter(
+      (container) => this.#services.selected.has(container.name) && (index ?? container.index) === container.index,
+    );
   }
 
   /** Excludes these container IDs from `follow`. */
@@ -147,7 +149,7 @@ export class LogPrinter {
       await api.stream({ method: "GET", path, accept: "*/*", query: search }, signal),
     )) {
       const [, stamp = "", text = line] = /^(\d{4}-\S+Z) (.*)$/s.exec(line) ?? [];
-      const time = padded(stamp);
+      const time = padTimestamp(stamp);
       if (stamp !== "") {
         if ((resumed !== undefined && time <= resumed) || Date.parse(stamp) < (sinceMs ?? 0)) continue;
         if (untilMs !== undefined && Date.parse(stamp) > untilMs) return;

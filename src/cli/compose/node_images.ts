@@ -57,8 +57,8 @@ export async function localImageId(host: DockerHost, { id, imageId }: Container)
 export async function outdatedContainers(hosts: readonly DockerHost[], containers: readonly Container[]) {
   const outdated: { readonly container: Container; readonly host: DockerHost; readonly newId: string }[] = [];
   for (const host of hosts) {
-    const own = containers.filter(({ pod, imageId }) => pod.spec.nodeName === host.name && imageId !== "");
-    for (const [image, users] of Map.groupBy(own, (container) => specOf(container)?.image ?? "")) {
+    const nodeContainers = containers.filter(({ pod, imageId }) => pod.spec.nodeName === host.name && imageId !== "");
+    for (const [image, users] of Map.groupBy(nodeContainers, (container) => specOf(container)?.image ?? "")) {
       const current = await inspectImage(host, image);
       if (current === undefined) continue;
       for (const container of users) {

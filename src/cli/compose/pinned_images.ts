@@ -29,8 +29,10 @@ export async function imagesToKeep(cli: Cli, target: Target, workloads: readonly
   };
   const imagesOfPods = ({ name, object }: LiveObject) =>
     containers
-      .filter((one) => workloadOf(one) === name && one.imageId !== "")
-      .filter((one) => containersIn(object).some((spec) => spec.name === one.name && spec.image === specOf(one)?.image))
+      .filter((container) => workloadOf(container) === name && container.imageId !== "")
+      .filter((container) =>
+        containersIn(object).some((spec) => spec.name === container.name && spec.image === specOf(container)?.image),
+      )
       .map(({ name, pod, imageId }) => ({ name, node: pod.spec.nodeName ?? "", id: imageId }));
   return pinnedImages(context, workloads, inspect, imagesOfPods);
 }

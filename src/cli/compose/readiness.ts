@@ -32,11 +32,11 @@ export const conditionLevels: Readonly<Record<string, Goal["level"]>> = {
   service_healthy: "healthy",
   service_completed_successfully: "completed",
 };
-const cannotStart = /^(ImagePullBackOff|ErrImageNeverPull|InvalidImageName)$/;
+const fatalWaitingReasons = /^(ImagePullBackOff|ErrImageNeverPull|InvalidImageName)$/;
 
 export function startPeriodMs({ definition }: Target, name: string): number {
   const [, service] =
-    Object.entries(definition?.fullProject.services ?? {}).find(([one]) => objectName(one) === name) ?? [];
+    Object.entries(definition?.fullProject.services ?? {}).find(([candidate]) => objectName(candidate) === name) ?? [];
   const period = fieldOf(service, "healthcheck", "start_period");
   return typeof period === "string" ? (seconds(period, `services.${name}.healthcheck`) ?? 0) * 1000 : 0;
 }
@@ -55,7 +55,7 @@ function isRolledOut({ kind, object }: ProjectObject, pods: number): boolean {
 function verdictOf(
   target: Target,
   workload: ProjectObject,
-  all: readonly Container[],
+  allContainers: readonly Container[],
   goal: Goal,
   nowMs: number,
 ): Verdict {
@@ -65,10 +65,13 @@ function verdictOf(
     return goal.level === "started" || fieldOf(object, "status", "completionTime")
       ? "met"
       : { problem: `${name} failed` };
-  const containers = all.filter(
-    (one) => workloadOf(one) === name && !one.pod.metadata.deletionTimestamp && one.pod.status.phase !== "Failed",
+  const containers = allContainers.filter(
+    (candidate) =>
+      workloadOf(candidate) === name &&
+      !candidate.pod.metadata.deletionTimestamp &&
+      candidate.pod.status.phase !== "Failed",
   );
-  const stuck = containers.find(({ reason }) => cannotStart.test(reason));
+  const stuck = containers.find(({ reason }) => fatalWaitingReasons.test(reason));
   if (stuck !== undefined) return { problem: `${stuck.name} cannot start (${stuck.reason})` };
   const lost = containers.find(({ pod }) => isOnLostNode(pod));
   if (lost !== undefined && goal.level !== "started") return { problem: `${name}: ${lostNodeText(lost.pod)}` };
@@ -84,7 +87,9 @@ function verdictOf(
     if (health === "unhealthy" && !goal.toleratesUnhealthy) return { problem: `${container.name} is unhealthy` };
     return health === "healthy" || (health === "" && nowMs - sinceMs >= (goal.stableMs ?? 0)) ? "met" : "pending";
   });
-  return verdicts.find((one) => typeof one !== "string") ?? (verdicts.includes("pending") ? "pending" : "met");
+  return (
+    verdicts.find((candidate) => typeof candidate !== "string") ?? (verdicts.includes("pending") ? "pending" : "met")
+  );
 }
 
 /** Waits until the workloads reach the goal. Throws as soon as a workload fails, or when the timeout expires. */
@@ -99,7 +104,7 @@ export async function awaitWorkloads(cli: Cli, target: Target, names: readonly s
     const workloads = await listObjects(cli, target, workloadKinds);
     const containers = await listContainers(cli, target);
     const pending = names.filter((name) => {
-      const workload = workloads.find((one) => one.name === name);
+      const workload = workloads.find((candidate) => candidate.name === name);
       const verdict = workload
         ? verdictOf(target, workload, containers, goal, clock.now())
         : { problem: `${name} was removed` };

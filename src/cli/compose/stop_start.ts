@@ -27,7 +27,7 @@ const requestOf = ({ name: project, namespace }: Target, request: ServiceRequest
 async function checkDocker(cli: Cli, { name }: Target, { action, workloads }: ServiceRequest): Promise<void> {
   if (action === "stop") return;
   const directories = workloads
-    .flatMap((one) => servicesOf({ ...one, object: { ...one.object, kind: one.kind.kind } }, []))
+    .flatMap((workload) => servicesOf({ ...workload, object: { ...workload.object, kind: workload.kind.kind } }, []))
     .flatMap(({ mounts }) => mounts)
     .flatMap(({ isWritable, backing }) => (isWritable && backing.type === "hostPath" ? backing.path : []));
   await checkNotWrittenByDocker(cli, name, directories);

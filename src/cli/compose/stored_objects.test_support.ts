@@ -5,9 +5,9 @@ import type { Responder } from "../cluster.test_support.ts";
 
 const resource = /^(\/api\/v1|\/apis\/[^/]+\/v1)(?:\/namespaces\/([^/]+))?\/([a-z]+)(?:\/([^/]+))?$/;
 
-function merged(target: unknown, patch: unknown): unknown {
+function mergePatch(target: unknown, patch: unknown): unknown {
   if (!isRecord(patch) || !isRecord(target)) return patch;
-  const changes = Object.entries(patch).map(([key, value]) => [key, merged(target[key], value) ?? undefined]);
+  const changes = Object.entries(patch).map(([key, value]) => [key, mergePatch(target[key], value) ?? undefined]);
   return { ...target, ...Object.fromEntries(changes) };
 }
 
@@ -20,17 +20,17 @@ export function storedObjects(
   status: object = { availableReplicas: 1, updatedReplicas: 1, replicas: 1, observedGeneration: 1, succeeded: 1 },
 ) {
   const stored = new Map<string, AnyObject>();
-  const complete = (path: string, object: unknown) => {
+  const withServerFields = (path: string, object: unknown) => {
     const metadata = { uid: path, generation: 1, namespace: resource.exec(path)?.[2] };
-    return anyObject(merged(object, { metadata, status }));
+    return anyObject(mergePatch(object, { metadata, status }));
   };
-  for (const [path, object] of Object.entries(initial)) stored.set(path, complete(path, object));
+  for (const [path, object] of Object.entries(initial)) stored.set(path, withServerFields(path, object));
   const respond: Responder = ({ method, path: url, body }) => {
     const [path = "", search = ""] = url.split("?");
     const [, group, namespace, plural, name] = resource.exec(path) ?? [];
     const save = (key: string, object: unknown) => {
-      if (!search.includes("dryRun")) stored.set(key, complete(key, object));
-      return complete(key, object);
+      if (!search.includes("dryRun")) stored.set(key, withServerFields(key, object));
+      return withServerFields(key, object);
     };
     if (plural === "selfsubjectaccessreviews") return { status: { allowed: true } };
     if (method === "POST") return save(`${path}/${anyObject(body).metadata?.name}`, body);
@@ -48,7 +48,7 @@ export function storedObjects(
     const object = stored.get(path);
     if (object === undefined) return path === "/api/v1/namespaces/default" ? { metadata: { name } } : undefined;
     if (method === "DELETE" && !search.includes("dryRun")) stored.delete(path);
-    return method === "PUT" ? save(path, body) : method === "PATCH" ? save(path, merged(object, body)) : object;
+    return method === "PUT" ? save(path, body) : method === "PATCH" ? save(path, mergePatch(object, body)) : object;
   };
   return { respond, stored };
 }

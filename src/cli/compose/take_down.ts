@@ -38,7 +38,7 @@ export async function takeDown(cli: Cli, target: Target, options: DownOptions): 
   const orphans = definition ? workloads.filter(({ name }) => !declared.includes(name)) : [];
   const removed = [...new Set([...selectedWorkloads, ...(removesOrphans ? orphans : [])])];
   for (const { name, object } of wanted.length > 0 ? selectedWorkloads : []) {
-    const others = serviceNamesIn(object).filter((one) => !selected.has(one));
+    const others = serviceNamesIn(object).filter((candidate) => !selected.has(candidate));
     if (others.length > 0)
       throw new Error(
         `nothing was removed, because ${others.join(", ")} would be removed too, with the pod of ${name}. Name them as well`,
@@ -53,7 +53,7 @@ export async function takeDown(cli: Cli, target: Target, options: DownOptions): 
   };
   const oneOffs = (await listOneOffs(cli, target)).filter(({ name }) => wanted.length === 0 || selected.has(name));
   const running = oneOffs.filter(({ state }) => state !== "exited" && !removesOrphans);
-  const toRemove = oneOffs.filter((one) => !running.includes(one));
+  const toRemove = oneOffs.filter((candidate) => !running.includes(candidate));
   let preview = await withHazardHints(checkRemoval(cli, request));
   if (deletedBy(preview).length + oneOffs.length === 0)
     await cli.warn(`warning: no resource found to remove for the project "${project}"`);
@@ -68,7 +68,8 @@ export async function takeDown(cli: Cli, target: Target, options: DownOptions): 
   await noteKeptVolumes(cli, preview);
   if (deletedBy(preview).some(isClaim))
     await cli.warn(`note: to get a volume back from the trash, run: wherry undelete pvc NAME -n ${namespace}`);
-  const keptOrphans = wanted.length > 0 ? [] : orphans.filter((one) => !removed.includes(one)).map(({ name }) => name);
+  const keptOrphans =
+    wanted.length > 0 ? [] : orphans.filter((candidate) => !removed.includes(candidate)).map(({ name }) => name);
   if (keptOrphans.length > 0)
     await cli.warn(
       `note: ${keptOrphans.join(", ")}: not in the Compose file, and not removed without --remove-orphans`,

@@ -108,7 +108,7 @@ export async function findTarget(cli: Cli, flags: ProjectFlags): Promise<Target>
   if (name === undefined) throw noFileError();
   // Also match a project such as My.App by its label value, because -p does not accept its exact name.
   const matchesName = (exact: string) => exact === name || exact !== normalisedProjectName(exact);
-  const [found] = await deployments(cli, checkedProjectName(name), cli.flags.namespace, matchesName);
+  const [found] = await findDeployments(cli, checkedProjectName(name), cli.flags.namespace, matchesName);
   const exact = found?.name ?? name;
   return { name: exact, namespace: await namespaceOf(cli, exact, cli.flags.namespace), definition };
 }
@@ -117,7 +117,7 @@ export async function findTarget(cli: Cli, flags: ProjectFlags): Promise<Target>
  * Finds the namespaces in which the project has workloads, volumes or a deploy record, and returns the project's exact
  * name in each. The exact name can differ from `name`, because my_app and my-app have the same label value.
  */
-async function deployments(
+async function findDeployments(
   cli: Cli,
   name: string,
   namespace: string | undefined,
@@ -127,13 +127,13 @@ async function deployments(
   const objects = await listObjects(cli, { name, namespace }, [...workloadKinds, persistentVolumeClaimKind]).catch(
     (error: unknown) => (isForbidden(error) ? [] : Promise.reject(error)),
   );
-  const used = new Set(objects.map((one) => one.namespace));
+  const used = new Set(objects.map((candidate) => candidate.namespace));
   const recorded = used.size > 0 ? undefined : await recordedNamespace(api, name, namespace ? [namespace] : undefined);
   const found = (recorded === undefined ? [...used] : [recorded]).map(async (namespace) => ({
     name: (await projectNameIn(api, namespace, name)) ?? name,
     namespace,
   }));
-  return (await Promise.all(found)).filter((one) => matchesName(one.name));
+  return (await Promise.all(found)).filter((candidate) => matchesName(candidate.name));
 }
 
 /**
@@ -142,27 +142,32 @@ async function deployments(
  * for a new project.
  */
 export async function locate(cli: Cli, given: Definition, fallback?: string): Promise<DefinedTarget> {
-  const chosen = cli.flags.namespace ?? (fallback === "default" ? undefined : fallback);
+  const chosenNamespace = cli.flags.namespace ?? (fallback === "default" ? undefined : fallback);
   // Finds a project that `wherry apply` deployed under another name. Ignores projects created by `up`, because `up`
   // follows Compose's naming rules, so a different name means a different project.
-  const applied = async (name: string | undefined) => {
+  const findApplied = async (name: string | undefined) => {
     if (name === undefined || name === given.name) return [];
-    const own = await readNamespace(cli, projectNamespace(name));
-    const wasCreatedByUp = typeof own === "object" && own.metadata?.annotations?.[projectNameAnnotation] === name;
-    return wasCreatedByUp ? [] : deployments(cli, name, chosen);
+    const namespaceObject = await readNamespace(cli, projectNamespace(name));
+    const wasCreatedByUp =
+      typeof namespaceObject === "object" && namespaceObject.metadata?.annotations?.[projectNameAnnotation] === name;
+    return wasCreatedByUp ? [] : findDeployments(cli, name, chosenNamespace);
   };
-  let found = await deployments(cli, given.name, chosen);
-  if (found.length === 0) found = await applied(given.givenName);
-  const [other] = found.length === 0 ? await applied(given.overriddenName) : [];
+  let found = await findDeployments(cli, given.name, chosenNamespace);
+  if (found.length === 0) found = await findApplied(given.givenName);
+  const [other] = found.length === 0 ? await findApplied(given.overriddenName) : [];
   if (other !== undefined)
     throw new DeployError(
       `nothing was changed, because .env names the project ${given.name}, but the file's name ${other.name} is a project in the namespace ${other.namespace}. If both are the same project, remove COMPOSE_PROJECT_NAME from .env. For a separate project, put COMPOSE_PROJECT_NAME=${given.name} before the command that first deploys it`,
     );
-  const here = found.find(({ namespace }) => namespace === fallback);
-  const name = (here ?? found[0])?.name ?? (fallback === undefined ? given.name : given.givenName);
+  const inCurrentNamespace = found.find(({ namespace }) => namespace === fallback);
+  const name = (inCurrentNamespace ?? found[0])?.name ?? (fallback === undefined ? given.name : given.givenName);
   if (name !== given.name && fallback === undefined)
     await cli.warn(`note: the project was applied as ${name}, and keeps that name`);
-  const namespace = await namespaceOf(cli, name, chosen ?? (here || found.length === 0 ? fallback : undefined));
+  const namespace = await namespaceOf(
+    cli,
+    name,
+    chosenNamespace ?? (inCurrentNamespace || found.length === 0 ? fallback : undefined),
+  );
   return { name, namespace, definition: name === given.name ? given : await given.renamed(name) };
 }
 
@@ -175,9 +180,9 @@ export async function readNamespace(cli: Cli, name: string): Promise<AnyObject |
   });
 }
 
-async function namespaceOf(cli: Cli, name: string, chosen: string | undefined): Promise<string> {
+async function namespaceOf(cli: Cli, name: string, chosenNamespace: string | undefined): Promise<string> {
   const { api } = await cli.session();
-  const namespace = chosen ?? (await findProjectNamespace(api, name));
+  const namespace = chosenNamespace ?? (await findProjectNamespace(api, name));
   const owner = await projectNameIn(api, namespace, name);
   // my_app and my-app have the same label value, so a command for either project would also change the other.
   if (owner !== undefined && normalisedProjectName(owner) !== normalisedProjectName(name))

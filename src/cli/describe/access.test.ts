@@ -3,7 +3,7 @@ import { type Responder, wherry } from "../cluster.test_support.ts";
 
 const group = "rbac.authorization.k8s.io";
 const meta = { name: "crew", namespace: "default", uid: "u" };
-const described = async (type: string, object: object, others: Readonly<Record<string, object>> = {}) => {
+const describeLines = async (type: string, object: object, others: Readonly<Record<string, object>> = {}) => {
   const respond: Responder = ({ path }) => {
     const last = path.replace(/\?.*$/, "").split("/").at(-1) ?? "";
     if (last === "crew") return { metadata: meta, status: {}, ...object };
@@ -20,7 +20,7 @@ test("describes a role with one row per resource, and a binding with its subject
     { nonResourceURLs: ["/healthz"], verbs: ["get"] },
   ];
   expect(
-    (await described(`clusterroles.${group}`, { rules })).slice(-5).map((line) => line.trim().split(/ {2,}/)),
+    (await describeLines(`clusterroles.${group}`, { rules })).slice(-5).map((line) => line.trim().split(/ {2,}/)),
   ).toEqual([
     ["Resources", "Non-Resource URLs", "Resource Names", "Verbs"],
     ["---------", "-----------------", "--------------", "-----"],
@@ -30,7 +30,7 @@ test("describes a role with one row per resource, and a binding with its subject
   ]);
   const subjects = [{ kind: "User", name: "joe" }];
   expect(
-    (await described(`rolebindings.${group}`, { roleRef: { kind: "Role", name: "mate" }, subjects })).slice(3),
+    (await describeLines(`rolebindings.${group}`, { roleRef: { kind: "Role", name: "mate" }, subjects })).slice(3),
   ).toEqual([
     "Role:",
     "  Kind:  Role",
@@ -45,7 +45,7 @@ test("describes a role with one row per resource, and a binding with its subject
 test("describes a namespace with its quotas and limit ranges", async () => {
   const quota = { metadata: { name: "few" }, status: { hard: { pods: "4", cpu: "2" }, used: { pods: "3", cpu: "1" } } };
   const limits = { metadata: { name: "small" }, spec: { limits: [{ type: "Pod", max: { cpu: "1" } }] } };
-  const lines = await described("ns", {}, { resourcequotas: quota, limitranges: limits });
+  const lines = await describeLines("ns", {}, { resourcequotas: quota, limitranges: limits });
   expect(lines.slice(lines.indexOf("Resource Quotas"))).toEqual([
     "Resource Quotas",
     "  Name:     few",
@@ -59,5 +59,5 @@ test("describes a namespace with its quotas and limit ranges", async () => {
     " ----  --------  ---  ---  ---------------  -------------  -----------------------",
     " Pod   cpu       -    1    -                -              -",
   ]);
-  expect((await described("ns", {})).slice(-3)).toEqual(["No resource quota.", "", "No LimitRange resource."]);
+  expect((await describeLines("ns", {})).slice(-3)).toEqual(["No resource quota.", "", "No LimitRange resource."]);
 });

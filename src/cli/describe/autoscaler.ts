@@ -35,7 +35,9 @@ export async function describeAutoscaler({ api, namespace, name, nowMs }: Descri
     ...(conditions.length === 0
       ? []
       : ["Conditions:", "  Type\tStatus\tReason\tMessage", "  ----\t------\t------\t-------"]),
-    ...conditions.map((each) => `  ${each.type}\t${each.status}\t${each.reason ?? ""}\t${each.message ?? ""}`),
+    ...conditions.map(
+      (condition) => `  ${condition.type}\t${condition.status}\t${condition.reason ?? ""}\t${condition.message ?? ""}`,
+    ),
     ...(await eventLines(api, involvedObject, nowMs)),
   ];
 }

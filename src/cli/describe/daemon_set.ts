@@ -7,8 +7,8 @@ import { podStatusesLine } from "./owned_pods.ts";
 import { podTemplateLines } from "./pod_template.ts";
 import type { DescribeTarget } from "./target.ts";
 
-export async function describeDaemonSet(subject: DescribeTarget): Promise<string[]> {
-  const { api, namespace, name, nowMs } = subject;
+export async function describeDaemonSet(target: DescribeTarget): Promise<string[]> {
+  const { api, namespace, name, nowMs } = target;
   const { metadata, spec, status } = await readObject(api, daemonSetKind, namespace, name);
   const selector = selectorString(spec.selector);
   const involvedObject = { kind: "DaemonSet", namespace: metadata.namespace, name, uids: [metadata.uid] };
@@ -24,7 +24,7 @@ export async function describeDaemonSet(subject: DescribeTarget): Promise<string
     `Number of Nodes Scheduled with Up-to-date Pods: ${status.updatedNumberScheduled ?? 0}`,
     `Number of Nodes Scheduled with Available Pods: ${status.numberAvailable ?? 0}`,
     `Number of Nodes Misscheduled: ${status.numberMisscheduled ?? 0}`,
-    await podStatusesLine(subject, selector, metadata.uid),
+    await podStatusesLine(target, selector, metadata.uid),
     "Pod Template:",
     ...podTemplateLines(spec.template, "  "),
     ...(await eventLines(api, involvedObject, nowMs)),

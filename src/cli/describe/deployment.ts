@@ -41,13 +41,13 @@ export async function describeDeployment({ api, namespace, name, nowMs }: Descri
   const current = revisions.find(({ number }) => String(number) === metadata.annotations?.[revisionAnnotation]);
   const old = revisions.filter((revision) => revision !== current).map(({ replicaSet }) => replicaSet);
   lines.push(
-    `OldReplicaSets:\t${old.length === 0 ? "<none>" : old.map(created).join(", ")}`,
-    `NewReplicaSet:\t${current === undefined ? "<none>" : created(current.replicaSet)}`,
+    `OldReplicaSets:\t${old.length === 0 ? "<none>" : old.map(replicaSetSummary).join(", ")}`,
+    `NewReplicaSet:\t${current === undefined ? "<none>" : replicaSetSummary(current.replicaSet)}`,
   );
   const involvedObject = { kind: "Deployment", namespace: metadata.namespace, name, uids: [metadata.uid] };
   return [...lines, ...(await eventLines(api, involvedObject, nowMs))];
 }
 
-function created({ metadata, spec, status }: Observed<ReplicaSet>): string {
+function replicaSetSummary({ metadata, spec, status }: Observed<ReplicaSet>): string {
   return `${metadata.name} (${status.replicas ?? 0}/${spec.replicas ?? 1} replicas created)`;
 }

@@ -221,13 +221,13 @@ Events:
 
   test("the output for Endpoints, EndpointSlices and the generic describer matches kubectl", async () => {
     const metadata = { name: "web", namespace: "default", uid: "u1", labels: { app: "web" } };
-    const described = async (type: string, object: object) => {
+    const describeOutput = async (type: string, object: object) => {
       const found: Responder = ({ path }) =>
         path.includes("/events?") ? { items: [] } : path.includes("?") ? { items: [object] } : object;
       return (await wherry(["describe", type, "web"], { respond: found })).out;
     };
     const subsets = [{ addresses: [{ ip: "10.42.0.3" }], ports: [{ port: 80, protocol: "TCP" }] }];
-    expect(await described("endpoints", { apiVersion: "v1", kind: "Endpoints", metadata, subsets })).toBe(
+    expect(await describeOutput("endpoints", { apiVersion: "v1", kind: "Endpoints", metadata, subsets })).toBe(
       [
         "Name:         web",
         "Namespace:    default",
@@ -260,7 +260,7 @@ Events:
         },
       ],
     };
-    expect(await described("endpointslice", slice)).toEndWith(
+    expect(await describeOutput("endpointslice", slice)).toEndWith(
       [
         "AddressType:  IPv4",
         "Ports:",
@@ -286,7 +286,7 @@ Events:
       metadata: { ...metadata, ownerReferences: [owner] },
       spec: { holderIdentity: "boat" },
     };
-    expect(await described("lease", lease)).toEndWith(
+    expect(await describeOutput("lease", lease)).toEndWith(
       [
         "API Version:  coordination.k8s.io/v1",
         "Kind:         Lease",
@@ -309,7 +309,7 @@ Events:
 describe("describe for workloads", () => {
   const template = { metadata: { labels: { app: "db" } }, spec: { containers: [{ name: "a", image: "x" }] } };
   const metadata = { name: "db", namespace: "default", uid: "u", creationTimestamp: "2026-11-23T11:55:00Z" };
-  const described = async (type: string, object: Record<string, unknown>) => {
+  const describeOutput = async (type: string, object: Record<string, unknown>) => {
     const respond: Responder = ({ path }) => (path.endsWith("/db") ? { metadata, ...object } : { items: [] });
     return (await wherry(["describe", type, "db"], { respond })).out;
   };
@@ -320,7 +320,7 @@ describe("describe for workloads", () => {
       spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } },
     };
     const spec = { replicas: 2, selector: { matchLabels: { app: "db" } }, template, volumeClaimTemplates: [claim] };
-    expect(await described("sts", { spec, status: { replicas: 1 } })).toContain(
+    expect(await describeOutput("sts", { spec, status: { replicas: 1 } })).toContain(
       [
         "Volume Claims:",
         "  Name:          data",
@@ -340,7 +340,7 @@ describe("describe for workloads", () => {
       succeeded: 1,
       ready: 0,
     };
-    const out = await described("job", { spec: { completions: 1, parallelism: 1, template }, status });
+    const out = await describeOutput("job", { spec: { completions: 1, parallelism: 1, template }, status });
     expect(out).toContain("Duration:       90s\nPods Statuses:  0 Active (0 Ready) / 1 Succeeded / 0 Failed\n");
   });
 
@@ -357,7 +357,7 @@ describe("describe for workloads", () => {
     ];
     const current = { averageUtilization: 6, averageValue: "268Ki" };
     const rules = { selectPolicy: "Max", policies: [{ type: "Percent", value: 100, periodSeconds: 15 }] };
-    const out = await described("hpa", {
+    const out = await describeOutput("hpa", {
       spec: {
         minReplicas: 1,
         maxReplicas: 3,

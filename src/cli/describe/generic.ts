@@ -8,14 +8,14 @@ import type { DescribeTarget } from "./target.ts";
 /** Describes any kind: its metadata, then every field under a title derived from the field's name. */
 export async function describeGeneric({ api, kind, namespace, name, nowMs }: DescribeTarget): Promise<string[]> {
   const object = anyObject(await api.json({ method: "GET", path: resourcePath(kind, namespace, name) }));
-  const { metadata = {}, ...rest } = object;
-  const { name: _, namespace: __, labels, annotations, managedFields: ___, ...more } = metadata;
+  const { metadata = {}, ...otherFields } = object;
+  const { name: _, namespace: __, labels, annotations, managedFields: ___, ...otherMetadata } = metadata;
   const lines = [
     `Name:\t${metadata.name ?? ""}`,
     `Namespace:\t${metadata.namespace ?? ""}`,
     ...pairLines("Labels", labels),
     ...annotationLines({ annotations }),
-    ...fieldLines({ ...rest, metadata: more }, ""),
+    ...fieldLines({ ...otherFields, metadata: otherMetadata }, ""),
   ];
   const involvedObject = { kind: kind.kind, namespace: metadata.namespace, name, uids: [metadata.uid ?? ""] };
   return [...lines, ...(await eventLines(api, involvedObject, nowMs))];

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { type Responder, wherry } from "../cluster.test_support.ts";
 
 test("describes an Ingress with the endpoints of each path", async () => {
-  const to = (name: string, number: number) => ({ service: { name, port: { number } } });
+  const backendFor = (name: string, number: number) => ({ service: { name, port: { number } } });
   const ingress = {
     metadata: { name: "front", namespace: "default", uid: "u" },
     spec: {
@@ -12,8 +12,8 @@ test("describes an Ingress with the endpoints of each path", async () => {
           host: "a.com",
           http: {
             paths: [
-              { path: "/", backend: to("web", 80) },
-              { path: "/x", backend: to("db", 1) },
+              { path: "/", backend: backendFor("web", 80) },
+              { path: "/x", backend: backendFor("db", 1) },
             ],
           },
         },

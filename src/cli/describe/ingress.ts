@@ -8,17 +8,17 @@ import { annotationLines, pairLines } from "./lines.ts";
 import { endpointsOf } from "./service.ts";
 import type { DescribeTarget } from "./target.ts";
 
-export async function describeIngress(subject: DescribeTarget): Promise<string[]> {
-  const { api, namespace, name, nowMs } = subject;
+export async function describeIngress(target: DescribeTarget): Promise<string[]> {
+  const { api, namespace, name, nowMs } = target;
   const { metadata, spec, status } = await readObject(api, ingressKind, namespace, name);
   const { defaultBackend } = spec;
-  const defaultBackendText = defaultBackend === undefined ? "<default>" : await backendText(subject, defaultBackend);
+  const defaultBackendText = defaultBackend === undefined ? "<default>" : await backendText(target, defaultBackend);
   const rules: string[] = [];
   for (const { host, http } of spec.rules ?? []) {
     if (http === undefined) continue;
     rules.push(`  ${host || "*"}\t`);
     for (const { path, backend } of http.paths)
-      rules.push(`    \t${path ?? ""} \t${await backendText(subject, backend)}`);
+      rules.push(`    \t${path ?? ""} \t${await backendText(target, backend)}`);
   }
   const tls = (spec.tls ?? []).map(({ hosts = [], secretName }) =>
     secretName ? `  ${secretName} terminates ${hosts.join(",")}` : `  SNI routes ${hosts.join(",")}`,
@@ -52,7 +52,8 @@ async function backendText(
   const title = `${service.name}:${port ?? ""}`;
   try {
     const { spec } = await readObject(api, serviceKind, namespace, service.name);
-    const portName = (spec.ports ?? []).find((one) => one.name === port || one.port === port)?.name ?? "";
+    const portName =
+      (spec.ports ?? []).find((servicePort) => servicePort.name === port || servicePort.port === port)?.name ?? "";
     return `${title} (${(await endpointsOf(api, namespace, service.name))(portName)})`;
   } catch (error) {
     if (!isNotFound(error)) throw error;

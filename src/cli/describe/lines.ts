@@ -16,7 +16,7 @@ export function pairLines(
 ): string[] {
   const keys = Object.keys(pairs ?? {}).sort();
   if (keys.length === 0) return [`${indent}${title}:\t<none>`];
-  return keys.map((key, at) => `${at === 0 ? `${indent}${title}:` : ""}\t${key}=${pairs?.[key]}`);
+  return keys.map((key, index) => `${index === 0 ? `${indent}${title}:` : ""}\t${key}=${pairs?.[key]}`);
 }
 
 /** The maximum width of an annotation line. A longer value is printed below its key, and truncated. */
@@ -29,13 +29,13 @@ export function annotationLines(metadata: AnyMeta, indent = ""): string[] {
     .filter((key) => key !== lastAppliedAnnotation)
     .sort();
   if (keys.length === 0) return [`${indent}Annotations:\t<none>`];
-  return keys.flatMap((key, at) => {
-    const head = `${at === 0 ? `${indent}Annotations:` : ""}\t`;
+  return keys.flatMap((key, index) => {
+    const head = `${index === 0 ? `${indent}Annotations:` : ""}\t`;
     const value = String(annotations[key]).replace(/\n$/, "");
     if (!value.includes("\n") && key.length + value.length + 2 <= annotationWidth) return [`${head}${key}: ${value}`];
-    const cut = (line: string) =>
+    const truncate = (line: string) =>
       line.length > annotationWidth - 2 ? `${line.slice(0, annotationWidth - 2)}...` : line;
-    return [`${head}${key}:`, ...value.split("\n").map((line) => `\t  ${cut(line)}`)];
+    return [`${head}${key}:`, ...value.split("\n").map((line) => `\t  ${truncate(line)}`)];
   });
 }
 

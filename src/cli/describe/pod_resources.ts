@@ -19,11 +19,11 @@ export function podAmount({ spec }: Observed<Pod>, resource: string, kind: "requ
   const containersTotal = sumOf(spec.containers.map(amountOf));
   return (spec.initContainers ?? [])
     .map(amountOf)
-    .reduce((max, one) => (compareQuantities(one, max) > 0 ? one : max), containersTotal);
+    .reduce((max, quantity) => (compareQuantities(quantity, max) > 0 ? quantity : max), containersTotal);
 }
 
 export function sumOf(quantities: readonly Quantity[]): Quantity {
-  return quantities.reduce((sum, one) => addQuantities(sum, one), parseQuantity("0"));
+  return quantities.reduce((sum, quantity) => addQuantities(sum, quantity), parseQuantity("0"));
 }
 
 /** `part` as a percentage of `all`, rounded down. Returns 0 if `all` is zero. */

@@ -109,8 +109,8 @@ function sourceText(source: ValueFrom, container: ReadonlyContainer, pod: AnyMet
   if (secretKeyRef)
     return `<set to the key '${secretKeyRef.key}' in secret '${secretKeyRef.name ?? ""}'>\tOptional: ${secretKeyRef.optional === true}`;
   if (fieldRef) {
-    const known = /^metadata\.(name|namespace|uid)$/.exec(fieldRef.fieldPath)?.[1] ?? "";
-    return `${pod?.[known] ?? ""} (${fieldRef.apiVersion ?? "v1"}:${fieldRef.fieldPath})`;
+    const metadataField = /^metadata\.(name|namespace|uid)$/.exec(fieldRef.fieldPath)?.[1] ?? "";
+    return `${pod?.[metadataField] ?? ""} (${fieldRef.apiVersion ?? "v1"}:${fieldRef.fieldPath})`;
   }
   return resourceFieldRef ? `${amountText(container, resourceFieldRef.resource)} (${resourceFieldRef.resource})` : "";
 }
@@ -208,8 +208,8 @@ function tolerationLines(tolerations: DeepReadonly<PodSpec>["tolerations"], inde
   const sorted = [...tolerations].sort((a, b) =>
     (a.key ?? "") < (b.key ?? "") ? -1 : (a.key ?? "") > (b.key ?? "") ? 1 : 0,
   );
-  return sorted.map(({ key = "", operator, value = "", effect = "", tolerationSeconds }, at) => {
-    const head = at === 0 ? "Tolerations:" : "";
+  return sorted.map(({ key = "", operator, value = "", effect = "", tolerationSeconds }, index) => {
+    const head = index === 0 ? "Tolerations:" : "";
     const text =
       key +
       (value === "" ? "" : `=${value}`) +

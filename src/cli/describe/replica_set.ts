@@ -7,8 +7,8 @@ import { podStatusesLine } from "./owned_pods.ts";
 import { podTemplateLines } from "./pod_template.ts";
 import type { DescribeTarget } from "./target.ts";
 
-export async function describeReplicaSet(subject: DescribeTarget): Promise<string[]> {
-  const { api, namespace, name, nowMs } = subject;
+export async function describeReplicaSet(target: DescribeTarget): Promise<string[]> {
+  const { api, namespace, name, nowMs } = target;
   const { metadata, spec, status } = await readObject(api, replicaSetKind, namespace, name);
   const labelSelector = selectorString(spec.selector);
   const lines = [
@@ -19,7 +19,7 @@ export async function describeReplicaSet(subject: DescribeTarget): Promise<strin
     ...annotationLines(metadata),
     ...controlledBy(metadata),
     `Replicas:\t${status.replicas ?? 0} current / ${spec.replicas ?? 1} desired`,
-    await podStatusesLine(subject, labelSelector, metadata.uid),
+    await podStatusesLine(target, labelSelector, metadata.uid),
     "Pod Template:",
     ...podTemplateLines(spec.template, "  "),
     ...conditionReasonLines(status.conditions),

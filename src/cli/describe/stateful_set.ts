@@ -7,18 +7,18 @@ import { podStatusesLine } from "./owned_pods.ts";
 import { podTemplateLines } from "./pod_template.ts";
 import type { DescribeTarget } from "./target.ts";
 
-export async function describeStatefulSet(subject: DescribeTarget): Promise<string[]> {
-  const { api, namespace, name, nowMs } = subject;
+export async function describeStatefulSet(target: DescribeTarget): Promise<string[]> {
+  const { api, namespace, name, nowMs } = target;
   const { metadata, spec, status } = await readObject(api, statefulSetKind, namespace, name);
   const selector = selectorString(spec.selector);
   const { type, rollingUpdate } = spec.updateStrategy ?? {};
-  const claims = (spec.volumeClaimTemplates ?? []).flatMap(({ metadata: claim, spec: wanted }) => [
+  const claims = (spec.volumeClaimTemplates ?? []).flatMap(({ metadata: claim, spec: claimSpec }) => [
     `  Name:\t${claim?.name ?? ""}`,
-    `  StorageClass:\t${wanted?.storageClassName ?? ""}`,
+    `  StorageClass:\t${claimSpec?.storageClassName ?? ""}`,
     ...pairLines("Labels", claim?.labels, { indent: "  " }),
     ...annotationLines(claim ?? {}, "  "),
-    `  Capacity:\t${wanted?.resources?.requests?.storage ?? "<default>"}`,
-    `  Access Modes:\t[${(wanted?.accessModes ?? []).join(" ")}]`,
+    `  Capacity:\t${claimSpec?.resources?.requests?.storage ?? "<default>"}`,
+    `  Access Modes:\t[${(claimSpec?.accessModes ?? []).join(" ")}]`,
   ]);
   const involvedObject = { kind: "StatefulSet", namespace: metadata.namespace, name, uids: [metadata.uid] };
   return [
@@ -31,7 +31,7 @@ export async function describeStatefulSet(subject: DescribeTarget): Promise<stri
     `Replicas:\t${spec.replicas ?? 1} desired | ${status.replicas ?? 0} total`,
     `Update Strategy:\t${type ?? ""}`,
     ...(rollingUpdate?.partition === undefined ? [] : [`  Partition:\t${rollingUpdate.partition}`]),
-    await podStatusesLine(subject, selector, metadata.uid),
+    await podStatusesLine(target, selector, metadata.uid),
     "Pod Template:",
     ...podTemplateLines(spec.template, "  "),
     ...(claims.length === 0 ? ["Volume Claims:\t<none>"] : ["Volume Claims:", ...claims]),

@@ -2,7 +2,7 @@ import type { ApiConnection } from "../../client/rest/api_connection.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 
 /** Describes one object as lines of tab-separated cells. Throws StatusError if an API request fails. */
-export type Describer = (subject: DescribeTarget) => Promise<string[]>;
+export type Describer = (target: DescribeTarget) => Promise<string[]>;
 
 export interface DescribeTarget {
   readonly api: ApiConnection;

@@ -45,10 +45,10 @@ export async function describeClaim({ api, namespace, name, nowMs }: DescribeTar
     podReferences(pod.spec, pod.metadata.name).claims.has(name),
   );
   const { dataSource } = spec;
-  const named = spec.volumeName
+  const referencedVolume = spec.volumeName
     ? await readIfAllowed(readObject(api, persistentVolumeKind, undefined, spec.volumeName))
     : undefined;
-  const volume = named && volumeOfClaim(claim, [named]);
+  const volume = referencedVolume && volumeOfClaim(claim, [referencedVolume]);
   return [
     `Name:\t${metadata.name}`,
     `Namespace:\t${metadata.namespace}`,
@@ -72,7 +72,7 @@ export async function describeClaim({ api, namespace, name, nowMs }: DescribeTar
     ...(volume === undefined ? [] : await locationLines(api, volume)),
     ...(users.length === 0
       ? ["Used By:\t<none>"]
-      : users.map((pod, at) => `${at === 0 ? "Used By:" : ""}\t${pod.metadata.name}`)),
+      : users.map((pod, position) => `${position === 0 ? "Used By:" : ""}\t${pod.metadata.name}`)),
     ...conditionLines(status.conditions),
     ...(await eventLines(api, { kind: "PersistentVolumeClaim", namespace, name, uids: [metadata.uid] }, nowMs)),
   ];
@@ -129,9 +129,9 @@ function affinityLines(affinity: Observed<PersistentVolume>["spec"]["nodeAffinit
     "Node Affinity:\t",
     `  Required Terms:\t${terms.length === 0 ? "<none>" : ""}`,
     ...terms.flatMap(({ matchExpressions = [] }, index) =>
-      matchExpressions.map(({ key, operator, values = [] }, at) => {
+      matchExpressions.map(({ key, operator, values = [] }, position) => {
         const text = `${key} ${operator.toLowerCase()}${values.length > 0 ? ` [${values.join(", ")}]` : ""}`;
-        return `${at === 0 ? `    Term ${index}:` : "    "}\t${text}`;
+        return `${position === 0 ? `    Term ${index}:` : "    "}\t${text}`;
       }),
     ),
   ];
@@ -196,7 +196,7 @@ async function locationLines(api: ApiConnection, volume: Observed<PersistentVolu
   const volumes = await readIfAllowed(readList(api, persistentVolumeKind, undefined));
   if (storageCapacity?.capacity === undefined || volumes === undefined) return lines;
   const onSameDisk = volumes.filter(
-    (each) => localPathLocation(each)?.nodeName === location.nodeName && classOf(each) === className,
+    (item) => localPathLocation(item)?.nodeName === location.nodeName && classOf(item) === className,
   );
   const requested = onSameDisk.reduce(
     (sum, { spec }) => addQuantities(sum, parseQuantity(spec.capacity?.storage ?? "0")),
@@ -244,7 +244,7 @@ export async function describeStorageClass({ api, name, nowMs }: DescribeTarget)
     `AllowVolumeExpansion:\t${allowsExpansion}`,
     ...(mountOptions.length === 0
       ? ["MountOptions:\t<none>"]
-      : ["MountOptions:", ...mountOptions.map((each) => `  ${each}`)]),
+      : ["MountOptions:", ...mountOptions.map((item) => `  ${item}`)]),
     `ReclaimPolicy:\t${storageClass.reclaimPolicy ?? ""}`,
     `VolumeBindingMode:\t${storageClass.volumeBindingMode ?? ""}`,
     ...(await eventLines(api, { kind: "StorageClass", namespace: undefined, name, uids: [metadata.uid] }, nowMs)),

@@ -4,21 +4,21 @@ import type { LocalAgent } from "../status/agents.ts";
 
 export function localAgentFindings({ nodeName, servers, ready }: LocalAgent): Finding[] {
   const failed = servers.filter(({ problem }) => problem !== undefined);
-  const isCutOff = failed.length === servers.length;
+  const areAllUnreachable = failed.length === servers.length;
   const findings = failed.map(
     ({ url, problem }): Finding => ({
       id: "AgentServerUnreachable",
       about: url,
-      severity: isCutOff ? "high" : "low",
+      severity: areAllUnreachable ? "high" : "low",
       finding: `this agent cannot use the server ${url}: ${problem}`,
-      risk: isCutOff
+      risk: areAllUnreachable
         ? "its pods keep running, but get no changes, and the cluster replaces them on other nodes"
         : "the agent cannot fail over to that server",
       command: `curl -k ${url}/readyz`,
       autoFixable: false,
     }),
   );
-  if (isCutOff || ready?.status === "True") return findings;
+  if (areAllUnreachable || ready?.status === "True") return findings;
   const notReady: Finding = {
     id: "NodeNotReady",
     about: nodeName,

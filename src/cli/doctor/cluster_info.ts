@@ -42,24 +42,24 @@ export async function readClusterInfo(cli: Cli): Promise<ClusterSnapshot> {
   // Without quorum, a server cannot confirm that its data is current, so list requests would time out.
   if (servers?.hasQuorum === false)
     return { ...emptySnapshot, nowMs, servers, volumes: await readLastKnownVolumes(cli) };
-  const none = () => [];
+  const emptyList = () => [];
   const [nodes, leases, pods, claims, volumes, events, services, backups, certificates] = await Promise.all([
-    readList(api, nodeKind, undefined).catch(none),
-    readList(api, leaseKind, "kube-node-lease").catch(none),
-    readList(api, podKind, undefined).catch(none),
-    readList(api, persistentVolumeClaimKind, undefined).catch(none),
-    readList(api, persistentVolumeKind, undefined).catch(none),
-    readList(api, eventKind, undefined, { fieldSelector: mountFailureSelector }).catch(none),
-    readList(api, serviceKind, undefined).catch(none),
+    readList(api, nodeKind, undefined).catch(emptyList),
+    readList(api, leaseKind, "kube-node-lease").catch(emptyList),
+    readList(api, podKind, undefined).catch(emptyList),
+    readList(api, persistentVolumeClaimKind, undefined).catch(emptyList),
+    readList(api, persistentVolumeKind, undefined).catch(emptyList),
+    readList(api, eventKind, undefined, { fieldSelector: mountFailureSelector }).catch(emptyList),
+    readList(api, serviceKind, undefined).catch(emptyList),
     findBackupState(api).then(
       (state) => (state === undefined ? "none" : { problem: backupProblem(state, nowMs), state }),
       () => undefined,
     ),
-    servedCertificates(cli).catch(none),
+    servedCertificates(cli).catch(emptyList),
   ]);
   const [nodeStorage, keptData, backupObjects] = await Promise.all([
     readNodeStorage(cli, nodes, volumes),
-    readKeptData(cli).catch(none),
+    readKeptData(cli).catch(emptyList),
     readBackupObjects(clientOf(api)),
   ]);
   const objects = { nodes, leases, pods, claims, volumes, events, services };

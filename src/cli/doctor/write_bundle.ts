@@ -34,7 +34,7 @@ export async function writeBundle(cli: Cli, path: string, { findings, hostInfo, 
     })),
     machine: hostInfo === undefined ? "no node on this host" : hostReport,
     ...(typeof cluster === "string" ? { cluster: redactSecrets(cluster) } : clusterReport(cluster)),
-    events: typeof cluster === "string" ? [] : await events(cli),
+    events: typeof cluster === "string" ? [] : await recentWarnings(cli),
   };
   const text = stringify(JSON.parse(JSON.stringify(report)), { lineWidth: 0, aliasDuplicateObjects: false });
   await disk.writeFileAtomic(path, new TextEncoder().encode(text), { mode: 0o600 });
@@ -91,7 +91,7 @@ const maxEvents = 200;
 /** Event reasons for which the message may contain a container's command or output. */
 const sensitiveReasons = /^(Unhealthy|ProbeWarning|FailedPostStartHook|FailedPreStopHook)$/;
 
-async function events(cli: Cli) {
+async function recentWarnings(cli: Cli) {
   const { api } = await cli.session();
   const all = await readList(api, eventKind, undefined, { fieldSelector: "type=Warning" }).catch(() => []);
   return [...all]

@@ -10,7 +10,7 @@ type Entry = Pick<CommandEntry, "name" | "summary" | "subcommands" | "example">;
  */
 export function manualPage(version: string): string {
   const commands = groups.flatMap(([group, title]) => [
-    `.SS ${text(title)}`,
+    `.SS ${escapeRoff(title)}`,
     ...[...(group === "node" ? otherCommands : []), ...commandTable.filter((entry) => entry.group === group)].flatMap(
       (entry) => commandLines(entry, entry.name),
     ),
@@ -44,20 +44,26 @@ export function manualPage(version: string): string {
     ...entry("2", "Incorrect usage"),
     ".SH EXAMPLES",
     ".nf",
-    ...["wherry up", "wherry status", "wherry apply -f shop.yaml", "wherry why shop", "wherry doctor"].map(text),
+    ...["wherry up", "wherry status", "wherry apply -f shop.yaml", "wherry why shop", "wherry doctor"].map(escapeRoff),
     ".fi",
   ].join("\n")}\n`;
 }
 
-const entry = (name: string, description: string) => [".TP", `.B ${text(name)}`, text(description)];
+const entry = (name: string, description: string) => [".TP", `.B ${escapeRoff(name)}`, escapeRoff(description)];
 
 function commandLines({ summary, subcommands, example }: Entry, path: string): string[] {
-  const own = [...entry(path, summary), ...(example === undefined ? [] : [".br", `Example: ${text(example)}`])];
-  return [...own, ...(subcommands ?? []).flatMap((inner) => commandLines(inner, `${path} ${inner.name}`))];
+  const commandEntry = [
+    ...entry(path, summary),
+    ...(example === undefined ? [] : [".br", `Example: ${escapeRoff(example)}`]),
+  ];
+  return [
+    ...commandEntry,
+    ...(subcommands ?? []).flatMap((subcommand) => commandLines(subcommand, `${path} ${subcommand.name}`)),
+  ];
 }
 
 /** Escapes the characters that are special in man(7): backslashes, hyphens, and a leading dot or quote. */
-function text(plain: string): string {
+function escapeRoff(plain: string): string {
   return plain
     .replaceAll("\\", "\\e")
     .replaceAll("-", "\\-")

@@ -50,7 +50,7 @@ export function rootPage(): HelpPage {
 export function groupPage(path: string, entry: Entry): HelpPage {
   return {
     usage: `${path} COMMAND [FLAGS]`,
-    description: fullStop(entry.summary),
+    description: withPeriod(entry.summary),
     sections: [{ title: "Commands", items: commandItems(entry.subcommands ?? []) }],
     notes: [],
     examples: entry.example === undefined ? [] : [entry.example],
@@ -63,17 +63,20 @@ export function commandPage(path: string, entry: Entry, command: CommandUnknownO
   const described = command.registeredArguments.filter(({ description }) => description !== "");
   const usage = [path, "[FLAGS]", ...command.registeredArguments.map(argumentTerm)].join(" ");
   const [notes = "", examples = ""] = addedText(command).split(/^Examples?:$/m);
-  const parts = (text: string, separator: string) => text.split(separator).flatMap((part) => part.trim() || []);
+  const splitTrimmed = (text: string, separator: string) => text.split(separator).flatMap((part) => part.trim() || []);
   return {
     usage,
-    description: fullStop(command.description()),
+    description: withPeriod(command.description()),
     sections: [
       { title: "Commands", items: commandItems(entry.subcommands ?? []) },
-      { title: "Arguments", items: described.map((one) => ({ term: argumentTerm(one), text: one.description })) },
+      {
+        title: "Arguments",
+        items: described.map((argument) => ({ term: argumentTerm(argument), text: argument.description })),
+      },
       { title: "Flags", items: flags.map(flagItem) },
     ],
-    notes: [...parts(notes, "\n\n"), globalFlagsNote],
-    examples: parts(examples, "\n"),
+    notes: [...splitTrimmed(notes, "\n\n"), globalFlagsNote],
+    examples: splitTrimmed(examples, "\n"),
   };
 }
 
@@ -89,7 +92,7 @@ function addedText(command: CommandUnknownOpts): string {
   return printed.join("");
 }
 
-function fullStop(text: string): string {
+function withPeriod(text: string): string {
   return text === "" || text.endsWith(".") ? text : `${text}.`;
 }
 

@@ -59,8 +59,8 @@ function paragraph(text: string, width: number): string[] {
  */
 function sectionLines({ title, items }: HelpSection, all: readonly HelpSection[], width: number): string[] {
   const hasFlags = (list: readonly HelpItem[]) => list.some(({ term }) => term.startsWith("-"));
-  const alike = all.filter((section) => hasFlags(section.items) === hasFlags(items));
-  const lengths = alike.flatMap((section) => section.items.map(({ term }) => term.length));
+  const similarSections = all.filter((section) => hasFlags(section.items) === hasFlags(items));
+  const lengths = similarSections.flatMap((section) => section.items.map(({ term }) => term.length));
   const termWidth = Math.min(Math.max(...lengths), maxTermWidth);
   const indent = " ".repeat(termWidth + 4);
   const itemLines = ({ term, text }: HelpItem) => {

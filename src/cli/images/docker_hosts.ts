@@ -35,29 +35,29 @@ async function remoteDockerHost(cli: Cli, target: string, node?: string): Promis
   const query = runOverSsh(cli, target, "timeout 60 $S wherry images endpoint -o json 2>/dev/null || true");
   const text = await readOutput(query, `reach ${name} over SSH`);
   const endpoint = text.trimStart().startsWith("{") ? Endpoint.parse(JSON.parse(text)) : undefined;
-  const line = (args: readonly string[]) =>
+  const dockerCommandLine = (args: readonly string[]) =>
     `$S docker ${[...(endpoint ? ["--host", endpoint.dockerHost] : []), ...args].map(shellQuote).join(" ")}`;
   return {
     name,
     nodeName: node ?? endpoint?.nodeName,
     isExplicit: node === undefined,
-    docker: (args, input) => runOverSsh(cli, target, line(args), input),
+    docker: (args, input) => runOverSsh(cli, target, dockerCommandLine(args), input),
     async savedPaths(image) {
-      const listing = runOverSsh(cli, target, `${line(["image", "save", image])} | tar -tf -`);
+      const listing = runOverSsh(cli, target, `${dockerCommandLine(["image", "save", image])} | tar -tf -`);
       return (await readOutput(listing, `check ${image} on ${name}`)).split("\n");
     },
   };
 }
 
 /**
- * Returns the Docker daemons of the `named` servers. If no server is named, returns the daemon of the node on this
+ * Returns the Docker daemons of the `sshTargets` servers. If no server is named, returns the daemon of the node on this
  * host. If this host is not a node, returns the daemons of all ready nodes, reached over SSH with the login that
  * `wherry connect` saved.
  */
-export async function nodeDockerHosts(cli: Cli, named: readonly string[] = []): Promise<DockerHost[]> {
+export async function nodeDockerHosts(cli: Cli, sshTargets: readonly string[] = []): Promise<DockerHost[]> {
   // Connect to one host at a time, because SSH may prompt for input.
   const hosts: DockerHost[] = [];
-  for (const target of named) hosts.push(await remoteDockerHost(cli, target));
+  for (const target of sshTargets) hosts.push(await remoteDockerHost(cli, target));
   if (hosts.length > 0) return hosts;
   const isOnNode = (await cli.env.runningNode()) !== undefined;
   const { api } = await cli.session();

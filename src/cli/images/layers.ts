@@ -4,8 +4,8 @@
  */
 export function commonLayers(wanted: readonly string[], present: readonly (readonly string[])[]): number {
   const common = present.map((layers) => {
-    const differs = wanted.findIndex((layer, at) => layers[at] !== layer);
-    return differs < 0 ? wanted.length : differs;
+    const firstMismatch = wanted.findIndex((layer, index) => layers[index] !== layer);
+    return firstMismatch < 0 ? wanted.length : firstMismatch;
   });
   return Math.max(0, ...common);
 }

@@ -48,7 +48,7 @@ export async function destinationsOf(
   cli: Cli,
   contents: ArchiveContents,
   daemons: readonly Daemon[],
-  isOnANode = false,
+  isAlreadyOnSomeNode = false,
 ) {
   const destinations: Destination[] = [];
   const skipped: { readonly host: DockerHost; readonly problem: string }[] = [];
@@ -60,7 +60,7 @@ export async function destinationsOf(
       if (error.reason !== "platform") throw new Error(`nothing was changed, because ${error.message}`);
       skipped.push({ host: daemon.host, problem: error.message });
     }
-  const fatal = skipped.find(({ host }) => host.isExplicit || (destinations.length === 0 && !isOnANode));
+  const fatal = skipped.find(({ host }) => host.isExplicit || (destinations.length === 0 && !isAlreadyOnSomeNode));
   if (fatal) throw new Error(`nothing was changed, because ${fatal.host.name} cannot run it: ${fatal.problem}`);
   for (const { host, problem } of skipped) await cli.warn(`warning: skipping ${host.name}: ${problem}`);
   return destinations;

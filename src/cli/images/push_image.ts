@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { megabytes } from "../../lib/byte_size.ts";
 import { type ArchiveContents, scanArchive, verifiedArchive } from "../../lib/images/archive.ts";
-import { contentOf, ImageInspection } from "../../lib/images/inspection.ts";
+import { contentDigestOf, ImageInspection } from "../../lib/images/inspection.ts";
 import { canRun } from "../../lib/images/platform.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
@@ -60,7 +60,7 @@ export async function pushImage(cli: Cli, name: string, hosts: readonly DockerHo
 }
 
 export const haveSameContent = (a: ImageInspection, b: ImageInspection): boolean =>
-  (contentOf(a) ?? a.Id) === (contentOf(b) ?? b.Id);
+  (contentDigestOf(a) ?? a.Id) === (contentDigestOf(b) ?? b.Id);
 
 /** The layers of each of the daemon's images. */
 async function presentLayers({ name, docker }: DockerHost): Promise<(readonly string[])[]> {

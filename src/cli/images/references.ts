@@ -5,4 +5,4 @@ export function normalizeReference(image: string): string {
   return /[:@]/.test(last) ? plain : `${plain}:latest`;
 }
 
-export const sameImage = (one: string, other: string) => normalizeReference(one) === normalizeReference(other);
+export const sameImage = (first: string, second: string) => normalizeReference(first) === normalizeReference(second);

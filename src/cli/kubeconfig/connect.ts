@@ -19,10 +19,10 @@ export interface UserKubeconfig {
 /** Reads the user's kubeconfig, never the local node's. A missing file is treated as empty. */
 export async function readUserKubeconfig({ env, flags }: Cli): Promise<UserKubeconfig> {
   const { KUBECONFIG, HOME } = env.environment;
-  const named = flags.kubeconfig ?? KUBECONFIG?.split(":").find((path) => path !== "");
-  if (named === undefined && !HOME)
+  const explicitPath = flags.kubeconfig ?? KUBECONFIG?.split(":").find((path) => path !== "");
+  if (explicitPath === undefined && !HOME)
     throw new UsageError("cannot locate the kubeconfig because HOME is not set: use --kubeconfig FILE");
-  const path = absolutePath(env.workingDirectory, named ?? `${HOME}/.kube/config`);
+  const path = absolutePath(env.workingDirectory, explicitPath ?? `${HOME}/.kube/config`);
   const text = (await env.disk.exists(path)) ? new TextDecoder().decode(await env.disk.readFile(path)) : "{}";
   return { path, content: parseKubeconfig(path, parse(text)) };
 }
@@ -60,11 +60,12 @@ export function mergeRemoteKubeconfig(
   if (port) url.port = port;
   const server = url.href.replace(/\/$/, "");
   const caDataKey = "certificate-authority-data";
-  const before = existing.clusters.find((one) => one.name === name)?.cluster;
-  if (before !== undefined && before[caDataKey] !== cluster.cluster[caDataKey])
+  const existingCluster = existing.clusters.find((entry) => entry.name === name)?.cluster;
+  if (existingCluster !== undefined && existingCluster[caDataKey] !== cluster.cluster[caDataKey])
     throw new UsageError(`${path} already has a different cluster named "${name}": choose another name with --name`);
-  const others = <T extends { readonly name: string }>(list: readonly T[]) => list.filter((one) => one.name !== name);
-  const old = existing.contexts.find((one) => one.name === name)?.context;
+  const withoutExisting = <T extends { readonly name: string }>(list: readonly T[]) =>
+    list.filter((entry) => entry.name !== name);
+  const old = existing.contexts.find((entry) => entry.name === name)?.context;
   const context = {
     ...old,
     cluster: name,
@@ -74,12 +75,12 @@ export function mergeRemoteKubeconfig(
   const file: Kubeconfig = {
     ...existing,
     "current-context": name,
-    contexts: [...others(existing.contexts), { name, context }],
+    contexts: [...withoutExisting(existing.contexts), { name, context }],
     clusters: [
-      ...others(existing.clusters),
+      ...withoutExisting(existing.clusters),
       { name, cluster: { ...cluster.cluster, server, ...(serverName ? { "tls-server-name": serverName } : {}) } },
     ],
-    users: [...others(existing.users), { name, user: user.user }],
+    users: [...withoutExisting(existing.users), { name, user: user.user }],
   };
   return { file, server };
 }
@@ -88,9 +89,9 @@ export function mergeRemoteKubeconfig(
 export async function sshTarget(cli: Cli): Promise<string | undefined> {
   const { content } = await readUserKubeconfig(cli);
   const name = cli.flags.context ?? content["current-context"];
-  const extensions = content.contexts.find((one) => one.name === name)?.context.extensions;
+  const extensions = content.contexts.find((entry) => entry.name === name)?.context.extensions;
   if (!Array.isArray(extensions)) return undefined;
-  const extension: unknown = extensions.find((one: unknown) => isRecord(one) && one.name === sshExtension);
+  const extension: unknown = extensions.find((entry: unknown) => isRecord(entry) && entry.name === sshExtension);
   const target = isRecord(extension) && isRecord(extension.extension) ? extension.extension.target : undefined;
   return typeof target === "string" ? target : undefined;
 }

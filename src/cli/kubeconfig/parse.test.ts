@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { clusterAccess, type KubeconfigOverrides } from "./parse.ts";
 
-const pem = (label: string, of: string) => `-----BEGIN ${label}-----\n${of}\n-----END ${label}-----\n`;
+const pem = (label: string, body: string) => `-----BEGIN ${label}-----\n${body}\n-----END ${label}-----\n`;
 const ca = pem("CERTIFICATE", "CA");
 const key = pem("PRIVATE KEY", "KEY");
 const content = {

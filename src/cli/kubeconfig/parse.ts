@@ -82,16 +82,19 @@ export interface KubeconfigSource {
 export async function clusterAccess({ path, content, overrides, readText }: KubeconfigSource): Promise<ClusterAccess> {
   const file = parseKubeconfig(path, content);
   const contextName = overrides.context ?? file["current-context"];
-  const chosen = file.contexts.find(({ name }) => name === contextName)?.context;
-  if (chosen === undefined && contextName === "")
+  const selectedContext = file.contexts.find(({ name }) => name === contextName)?.context;
+  if (selectedContext === undefined && contextName === "")
     throw new UsageError(
       `the kubeconfig ${path} has no current-context; choose one with --context (available: ${list(file.contexts)})`,
     );
-  if (chosen === undefined)
+  if (selectedContext === undefined)
     throw new UsageError(
       `the kubeconfig ${path} has no context "${contextName}"; choose one with --context (available: ${list(file.contexts)})`,
     );
-  const wanted = { cluster: overrides.cluster ?? chosen.cluster, user: overrides.user ?? chosen.user };
+  const wanted = {
+    cluster: overrides.cluster ?? selectedContext.cluster,
+    user: overrides.user ?? selectedContext.user,
+  };
   const cluster = file.clusters.find(({ name }) => name === wanted.cluster)?.cluster;
   if (cluster === undefined && overrides.cluster !== undefined)
     throw new UsageError(
@@ -99,7 +102,7 @@ export async function clusterAccess({ path, content, overrides, readText }: Kube
     );
   if (cluster === undefined)
     throw new UsageError(
-      `the context "${contextName}" of ${path} refers to the cluster "${chosen.cluster}", which that file does not define`,
+      `the context "${contextName}" of ${path} refers to the cluster "${selectedContext.cluster}", which that file does not define`,
     );
   const named = file.users.find(({ name }) => name === wanted.user);
   if (named === undefined && overrides.user !== undefined)
@@ -146,7 +149,7 @@ export async function clusterAccess({ path, content, overrides, readText }: Kube
       ...(privateKeyPem === undefined ? {} : { privateKeyPem }),
     },
     token: isPlainHttp ? undefined : token,
-    namespace: chosen.namespace,
+    namespace: selectedContext.namespace,
   };
 }
 

@@ -31,9 +31,11 @@ export function parseTaintChanges(args: readonly string[]): TaintChanges {
       throw new UsageError(`duplicated taints with the same key and effect: ${key}:${effect}`);
     else set.push({ key, effect, ...(value ? { value } : {}) });
   }
-  const both = set.find(({ key, effect }) => remove.some((other) => matches({ key, effect }, other)));
-  if (both !== undefined)
-    throw new UsageError(`can not both modify and remove the following taint(s) in the same command: ${both.key}`);
+  const conflicting = set.find(({ key, effect }) => remove.some((other) => matches({ key, effect }, other)));
+  if (conflicting !== undefined)
+    throw new UsageError(
+      `can not both modify and remove the following taint(s) in the same command: ${conflicting.key}`,
+    );
   return { set, remove };
 }
 
@@ -56,7 +58,9 @@ export function taintChange(
   for (const { key, effect } of remove)
     if (!current.some((taint) => matches(taint, { key, effect })))
       throw new Error(`taint "${effect === "" ? key : `${key}:${effect}`}" not found`);
-  const kept = current.filter((taint) => !replaced.includes(taint) && !remove.some((one) => matches(taint, one)));
+  const kept = current.filter(
+    (taint) => !replaced.includes(taint) && !remove.some((removal) => matches(taint, removal)),
+  );
   const added = set.length > replaced.length;
   const operation = added === remove.length > 0 ? "modified" : added ? "tainted" : "untainted";
   return { taints: [...set, ...kept], operation };

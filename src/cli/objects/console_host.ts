@@ -26,10 +26,10 @@ const managedSecret = `${name}-tls`;
  * Exposes the web console at a hostname, and waits until the ingress proxy serves it with a certificate. Invalid input
  * is rejected before anything is changed.
  */
-export async function publishConsole(cli: Cli, given: string, issuer: string, timeoutMs: number): Promise<void> {
-  const host = given.toLowerCase();
+export async function publishConsole(cli: Cli, hostArgument: string, issuer: string, timeoutMs: number): Promise<void> {
+  const host = hostArgument.toLowerCase();
   const problem = hostnameProblem(host);
-  if (problem !== undefined) throw new UsageError(`--host ${JSON.stringify(given)} ${problem}`);
+  if (problem !== undefined) throw new UsageError(`--host ${JSON.stringify(hostArgument)} ${problem}`);
   if (issuer === "") throw new UsageError("--tls must be auto, internal or the name of a TLS Secret");
   const tls: HostTls = tlsModes.find((mode) => mode === issuer) ?? { secretName: issuer };
   const { api } = await cli.session();
@@ -130,19 +130,20 @@ async function waitUntilServed(cli: Cli, host: string, tls: HostTls, timeoutMs: 
     if (hasCertificate && addresses.length > 0) return addresses;
     // Ignore events for the first few rounds, because warnings from an earlier attempt would be misleading if this
     // attempt succeeds quickly.
-    const isLast = clock.monotonicMs() >= deadlineMs;
-    if (round >= 3 || isLast) {
+    const hasTimedOut = clock.monotonicMs() >= deadlineMs;
+    if (round >= 3 || hasTimedOut) {
       const events = await readList(api, eventKind, namespace, { fieldSelector: `involvedObject.uid=${metadata.uid}` });
       const [last] = events.filter(({ type }) => type === "Warning").sort((a, b) => lastSeenMs(b) - lastSeenMs(a));
-      if (isLast) {
-        const what = addresses.length === 0 ? `no node serves ${host}` : `the certificate for ${host} was not issued`;
+      if (hasTimedOut) {
+        const failure =
+          addresses.length === 0 ? `no node serves ${host}` : `the certificate for ${host} was not issued`;
         const cause =
           last?.message ??
           (addresses.length === 0
             ? "check that ports 80 and 443 are free and that the ingress proxy is not disabled"
             : `check that the name resolves to ${addresses.join(" or ")} and that port 80 is reachable`);
         throw new Error(
-          `${what} within ${timeoutMs / 1000}s: ${cause}\nWherry keeps trying. To retry now, repeat this command. To undo it, run: wherry console --remove-host`,
+          `${failure} within ${timeoutMs / 1000}s: ${cause}\nWherry keeps trying. To retry now, repeat this command. To undo it, run: wherry console --remove-host`,
         );
       }
       const line = last === undefined ? `Waiting for the certificate for ${host}...` : `Waiting: ${last.message}`;

@@ -18,7 +18,7 @@ export class UnresolvedVariableError extends Error {}
  */
 export class VariableResolver {
   readonly #cli: Cli;
-  readonly #read = new Map<string, Promise<AnyObject>>();
+  readonly #objectCache = new Map<string, Promise<AnyObject>>();
 
   constructor(cli: Cli) {
     this.#cli = cli;
@@ -34,18 +34,18 @@ export class VariableResolver {
     const { configMapKeyRef, secretKeyRef, fieldRef, resourceFieldRef } = valueFrom ?? {};
     if (configMapKeyRef) {
       const { name = "", key } = configMapKeyRef;
-      return (await this.#key("config map", namespace, name, key)) ?? "";
+      return (await this.#readKey("config map", namespace, name, key)) ?? "";
     }
     if (secretKeyRef) {
       const { name = "", key } = secretKeyRef;
-      const encoded = await this.#key("secret", namespace, name, key);
+      const encoded = await this.#readKey("secret", namespace, name, key);
       return new TextDecoder().decode(Uint8Array.fromBase64(encoded));
     }
     if (fieldRef) return fieldOf(object, fieldRef.fieldPath);
     return resourceFieldRef ? resourceOf(container, resourceFieldRef.resource, resourceFieldRef.divisor) : value;
   }
 
-  async #key(
+  async #readKey(
     source: "config map" | "secret",
     namespace: string | undefined,
     name: string,
@@ -53,8 +53,8 @@ export class VariableResolver {
   ): Promise<string> {
     const { api } = await this.#cli.session();
     const path = resourcePath(source === "secret" ? secretKind : configMapKind, namespace, name);
-    const reading = this.#read.get(path) ?? api.json({ method: "GET", path }).then(anyObject);
-    this.#read.set(path, reading);
+    const reading = this.#objectCache.get(path) ?? api.json({ method: "GET", path }).then(anyObject);
+    this.#objectCache.set(path, reading);
     const { data } = await reading.catch((error: unknown) => {
       throw error instanceof StatusError ? new UnresolvedVariableError(error.message, { cause: error }) : error;
     });

@@ -101,7 +101,8 @@ export function explainText(schemas: Schemas, schema: Schema, field: string | un
     field === undefined
       ? ""
       : `FIELD: ${field} <${schemas.typeName(schema)}>\n${values === undefined ? "\n\n" : `ENUM:\n${values}\n`}`;
-  const descriptionText = descriptions.length === 0 ? "    <empty>\n" : `${descriptions.map(wrapped).join("")}    \n`;
+  const descriptionText =
+    descriptions.length === 0 ? "    <empty>\n" : `${descriptions.map(wrapDescription).join("")}    \n`;
   const text = `${head}DESCRIPTION:\n${descriptionText}`;
   const fields =
     elementSchema.properties === undefined
@@ -131,7 +132,7 @@ function fieldLines(
     .map(([name, schema]) => {
       const line = `${indent}${name}\t<${schemas.typeName(schema)}>${required.includes(name) ? " -required-" : ""}\n`;
       const values = schema.enum === undefined ? "" : `${indent}enum: ${enumText(schema.enum)}\n`;
-      if (!recursive) return `${line}${values}${wrapped(schema.description || "<no description>")}\n`;
+      if (!recursive) return `${line}${values}${wrapDescription(schema.description || "<no description>")}\n`;
       // Do not expand a recursive type again.
       const type = itemType(schemas, schema);
       if (type !== "Object" && ancestors.has(type)) return line + values;
@@ -142,7 +143,7 @@ function fieldLines(
 }
 
 /** Wraps text at 80 columns, including a 4-space indent. Blank lines and indented lines are not joined to others. */
-function wrapped(text: string): string {
+function wrapDescription(text: string): string {
   const width = 76;
   const paragraphs: string[] = [];
   for (const line of text.split("\n").map((raw) => raw.trimEnd())) {

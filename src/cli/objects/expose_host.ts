@@ -84,15 +84,15 @@ export async function imagePortsBehind(cli: Cli, object: AnyObject): Promise<{ p
  * Adds the HTTP port to the Service that was generated for a Compose service, because an Ingress can only route to a
  * port that the Service lists. Returns the port.
  */
-async function listComposePort(cli: Cli, service: AnyObject, listed: readonly NamedPort[], flags: HostFlags) {
+async function addComposePort(cli: Cli, service: AnyObject, listed: readonly NamedPort[], flags: HostFlags) {
   const { api, namespace } = await cli.session();
   const name = service.metadata?.name ?? "";
   const tcp = listed.filter(({ protocol = "TCP" }) => protocol === "TCP");
-  const known = tcp.length > 0 || flags.port !== undefined ? tcp : await imagePortsBehind(cli, service);
-  if (known.length === 0 && flags.port === undefined)
+  const candidatePorts = tcp.length > 0 || flags.port !== undefined ? tcp : await imagePortsBehind(cli, service);
+  if (candidatePorts.length === 0 && flags.port === undefined)
     throw new UsageError(`neither the Service ${name} nor its image lists a TCP port: give the HTTP port with --port`);
-  const port = flags.port ?? httpPort(`Service ${name}`, known, undefined);
-  if (tcp.some((one) => one.port === port) || (flags.dryRun ?? "none") !== "none") return port;
+  const port = flags.port ?? httpPort(`Service ${name}`, candidatePorts, undefined);
+  if (tcp.some((candidate) => candidate.port === port) || (flags.dryRun ?? "none") !== "none") return port;
   const ports = withTcpPort(listed, port);
   await api.json({
     method: "PATCH",
@@ -110,7 +110,7 @@ export async function exposeHost(cli: Cli, service: AnyObject, host: string, fla
   // Safe cast: the server has validated the Service's ports.
   const ports = (service.spec as { readonly ports?: readonly NamedPort[] } | undefined)?.ports ?? [];
   const number = hasAllPorts(service)
-    ? await listComposePort(cli, service, ports, flags)
+    ? await addComposePort(cli, service, ports, flags)
     : httpPort(`Service ${name}`, ports, flags.port);
   const created = createObject(
     cli,
@@ -196,7 +196,7 @@ function tlsObstacle(ingress: Observed<Ingress>, host: string, port: number | un
   const annotate = command(["annotate", "ingress", name, `${tlsAnnotation}=${tls}`, "--overwrite"], namespace);
   if (!hosts.includes(host)) return `does not route ${host}. To add or change a host, run: ${edit}`;
   const isSame = backendsOf(ingress).some(
-    (one) => one.name === name && (port === undefined || one.port?.number === port),
+    (candidate) => candidate.name === name && (port === undefined || candidate.port?.number === port),
   );
   if (!isSame) return `routes to another Service or port. To change that, run: ${edit}`;
   if (tls === undefined) return `routes ${host}. To add a certificate, use --tls auto or --tls internal`;

@@ -51,14 +51,14 @@ export async function readManifests(
           composeFiles.push({ path, text });
           continue;
         }
-        for (const object of await documents(path, text, report)) {
+        for (const object of await parseDocuments(path, text, report)) {
           if (isExplicit && isCompose(object)) {
             composeFiles.push({ path, text });
             break;
           }
           try {
             if (needsDiscovery(cli, object)) await (await import("../client/custom_kinds.ts")).discoverCustomKinds(cli);
-            const manifest = identify(cli, path, object, namespace);
+            const manifest = toManifest(cli, path, object, namespace);
             if (selector) checkFilterable(manifest);
             manifests.push(manifest);
           } catch (error) {
@@ -77,7 +77,7 @@ export async function readManifests(
       ...compose,
       manifestOnlyFlag,
     });
-    for (const object of project.objects) manifests.push(identify(cli, source, object, project.namespace));
+    for (const object of project.objects) manifests.push(toManifest(cli, source, object, project.namespace));
   }
   if (manifests.length + composeFiles.length === 0 && !broken) throw new UsageError("no objects passed to apply");
   if (!selector) return manifests;
@@ -212,7 +212,7 @@ function utf8(path: string, bytes: Uint8Array): string {
 }
 
 /** Parses YAML or JSON documents and expands Lists. After a syntax error, returns the documents that precede it. */
-async function documents(path: string, text: string, report: (error: unknown) => void): Promise<AnyObject[]> {
+async function parseDocuments(path: string, text: string, report: (error: unknown) => void): Promise<AnyObject[]> {
   const objects: AnyObject[] = [];
   for (const document of await yamlDocuments(text)) {
     if ("problem" in document) {
@@ -231,7 +231,7 @@ async function documents(path: string, text: string, report: (error: unknown) =>
   return objects;
 }
 
-function identify(cli: Cli, source: string, object: AnyObject, namespace: string | undefined): Manifest {
+function toManifest(cli: Cli, source: string, object: AnyObject, namespace: string | undefined): Manifest {
   const { apiVersion, kind: kindName, metadata } = object;
   if (typeof apiVersion !== "string" || apiVersion === "")
     throw new Error(`error validating "${source}": apiVersion not set`);
@@ -250,8 +250,8 @@ function identify(cli: Cli, source: string, object: AnyObject, namespace: string
     throw new Error(
       `the namespace from the provided object "${given}" does not match the namespace "${cli.flags.namespace}". You must pass '--namespace=${given}' to perform this operation.`,
     );
-  const chosen = given || namespace;
-  if (chosen === undefined) return { source, kind, object, given: object, name, namespace: undefined };
-  const namespaced = { ...object, metadata: { ...metadata, namespace: chosen } };
-  return { source, kind, object: namespaced, given: object, name, namespace: chosen };
+  const effectiveNamespace = given || namespace;
+  if (effectiveNamespace === undefined) return { source, kind, object, given: object, name, namespace: undefined };
+  const namespaced = { ...object, metadata: { ...metadata, namespace: effectiveNamespace } };
+  return { source, kind, object: namespaced, given: object, name, namespace: effectiveNamespace };
 }

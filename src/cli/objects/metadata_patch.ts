@@ -26,7 +26,7 @@ export function metadataChange(
   const current = object.metadata?.[field] ?? {};
   const patch: Record<string, string | null> = {};
   const absent: string[] = [];
-  let set = false;
+  let setsValue = false;
   for (const [key, value] of changes) {
     const before = Object.hasOwn(current, key) ? current[key] : undefined;
     if (value === null && before === undefined && field === "labels") absent.push(key);
@@ -34,16 +34,16 @@ export function metadataChange(
     if (value !== null && before !== undefined && !overwrite)
       throw new Error(`'${key}' already has a value (${before}), and --overwrite is false`);
     patch[key] = value;
-    if (value !== null) set = true;
+    if (value !== null) setsValue = true;
   }
-  const base = field === "labels" ? "labeled" : "annotated";
+  const verb = field === "labels" ? "labeled" : "annotated";
   const isUnchanged = Object.keys(patch).length === 0;
   const operation = isUnchanged
     ? field === "labels"
       ? "not labeled"
-      : base
-    : set || field === "annotations"
-      ? base
+      : verb
+    : setsValue || field === "annotations"
+      ? verb
       : "unlabeled";
   return {
     contentType: "application/merge-patch+json",

@@ -35,7 +35,7 @@ export interface Change {
  * or ends in "-".
  */
 export function splitChanges(args: readonly string[], isChange = /=|-$/): { targets: string[]; changes: string[] } {
-  const first = args.findIndex((arg, at) => at > 0 && isChange.test(arg));
+  const first = args.findIndex((arg, index) => index > 0 && isChange.test(arg));
   const start = first < 0 ? args.length : first;
   const changes = args.slice(start);
   const stray = changes.find((arg) => !isChange.test(arg));

@@ -76,7 +76,7 @@ export async function* objectsToPrune(
   const { api } = await cli.session();
   // Compare by UID, because the same object can be served in several API versions.
   const appliedUids = new Set(applied.map(({ object }) => object.metadata?.uid));
-  const namespaces = new Set([cli.flags.namespace, ...applied.map((one) => one.namespace)].filter(Boolean));
+  const namespaces = new Set([cli.flags.namespace, ...applied.map((live) => live.namespace)].filter(Boolean));
   for (const namespace of [...namespaces, undefined])
     for (const kind of kinds.filter(({ namespaced }) => namespaced === (namespace !== undefined)))
       for (const object of (await readAnyList(api, kind, namespace, { labelSelector: selector })).items) {
@@ -117,7 +117,7 @@ async function namespaceProtection(
   namespace: string,
   applied: readonly LiveObject[],
 ): Promise<string | undefined> {
-  if (applied.some((one) => one.namespace === namespace)) return "it contains objects from these files";
+  if (applied.some((live) => live.namespace === namespace)) return "it contains objects from these files";
   const { api } = await cli.session();
   for (const kind of (await kindsToPrune(cli)).filter(({ namespaced }) => namespaced)) {
     const owner = (await readAnyList(api, kind, namespace, {})).items.map(ownerOf).find(Boolean);

@@ -52,7 +52,7 @@ export async function outputFormat(
   const equals = output.indexOf("=");
   const name = equals < 0 ? output : output.slice(0, equals);
   const argument = equals < 0 ? template : output.slice(equals + 1);
-  const visible = (object: AnyObject): AnyObject => {
+  const hideManagedFields = (object: AnyObject): AnyObject => {
     if (showManagedFields === true) return object;
     const items = object.items;
     // Safe cast: the items of a List are objects.
@@ -69,9 +69,9 @@ export async function outputFormat(
   };
   switch (name) {
     case "json":
-      return { type: "text", text: (object) => `${goJson(visible(object), "    ")}\n` };
+      return { type: "text", text: (object) => `${goJson(hideManagedFields(object), "    ")}\n` };
     case "yaml":
-      return { type: "text", text: (object) => goYaml(visible(object)) };
+      return { type: "text", text: (object) => goYaml(hideManagedFields(object)) };
     case "name":
       return { type: "name" };
     case "wide":

@@ -60,7 +60,7 @@ function parse(template: string): Node[] {
     readonly outer: Node[];
     readonly chained: boolean;
   }[] = [];
-  let at = 0;
+  let offset = 0;
   let trimNext = false;
   // A quoted }} does not end an action.
   const actions = /\{\{(-(?=\s))?((?:"(?:[^"\\]|\\.)*"|`[^`]*`|\/\*[\s\S]*?\*\/|(?!\}\})[^"`])*?)((?<=\s)-)?\}\}/g;
@@ -70,15 +70,15 @@ function parse(template: string): Node[] {
     if (kept !== "") target.push({ type: "text", text: kept });
   };
   const openBlock = (type: "if" | "with" | "range", action: string, chained: boolean) => {
-    const node = { type, binding: binding(action), body: [], otherwise: [] };
+    const node = { type, binding: parseBinding(action), body: [], otherwise: [] };
     target.push(node);
     open.push({ node, outer: target, chained });
     target = node.body;
   };
   for (const match of template.matchAll(actions)) {
-    addText(template.slice(at, match.index), match[1] !== undefined);
+    addText(template.slice(offset, match.index), match[1] !== undefined);
     trimNext = match[3] !== undefined;
-    at = match.index + match[0].length;
+    offset = match.index + match[0].length;
     const action = (match[2] ?? "").trim();
     if (action.startsWith("/*")) continue;
     const [keyword = "", rest = ""] =
@@ -98,9 +98,9 @@ function parse(template: string): Node[] {
     } else if (keyword === "break" || keyword === "continue") {
       if (!open.some(({ node }) => node.type === "range")) throw syntaxError(action, "it is only valid inside a range");
       target.push({ type: keyword });
-    } else target.push({ type: "print", binding: binding(action) });
+    } else target.push({ type: "print", binding: parseBinding(action) });
   }
-  const rest = template.slice(at);
+  const rest = template.slice(offset);
   if (rest.includes("{{"))
     throw new UsageError(`the template has an unclosed {{ at "${rest.slice(rest.indexOf("{{"))}"`);
   addText(rest, false);
@@ -116,7 +116,7 @@ function syntaxError(action: string, cause: string): UsageError {
 const tokenPattern =
   /\s+|"(?:[^"\\]|\\.)*"|`[^`]*`|'(?:[^'\\]|\\.)'|:=|[|(),=]|\$\w*(?:\.\w+)*|(?:\.\w+)+|\.|-?\d+(?:\.\d+)?|\w+/y;
 
-function tokens(action: string): string[] {
+function tokenize(action: string): string[] {
   const found: string[] = [];
   tokenPattern.lastIndex = 0;
   while (tokenPattern.lastIndex < action.length) {
@@ -129,16 +129,16 @@ function tokens(action: string): string[] {
 }
 
 /** Parses "$a := pipeline", "$a = pipeline", "$i, $a := pipeline", or a bare pipeline. */
-function binding(action: string): Binding {
-  const all = tokens(action);
-  const sign = all.findIndex((token) => token === ":=" || token === "=");
-  const names = sign < 0 ? [] : all.slice(0, sign).filter((token) => token !== " " && token !== ",");
+function parseBinding(action: string): Binding {
+  const all = tokenize(action);
+  const operatorIndex = all.findIndex((token) => token === ":=" || token === "=");
+  const names = operatorIndex < 0 ? [] : all.slice(0, operatorIndex).filter((token) => token !== " " && token !== ",");
   if (names.length > 2 || names.some((name) => !/^\$\w+$/.test(name)))
-    throw syntaxError(action, `expected one or two variables, such as $item, before "${all[sign]}"`);
-  const rest = all.slice(sign + 1);
+    throw syntaxError(action, `expected one or two variables, such as $item, before "${all[operatorIndex]}"`);
+  const rest = all.slice(operatorIndex + 1);
   const pipeline = readPipeline(rest, action);
   if (rest.length > 0) throw syntaxError(action, `unexpected "${rest.join("")}"`);
-  return { names: names.map((name) => name.slice(1)), pipeline, assigns: all[sign] === "=" };
+  return { names: names.map((name) => name.slice(1)), pipeline, assigns: all[operatorIndex] === "=" };
 }
 
 /** Consumes tokens from the front of `rest`, up to a ")" or the end. */
@@ -166,7 +166,7 @@ function operand(token: string, rest: string[], action: string): Operand {
     const [variable = "", ...path] = token.slice(1).split(".");
     return { type: "path", variable, path };
   }
-  if (token.startsWith('"')) return { type: "value", value: quoted(token, action) };
+  if (token.startsWith('"')) return { type: "value", value: parseQuoted(token, action) };
   if (token.startsWith("`")) return { type: "value", value: token.slice(1, -1) };
   if (/^-?\d/.test(token)) return { type: "value", value: Number(token) };
   if (token === "true" || token === "false") return { type: "value", value: token === "true" };
@@ -175,7 +175,7 @@ function operand(token: string, rest: string[], action: string): Operand {
   throw syntaxError(action, /^\w+$/.test(token) ? `function "${token}" not defined` : `unexpected "${token}"`);
 }
 
-function quoted(token: string, action: string): unknown {
+function parseQuoted(token: string, action: string): unknown {
   try {
     return JSON.parse(token);
   } catch {
@@ -190,10 +190,10 @@ function render(nodes: readonly Node[], scope: Scope, write: (text: string) => v
   /** "=" assigns to an existing variable, possibly of an outer scope, and ":=" declares a new one. */
   const bind = (target: Map<string, { value: unknown }>, { names, assigns }: Binding, values: readonly unknown[]) => {
     for (const [index, name] of names.entries()) {
-      const known = target.get(name);
+      const variableSlot = target.get(name);
       if (!assigns) target.set(name, { value: values[index] });
-      else if (known === undefined) throw new UsageError(`undefined variable "$${name}" in the template`);
-      else known.value = values[index];
+      else if (variableSlot === undefined) throw new UsageError(`undefined variable "$${name}" in the template`);
+      else variableSlot.value = values[index];
     }
   };
   for (const node of nodes) {
@@ -259,17 +259,17 @@ function resolve(operand: Operand, scope: Scope): unknown {
     case "function":
       return callFunction(operand.name, []);
     case "group":
-      return follow(evaluate(operand.pipeline, scope), operand.path);
+      return followPath(evaluate(operand.pipeline, scope), operand.path);
     case "path": {
-      if (operand.variable === undefined) return follow(scope.dot, operand.path);
+      if (operand.variable === undefined) return followPath(scope.dot, operand.path);
       const variable = scope.variables.get(operand.variable);
       if (variable === undefined) throw new UsageError(`undefined variable "$${operand.variable}" in the template`);
-      return follow(variable.value, operand.path);
+      return followPath(variable.value, operand.path);
     }
   }
 }
 
-function follow(value: unknown, path: readonly string[]): unknown {
+function followPath(value: unknown, path: readonly string[]): unknown {
   let found = value;
   for (const name of path) {
     if (found !== undefined && found !== null && !isRecord(found))

@@ -23,36 +23,37 @@ const functions: Readonly<Record<string, (args: readonly Argument[]) => unknown>
     if (typeof value === "string") return new TextEncoder().encode(value).length;
     if (Array.isArray(value)) return value.length;
     if (isRecord(value)) return Object.keys(value).length;
-    return failed("len", `${formatGoValue(value)} has no length`);
+    return failCall("len", `${formatGoValue(value)} has no length`);
   },
-  index: ([operand, ...keys]) => keys.reduce((value: unknown, key) => item(value, key()), operand?.()),
+  index: ([operand, ...keys]) => keys.reduce((value: unknown, key) => lookUpKey(value, key()), operand?.()),
   exists: ([operand, ...keys]) => {
     try {
-      return keys.reduce((value: unknown, key) => item(value, key()), operand?.()) !== undefined;
+      return keys.reduce((value: unknown, key) => lookUpKey(value, key()), operand?.()) !== undefined;
     } catch {
       return false;
     }
   },
   eq: ([first, ...others]) => others.some((other) => other() === first?.()),
   ne: ([a, b]) => a?.() !== b?.(),
-  lt: ([a, b]) => order("lt", a?.(), b?.()) < 0,
-  le: ([a, b]) => order("le", a?.(), b?.()) <= 0,
-  gt: ([a, b]) => order("gt", a?.(), b?.()) > 0,
-  ge: ([a, b]) => order("ge", a?.(), b?.()) >= 0,
+  lt: ([a, b]) => compareValues("lt", a?.(), b?.()) < 0,
+  le: ([a, b]) => compareValues("le", a?.(), b?.()) <= 0,
+  gt: ([a, b]) => compareValues("gt", a?.(), b?.()) > 0,
+  ge: ([a, b]) => compareValues("ge", a?.(), b?.()) >= 0,
   // As in Go's fmt.Sprint, a space separates two operands only if neither is a string.
   print: (args) => {
     const values = args.map((arg) => arg());
-    const needsSpace = (at: number) => at > 0 && typeof values[at] !== "string" && typeof values[at - 1] !== "string";
-    return values.map((value, at) => (needsSpace(at) ? " " : "") + formatGoValue(value)).join("");
+    const needsSpace = (index: number) =>
+      index > 0 && typeof values[index] !== "string" && typeof values[index - 1] !== "string";
+    return values.map((value, index) => (needsSpace(index) ? " " : "") + formatGoValue(value)).join("");
   },
   println: (args) => `${args.map((arg) => formatGoValue(arg())).join(" ")}\n`,
-  printf: ([format, ...args]) => formatted(String(format?.() ?? ""), args),
+  printf: ([format, ...args]) => sprintf(String(format?.() ?? ""), args),
   base64decode: ([operand]) => {
     const value = operand?.();
     try {
       return new TextDecoder().decode(Uint8Array.from(atob(String(value)), (char) => char.charCodeAt(0)));
     } catch {
-      return failed("base64decode", `${formatGoValue(value)} is not base64`);
+      return failCall("base64decode", `${formatGoValue(value)} is not base64`);
     }
   },
 };
@@ -71,39 +72,39 @@ export function callFunction(name: string, args: readonly Argument[]): unknown {
   return implementation(args);
 }
 
-function failed(name: string, cause: string): never {
+function failCall(name: string, cause: string): never {
   throw new Error(`error executing template: error calling ${name}: ${cause}`);
 }
 
-function firstWhere(args: readonly Argument[], ends: (value: unknown) => boolean): unknown {
+function firstWhere(args: readonly Argument[], predicate: (value: unknown) => boolean): unknown {
   let value: unknown;
   for (const arg of args) {
     value = arg();
-    if (ends(value)) break;
+    if (predicate(value)) break;
   }
   return value;
 }
 
-function item(value: unknown, key: unknown): unknown {
+function lookUpKey(value: unknown, key: unknown): unknown {
   if (Array.isArray(value) && typeof key === "number") {
     if (key >= 0 && key < value.length) return value[key];
-    return failed("index", `index out of range: ${key}`);
+    return failCall("index", `index out of range: ${key}`);
   }
   if (isRecord(value) && typeof key === "string") return Object.hasOwn(value, key) ? value[key] : undefined;
-  return failed("index", `${formatGoValue(value)} has no item ${formatGoValue(key)}`);
+  return failCall("index", `${formatGoValue(value)} has no item ${formatGoValue(key)}`);
 }
 
-function order(name: string, a: unknown, b: unknown): number {
+function compareValues(name: string, a: unknown, b: unknown): number {
   return (
     compareScalars(a, b) ??
-    failed(name, `incompatible types for comparison: ${formatGoValue(a)} and ${formatGoValue(b)}`)
+    failCall(name, `incompatible types for comparison: ${formatGoValue(a)} and ${formatGoValue(b)}`)
   );
 }
 
 /**
  * Implements printf. Supports Go's verbs %s %d %v %q %t %f and %%, with the "-" and "0" flags, a width and a precision.
  */
-function formatted(format: string, args: readonly Argument[]): string {
+function sprintf(format: string, args: readonly Argument[]): string {
   let next = 0;
   return format.replace(/%([-0]*)(\d*)(?:\.(\d+))?([sdvqtf%])/g, (_, flags: string, width: string, digits, verb) => {
     if (verb === "%") return "%";

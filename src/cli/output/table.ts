@@ -85,7 +85,7 @@ export function tableText(table: Pick<Table, "columnDefinitions" | "rows">, opti
   }
   if (lines.length === 0) return "";
   const text = alignTabs(lines.join("\n"), tableStops);
-  return `${options.colour ? coloured(text) : text}\n`;
+  return `${options.colour ? colourize(text) : text}\n`;
 }
 
 /** Formats a cell as one line without control characters, so that an object's text cannot move the cursor. */
@@ -118,7 +118,7 @@ const colours: readonly [RegExp, string][] = [
 ];
 
 /** Makes the header bold and colours the status values. Used only on a terminal. */
-function coloured(text: string): string {
+function colourize(text: string): string {
   const csi = "\u001b[";
   return text
     .split("\n")

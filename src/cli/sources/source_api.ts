@@ -56,15 +56,15 @@ export async function reportSync(
   const { name } = requested;
   const deadlineMs = clock.monotonicMs() + timeout;
   let source = requested;
-  let announced: string | undefined;
+  let lastPrintedStep: string | undefined;
   while (source.state === "Syncing" && clock.monotonicMs() < deadlineMs) {
     const { applying, revision } = source.status;
     const [rollout] = revision === source.revision ? rolloutLines(source) : [];
     const step = applying
       ? `applying ${shortCommit(applying)} ${applying.subject}`
       : rollout && `waiting for ${rollout}`;
-    if (step !== undefined && step !== announced) await cli.warn(printableLines(step));
-    announced = step;
+    if (step !== undefined && step !== lastPrintedStep) await cli.warn(printableLines(step));
+    lastPrintedStep = step;
     await sleep(clock, 250);
     source = await requestSource(cli, "GET", [name]).catch((error: unknown) => {
       // Keep polling during a failover, because the next leader continues the apply.

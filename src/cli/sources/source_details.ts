@@ -26,7 +26,7 @@ const ago = (time: string | undefined, nowMs: number) => (time === undefined ? "
 
 /** Counts sources by state, such as "1 waiting, 3 synced". */
 export const sourceCounts = (sources: readonly Source[]): string =>
-  Array.from(Map.groupBy(sources, stateText), ([state, some]) => `${some.length} ${state.toLowerCase()}`).join(", ");
+  Array.from(Map.groupBy(sources, stateText), ([state, group]) => `${group.length} ${state.toLowerCase()}`).join(", ");
 
 export function sourceTable(sources: readonly Source[], nowMs: number): string {
   const rows = sources.map((source) => [

@@ -30,7 +30,7 @@ export interface AppsReport {
   readonly findings: readonly Finding[];
 }
 
-interface AlreadyRead {
+interface PrefetchedObjects {
   readonly pods: readonly Observed<Pod>[];
   readonly services: readonly Observed<Service>[];
   readonly closedRoutes: readonly ClosedRoute[];
@@ -42,7 +42,7 @@ interface AlreadyRead {
  */
 export async function readApps(
   cli: Cli,
-  { pods, services, closedRoutes }: AlreadyRead,
+  { pods, services, closedRoutes }: PrefetchedObjects,
   probes?: ProbeCache,
 ): Promise<AppsReport | StatusError> {
   const { api } = await cli.session();
@@ -101,19 +101,19 @@ export const appStatus = ({ namespace, kind, name, status: { state, ready, wante
   reason,
 });
 
-const findingsShown = 10;
+const maxFindingsShown = 10;
 
 /** Formats the findings, with problems before warnings. */
 export function findingLines(findings: readonly Finding[]): string[] {
   const sorted = findings.toSorted((a, b) => Number(b.severity === "high") - Number(a.severity === "high"));
-  const more = sorted.length - findingsShown;
+  const hiddenCount = sorted.length - maxFindingsShown;
   return [
     ...sorted
-      .slice(0, findingsShown)
+      .slice(0, maxFindingsShown)
       .flatMap(({ severity, finding, command }) => [
         `${severity === "high" ? "Problem" : "Warning"}:\t${printable(finding)}`,
         `\t  ${printable(command)}`,
       ]),
-    ...(more > 0 ? [`\t${more} more: run wherry doctor`] : []),
+    ...(hiddenCount > 0 ? [`\t${hiddenCount} more: run wherry doctor`] : []),
   ];
 }

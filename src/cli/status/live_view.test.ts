@@ -21,7 +21,7 @@ test("status --watch shows the status and failing pods until q is pressed", asyn
 });
 
 test("the screen is truncated to the terminal's size", () => {
-  const text = Array.from({ length: 50 }, (_, at) => `${at} ${"x".repeat(100)}`).join("\n");
+  const text = Array.from({ length: 50 }, (_, index) => `${index} ${"x".repeat(100)}`).join("\n");
   const lines = renderScreen(text, 80, 24).split("\r\n");
   expect(lines.length).toBe(23);
   expect(lines[0]?.length).toBe("\u001b[H".length + 80 + "\u001b[K".length);

@@ -96,17 +96,21 @@ async function problemsText(cli: Cli): Promise<string> {
     const age = ageOf(new Date(lastSeenMs(event)).toISOString(), nowMs);
     return `${age}\t${kind} ${name}: ${printable((event.message ?? "").replaceAll("\n", " "))}`;
   });
-  const titled = (title: string, lines: readonly string[]) =>
+  const tableSection = (title: string, lines: readonly string[]) =>
     lines.length === 0 ? [] : ["", alignTabs([title, ...lines].join("\n"), tableStops)];
-  return [...titled("STATUS\tRESTARTS\tAGE\tPOD", podRows), ...titled("AGO\tWARNING", eventRows)].join("\n");
+  return [...tableSection("STATUS\tRESTARTS\tAGE\tPOD", podRows), ...tableSection("AGO\tWARNING", eventRows)].join(
+    "\n",
+  );
 }
 
 /** Overwrites the screen line by line to avoid flicker, and truncates what does not fit. */
 export function renderScreen(text: string, columns: number, rows: number): string {
   const all = text.split("\n");
-  const more = all.length - (rows - 1);
+  const overflow = all.length - (rows - 1);
   const shown =
-    more > 0 ? [...all.slice(0, rows - 2), `... and ${more + 1} more lines: wherry status, wherry get pods -A`] : all;
+    overflow > 0
+      ? [...all.slice(0, rows - 2), `... and ${overflow + 1} more lines: wherry status, wherry get pods -A`]
+      : all;
   const lines = shown.map((line) => `${[...line].slice(0, columns).join("")}\u001b[K`);
   return `\u001b[H${lines.join("\r\n")}\u001b[J`;
 }

@@ -11,40 +11,43 @@ const member = (name: string, role: string, connected: boolean): Members["member
 });
 
 test("lists unreachable members with their downtime, and marks a witness", () => {
-  const [rest, now] = [{ tolerates: 0, hasQuorum: true }, Date.parse("2026-01-01T12:00:00Z")];
+  const [quorumState, now] = [{ tolerates: 0, hasQuorum: true }, Date.parse("2026-01-01T12:00:00Z")];
   const [a, b] = [member("a", "voter", true), member("b", "voter", true)];
-  expect(unreachableMembersText({ ...rest, members: [a, b, member("w", "witness", true)] }, now)).toBe("");
-  expect(unreachableMembersText({ ...rest, members: [a, b, member("w", "witness", false)] }, now)).toBe(
+  expect(unreachableMembersText({ ...quorumState, members: [a, b, member("w", "witness", true)] }, now)).toBe("");
+  expect(unreachableMembersText({ ...quorumState, members: [a, b, member("w", "witness", false)] }, now)).toBe(
     "w (the witness)",
   );
   expect(
-    unreachableMembersText({ ...rest, members: [a, member("b", "voter", false), member("w", "witness", false)] }, now),
+    unreachableMembersText(
+      { ...quorumState, members: [a, member("b", "voter", false), member("w", "witness", false)] },
+      now,
+    ),
   ).toBe("b, w (the witness)");
   const since = { missingSince: "2026-01-01T11:50:00Z" };
-  const known = { ...member("b", "voter", false), ...since };
-  const unknown = { ...member("c", "voter", false), ...since, missingSinceStart: true };
-  expect(unreachableMembersText({ ...rest, members: [a, known, unknown] }, now)).toBe(
+  const lostAtKnownTime = { ...member("b", "voter", false), ...since };
+  const lostBeforeStart = { ...member("c", "voter", false), ...since, missingSinceStart: true };
+  expect(unreachableMembersText({ ...quorumState, members: [a, lostAtKnownTime, lostBeforeStart] }, now)).toBe(
     "b for 10m, c since this server started 10m ago",
   );
 });
 
 test("lists members whose disk is full, with the directory", () => {
-  const rest = { tolerates: 0, hasQuorum: true };
+  const quorumState = { tolerates: 0, hasQuorum: true };
   const [a, b] = [member("a", "voter", true), member("b", "voter", true)];
-  expect(fullDisksText({ ...rest, members: [a, b] })).toBe("");
-  expect(fullDisksText({ ...rest, members: [a, { ...b, fullDisk: "/data/store" }] })).toStartWith(
+  expect(fullDisksText({ ...quorumState, members: [a, b] })).toBe("");
+  expect(fullDisksText({ ...quorumState, members: [a, { ...b, fullDisk: "/data/store" }] })).toStartWith(
     "b (/data/store): free up disk space",
   );
 });
 
 test("servers with a full disk do not count as able to write", () => {
-  const rest = { tolerates: 0, hasQuorum: true };
+  const quorumState = { tolerates: 0, hasQuorum: true };
   const full = (name: string) => ({ ...member(name, "voter", true), fullDisk: "/data/store" });
   const [a, b] = [member("a", "voter", true), member("b", "voter", true)];
-  expect(faultToleranceText({ ...rest, members: [a, b, full("c")] })).toContain(
+  expect(faultToleranceText({ ...quorumState, members: [a, b, full("c")] })).toContain(
     "2 can write: the next failure blocks writes",
   );
-  expect(faultToleranceText({ ...rest, members: [a, full("b"), full("c")] })).toContain(
+  expect(faultToleranceText({ ...quorumState, members: [a, full("b"), full("c")] })).toContain(
     "1 can write: too few to accept writes",
   );
 });

@@ -38,8 +38,8 @@ function container(frames: readonly Uint8Array[], inputCount = 0) {
   return {
     received,
     url: () => new URL(url),
-    webSocket: (to: string) => {
-      url = to;
+    webSocket: (requestedUrl: string) => {
+      url = requestedUrl;
       return connection;
     },
   };

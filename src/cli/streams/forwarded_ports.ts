@@ -21,7 +21,9 @@ export function forwardedPort(text: string, pod: Observed<Pod>, service: Observe
     const target = remote ?? containerPort(pod, second);
     return { local: first === second ? target : localPort(first), remote: target };
   }
-  const port = service.spec.ports?.find((one) => (remote === undefined ? one.name === second : one.port === remote));
+  const port = service.spec.ports?.find((candidate) =>
+    remote === undefined ? candidate.name === second : candidate.port === remote,
+  );
   if (port === undefined)
     throw new Error(`Service ${service.metadata.name} does not have a service port ${remote ?? `named "${second}"`}`);
   const { targetPort = port.port } = port;
@@ -48,7 +50,7 @@ function portNumber(text: string): number | undefined {
 
 function containerPort({ metadata, spec }: Observed<Pod>, name: string): number {
   const all = [...spec.containers, ...(spec.initContainers ?? [])].flatMap(({ ports = [] }) => ports);
-  const port = all.find((one) => one.name === name);
+  const port = all.find((candidate) => candidate.name === name);
   if (port === undefined) throw new Error(`Pod '${metadata.name}' does not have a named port '${name}'`);
   return port.containerPort;
 }

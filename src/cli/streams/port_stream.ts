@@ -7,18 +7,18 @@ import type { RawConnection, WebSocketClientConnection } from "../../env/http.ts
 const [v4Protocol, v5Protocol] = ["v4.channel.k8s.io", "v5.channel.k8s.io"];
 export const portProtocols = [v5Protocol, v4Protocol];
 
-const [data, errors] = [0, 1];
+const [dataChannel, errorChannel] = [0, 1];
 
 /** Pipes a local connection to and from a pod's port until both sides close. Throws if the server reports an error. */
 export async function streamPort(local: RawConnection, pod: WebSocketClientConnection): Promise<void> {
   const sending = (async () => {
     for await (const bytes of local.input) {
       const frame = new Uint8Array(bytes.length + 1);
-      frame[0] = data;
+      frame[0] = dataChannel;
       frame.set(bytes, 1);
       await pod.send(frame);
     }
-    if (pod.protocol === v5Protocol) await pod.send(Uint8Array.of(255, data));
+    if (pod.protocol === v5Protocol) await pod.send(Uint8Array.of(255, dataChannel));
     else pod.close(1000);
   })();
   // If sending fails, close the other direction too.
@@ -27,11 +27,11 @@ export async function streamPort(local: RawConnection, pod: WebSocketClientConne
   let failure = "";
   try {
     for await (const message of pod.messages) {
-      const channel = message[0] ?? data;
+      const channel = message[0] ?? dataChannel;
       // The first message of each channel contains only the port number.
       if (!openedChannels.has(channel)) openedChannels.add(channel);
-      else if (channel === data) await local.write(message.subarray(1));
-      else if (channel === errors) failure += new TextDecoder().decode(message.subarray(1));
+      else if (channel === dataChannel) await local.write(message.subarray(1));
+      else if (channel === errorChannel) failure += new TextDecoder().decode(message.subarray(1));
     }
     if (failure !== "") throw new Error(failure);
     local.end();

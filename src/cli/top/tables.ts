@@ -16,19 +16,19 @@ export const sortByOption = new Option("--sort-by <resource>", "Sort by cpu or m
 ] as const);
 export const sinceOption = new Option("--since <duration>", "Show averages and peaks over this period, up to 24h");
 
-interface Common {
+interface CommonOptions {
   readonly headers: boolean;
   readonly sortBy?: SortBy | undefined;
   readonly since?: string | undefined;
   readonly selector?: string | undefined;
 }
 
-export interface TopNodesOptions extends Common {
+export interface TopNodesOptions extends CommonOptions {
   readonly name?: string | undefined;
   readonly showCapacity?: true | undefined;
 }
 
-export interface TopPodsOptions extends Common {
+export interface TopPodsOptions extends CommonOptions {
   readonly name?: string | undefined;
   readonly allNamespaces?: true | undefined;
   readonly fieldSelector?: string | undefined;
@@ -40,11 +40,11 @@ export async function showNodes(cli: Cli, options: TopNodesOptions): Promise<voi
   const { name, headers, sortBy, since, selector: labelSelector } = options;
   const { api } = await cli.session();
   if (since !== undefined) {
-    const chosen = new Set(
+    const selectedNames = new Set(
       (await readList(api, nodeKind, undefined, { labelSelector })).map(({ metadata }) => metadata.name),
     );
     const found = (await readUsageHistory(cli, since)).flatMap(({ name: nodeName, node }) =>
-      node !== undefined && chosen.has(nodeName) && (name ?? nodeName) === nodeName
+      node !== undefined && selectedNames.has(nodeName) && (name ?? nodeName) === nodeName
         ? [{ name: nodeName, ...node }]
         : [],
     );
@@ -126,27 +126,27 @@ async function pastPodRows(
   since: string,
   namespace: string | undefined,
 ): Promise<string[][]> {
-  let chosen: ReadonlySet<string> | undefined;
+  let selectedNames: ReadonlySet<string> | undefined;
   if (labelSelector !== undefined || fieldSelector !== undefined) {
     const { api } = await cli.session();
     const found = await readList(api, podKind, namespace, { labelSelector, fieldSelector });
-    chosen = new Set(found.map(({ metadata }) => `${metadata.namespace}/${metadata.name}`));
+    selectedNames = new Set(found.map(({ metadata }) => `${metadata.namespace}/${metadata.name}`));
   }
   const pods = (await readUsageHistory(cli, since))
     .flatMap((node) => node.pods)
     .filter((pod) => (namespace ?? pod.namespace) === pod.namespace && (name ?? pod.name) === pod.name)
-    .filter((pod) => chosen?.has(`${pod.namespace}/${pod.name}`) ?? true);
+    .filter((pod) => selectedNames?.has(`${pod.namespace}/${pod.name}`) ?? true);
   const ordered = sortHistory(pods, sortBy);
   if (namespace === undefined && sortBy === undefined)
     ordered.sort((a, b) => (a.namespace < b.namespace ? -1 : a.namespace > b.namespace ? 1 : 0));
   return ordered.flatMap((pod) => {
     const namespaceCell = namespace === undefined ? [pod.namespace] : [];
     if (containers !== true) return [[...namespaceCell, pod.name, ...historyCells(pod)]];
-    return sortHistory(pod.containers, sortBy).map((one) => [
+    return sortHistory(pod.containers, sortBy).map((container) => [
       ...namespaceCell,
       pod.name,
-      one.name,
-      ...historyCells(one),
+      container.name,
+      ...historyCells(container),
     ]);
   });
 }

@@ -49,14 +49,14 @@ export const historyHeaders = ["CPU(average)", "CPU(highest)", "MEMORY(average)"
 export function historyCells({ cpuMillis, memoryBytes, minutes }: PastUsage): string[] {
   const cpu = (millis: number) => `${Math.round(millis)}m`;
   const memory = (bytes: number) => `${Math.round(bytes / 1024 ** 2)}Mi`;
-  const seen =
+  const observedFor =
     minutes < 60 ? `${minutes}m` : `${Math.floor(minutes / 60)}h${minutes % 60 === 0 ? "" : `${minutes % 60}m`}`;
   return [
     cpu(cpuMillis.average),
     cpu(cpuMillis.highest),
     memory(memoryBytes.average),
     memory(memoryBytes.highest),
-    seen,
+    observedFor,
   ];
 }
 

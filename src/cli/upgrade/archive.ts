@@ -23,10 +23,10 @@ async function* read(cli: Cli, path: string): AsyncGenerator<Uint8Array> {
 }
 
 /** Expands each directory argument to the release archives that it contains. File arguments are returned unchanged. */
-export async function findArchives(cli: Cli, given: readonly string[]): Promise<string[]> {
+export async function findArchives(cli: Cli, paths: readonly string[]): Promise<string[]> {
   const { files, disk, workingDirectory } = cli.env;
   const found: string[] = [];
-  for (const file of given) {
+  for (const file of paths) {
     const path = absolutePath(workingDirectory, file);
     if ((await files.kindOf(path)) !== "directory") {
       found.push(file);
@@ -49,9 +49,9 @@ export async function findArchives(cli: Cli, given: readonly string[]): Promise<
 export async function verifyArchive(cli: Cli, file: string, expected: string | undefined): Promise<LocalArchive> {
   const path = absolutePath(cli.env.workingDirectory, file);
   if ((await cli.env.files.kindOf(path)) !== "file") throw new Error(`cannot read the archive ${file}: no such file`);
-  const wanted = (expected ?? (await listedChecksum(cli, path))).toLowerCase();
-  if (!Sha256.safeParse(wanted).success)
-    throw new UsageError(`--sha256 must be 64 hexadecimal digits, not "${wanted}"`);
+  const expectedChecksum = (expected ?? (await listedChecksum(cli, path))).toLowerCase();
+  if (!Sha256.safeParse(expectedChecksum).success)
+    throw new UsageError(`--sha256 must be 64 hexadecimal digits, not "${expectedChecksum}"`);
   const hash = createHash("sha256");
   let size = 0;
   for await (const chunk of read(cli, path)) {
@@ -59,8 +59,10 @@ export async function verifyArchive(cli: Cli, file: string, expected: string | u
     size += chunk.length;
   }
   const sha256 = hash.digest("hex");
-  if (sha256 !== wanted || size === 0)
-    throw new Error(`${file} is damaged: its SHA-256 checksum is ${sha256}, not ${wanted}. Download it again`);
+  if (sha256 !== expectedChecksum || size === 0)
+    throw new Error(
+      `${file} is damaged: its SHA-256 checksum is ${sha256}, not ${expectedChecksum}. Download it again`,
+    );
   return { path, sha256, size };
 }
 
@@ -78,14 +80,14 @@ async function listedChecksum({ env }: Cli, path: string): Promise<string> {
 /** Uploads the archives in order, and resolves to the node that stores them. */
 export async function uploadArchives(cli: Cli, archives: readonly LocalArchive[]): Promise<string> {
   let node: string | undefined;
-  for (const [at, archive] of archives.entries()) node = await upload(cli, archive, node, archives.slice(0, at));
+  for (const [index, archive] of archives.entries()) node = await upload(cli, archive, node, archives.slice(0, index));
   return node ?? "";
 }
 
 async function upload(cli: Cli, archive: LocalArchive, holder: string | undefined, earlier: readonly LocalArchive[]) {
   const { api } = await cli.session();
   const { path, sha256, size } = archive;
-  const keep = earlier.map((one) => one.sha256);
+  const keep = earlier.map((uploaded) => uploaded.sha256);
   let node = holder;
   let offset = 0;
   const send = async (bytes: Uint8Array) => {
@@ -93,10 +95,10 @@ async function upload(cli: Cli, archive: LocalArchive, holder: string | undefine
     ({ node } = z.object({ node: z.string() }).parse(await api.json({ method: "PUT", path: archivePath, body })));
     offset += bytes.length;
   };
-  let rest: Uint8Array = new Uint8Array();
+  let pending: Uint8Array = new Uint8Array();
   for await (const chunk of read(cli, path))
-    for (rest = concatBytes([rest, chunk]); rest.length >= chunkBytes; rest = rest.subarray(chunkBytes))
-      await send(rest.subarray(0, chunkBytes));
-  if (rest.length > 0) await send(rest);
+    for (pending = concatBytes([pending, chunk]); pending.length >= chunkBytes; pending = pending.subarray(chunkBytes))
+      await send(pending.subarray(0, chunkBytes));
+  if (pending.length > 0) await send(pending);
   return node;
 }

@@ -123,11 +123,12 @@ async function prepareGroup(
   if (hold !== undefined) return describeHold(hold);
   if (record.state === "Switching") return undefined;
   const servers = available.toSorted((a, b) => Number(b === record.standby) - Number(a === record.standby));
-  const unfit = await whyNotPlaceable(cluster, group, servers);
+  const placementProblems = await whyNotPlaceable(cluster, group, servers);
   const names = group.members.map((member) => member.name);
   const obstacles = await Promise.all(
     servers.map(
-      async (server) => whyPinned(group, server) ?? unfit.get(server) ?? checkStandby(cluster, server, names),
+      async (server) =>
+        whyPinned(group, server) ?? placementProblems.get(server) ?? checkStandby(cluster, server, names),
     ),
   );
   const target = servers.find((_, index) => obstacles[index] === undefined);

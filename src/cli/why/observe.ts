@@ -44,20 +44,21 @@ export async function observe(cli: Cli, { kind, object }: DiagnosisTarget): Prom
   const isNode = kind === nodeKind;
   const name = object.metadata?.name ?? "";
   const namespace = isNode ? undefined : session.namespace;
-  const [past, nodes, storageClasses, volumes, claims, services, events, allPods, parts] = await Promise.all([
-    pastEvents(api, namespace, cli.env.clock.now()),
-    emptyIfForbidden(readList(api, nodeKind, undefined)),
-    emptyIfForbidden(readList(api, storageClassKind, undefined)),
-    emptyIfForbidden(readList(api, persistentVolumeKind, undefined)),
-    isNode ? [] : emptyIfForbidden(readList(api, persistentVolumeClaimKind, namespace)),
-    isNode ? [] : emptyIfForbidden(readList(api, serviceKind, namespace)),
-    emptyIfForbidden(
-      readList(api, eventKind, namespace, isNode ? { fieldSelector: `involvedObject.name=${name}` } : {}),
-    ),
-    readList(api, podKind, namespace, isNode ? { fieldSelector: `spec.nodeName=${name}` } : {}),
-    isNode ? [] : Promise.all([replicaSetKind, jobKind, cronJobKind].map((one) => anyList(session, one))),
-  ]);
-  const owners = ownersOf(parts.flat());
+  const [eventHistory, nodes, storageClasses, volumes, claims, services, events, allPods, ownerLists] =
+    await Promise.all([
+      pastEvents(api, namespace, cli.env.clock.now()),
+      emptyIfForbidden(readList(api, nodeKind, undefined)),
+      emptyIfForbidden(readList(api, storageClassKind, undefined)),
+      emptyIfForbidden(readList(api, persistentVolumeKind, undefined)),
+      isNode ? [] : emptyIfForbidden(readList(api, persistentVolumeClaimKind, namespace)),
+      isNode ? [] : emptyIfForbidden(readList(api, serviceKind, namespace)),
+      emptyIfForbidden(
+        readList(api, eventKind, namespace, isNode ? { fieldSelector: `involvedObject.name=${name}` } : {}),
+      ),
+      readList(api, podKind, namespace, isNode ? { fieldSelector: `spec.nodeName=${name}` } : {}),
+      isNode ? [] : Promise.all([replicaSetKind, jobKind, cronJobKind].map((item) => anyList(session, item))),
+    ]);
+  const owners = ownersOf(ownerLists.flat());
   const workload = await findWorkload(cli, { kind, object }, allPods, owners);
   const pods =
     kind === podKind
@@ -77,7 +78,7 @@ export async function observe(cli: Cli, { kind, object }: DiagnosisTarget): Prom
     relatedServices.length === 0
       ? []
       : ingressesTo(relatedServices, await emptyIfForbidden(readList(api, ingressKind, namespace)));
-  const [, allJobs = []] = parts;
+  const [, allJobs = []] = ownerLists;
   // Safe cast: these objects were listed as Jobs.
   const jobs = (allJobs as readonly unknown[] as readonly Observed<Job>[]).filter(({ metadata }) =>
     [metadata, ...owners.ancestors(metadata)].some(({ uid }) => uid === object.metadata?.uid),
@@ -97,7 +98,7 @@ export async function observe(cli: Cli, { kind, object }: DiagnosisTarget): Prom
     workload,
     pods,
     events,
-    past,
+    past: eventHistory,
     nodes,
     services: relatedServices,
     ingresses,
@@ -107,7 +108,7 @@ export async function observe(cli: Cli, { kind, object }: DiagnosisTarget): Prom
       relatedServices.some(({ metadata }) => route.services.includes(metadata.name)),
     ),
     claims: claims.filter(({ metadata }) =>
-      pods.some(({ spec }) => spec.volumes?.some((one) => one.persistentVolumeClaim?.claimName === metadata.name)),
+      pods.some(({ spec }) => spec.volumes?.some((item) => item.persistentVolumeClaim?.claimName === metadata.name)),
     ),
     volumes,
     storageClasses,
@@ -172,12 +173,12 @@ async function findWorkload(
   const pod =
     kind === podKind
       ? pods.find(({ metadata }) => metadata.name === object.metadata?.name)
-      : pods.find((one) => selectsPod(selectorOf(object) ?? {}, one));
-  const topOwner = (one: Observed<Pod>) => owners.ancestors(one.metadata).at(-1);
+      : pods.find((item) => selectsPod(selectorOf(object) ?? {}, item));
+  const topOwner = (item: Observed<Pod>) => owners.ancestors(item.metadata).at(-1);
   // A Service that selects no pods was most likely meant for the workload of the same name.
-  const namesake = () => pods.map(topOwner).find((owner) => owner?.name === object.metadata?.name);
-  const top = pod !== undefined ? topOwner(pod) : kind === serviceKind ? namesake() : undefined;
-  const topKind = top && cli.kinds.kinds.find((one) => one.kind === top.kind && one.apiVersion === top.apiVersion);
+  const ownerWithSameName = () => pods.map(topOwner).find((owner) => owner?.name === object.metadata?.name);
+  const top = pod !== undefined ? topOwner(pod) : kind === serviceKind ? ownerWithSameName() : undefined;
+  const topKind = top && cli.kinds.kinds.find((item) => item.kind === top.kind && item.apiVersion === top.apiVersion);
   if (top === undefined || topKind === undefined) return undefined;
   const { api, namespace } = await cli.session();
   const owner = await findObject(api, resourcePath(topKind, namespace, top.name)).catch(() => undefined);
@@ -203,7 +204,7 @@ async function configTimesOf({ api, namespace }: Session, pods: readonly Observe
     const createdMs = timeMs(metadata?.creationTimestamp);
     if (metadata === undefined || createdMs === undefined) return [];
     const writes = Array.isArray(metadata.managedFields) ? metadata.managedFields : [];
-    const times = writes.flatMap((one: { readonly time?: string }) => timeMs(one.time) ?? []);
+    const times = writes.flatMap((item: { readonly time?: string }) => timeMs(item.time) ?? []);
     return [{ kind, name, createdMs, changedMs: times.length === 0 ? undefined : Math.max(...times) }];
   };
   return (await Promise.all([...names].map(read))).flat();

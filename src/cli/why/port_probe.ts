@@ -10,7 +10,7 @@ import { portProtocols } from "../streams/port_stream.ts";
  */
 const timeoutMs = 3000;
 const [v5Protocol] = portProtocols;
-const errors = 1;
+const errorChannel = 1;
 
 /** True if nothing listens on a port of a pod. Connects and disconnects without sending data. */
 export async function isPortClosed(
@@ -25,7 +25,7 @@ export async function isPortClosed(
     if (connection.protocol === v5Protocol) await connection.send(Uint8Array.of(255, 0)).catch(() => undefined);
     let errorText = "";
     for await (const message of connection.messages)
-      if (message[0] === errors) errorText += new TextDecoder().decode(message.subarray(1));
+      if (message[0] === errorChannel) errorText += new TextDecoder().decode(message.subarray(1));
     return errorText.includes("connection refused");
   } finally {
     timer.cancel();

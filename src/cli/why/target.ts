@@ -55,7 +55,7 @@ export async function findTarget(cli: Cli, args: readonly string[]): Promise<Dia
   }
   // A user who may not read nodes may still diagnose an application.
   const found = await Promise.all(supportedKinds.map((kind) => read(kind, argument).catch(ignoreForbidden)));
-  const first = found.find((one) => one !== undefined);
+  const first = found.find((match) => match !== undefined);
   if (first !== undefined) return first;
   // Pod names are long, so accept a prefix.
   const { items } = await readAnyList(api, podKind, namespace, {});

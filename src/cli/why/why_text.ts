@@ -15,10 +15,10 @@ export function whyText(diagnosis: Diagnosis, nowMs: number, width: number): str
   const [first, ...others] = diagnosis.causes;
   if (first === undefined) text.push("", "No problems found.");
   else {
-    text.push("", ...wrapText(`Why: ${sentence(first.summary)}`, width, "     "));
+    text.push("", ...wrapText(`Why: ${capitalize(first.summary)}`, width, "     "));
     if (first.evidence !== undefined && first.evidence !== "")
       text.push(...wrapText(printable(first.evidence.replaceAll("\n", " ")), width, "     ", "     "));
-    for (const { summary } of others) text.push(...wrapText(`Also: ${sentence(summary)}`, width, "     "));
+    for (const { summary } of others) text.push(...wrapText(`Also: ${capitalize(summary)}`, width, "     "));
   }
   if (diagnosis.timeline.length > 0) {
     const shown = diagnosis.timeline.slice(-stepsShown);
@@ -45,8 +45,8 @@ export function whyText(diagnosis: Diagnosis, nowMs: number, width: number): str
     );
   // Do not wrap the command, so that it can be copied.
   for (const { remedy } of diagnosis.causes.slice(0, 1))
-    text.push("", ...wrapText(`${sentence(remedy.text)}:`, width), `  ${remedy.command}`);
+    text.push("", ...wrapText(`${capitalize(remedy.text)}:`, width), `  ${remedy.command}`);
   return text.join("\n");
 }
 
-const sentence = (text: string) => text.slice(0, 1).toUpperCase() + text.slice(1);
+const capitalize = (text: string) => text.slice(0, 1).toUpperCase() + text.slice(1);

@@ -25,8 +25,8 @@ interface Owned {
 }
 
 /** Indexes objects by UID, to follow ownership chains such as pod -> ReplicaSet -> Deployment or Job -> CronJob. */
-export function ownersOf(parts: readonly AnyObject[]) {
-  const byUid = new Map(parts.map((part) => [part.metadata?.uid ?? "", part]));
+export function ownersOf(objects: readonly AnyObject[]) {
+  const byUid = new Map(objects.map((ownerObject) => [ownerObject.metadata?.uid ?? "", ownerObject]));
   const ancestors = (metadata: Owned): Owner[] => {
     const owner = metadata.ownerReferences?.find(({ controller }) => controller === true);
     if (owner === undefined) return [];
@@ -36,7 +36,7 @@ export function ownersOf(parts: readonly AnyObject[]) {
   };
   /** The names of the objects that an object owns, directly or indirectly. */
   const descendantNames = (uid: string): string[] =>
-    parts
+    objects
       .filter(({ metadata }) => ancestors((metadata ?? {}) as Owned).some((owner) => owner.uid === uid))
       .flatMap(({ metadata }) => metadata?.name ?? []);
   return { ancestors, descendantNames };
@@ -57,12 +57,12 @@ export async function workloadView(
   const session = await cli.session();
   const uid = object.metadata?.uid ?? "";
   const type = kind.kind;
-  const revised =
+  const rolloutWorkload =
     type === "Deployment" || type === "StatefulSet" || type === "DaemonSet"
       ? // Safe cast: the server has validated objects of these kinds.
         ({ type, object: object as unknown as Observed<Deployment & StatefulSet & DaemonSet> } as Workload)
       : undefined;
-  const history = revised === undefined ? [] : await rolloutHistory(session, revised).catch(() => []);
+  const history = rolloutWorkload === undefined ? [] : await rolloutHistory(session, rolloutWorkload).catch(() => []);
   const revisions: Revision[] = [];
   for (const { number, createdAt, isReused, template: old } of history) {
     if (old.spec === undefined) continue;
@@ -74,9 +74,9 @@ export async function workloadView(
   }
   const nodes = isRecord(object.status) ? object.status.desiredNumberScheduled : undefined;
   const replicas = type === "CronJob" ? 0 : (spec.replicas ?? nodes);
-  const own = pods.filter(({ metadata }) => owners.ancestors(metadata).some((owner) => owner.uid === uid));
+  const ownedPods = pods.filter(({ metadata }) => owners.ancestors(metadata).some((owner) => owner.uid === uid));
   return {
-    rollout: rolloutOf(type, object, own, cli.env.clock.now()),
+    rollout: rolloutOf(type, object, ownedPods, cli.env.clock.now()),
     kind: type,
     typeName: kind.singular,
     name: object.metadata?.name ?? "",

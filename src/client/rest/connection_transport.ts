@@ -22,12 +22,12 @@ export function connectionTransport(api: RestClient): Transport {
     async *watch(call, signal) {
       const query = Object.entries({ ...call.query, watch: "true" });
       const decoder = new TextDecoder();
-      let rest = "";
+      let partialLine = "";
       try {
         for await (const chunk of await api.stream({ method: "GET", path: pathOf(call), query }, signal)) {
-          const lines = (rest + decoder.decode(chunk, { stream: true })).split("\n");
-          rest = lines.pop() ?? "";
-          for (const line of lines.filter((each) => each !== "")) {
+          const lines = (partialLine + decoder.decode(chunk, { stream: true })).split("\n");
+          partialLine = lines.pop() ?? "";
+          for (const line of lines.filter((text) => text !== "")) {
             // Safe cast: the server sends only watch events here.
             const event = parseJson(line) as TransportEvent | { readonly type: "ERROR"; readonly object: unknown };
             if (event.type === "ERROR") throw readStatus(500, JSON.stringify(event.object));

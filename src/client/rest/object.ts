@@ -73,15 +73,15 @@ async function readItems(
   request: ApiRequest,
 ): Promise<{ readonly items: readonly AnyObject[]; readonly resourceVersion: string }> {
   const items: AnyObject[] = [];
-  let more: string | undefined;
+  let continueToken: string | undefined;
   let resourceVersion = "";
   do {
-    const page = query({ limit: 500, continue: more });
+    const page = query({ limit: 500, continue: continueToken });
     const list = anyObject(await api.json({ ...request, query: [...(request.query ?? []), ...page] }));
     items.push(...listItems(list));
     resourceVersion = list.metadata?.resourceVersion ?? "";
-    more = typeof list.metadata?.continue === "string" ? list.metadata.continue : "";
-  } while (more !== "");
+    continueToken = typeof list.metadata?.continue === "string" ? list.metadata.continue : "";
+  } while (continueToken !== "");
   return { items, resourceVersion };
 }
 

@@ -6,24 +6,29 @@ import { signerProblem } from "./certificate_signing.ts";
 const user: RequestedNames = { commonName: "jane", organizations: [], dnsNames: [], ipAddresses: [], otherNames: [] };
 const node: RequestedNames = { ...user, commonName: "system:node:boat", organizations: ["system:nodes"] };
 const { client, kubeletClient, kubeletServing } = builtInSigners;
-const clientUse = ["digital signature", "client auth"];
+const clientUsages = ["digital signature", "client auth"];
 
 test("each signer accepts a request with the right subject and usages", () => {
-  expect(signerProblem(client, user, clientUse)).toBeUndefined();
-  expect(signerProblem(kubeletClient, node, clientUse)).toBeUndefined();
+  expect(signerProblem(client, user, clientUsages)).toBeUndefined();
+  expect(signerProblem(kubeletClient, node, clientUsages)).toBeUndefined();
   const serving = { ...node, ipAddresses: ["192.0.2.7"] };
   expect(signerProblem(kubeletServing, serving, ["digital signature", "server auth"])).toBeUndefined();
 });
 
 test("signers reject a request with a forbidden subject, usage or SAN", () => {
   const problems: [signer: string, names: RequestedNames, usages: string[], why: string][] = [
-    [client, { ...user, organizations: ["system:masters"] }, clientUse, "system:masters group is not allowed"],
+    [client, { ...user, organizations: ["system:masters"] }, clientUsages, "system:masters group is not allowed"],
     [client, user, ["server auth"], "invalid usages"],
-    [client, user, [...clientUse, "cert sign"], "invalid usages"],
-    [kubeletClient, user, clientUse, "organization is not system:nodes"],
-    [kubeletClient, { ...node, organizations: ["system:nodes", "system:masters"] }, clientUse, "organization is not"],
-    [kubeletClient, { ...node, commonName: "boat" }, clientUse, "does not begin with system:node:"],
-    [kubeletClient, { ...node, dnsNames: ["boat"] }, clientUse, "DNS and IP subjectAltNames are not allowed"],
+    [client, user, [...clientUsages, "cert sign"], "invalid usages"],
+    [kubeletClient, user, clientUsages, "organization is not system:nodes"],
+    [
+      kubeletClient,
+      { ...node, organizations: ["system:nodes", "system:masters"] },
+      clientUsages,
+      "organization is not",
+    ],
+    [kubeletClient, { ...node, commonName: "boat" }, clientUsages, "does not begin with system:node:"],
+    [kubeletClient, { ...node, dnsNames: ["boat"] }, clientUsages, "DNS and IP subjectAltNames are not allowed"],
     [kubeletServing, node, ["server auth"], "DNS or IP subjectAltName is required"],
     [kubeletServing, { ...node, dnsNames: ["boat"], otherNames: ["a@b.c"] }, ["server auth"], "email and URI"],
   ];

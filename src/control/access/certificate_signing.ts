@@ -44,13 +44,19 @@ export function runCertificateSigning(context: CertificateSigningContext, signal
   const reconcile: ControllerOptions["reconcile"] = async (name) => {
     const request = requests.get(undefined, name);
     if (request === undefined || request.metadata.deletionTimestamp) return;
-    const leftMs = deleteAtMs(request) - clock.now();
-    if (leftMs <= 0) return client.delete(certificateSigningRequestKind, { name });
+    const remainingMs = deleteAtMs(request) - clock.now();
+    if (remainingMs <= 0) return client.delete(certificateSigningRequestKind, { name });
     const { spec, status } = request;
-    const is = (type: string) => status.conditions?.some((condition) => condition.type === type) === true;
+    const hasCondition = (type: string) => status.conditions?.some((condition) => condition.type === type) === true;
     const signer = Object.values<string>(builtInSigners).includes(spec.signerName) ? spec.signerName : undefined;
-    if (authority === undefined || signer === undefined || is("Denied") || is("Failed") || status.certificate)
-      return { requeueAfterMs: leftMs };
+    if (
+      authority === undefined ||
+      signer === undefined ||
+      hasCondition("Denied") ||
+      hasCondition("Failed") ||
+      status.certificate
+    )
+      return { requeueAfterMs: remainingMs };
 
     const pem = atob(spec.request);
     const names = await authority.readRequest(pem).catch(() => undefined);
@@ -59,20 +65,21 @@ export function runCertificateSigning(context: CertificateSigningContext, signal
         ? "the certificate request cannot be parsed"
         : signerProblem(signer, names, spec.usages ?? []);
     const changed = editable(request);
-    if (is("Approved")) {
-      if (problem === undefined) changed.status.certificate = btoa(await authority.certify(pem, certificationOf(spec)));
+    if (hasCondition("Approved")) {
+      if (problem === undefined)
+        changed.status.certificate = btoa(await authority.certify(pem, signingOptionsOf(spec)));
       else changed.status.conditions?.push(conditionOf("Failed", "SignerValidationFailure", problem));
       await client.updateStatus(certificateSigningRequestKind, changed);
     } else if (problem === undefined && signer === builtInSigners.kubeletClient) {
-      const message = await approvalOf(context, request, names?.commonName ?? "");
-      if (message === undefined) return { requeueAfterMs: leftMs };
+      const message = await autoApprovalMessage(context, request, names?.commonName ?? "");
+      if (message === undefined) return { requeueAfterMs: remainingMs };
       changed.status.conditions = [
         ...(changed.status.conditions ?? []),
         conditionOf("Approved", "AutoApproved", message),
       ];
       await client.updateSubresource(certificateSigningRequestKind, "approval", changed);
     }
-    return { requeueAfterMs: leftMs };
+    return { requeueAfterMs: remainingMs };
   };
   return runController(
     { ...context, name: "certificate-controller", queue, synced: [requests.synced], reconcile },
@@ -90,7 +97,7 @@ function deleteAtMs({ metadata, status }: Request): number {
   return Date.parse(metadata.creationTimestamp) + 24 * hourMs;
 }
 
-function certificationOf({ usages = [], expirationSeconds = maxValiditySeconds }: Request["spec"]): SigningOptions {
+function signingOptionsOf({ usages = [], expirationSeconds = maxValiditySeconds }: Request["spec"]): SigningOptions {
   return {
     usages: usages.includes("server auth") ? ["server"] : ["client"],
     keyEncipherment: usages.includes("key encipherment"),
@@ -103,10 +110,10 @@ function certificationOf({ usages = [], expirationSeconds = maxValiditySeconds }
  * valid. The rules and messages match Kubernetes.
  */
 export function signerProblem(signer: string, names: RequestedNames, usages: readonly string[]): string | undefined {
-  const wanted = signer === builtInSigners.kubeletServing ? "server auth" : "client auth";
-  const allowed = ["digital signature", "key encipherment", wanted];
-  if (!usages.includes(wanted) || usages.some((usage) => !allowed.includes(usage)))
-    return `invalid usages for ${signer}: ${wanted} is required, and only these are allowed: ${allowed.join(", ")}`;
+  const requiredUsage = signer === builtInSigners.kubeletServing ? "server auth" : "client auth";
+  const allowed = ["digital signature", "key encipherment", requiredUsage];
+  if (!usages.includes(requiredUsage) || usages.some((usage) => !allowed.includes(usage)))
+    return `invalid usages for ${signer}: ${requiredUsage} is required, and only these are allowed: ${allowed.join(", ")}`;
   if (signer === builtInSigners.client)
     return names.organizations.includes("system:masters")
       ? `use of ${signer} signer with system:masters group is not allowed`
@@ -125,13 +132,13 @@ export function signerProblem(signer: string, names: RequestedNames, usages: rea
  * Checks whether RBAC allows the requester to get a node client certificate. Returns the message for the Approved
  * condition if so, and undefined otherwise.
  */
-async function approvalOf(
+async function autoApprovalMessage(
   { client }: ControlContext,
   { spec }: Request,
   commonName: string,
 ): Promise<string | undefined> {
-  const own = spec.username === commonName;
-  const permissions = [...(own ? [["selfnodeclient", "self kubelet"]] : []), ["nodeclient", "kubelet"]] as const;
+  const isForSelf = spec.username === commonName;
+  const permissions = [...(isForSelf ? [["selfnodeclient", "self kubelet"]] : []), ["nodeclient", "kubelet"]] as const;
   for (const [subresource, description] of permissions) {
     const { username: user, groups, uid, extra } = spec;
     const attributes = {

@@ -5,8 +5,8 @@ import { testCluster } from "../cluster.test_support.ts";
 import { runClusterRoleAggregation } from "./cluster_role_aggregation.ts";
 
 const rule = (resource: string) => ({ verbs: ["get"], apiGroups: [""], resources: [resource] });
-const into = (role: string) => ({ [`aggregate-to-${role}`]: "true" });
-const gathers = (role: string) => ({ clusterRoleSelectors: [{ matchLabels: into(role) }] });
+const aggregateToLabels = (role: string) => ({ [`aggregate-to-${role}`]: "true" });
+const aggregationRuleFor = (role: string) => ({ clusterRoleSelectors: [{ matchLabels: aggregateToLabels(role) }] });
 
 test("an aggregated role tracks the rules of directly and indirectly selected roles", () =>
   simulate(1, async (sim) => {
@@ -16,10 +16,16 @@ test("an aggregated role tracks the rules of directly and indirectly selected ro
     const resourcesOf = async (name: string) =>
       (await client.get(clusterRoleKind, { name })).rules?.flatMap(({ resources = [] }) => resources);
 
-    await create("admin", { aggregationRule: gathers("admin") });
-    await create("edit", { aggregationRule: gathers("edit"), metadata: { name: "edit", labels: into("admin") } });
-    await create("b", { rules: [rule("pods"), rule("boats")], metadata: { name: "b", labels: into("edit") } });
-    await create("a", { rules: [rule("pods")], metadata: { name: "a", labels: into("edit") } });
+    await create("admin", { aggregationRule: aggregationRuleFor("admin") });
+    await create("edit", {
+      aggregationRule: aggregationRuleFor("edit"),
+      metadata: { name: "edit", labels: aggregateToLabels("admin") },
+    });
+    await create("b", {
+      rules: [rule("pods"), rule("boats")],
+      metadata: { name: "b", labels: aggregateToLabels("edit") },
+    });
+    await create("a", { rules: [rule("pods")], metadata: { name: "a", labels: aggregateToLabels("edit") } });
     await clock.advance(1000);
     expect(await resourcesOf("edit")).toEqual(["pods", "boats"]);
     expect(await resourcesOf("admin")).toEqual(["pods", "boats"]);

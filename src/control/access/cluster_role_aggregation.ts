@@ -14,10 +14,10 @@ export function runClusterRoleAggregation(context: ControlContext, signal: Abort
   const roles = informers.of(clusterRoleKind);
   const queue = new WorkQueue(clock);
   // Any role may be aggregated into any other, so every change enqueues all aggregated roles.
-  const all = () => {
+  const enqueueAggregatedRoles = () => {
     for (const { metadata, aggregationRule } of roles.list()) if (aggregationRule) queue.add(metadata.name);
   };
-  roles.on({ add: all, update: all, delete: all });
+  roles.on({ add: enqueueAggregatedRoles, update: enqueueAggregatedRoles, delete: enqueueAggregatedRoles });
 
   const reconcile = async (name: string) => {
     const role = roles.get(undefined, name);
@@ -42,6 +42,6 @@ export function aggregatedRules(
   for (const selector of aggregationRule?.clusterRoleSelectors ?? [])
     for (const role of sorted)
       if (role.metadata.name !== metadata.name && matchesSelector(selector, role.metadata.labels))
-        for (const rule of role.rules ?? []) if (!rules.some((own) => same(own, rule))) rules.push(rule);
+        for (const rule of role.rules ?? []) if (!rules.some((existing) => same(existing, rule))) rules.push(rule);
   return rules;
 }

@@ -34,7 +34,7 @@ export function runServiceAccountController(
     const namespace = namespaces.get(undefined, name);
     if (namespace === undefined || namespace.metadata.deletionTimestamp !== undefined) return;
     if (accounts.get(name, "default") === undefined)
-      await ensure(() => client.create(serviceAccountKind, { metadata: { namespace: name, name: "default" } }));
+      await ensureCreated(() => client.create(serviceAccountKind, { metadata: { namespace: name, name: "default" } }));
     if (clusterCaPem === undefined) return;
     const existing = configMaps.get(name, rootCaName);
     const data = { "ca.crt": clusterCaPem };
@@ -46,7 +46,7 @@ export function runServiceAccountController(
           "Contains a CA bundle that can be used to verify the kube-apiserver when using internal endpoints such as the internal service IP or kubernetes.default.svc. No other usage is guaranteed across distributions of Kubernetes clusters.",
       },
     };
-    if (existing === undefined) await ensure(() => client.create(configMapKind, { metadata, data }));
+    if (existing === undefined) await ensureCreated(() => client.create(configMapKind, { metadata, data }));
     else if (existing.data?.["ca.crt"] !== clusterCaPem)
       await client.patch(configMapKind, existing.metadata, "application/merge-patch+json", { data });
   };
@@ -56,7 +56,7 @@ export function runServiceAccountController(
 }
 
 /** Creates an object. It is not an error if the object exists or the namespace is terminating. */
-async function ensure(create: () => Promise<unknown>): Promise<void> {
+async function ensureCreated(create: () => Promise<unknown>): Promise<void> {
   try {
     await create();
   } catch (error) {

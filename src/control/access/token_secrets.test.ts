@@ -5,7 +5,7 @@ import { simulate } from "../../sim/simulation.ts";
 import { testCluster } from "../cluster.test_support.ts";
 import { runTokenSecrets } from "./token_secrets.ts";
 
-const text = (value = "") => Buffer.from(value, "base64").toString();
+const decodeBase64 = (value = "") => Buffer.from(value, "base64").toString();
 
 test("a token Secret is populated once, and is deleted with its ServiceAccount", () =>
   simulate(1, async (sim) => {
@@ -22,22 +22,22 @@ test("a token Secret is populated once, and is deleted with its ServiceAccount",
         signal,
       ),
     );
-    const till = { namespace: "shop", name: "till" };
-    const account = await client.create(serviceAccountKind, { metadata: till });
+    const accountRef = { namespace: "shop", name: "till" };
+    const account = await client.create(serviceAccountKind, { metadata: accountRef });
     const metadata = { namespace: "shop", annotations: { "kubernetes.io/service-account.name": "till" } };
     const type = "kubernetes.io/service-account-token";
     await client.create(secretKind, { metadata: { ...metadata, name: "old" }, type });
     await client.create(secretKind, { metadata: { ...metadata, name: "other" }, type: "Opaque" });
     await clock.advance(1000);
     const { data = {}, metadata: filled } = await client.get(secretKind, { namespace: "shop", name: "old" });
-    expect([text(data.token), text(data["ca.crt"]), text(data.namespace)]).toEqual([
+    expect([decodeBase64(data.token), decodeBase64(data["ca.crt"]), decodeBase64(data.namespace)]).toEqual([
       `1 shop/till ${account.metadata.uid} old`,
       "the authority",
       "shop",
     ]);
     expect(filled.annotations).toMatchObject({ "kubernetes.io/service-account.uid": account.metadata.uid });
 
-    await client.delete(serviceAccountKind, till);
+    await client.delete(serviceAccountKind, accountRef);
     await clock.advance(1000);
     const { items } = await client.list(secretKind, { namespace: "shop" });
     expect(items.map((secret) => secret.metadata.name)).toEqual(["other"]);
@@ -49,14 +49,14 @@ test("a bootstrap token is deleted when it expires", () =>
     const { client, clock, run } = testCluster(sim);
     run(runTokenSecrets);
     const type = "bootstrap.kubernetes.io/token";
-    const make = (name: string, expiration: string) =>
+    const createToken = (name: string, expiration: string) =>
       client.create(secretKind, {
         metadata: { namespace: "kube-system", name },
         type,
         data: { expiration: btoa(expiration) },
       });
-    await make("hour", new Date(clock.now() + 3_600_000).toISOString());
-    await make("ever", "");
+    await createToken("hour", new Date(clock.now() + 3_600_000).toISOString());
+    await createToken("ever", "");
     const names = async () => (await client.list(secretKind)).items.map(({ metadata }) => metadata.name);
     await clock.advance(3_500_000);
     expect(await names()).toEqual(["ever", "hour"]);

@@ -11,8 +11,8 @@ import { same } from "../same.ts";
 const tokenType = "kubernetes.io/service-account-token";
 /** Caps the requeue delay, because a timer of more than 24 days overflows and fires immediately. */
 const maxWaitMs = 86_400_000;
-const accountName = "kubernetes.io/service-account.name";
-const accountUid = "kubernetes.io/service-account.uid";
+const accountNameAnnotation = "kubernetes.io/service-account.name";
+const accountUidAnnotation = "kubernetes.io/service-account.uid";
 
 /** Issues the token of `account` that is stored in the Secret `secret` in the same namespace. */
 export type IssueSecretToken = (
@@ -55,9 +55,9 @@ export function runTokenSecrets(context: TokenSecretsContext, signal: AbortSigna
       return client.delete(secretKind, { namespace, name }, { preconditions: { uid } });
     }
     if (issueSecretToken === undefined) return;
-    const account = await accountOf(context, namespace, annotations[accountName] ?? "");
-    const known = annotations[accountUid];
-    if (account === undefined || (known !== undefined && known !== account.uid)) {
+    const account = await accountOf(context, namespace, annotations[accountNameAnnotation] ?? "");
+    const annotatedUid = annotations[accountUidAnnotation];
+    if (account === undefined || (annotatedUid !== undefined && annotatedUid !== account.uid)) {
       await client.delete(secretKind, { namespace, name }, { preconditions: { uid } });
       return;
     }
@@ -67,10 +67,10 @@ export function runTokenSecrets(context: TokenSecretsContext, signal: AbortSigna
       namespace: base64(namespace),
       token: secret.data?.token || base64(await issueSecretToken(namespace, account, name)),
     };
-    if (known === account.uid && same(data, secret.data)) return;
+    if (annotatedUid === account.uid && same(data, secret.data)) return;
     const filled = editable(secret);
     filled.data = data;
-    filled.metadata.annotations = { ...annotations, [accountUid]: account.uid };
+    filled.metadata.annotations = { ...annotations, [accountUidAnnotation]: account.uid };
     await client.update(secretKind, filled);
   };
   const synced = [secrets.synced, accounts.synced];

@@ -68,18 +68,21 @@ export function decidedByBounds(
 }
 
 export function toleranceOf({ behavior }: DeepReadonly<HorizontalPodAutoscalerSpec>): Tolerance {
-  const part = (quantity: string | undefined) =>
+  const parseTolerance = (quantity: string | undefined) =>
     quantity === undefined ? 0.1 : milliValue(parseQuantity(quantity)) / 1000;
-  return { up: part(behavior?.scaleUp?.tolerance), down: part(behavior?.scaleDown?.tolerance) };
+  return { up: parseTolerance(behavior?.scaleUp?.tolerance), down: parseTolerance(behavior?.scaleDown?.tolerance) };
 }
 
 export function planAutoscaler(view: AutoscalerView): AutoscalerPlan {
   const { autoscaler, current, proposals, problem, history, nowMs } = view;
   const { spec } = autoscaler;
   const conditions = editable(autoscaler.status.conditions ?? []);
-  const note = (type: string, status: "True" | "False", { reason, message }: { reason: string; message: string }) =>
-    setCondition(conditions, { type, status, reason, message }, nowMs);
-  note("AbleToScale", "True", {
+  const recordCondition = (
+    type: string,
+    status: "True" | "False",
+    { reason, message }: { reason: string; message: string },
+  ) => setCondition(conditions, { type, status, reason, message }, nowMs);
+  recordCondition("AbleToScale", "True", {
     reason: "SucceededGetScale",
     message: "the HPA controller was able to get the target's current scale",
   });
@@ -89,10 +92,11 @@ export function planAutoscaler(view: AutoscalerView): AutoscalerPlan {
   const bounds = decidedByBounds(autoscaler, current);
   if (bounds !== undefined) {
     const message = "scaling is disabled since the replica count of the target is zero";
-    if (current === 0 && bounds.replicas === 0) note("ScalingActive", "False", { reason: "ScalingDisabled", message });
+    if (current === 0 && bounds.replicas === 0)
+      recordCondition("ScalingActive", "False", { reason: "ScalingDisabled", message });
     return { ...plan, ...bounds };
   }
-  const giveUp = (message: string): AutoscalerPlan => {
+  const failedPlan = (message: string): AutoscalerPlan => {
     events.push({ type: "Warning", reason: "FailedComputeMetricsReplicas", message });
     return { ...plan, replicas: undefined, reason: "", metrics: problem === undefined ? statuses : undefined };
   };
@@ -100,32 +104,32 @@ export function planAutoscaler(view: AutoscalerView): AutoscalerPlan {
   if (problem !== undefined) {
     events.push({ type: "Warning", reason: problem.reason, message: problem.message });
     const reason = problem.reason === "SelectorRequired" ? "InvalidSelector" : problem.reason;
-    note("ScalingActive", "False", { reason, message: problem.condition });
-    return giveUp(problem.message);
+    recordCondition("ScalingActive", "False", { reason, message: problem.condition });
+    return failedPlan(problem.message);
   }
 
   const failures = proposals.flatMap((proposal) => ("failure" in proposal ? [proposal.failure] : []));
   for (const { reason, message } of failures) events.push({ type: "Warning", reason, message });
-  const known = proposals.flatMap((proposal) => ("failure" in proposal ? [] : [proposal]));
-  const [first, ...others] = known;
+  const validProposals = proposals.flatMap((proposal) => ("failure" in proposal ? [] : [proposal]));
+  const [first, ...others] = validProposals;
   const highest = others.reduce((a, b) => (b.replicas > (a?.replicas ?? 0) ? b : a), first);
   const [failure] = failures;
   // If a metric is unavailable, scaling up is allowed but scaling down is not.
   if (highest === undefined || (failure !== undefined && highest.replicas < current)) {
     const { reason = "", message = "", summary = "" } = failure ?? {};
-    const unable = `the HPA was unable to compute the replica count: ${message}`;
-    note("ScalingActive", "False", { reason, message: unable });
-    return giveUp(
+    const conditionMessage = `the HPA was unable to compute the replica count: ${message}`;
+    recordCondition("ScalingActive", "False", { reason, message: conditionMessage });
+    return failedPlan(
       `invalid metrics (${failures.length} invalid out of ${proposals.length}), first error is: ${summary}`,
     );
   }
-  note("ScalingActive", "True", {
+  recordCondition("ScalingActive", "True", {
     reason: "ValidMetricFound",
     message: `the HPA was able to successfully calculate a replica count from ${highest.name}`,
   });
   const { replicas, stabilized, limited } = limitReplicas(spec, current, highest.replicas, history, nowMs);
-  note("AbleToScale", "True", stabilized);
-  note("ScalingLimited", limited.status, limited);
+  recordCondition("AbleToScale", "True", stabilized);
+  recordCondition("ScalingLimited", limited.status, limited);
   const reason =
     highest.replicas > current
       ? `${highest.name} above target`

@@ -144,10 +144,10 @@ describe("an autoscaler", () => {
       informers.of(podKind).on({
         add: ({ metadata }) => {
           const containers = [{ name: "main", usage: { cpu: "1", memory: "3Mi" } }];
-          const seen = { containers, timestamp: "2026-01-01T00:00:00Z", window: "10s" };
+          const sample = { containers, timestamp: "2026-01-01T00:00:00Z", window: "10s" };
           client.create(podMetricsKind, {
             metadata: { name: metadata.name, namespace: "default", labels: { app: "web" } },
-            ...seen,
+            ...sample,
           });
         },
       });
@@ -203,15 +203,15 @@ describe("an autoscaler", () => {
 
   test("queries metrics only in its own namespace, whatever names its spec contains", async () => {
     const target = { type: "AverageValue", averageValue: "10" };
-    const of = (apiVersion: string, kind: string, name: string, metric = "hits"): MetricSpec => ({
+    const objectMetric = (apiVersion: string, kind: string, name: string, metric = "hits"): MetricSpec => ({
       type: "Object",
       object: { describedObject: { apiVersion, kind, name }, metric: { name: metric }, target },
     });
     const metrics = [
-      of("networking.k8s.io/v1", "Ingress", "gate"),
-      of("v1", "Namespace", "neighbour"),
-      of("v1", "Node", "boat"),
-      of("v1", "Service", "..\\..\\neighbour", "a?b"),
+      objectMetric("networking.k8s.io/v1", "Ingress", "gate"),
+      objectMetric("v1", "Namespace", "neighbour"),
+      objectMetric("v1", "Node", "boat"),
+      objectMetric("v1", "Service", "..\\..\\neighbour", "a?b"),
       { type: "Pods", pods: { metric: { name: "a#b" }, target } },
       { type: "External", external: { metric: { name: "..\\neighbour\\queue|depth" }, target } },
     ];
@@ -259,25 +259,25 @@ describe("an autoscaler", () => {
         "SuccessfulRescale: New size: 3; reason: Current number of replicas below Spec.MinReplicas",
       );
     });
-    const nothing = async (cluster: TestCluster, replicas: () => number | undefined) => {
+    const expectStaysAtZero = async (cluster: TestCluster, replicas: () => number | undefined) => {
       await cluster.clock.advance(60_000);
       expect([replicas(), conditions(cluster)]).toEqual([
         0,
         ["AbleToScale True SucceededGetScale", "ScalingActive False ScalingDisabled"],
       ]);
     };
-    await withAutoscaler({}, undefined, nothing, 0);
+    await withAutoscaler({}, undefined, expectStaysAtZero, 0);
   });
 
   test("reports an unavailable metric, and does not scale down without it", async () => {
     const metric = { name: "qps" };
-    const lost = { type: "External", external: { metric, target: { type: "Value", value: "1" } } };
+    const unavailable = { type: "External", external: { metric, target: { type: "Value", value: "1" } } };
     const idle = { type: "External", external: { metric: { name: "idle" }, target: { type: "Value", value: "100" } } };
     const read: ReadExtension = async (path) => {
       if (path.includes("idle")) return { items: [{ value: "1" }] };
       throw new StatusError(404, "NotFound", "no such metric");
     };
-    await withAutoscaler({ metrics: [lost, idle] }, read, async (cluster, replicas) => {
+    await withAutoscaler({ metrics: [unavailable, idle] }, read, async (cluster, replicas) => {
       await cluster.clock.advance(400_000);
       expect(replicas()).toBe(2);
       const message =

@@ -24,8 +24,8 @@ import {
   toleranceOf,
 } from "./autoscaler_plan.ts";
 import { type Proposal, proposeByMetric } from "./metric_proposal.ts";
-import { Metrics, type MetricsContext, noMatch } from "./metrics.ts";
-import { remember, type ScalingHistory } from "./scaling_limits.ts";
+import { Metrics, type MetricsContext, noMatchMessage } from "./metrics.ts";
+import { recordInHistory, type ScalingHistory } from "./scaling_limits.ts";
 
 const syncPeriodMs = 15_000;
 
@@ -82,7 +82,7 @@ export function runAutoscalerController(
       kind = kindOf(autoscaler);
       scale = await client.getScale(kind, target);
     } catch (error) {
-      await cannotScale(autoscaler, error);
+      await reportGetScaleFailure(autoscaler, error);
       return;
     }
     const current = scale.spec?.replicas ?? 0;
@@ -97,17 +97,17 @@ export function runAutoscalerController(
     for (const { type, reason, message } of plan.events) events.report(autoscaler, type, reason, message);
 
     const { conditions, replicas = current, reason } = plan;
-    const rescales = replicas !== current;
+    const shouldRescale = replicas !== current;
     // A user has scaled the target up from zero, so clear the ScaledToZero condition. Otherwise autoscaling would not
     // pause when a user next scales the target to zero.
     if (current > 0 && replicas > 0 && isScaledToZero(conditions)) setScaledToZero(conditions, current, nowMs);
-    if (rescales && replicas === 0) {
+    if (shouldRescale && replicas === 0) {
       // Write the ScaledToZero condition before scaling, because a target that is at zero without this condition is
       // never scaled up again.
       setScaledToZero(conditions, 0, nowMs);
       autoscaler = await writeStatus(autoscaler, { ...editable(autoscaler.status), conditions: editable(conditions) });
     }
-    if (rescales) {
+    if (shouldRescale) {
       try {
         await client.scale(kind, target, replicas);
       } catch (error) {
@@ -128,10 +128,10 @@ export function runAutoscalerController(
       setScaledToZero(conditions, replicas, nowMs);
       events.report(autoscaler, "Normal", "SuccessfulRescale", `New size: ${replicas}; reason: ${reason}`);
     }
-    histories.set(key, remember(history, nowMs, plan.proposal, replicas - current));
+    histories.set(key, recordInHistory(history, nowMs, plan.proposal, replicas - current));
     const { lastScaleTime, desiredReplicas } = autoscaler.status;
     await writeStatus(autoscaler, {
-      ...(rescales ? { lastScaleTime: rfc3339(nowMs) } : lastScaleTime === undefined ? {} : { lastScaleTime }),
+      ...(shouldRescale ? { lastScaleTime: rfc3339(nowMs) } : lastScaleTime === undefined ? {} : { lastScaleTime }),
       currentReplicas: current,
       desiredReplicas: plan.replicas ?? desiredReplicas,
       ...(plan.metrics === undefined ? {} : { currentMetrics: plan.metrics }),
@@ -144,7 +144,7 @@ export function runAutoscalerController(
     const group = apiVersion.includes("/") ? apiVersion.slice(0, apiVersion.indexOf("/")) : "";
     const found =
       kinds.byKind(apiVersion, kind) ?? kinds.kinds.find((each) => each.kind === kind && each.group === group);
-    if (found === undefined) throw new Error(noMatch(kind, group));
+    if (found === undefined) throw new Error(noMatchMessage(kind, group));
     return found;
   };
 
@@ -164,8 +164,8 @@ export function runAutoscalerController(
       const found = pods.list(namespace).filter(({ metadata }) => matchesLabels(requirements, metadata.labels));
       const matchingKeys = [...selectors].flatMap(([key, other]) => {
         if (other === "" || splitKey(key).namespace !== namespace) return [];
-        const theirs = parseLabelSelector(other);
-        return found.some(({ metadata }) => matchesLabels(theirs, metadata.labels)) ? [key] : [];
+        const otherRequirements = parseLabelSelector(other);
+        return found.some(({ metadata }) => matchesLabels(otherRequirements, metadata.labels)) ? [key] : [];
       });
       if (matchingKeys.length < 2) return { found };
       const message = `pods by selector ${selector} are controlled by multiple HPAs: [${matchingKeys.sort().join(" ")}]`;
@@ -194,7 +194,7 @@ export function runAutoscalerController(
     return Promise.all((spec.metrics ?? []).map((metric) => proposeByMetric(metric, scaled, metrics)));
   };
 
-  const cannotScale = async (autoscaler: Observed<HorizontalPodAutoscaler>, error: unknown) => {
+  const reportGetScaleFailure = async (autoscaler: Observed<HorizontalPodAutoscaler>, error: unknown) => {
     const errorText = describeError(error);
     events.report(autoscaler, "Warning", "FailedGetScale", errorText);
     const status = editable(autoscaler.status);

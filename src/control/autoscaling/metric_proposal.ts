@@ -6,7 +6,7 @@ import type { LabelSelector } from "../../kinds/meta/meta.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { ObservedPod } from "../pod_state.ts";
 import type { Metrics } from "./metrics.ts";
-import { isWithin, replicasByPods, replicasByRatio, type Tolerance } from "./pod_load.ts";
+import { isWithinTolerance, replicasByPods, replicasByRatio, type Tolerance } from "./pod_load.ts";
 
 export interface ScaledPods {
   readonly namespace: string;
@@ -36,23 +36,29 @@ export async function proposeByMetric(
   metrics: Metrics,
 ): Promise<Proposal> {
   const { resource, containerResource, pods, object, external } = spec;
-  const own = resource ?? containerResource;
-  if (own !== undefined) {
+  const resourceMetric = resource ?? containerResource;
+  if (resourceMetric !== undefined) {
     const container = containerResource?.container;
-    const what = own.target.averageValue === undefined ? "utilization" : "usage";
+    const measure = resourceMetric.target.averageValue === undefined ? "utilization" : "usage";
     const kind = container === undefined ? "resource" : "container resource";
-    const unit = what === "utilization" ? `${kind} utilization (percentage of request)` : "resource";
+    const unit = measure === "utilization" ? `${kind} utilization (percentage of request)` : "resource";
     try {
-      const { replicas, current } = await byResource(own.name, own.target, container, scaled, metrics);
+      const { replicas, current } = await replicasForResourceMetric(
+        resourceMetric.name,
+        resourceMetric.target,
+        container,
+        scaled,
+        metrics,
+      );
       const status: MetricStatus =
         container === undefined
-          ? { type: "Resource", resource: { name: own.name, current } }
-          : { type: "ContainerResource", containerResource: { name: own.name, container, current } };
-      return { replicas, name: `${own.name} ${unit}`, status };
+          ? { type: "Resource", resource: { name: resourceMetric.name, current } }
+          : { type: "ContainerResource", containerResource: { name: resourceMetric.name, container, current } };
+      return { replicas, name: `${resourceMetric.name} ${unit}`, status };
     } catch (error) {
-      const message = `failed to get ${own.name} ${what}: ${describeError(error)}`;
+      const message = `failed to get ${resourceMetric.name} ${measure}: ${describeError(error)}`;
       return container === undefined
-        ? failed("FailedGetResourceMetric", message, `failed to get ${own.name} resource metric value`)
+        ? failed("FailedGetResourceMetric", message, `failed to get ${resourceMetric.name} resource metric value`)
         : failed("FailedGetContainerResourceMetric", message, `failed to get ${container} container metric value`);
     }
   }
@@ -65,7 +71,7 @@ export async function proposeByMetric(
       const average = { milli: milliOf(target.averageValue) };
       const { tolerance, wanted, nowMs } = scaled;
       const load = replicasByPods({ average, tolerance }, wanted, scaled.pods, readings, nowMs);
-      const current = { averageValue: amount(load.averageMilli) };
+      const current = { averageValue: formatMilli(load.averageMilli) };
       const status = { type: "Pods", pods: { metric: editable(metric), current } };
       return { replicas: load.replicas, name: `pods metric ${metric.name}`, status };
     } catch (error) {
@@ -75,40 +81,40 @@ export async function proposeByMetric(
   if (object !== undefined) {
     const { metric, target, describedObject } = object;
     const { kind, name } = describedObject;
-    const one = target.averageValue === undefined ? "" : `: failed to get ${metric.name} object metric`;
+    const errorDetail = target.averageValue === undefined ? "" : `: failed to get ${metric.name} object metric`;
     try {
       const milli = await metrics.ofObject(metric, scaled.namespace, describedObject).catch((error: unknown) => {
         const source = `${kind} on ${scaled.namespace} ${name}/`;
         throw new Error(`unable to get metric ${metric.name}: ${source}${describeError(error)}`);
       });
-      const { replicas, current } = byValue(milli, target, scaled);
+      const { replicas, current } = replicasForSingleValue(milli, target, scaled);
       const status = {
         type: "Object",
         object: { metric: editable(metric), current, describedObject: editable(describedObject) },
       };
-      const shown = one === "" ? `${kind} metric ${metric.name}` : externalName(metric);
-      return { replicas, name: shown, status };
+      const displayName = errorDetail === "" ? `${kind} metric ${metric.name}` : externalName(metric);
+      return { replicas, name: displayName, status };
     } catch (error) {
-      return failed("FailedGetObjectMetric", describeError(error), `failed to get object metric value${one}`);
+      return failed("FailedGetObjectMetric", describeError(error), `failed to get object metric value${errorDetail}`);
     }
   }
   if (external !== undefined) {
     const { metric, target } = external;
     const { name, selector } = metric;
-    const one =
+    const errorDetail =
       target.averageValue === undefined
         ? `failed to get external metric ${name}`
         : `failed to get ${name} external metric`;
     try {
       const milli = await metrics.external(metric, scaled.namespace).catch((error: unknown) => {
-        const source = `${scaled.namespace}/${name}/${goText(selector)}`;
+        const source = `${scaled.namespace}/${name}/${formatSelectorAsGo(selector)}`;
         throw new Error(`unable to get external metric ${source}: ${describeError(error)}`);
       });
-      const { replicas, current } = byValue(milli, target, scaled);
+      const { replicas, current } = replicasForSingleValue(milli, target, scaled);
       const status = { type: "External", external: { metric: editable(metric), current } };
       return { replicas, name: externalName(metric), status };
     } catch (error) {
-      const summary = `failed to get ${name} external metric value: ${one}`;
+      const summary = `failed to get ${name} external metric value: ${errorDetail}`;
       return failed("FailedGetExternalMetric", describeError(error), summary);
     }
   }
@@ -116,11 +122,11 @@ export async function proposeByMetric(
   return { failure: { reason: "InvalidMetricSourceType", message, summary: message } };
 }
 
-function failed(reason: string, message: string, about: string): Proposal {
-  return { failure: { reason, message, summary: `${about}: ${message}` } };
+function failed(reason: string, message: string, summaryPrefix: string): Proposal {
+  return { failure: { reason, message, summary: `${summaryPrefix}: ${message}` } };
 }
 
-async function byResource(
+async function replicasForResourceMetric(
   resource: string,
   { averageValue, averageUtilization = 0 }: DeepReadonly<MetricTarget>,
   container: string | undefined,
@@ -138,7 +144,7 @@ async function byResource(
     replicas,
     current: {
       ...(percent === undefined ? {} : { averageUtilization: percent }),
-      averageValue: amount(averageMilli, format),
+      averageValue: formatMilli(averageMilli, format),
     },
   };
 }
@@ -147,35 +153,37 @@ async function byResource(
  * Computes the replica count for a single-valued (Object or External) metric. For a Value target, compares the value
  * with the target. For an AverageValue target, first divides the value among the pods.
  */
-function byValue(
+function replicasForSingleValue(
   milli: number,
   { value, averageValue }: DeepReadonly<MetricTarget>,
   { wanted, present, pods, tolerance }: ScaledPods,
 ): { readonly replicas: number; readonly current: MetricValueStatus } {
   if (averageValue === undefined) {
     const replicas = replicasByRatio(milli / milliOf(value), wanted, pods, tolerance);
-    return { replicas, current: { value: amount(milli) } };
+    return { replicas, current: { value: formatMilli(milli) } };
   }
-  const share = milliOf(averageValue);
+  const targetPerPod = milliOf(averageValue);
   return {
-    replicas: isWithin(tolerance, milli / (share * present)) ? present : Math.ceil(milli / share),
-    current: { averageValue: amount(present === 0 ? milli : Math.ceil(milli / present)) },
+    replicas: isWithinTolerance(tolerance, milli / (targetPerPod * present))
+      ? present
+      : Math.ceil(milli / targetPerPod),
+    current: { averageValue: formatMilli(present === 0 ? milli : Math.ceil(milli / present)) },
   };
 }
 
 const milliOf = (quantity: string | undefined) => milliValue(parseQuantity(quantity ?? "0"));
 
-function amount(milli: number, format: QuantityFormat = "DecimalSI"): string {
+function formatMilli(milli: number, format: QuantityFormat = "DecimalSI"): string {
   return formatQuantity({ nanos: BigInt(Math.trunc(milli)) * 1_000_000n, format });
 }
 
 function externalName({ name, selector }: MetricSpecMetric): string {
-  return `external metric ${name}(${goText(selector)})`;
+  return `external metric ${name}(${formatSelectorAsGo(selector)})`;
 }
 type MetricSpecMetric = { readonly name: string; readonly selector?: DeepReadonly<LabelSelector> | undefined };
 
 /** Formats a selector as Go prints it, so that messages match Kubernetes' text when users search for them. */
-function goText(selector: DeepReadonly<LabelSelector> | undefined): string {
+function formatSelectorAsGo(selector: DeepReadonly<LabelSelector> | undefined): string {
   if (selector === undefined) return "nil";
   const labels = Object.entries(selector.matchLabels ?? {}).sort(([a], [b]) => (a < b ? -1 : 1));
   const expressions = (selector.matchExpressions ?? []).map(

@@ -33,7 +33,7 @@ export class Metrics {
   /** The resource usage of the pods that match `selector`, or of one container in each. */
   async ofResource(resource: string, namespace: string, selector: string, container?: string): Promise<Readings> {
     const { client } = this.#context;
-    const found = await fetched("resource metrics", () =>
+    const found = await fetchFromApi("resource metrics", () =>
       client.list(podMetricsKind, { namespace, labelSelector: selector }),
     );
     if (found.items.length === 0) throw new Error("no metrics returned from resource metrics API");
@@ -56,7 +56,7 @@ export class Metrics {
   }
 
   async ofPods(metric: DeepReadonly<MetricIdentifier>, namespace: string, selector: string): Promise<Readings> {
-    const items = await this.#custom(namespace, "pods/*", metric, { labelSelector: selector });
+    const items = await this.#readCustomMetric(namespace, "pods/*", metric, { labelSelector: selector });
     return new Map(
       items.map(({ describedObject, value, timestamp, windowSeconds }) => [
         describedObject.name,
@@ -76,13 +76,13 @@ export class Metrics {
   ): Promise<number> {
     const [version = "", group = ""] = apiVersion.split("/").reverse();
     const { kinds } = this.#context.kinds;
-    const named = kinds.filter((each) => each.kind === kind && each.group === group);
-    const found = named.find((each) => each.version === version) ?? named[0];
-    if (found === undefined) throw new Error(noMatch(kind, group));
+    const candidates = kinds.filter((each) => each.kind === kind && each.group === group);
+    const found = candidates.find((each) => each.version === version) ?? candidates[0];
+    if (found === undefined) throw new Error(noMatchMessage(kind, group));
     const resource = group === "" ? found.plural : `${found.plural}.${group}`;
     // The metrics of the namespace itself are at namespaces/NAME/metrics.
     const subject = kind === "Namespace" && group === "" ? "metrics" : `${resource}/${encodeURIComponent(name)}`;
-    const [first] = await this.#custom(namespace, subject, metric, {});
+    const [first] = await this.#readCustomMetric(namespace, subject, metric, {});
     return milliOf(first?.value ?? "0");
   }
 
@@ -91,7 +91,7 @@ export class Metrics {
     const labelSelector = selectorString(metric.selector);
     const query = new URLSearchParams(labelSelector === "" ? {} : { labelSelector });
     const path = `/apis/external.metrics.k8s.io/v1beta1/namespaces/${namespace}/${encodeURIComponent(metric.name)}?${query}`;
-    const response = await fetched("external metrics", async () => {
+    const response = await fetchFromApi("external metrics", async () => {
       const found = await this.#context.readExtension?.(path);
       if (found !== undefined) return ExternalMetricValueList.parse(found);
       throw new Error(`the server could not find the requested resource (get ${metric.name}.external.metrics.k8s.io)`);
@@ -100,7 +100,7 @@ export class Metrics {
     return response.items.reduce((sum, { value }) => sum + milliOf(value), 0);
   }
 
-  async #custom(
+  async #readCustomMetric(
     namespace: string,
     subject: string,
     { name, selector }: DeepReadonly<MetricIdentifier>,
@@ -112,7 +112,7 @@ export class Metrics {
       ...query,
       ...(metricLabelSelector === "" ? {} : { metricLabelSelector }),
     });
-    const response = await fetched("custom metrics", async () => {
+    const response = await fetchFromApi("custom metrics", async () => {
       for (const version of ["v1beta2", "v1beta1"]) {
         const path = `/apis/custom.metrics.k8s.io/${version}/${metricPath}?${parameters}`;
         const found = await this.#context.readExtension?.(path);
@@ -147,11 +147,11 @@ const ExternalMetricValueList = z.object({ items: items(z.object({ value: z.stri
 const milliOf = (value: string) => milliValue(parseQuantity(value));
 
 /** Returns the error message that Kubernetes clients print for a kind that is not served. */
-export function noMatch(kind: string, group: string): string {
+export function noMatchMessage(kind: string, group: string): string {
   return `no matches for kind "${kind}" in group "${group}"`;
 }
 
-async function fetched<T>(api: string, read: () => Promise<T>): Promise<T> {
+async function fetchFromApi<T>(api: string, read: () => Promise<T>): Promise<T> {
   try {
     return await read();
   } catch (error) {

@@ -32,7 +32,7 @@ function podsOf(states: readonly string[]): { readonly pods: ObservedPod[]; read
 }
 
 const tolerance = { up: 0.1, down: 0.1 };
-const half: PodTarget = { resource: "cpu", average: { percent: 50 }, tolerance };
+const halfCpuTarget: PodTarget = { resource: "cpu", average: { percent: 50 }, tolerance };
 const cases: readonly [name: string, states: string[], want: number, percent?: number][] = [
   ["twice the target load doubles the replicas", ["ready 100", "ready 100"], 4, 100],
   ["half the target load halves the replicas", ["ready 25", "ready 25"], 1, 25],
@@ -47,22 +47,22 @@ describe("with a target utilization of 50%", () => {
   for (const [name, states, replicas, percent] of cases)
     test(name, () => {
       const { pods, readings } = podsOf(states);
-      expect(replicasByPods(half, pods.length, pods, readings, nowMs)).toMatchObject({
+      expect(replicasByPods(halfCpuTarget, pods.length, pods, readings, nowMs)).toMatchObject({
         replicas,
         ...(percent === undefined ? {} : { percent }),
       });
     });
 
   test("error messages match Kubernetes", () => {
-    const compute = (states: string[], target = half) => {
+    const compute = (states: string[], target = halfCpuTarget) => {
       const { pods, readings } = podsOf(states);
       return () => replicasByPods(target, 1, pods, readings, nowMs);
     };
     expect(compute([])).toThrow("no pods returned by selector while calculating replica count");
     expect(compute(["pending"])).toThrow("did not receive metrics for targeted pods (pods might be unready)");
-    const memory = { ...half, resource: "memory" };
+    const memory = { ...halfCpuTarget, resource: "memory" };
     expect(compute(["ready 5"], memory)).toThrow("missing request for memory in container main of Pod web-0");
-    expect(compute(["ready 5"], { ...half, container: "x" })).toThrow("container x not found in Pod web-0");
+    expect(compute(["ready 5"], { ...halfCpuTarget, container: "x" })).toThrow("container x not found in Pod web-0");
   });
 });
 
@@ -86,7 +86,7 @@ test("CPU usage is ignored until the pod has been ready for a full sampling wind
           },
         },
   );
-  expect(replicasByPods(half, 2, young, readings, nowMs)).toMatchObject({ replicas: 2, percent: 100 });
+  expect(replicasByPods(halfCpuTarget, 2, young, readings, nowMs)).toMatchObject({ replicas: 2, percent: 100 });
 });
 
 test("a single-value metric scales in proportion to the ready pods", () => {

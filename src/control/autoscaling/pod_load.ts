@@ -56,33 +56,33 @@ export function replicasByPods(
   nowMs: number,
 ): PodLoad {
   if (pods.length === 0) throw new Error("no pods returned by selector while calculating replica count");
-  const known = new Map([...readings].map(([name, { milli }]) => [name, milli]));
-  const { ready, unready, missing, ignored } = group(target, pods, readings, nowMs);
-  for (const { metadata } of [...ignored, ...unready]) known.delete(metadata.name);
-  if (known.size === 0) throw new Error("did not receive metrics for targeted pods (pods might be unready)");
+  const usageByPod = new Map([...readings].map(([name, { milli }]) => [name, milli]));
+  const { ready, unready, missing, ignored } = groupPods(target, pods, readings, nowMs);
+  for (const { metadata } of [...ignored, ...unready]) usageByPod.delete(metadata.name);
+  if (usageByPod.size === 0) throw new Error("did not receive metrics for targeted pods (pods might be unready)");
   const requests = "percent" in target.average ? requestsOf(target, pods) : undefined;
-  const { ratio, ...measured } = compare(target, known, requests);
+  const { ratio, ...measured } = compareWithTarget(target, usageByPod, requests);
 
   const idlePods = ratio > 1 ? unready : [];
   const result = (replicas: number): PodLoad => ({ replicas, ...measured });
   if (idlePods.length === 0 && missing.length === 0)
-    return result(isWithin(target.tolerance, ratio) ? current : Math.ceil(ratio * ready));
+    return result(isWithinTolerance(target.tolerance, ratio) ? current : Math.ceil(ratio * ready));
 
   for (const { metadata } of missing) {
-    if (ratio < 1) known.set(metadata.name, fullLoad(target, requests?.get(metadata.name) ?? 0));
-    else if (ratio > 1) known.set(metadata.name, 0);
+    if (ratio < 1) usageByPod.set(metadata.name, fullLoad(target, requests?.get(metadata.name) ?? 0));
+    else if (ratio > 1) usageByPod.set(metadata.name, 0);
   }
-  for (const { metadata } of idlePods) known.set(metadata.name, 0);
-  const { ratio: adjustedRatio } = compare(target, known, requests);
+  for (const { metadata } of idlePods) usageByPod.set(metadata.name, 0);
+  const { ratio: adjustedRatio } = compareWithTarget(target, usageByPod, requests);
   const changesDirection = (ratio < 1 && adjustedRatio > 1) || (ratio > 1 && adjustedRatio < 1);
-  if (isWithin(target.tolerance, adjustedRatio) || changesDirection) return result(current);
-  const replicas = Math.ceil(adjustedRatio * known.size);
+  if (isWithinTolerance(target.tolerance, adjustedRatio) || changesDirection) return result(current);
+  const replicas = Math.ceil(adjustedRatio * usageByPod.size);
   return result(
     (adjustedRatio < 1 && replicas > current) || (adjustedRatio > 1 && replicas < current) ? current : replicas,
   );
 }
 
-export function isWithin({ up, down }: Tolerance, ratio: number): boolean {
+export function isWithinTolerance({ up, down }: Tolerance, ratio: number): boolean {
   return 1 - down <= ratio && ratio <= 1 + up;
 }
 
@@ -94,13 +94,13 @@ export function replicasByRatio(
   tolerance: Tolerance,
 ): number {
   if (current === 0) return Math.ceil(ratio);
-  if (isWithin(tolerance, ratio)) return current;
+  if (isWithinTolerance(tolerance, ratio)) return current;
   if (pods.length === 0)
     throw new Error("unable to calculate ready pods: no pods returned by selector while calculating replica count");
   return Math.ceil(ratio * pods.filter((pod) => pod.status.phase === "Running" && isPodReady(pod)).length);
 }
 
-function group({ resource }: PodTarget, pods: readonly ObservedPod[], readings: Readings, nowMs: number) {
+function groupPods({ resource }: PodTarget, pods: readonly ObservedPod[], readings: Readings, nowMs: number) {
   const [unready, missing, ignored]: [ObservedPod[], ObservedPod[], ObservedPod[]] = [[], [], []];
   let ready = 0;
   for (const pod of pods) {
@@ -125,12 +125,12 @@ function isStarting(pod: ObservedPod, { atMs, windowMs }: Reading, nowMs: number
   return isUnready && startMs + initialReadinessDelayMs > sinceMs;
 }
 
-function compare(
+function compareWithTarget(
   { average }: PodTarget,
-  known: ReadonlyMap<string, number>,
+  usageByPod: ReadonlyMap<string, number>,
   requests: ReadonlyMap<string, number> | undefined,
 ): { readonly ratio: number; readonly averageMilli: number; readonly percent?: number } {
-  const counted = [...known].filter(([name]) => requests === undefined || requests.has(name));
+  const counted = [...usageByPod].filter(([name]) => requests === undefined || requests.has(name));
   const total = counted.reduce((sum, [, milli]) => sum + milli, 0);
   const averageMilli = Math.trunc(total / counted.length);
   if ("milli" in average) return { ratio: averageMilli / average.milli, averageMilli };

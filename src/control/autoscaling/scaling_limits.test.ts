@@ -1,31 +1,31 @@
 import { describe, expect, test } from "bun:test";
 import type { HorizontalPodAutoscalerBehavior } from "../../kinds/autoscaling/autoscaler.ts";
-import { limitReplicas, remember, type ScalingHistory } from "./scaling_limits.ts";
+import { limitReplicas, recordInHistory, type ScalingHistory } from "./scaling_limits.ts";
 
 const nowMs = 10_000_000;
 const scaleTargetRef = { apiVersion: "apps/v1", kind: "Deployment", name: "web" };
 const before = (seconds: number) => nowMs - seconds * 1000;
-const none: ScalingHistory = { proposals: [], changes: [] };
-const proposed = (...all: [secondsAgo: number, replicas: number][]): ScalingHistory => ({
+const emptyHistory: ScalingHistory = { proposals: [], changes: [] };
+const historyOfProposals = (...all: [secondsAgo: number, replicas: number][]): ScalingHistory => ({
   proposals: all.map(([seconds, replicas]) => ({ atMs: before(seconds), replicas })),
   changes: [],
 });
-const changed = (...all: [secondsAgo: number, by: number][]): ScalingHistory => ({
+const historyOfChanges = (...all: [secondsAgo: number, by: number][]): ScalingHistory => ({
   proposals: [],
   changes: all.map(([seconds, by]) => ({ atMs: before(seconds), by })),
 });
 
 /** A behavior with the API server's defaults. */
-const withDefaults = (own: HorizontalPodAutoscalerBehavior = {}): HorizontalPodAutoscalerBehavior => {
+const withDefaults = (overrides: HorizontalPodAutoscalerBehavior = {}): HorizontalPodAutoscalerBehavior => {
   const all = { type: "Percent", value: 100, periodSeconds: 15 };
   return {
     scaleUp: {
       stabilizationWindowSeconds: 0,
       selectPolicy: "Max",
       policies: [{ type: "Pods", value: 4, periodSeconds: 15 }, all],
-      ...own.scaleUp,
+      ...overrides.scaleUp,
     },
-    scaleDown: { selectPolicy: "Max", policies: [all], ...own.scaleDown },
+    scaleDown: { selectPolicy: "Max", policies: [all], ...overrides.scaleDown },
   };
 };
 
@@ -40,16 +40,24 @@ type Case = [
 ];
 const onePod = [{ type: "Pods", value: 1, periodSeconds: 60 }];
 const cases: Case[] = [
-  ["applies a proposal within the limits immediately", undefined, 2, 4, none, 4, "ReadyForNewScale DesiredWithinRange"],
-  ["at most doubles the replicas in one step", undefined, 3, 9, none, 6, "ReadyForNewScale ScaleUpLimit"],
-  ["never exceeds maxReplicas", undefined, 8, 30, none, 10, "ReadyForNewScale TooManyReplicas"],
-  ["never goes below minReplicas", undefined, 3, 1, none, 2, "ReadyForNewScale TooFewReplicas"],
+  [
+    "applies a proposal within the limits immediately",
+    undefined,
+    2,
+    4,
+    emptyHistory,
+    4,
+    "ReadyForNewScale DesiredWithinRange",
+  ],
+  ["at most doubles the replicas in one step", undefined, 3, 9, emptyHistory, 6, "ReadyForNewScale ScaleUpLimit"],
+  ["never exceeds maxReplicas", undefined, 8, 30, emptyHistory, 10, "ReadyForNewScale TooManyReplicas"],
+  ["never goes below minReplicas", undefined, 3, 1, emptyHistory, 2, "ReadyForNewScale TooFewReplicas"],
   [
     "does not scale down within the five-minute window",
     undefined,
     5,
     2,
-    proposed([290, 5]),
+    historyOfProposals([290, 5]),
     5,
     "ScaleDownStabilized DesiredWithinRange",
   ],
@@ -58,7 +66,7 @@ const cases: Case[] = [
     undefined,
     5,
     2,
-    proposed([310, 5]),
+    historyOfProposals([310, 5]),
     2,
     "ReadyForNewScale DesiredWithinRange",
   ],
@@ -67,7 +75,7 @@ const cases: Case[] = [
     withDefaults(),
     5,
     2,
-    proposed([290, 5]),
+    historyOfProposals([290, 5]),
     5,
     "ScaleDownStabilized DesiredWithinRange",
   ],
@@ -76,17 +84,25 @@ const cases: Case[] = [
     withDefaults({ scaleUp: { stabilizationWindowSeconds: 60 } }),
     2,
     6,
-    proposed([30, 3]),
+    historyOfProposals([30, 3]),
     3,
     "ScaleUpStabilized DesiredWithinRange",
   ],
-  ["adds four pods or doubles, whichever is more", withDefaults(), 2, 10, none, 6, "ReadyForNewScale ScaleUpLimit"],
+  [
+    "adds four pods or doubles, whichever is more",
+    withDefaults(),
+    2,
+    10,
+    emptyHistory,
+    6,
+    "ReadyForNewScale ScaleUpLimit",
+  ],
   [
     "counts recent scaling towards the rate limit",
     withDefaults(),
     6,
     10,
-    changed([10, 4]),
+    historyOfChanges([10, 4]),
     6,
     "ReadyForNewScale ScaleUpLimit",
   ],
@@ -95,7 +111,7 @@ const cases: Case[] = [
     withDefaults({ scaleUp: { selectPolicy: "Min" } }),
     2,
     10,
-    none,
+    emptyHistory,
     4,
     "ReadyForNewScale ScaleUpLimit",
   ],
@@ -104,7 +120,7 @@ const cases: Case[] = [
     withDefaults({ scaleDown: { stabilizationWindowSeconds: 0, policies: onePod } }),
     6,
     2,
-    changed([70, -1]),
+    historyOfChanges([70, -1]),
     5,
     "ReadyForNewScale ScaleDownLimit",
   ],
@@ -113,7 +129,7 @@ const cases: Case[] = [
     withDefaults({ scaleDown: { stabilizationWindowSeconds: 0, policies: onePod } }),
     5,
     2,
-    changed([50, -1]),
+    historyOfChanges([50, -1]),
     5,
     "ReadyForNewScale ScaleDownLimit",
   ],
@@ -122,22 +138,22 @@ const cases: Case[] = [
     withDefaults({ scaleDown: { stabilizationWindowSeconds: 0, selectPolicy: "Disabled" } }),
     5,
     2,
-    none,
+    emptyHistory,
     5,
     "ReadyForNewScale ScaleDownLimit",
   ],
 ];
 describe("limiting replicas to between 2 and 10", () => {
-  for (const [name, behavior, current, wanted, history, replicas, reasons] of cases)
+  for (const [name, behavior, current, desired, history, replicas, reasons] of cases)
     test(name, () => {
       const spec = { minReplicas: 2, maxReplicas: 10, scaleTargetRef, ...(behavior ? { behavior } : {}) };
-      const result = limitReplicas(spec, current, wanted, history, nowMs);
+      const result = limitReplicas(spec, current, desired, history, nowMs);
       expect([result.replicas, `${result.stabilized.reason} ${result.limited.reason}`]).toEqual([replicas, reasons]);
     });
 });
 
 test("history older than an hour is dropped", () => {
-  const history = remember({ ...proposed([3700, 5], [3500, 4]), changes: [] }, nowMs, 3, -2);
+  const history = recordInHistory({ ...historyOfProposals([3700, 5], [3500, 4]), changes: [] }, nowMs, 3, -2);
   expect(history).toEqual({
     proposals: [
       { atMs: before(3500), replicas: 4 },

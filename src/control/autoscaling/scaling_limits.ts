@@ -10,7 +10,7 @@ export interface ScalingHistory {
   readonly changes: readonly { readonly atMs: number; readonly by: number }[];
 }
 
-export interface Limited {
+export interface LimitResult {
   readonly replicas: number;
   /** Whether a stabilization window changed the proposal, for the AbleToScale condition. */
   readonly stabilized: Explanation;
@@ -27,25 +27,28 @@ const defaultWindow = 300;
 /** The maximum stabilization window, in seconds. Older history is dropped. */
 const maxWindow = 3600;
 
-const ready = { reason: "ReadyForNewScale", message: "recommended size matches current size" };
+const readyForNewScale = { reason: "ReadyForNewScale", message: "recommended size matches current size" };
 const inRange = {
   status: "False",
   reason: "DesiredWithinRange",
   message: "the desired count is within the acceptable range",
 } as const;
-const stopped = (reason: string, message: string) => ({ status: "True", reason, message }) as const;
-const tooMany = stopped("TooManyReplicas", "the desired replica count is more than the maximum replica count");
-const tooFew = stopped("TooFewReplicas", "the desired replica count is less than the minimum replica count");
-const tooFast = stopped("ScaleUpLimit", "the desired replica count is increasing faster than the maximum scale rate");
-const tooFastDown = stopped(
+const limitedBy = (reason: string, message: string) => ({ status: "True", reason, message }) as const;
+const tooMany = limitedBy("TooManyReplicas", "the desired replica count is more than the maximum replica count");
+const tooFew = limitedBy("TooFewReplicas", "the desired replica count is less than the minimum replica count");
+const tooFastUp = limitedBy(
+  "ScaleUpLimit",
+  "the desired replica count is increasing faster than the maximum scale rate",
+);
+const tooFastDown = limitedBy(
   "ScaleDownLimit",
   "the desired replica count is decreasing faster than the maximum scale rate",
 );
-const lowest = {
+const scaleUpStabilized = {
   reason: "ScaleUpStabilized",
   message: "recent recommendations were lower than current one, applying the lowest recent recommendation",
 };
-const highest = {
+const scaleDownStabilized = {
   reason: "ScaleDownStabilized",
   message: "recent recommendations were higher than current one, applying the highest recent recommendation",
 };
@@ -54,53 +57,54 @@ const highest = {
 export function limitReplicas(
   { behavior, minReplicas = 1, maxReplicas }: DeepReadonly<HorizontalPodAutoscalerSpec>,
   current: number,
-  wanted: number,
+  desired: number,
   { proposals, changes }: ScalingHistory,
   nowMs: number,
-): Limited {
-  const within = (seconds: number) =>
+): LimitResult {
+  const proposalsWithin = (seconds: number) =>
     proposals.filter(({ atMs }) => atMs > nowMs - seconds * 1000).map(({ replicas }) => replicas);
   const { scaleUp, scaleDown } = behavior ?? {};
   if (scaleUp === undefined || scaleDown === undefined) {
-    const replicas = Math.max(wanted, ...within(defaultWindow));
+    const replicas = Math.max(desired, ...proposalsWithin(defaultWindow));
     const rateBound = Math.max(2 * current, 4);
     return {
-      ...bounded(
+      ...clampReplicas(
         replicas,
         minReplicas,
         Math.min(maxReplicas, rateBound),
         tooFew,
-        maxReplicas > rateBound ? tooFast : tooMany,
+        maxReplicas > rateBound ? tooFastUp : tooMany,
       ),
-      stabilized: replicas === wanted ? ready : highest,
+      stabilized: replicas === desired ? readyForNewScale : scaleDownStabilized,
     };
   }
-  const lowerBound = Math.min(wanted, ...within(scaleUp.stabilizationWindowSeconds ?? 0));
-  const upperBound = Math.max(wanted, ...within(scaleDown.stabilizationWindowSeconds ?? defaultWindow));
+  const lowerBound = Math.min(desired, ...proposalsWithin(scaleUp.stabilizationWindowSeconds ?? 0));
+  const upperBound = Math.max(desired, ...proposalsWithin(scaleDown.stabilizationWindowSeconds ?? defaultWindow));
   const replicas = Math.min(Math.max(current, lowerBound), upperBound);
-  const stabilized = replicas === wanted ? ready : wanted >= current ? lowest : highest;
+  const stabilized =
+    replicas === desired ? readyForNewScale : desired >= current ? scaleUpStabilized : scaleDownStabilized;
   const changedWithin = (seconds: number) =>
     changes.filter(({ atMs }) => atMs > nowMs - seconds * 1000).reduce((sum, { by }) => sum + by, 0);
   if (replicas > current) {
     const rateBound = Math.max(current, rateLimit(scaleUp, current, changedWithin, 1));
-    const reason = maxReplicas > rateBound ? tooFast : tooMany;
-    return { ...bounded(replicas, 0, Math.min(maxReplicas, rateBound), tooFew, reason), stabilized };
+    const reason = maxReplicas > rateBound ? tooFastUp : tooMany;
+    return { ...clampReplicas(replicas, 0, Math.min(maxReplicas, rateBound), tooFew, reason), stabilized };
   }
   if (replicas < current) {
     const rateBound = Math.min(current, rateLimit(scaleDown, current, changedWithin, -1));
     const reason = minReplicas < rateBound ? tooFastDown : tooFew;
-    return { ...bounded(replicas, Math.max(minReplicas, rateBound), current, reason, tooMany), stabilized };
+    return { ...clampReplicas(replicas, Math.max(minReplicas, rateBound), current, reason, tooMany), stabilized };
   }
   return { replicas, limited: inRange, stabilized };
 }
 
-function bounded(
+function clampReplicas(
   replicas: number,
   low: number,
   high: number,
-  below: Limited["limited"],
-  above: Limited["limited"],
-): Pick<Limited, "replicas" | "limited"> {
+  below: LimitResult["limited"],
+  above: LimitResult["limited"],
+): Pick<LimitResult, "replicas" | "limited"> {
   if (replicas < low) return { replicas: low, limited: below };
   return replicas > high ? { replicas: high, limited: above } : { replicas, limited: inRange };
 }
@@ -124,12 +128,12 @@ function rateLimit(
     return direction > 0 ? Math.ceil(limit) : Math.trunc(limit);
   });
   // "Min" selects the smallest change, in either direction.
-  const farthest = selectPolicy !== "Min";
-  return direction > 0 === farthest ? Math.max(...limits) : Math.min(...limits);
+  const picksLargestChange = selectPolicy !== "Min";
+  return direction > 0 === picksLargestChange ? Math.max(...limits) : Math.min(...limits);
 }
 
 /** Records a recommendation and the resulting change of the replica count, which may be 0. */
-export function remember(
+export function recordInHistory(
   { proposals, changes }: ScalingHistory,
   nowMs: number,
   proposal: number | undefined,

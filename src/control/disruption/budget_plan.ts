@@ -17,7 +17,7 @@ export interface BudgetPlan {
 }
 
 /** How long a pod stays in `disruptedPods` if its eviction was allowed but the pod is not deleted. */
-const evictionMs = 120_000;
+const evictionTimeoutMs = 120_000;
 
 /**
  * Whether the budget is relative to the workloads' desired replica count, rather than to the number of existing pods.
@@ -27,17 +27,22 @@ export function countsByWorkload({ spec }: Budget): boolean {
 }
 
 /**
- * Computes the budget's status. `pods` are the pods that the budget selects, and `wanted` is the total desired replica
+ * Computes the budget's status. `pods` are the pods that the budget selects, and `desiredReplicas` is the total desired replica
  * count of their workloads.
  */
-export function planBudget(budget: Budget, pods: readonly ObservedPod[], wanted: number, nowMs: number): BudgetPlan {
+export function planBudget(
+  budget: Budget,
+  pods: readonly ObservedPod[],
+  desiredReplicas: number,
+  nowMs: number,
+): BudgetPlan {
   const { spec, metadata, status } = budget;
   const { maxUnavailable, minAvailable } = spec;
-  const expectedPods = countsByWorkload(budget) ? wanted : minAvailable === undefined ? 0 : pods.length;
+  const expectedPods = countsByWorkload(budget) ? desiredReplicas : minAvailable === undefined ? 0 : pods.length;
   const desiredHealthy =
     maxUnavailable === undefined
-      ? partOf(minAvailable ?? 0, expectedPods)
-      : Math.max(0, expectedPods - partOf(maxUnavailable, expectedPods));
+      ? resolveIntOrPercent(minAvailable ?? 0, expectedPods)
+      : Math.max(0, expectedPods - resolveIntOrPercent(maxUnavailable, expectedPods));
 
   const disruptedPods: Record<string, string> = {};
   const spared: ObservedPod[] = [];
@@ -47,7 +52,7 @@ export function planBudget(budget: Budget, pods: readonly ObservedPod[], wanted:
     if (pod.metadata.deletionTimestamp !== undefined) continue;
     const { name } = pod.metadata;
     const since = status.disruptedPods?.[name];
-    const leftMs = (timeMs(since) ?? Number.NEGATIVE_INFINITY) + evictionMs - nowMs;
+    const leftMs = (timeMs(since) ?? Number.NEGATIVE_INFINITY) + evictionTimeoutMs - nowMs;
     if (since !== undefined && leftMs > 0) {
       disruptedPods[name] = since;
       againAfterMs = Math.min(againAfterMs ?? leftMs, leftMs);
@@ -79,6 +84,6 @@ export function planBudget(budget: Budget, pods: readonly ObservedPod[], wanted:
  * Resolves an int-or-percent value: returns a number as is, and a string such as "25%" as that share of `total`,
  * rounded up.
  */
-function partOf(value: number | string, total: number): number {
+function resolveIntOrPercent(value: number | string, total: number): number {
   return typeof value === "number" ? value : Math.ceil((total * Number.parseInt(value, 10)) / 100);
 }

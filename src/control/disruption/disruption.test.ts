@@ -15,16 +15,16 @@ import { runReplicaSetController } from "../workloads/replica_set/controller.ts"
 import { runDisruptionController } from "./disruption.ts";
 import { runStaleDisruptionController } from "./stale_disruption.ts";
 
-function cluster(sim: Simulation): TestCluster {
-  const made = testCluster(sim);
+function startCluster(sim: Simulation): TestCluster {
+  const testbed = testCluster(sim);
   const kinds = new KindRegistry(allKinds);
-  made.run(
+  testbed.run(
     runDeploymentController,
     runReplicaSetController,
     (context, signal) => runDisruptionController({ ...context, kinds }, signal),
     runStaleDisruptionController,
   );
-  return made;
+  return testbed;
 }
 
 const labels = { app: "web" };
@@ -46,9 +46,9 @@ const eventsOf = async ({ client }: TestCluster) =>
 
 test("absolute and percentage budgets are computed from the desired replicas, rounded up", () =>
   simulate(1, async (sim) => {
-    const made = cluster(sim);
-    runFakeNode(made, { readyAfterMs: () => 100 });
-    await made.client.create(deploymentKind, deploymentOf("web", { replicas: 5 }));
+    const testbed = startCluster(sim);
+    runFakeNode(testbed, { readyAfterMs: () => 100 });
+    await testbed.client.create(deploymentKind, deploymentOf("web", { replicas: 5 }));
     for (const [name, spec] of Object.entries({
       "min-2": { minAvailable: 2 },
       "min-50": { minAvailable: "50%" },
@@ -56,10 +56,10 @@ test("absolute and percentage budgets are computed from the desired replicas, ro
       "max-30": { maxUnavailable: "30%" },
       "max-0": { maxUnavailable: 0 },
     }))
-      await made.client.create(podDisruptionBudgetKind, budgetOf(name, spec));
+      await testbed.client.create(podDisruptionBudgetKind, budgetOf(name, spec));
     await sim.clock.advance(5000);
     const numbers = async (name: string) => {
-      const { expectedPods, currentHealthy, desiredHealthy, disruptionsAllowed } = await statusOf(made, name);
+      const { expectedPods, currentHealthy, desiredHealthy, disruptionsAllowed } = await statusOf(testbed, name);
       return [expectedPods, currentHealthy, desiredHealthy, disruptionsAllowed];
     };
     expect(await numbers("min-2")).toEqual([5, 5, 2, 3]);
@@ -67,33 +67,33 @@ test("absolute and percentage budgets are computed from the desired replicas, ro
     expect(await numbers("max-1")).toEqual([5, 5, 4, 1]);
     expect(await numbers("max-30")).toEqual([5, 5, 3, 2]);
     expect(await numbers("max-0")).toEqual([5, 5, 5, 0]);
-    expect((await statusOf(made, "max-1")).conditions).toMatchObject([
+    expect((await statusOf(testbed, "max-1")).conditions).toMatchObject([
       { type: "DisruptionAllowed", status: "True", reason: "SufficientPods", observedGeneration: 1 },
     ]);
-    expect((await statusOf(made, "max-0")).conditions).toMatchObject([
+    expect((await statusOf(testbed, "max-0")).conditions).toMatchObject([
       { type: "DisruptionAllowed", status: "False", reason: "InsufficientPods" },
     ]);
   }));
 
 test("a pod in disruptedPods does not count as healthy until the entry expires after two minutes", () =>
   simulate(2, async (sim) => {
-    const made = cluster(sim);
-    runFakeNode(made, { readyAfterMs: () => 100 });
-    for (const name of ["a", "b"]) await made.client.create(podKind, aPod(name));
-    await made.client.create(podDisruptionBudgetKind, budgetOf("guard", { minAvailable: 1 }));
+    const testbed = startCluster(sim);
+    runFakeNode(testbed, { readyAfterMs: () => 100 });
+    for (const name of ["a", "b"]) await testbed.client.create(podKind, aPod(name));
+    await testbed.client.create(podDisruptionBudgetKind, budgetOf("guard", { minAvailable: 1 }));
     await sim.clock.advance(5000);
-    const copy = editable(await made.client.get(podDisruptionBudgetKind, { namespace: "default", name: "guard" }));
+    const copy = editable(await testbed.client.get(podDisruptionBudgetKind, { namespace: "default", name: "guard" }));
     expect(copy.status.disruptionsAllowed).toBe(1);
     const now = new Date(sim.clock.now()).toISOString().replace(/\.\d+/, "");
     copy.status = { ...copy.status, disruptionsAllowed: 0, disruptedPods: { a: now } };
-    await made.client.updateStatus(podDisruptionBudgetKind, copy);
+    await testbed.client.updateStatus(podDisruptionBudgetKind, copy);
     await sim.clock.advance(110_000);
-    expect(await statusOf(made, "guard")).toMatchObject({ disruptionsAllowed: 0, disruptedPods: { a: now } });
+    expect(await statusOf(testbed, "guard")).toMatchObject({ disruptionsAllowed: 0, disruptedPods: { a: now } });
     await sim.clock.advance(15_000);
-    const after = await statusOf(made, "guard");
+    const after = await statusOf(testbed, "guard");
     expect(after.disruptionsAllowed).toBe(1);
     expect(after.disruptedPods).toBeUndefined();
-    expect(await eventsOf(made)).toContainEqual([
+    expect(await eventsOf(testbed)).toContainEqual([
       "a NotDeleted",
       "Pod was expected by PDB default/guard to be deleted but it wasn't",
     ]);
@@ -101,19 +101,19 @@ test("a pod in disruptedPods does not count as healthy until the entry expires a
 
 test("a budget allows no disruptions if its expected pod count is unknown", () =>
   simulate(3, async (sim) => {
-    const made = cluster(sim);
-    runFakeNode(made, { readyAfterMs: () => 100 });
+    const testbed = startCluster(sim);
+    runFakeNode(testbed, { readyAfterMs: () => 100 });
     const owner = { apiVersion: "v1", kind: "ConfigMap", name: "odd", uid: "odd", controller: true };
-    await made.client.create(podKind, aPod("odd", [owner]));
-    await made.client.create(podDisruptionBudgetKind, budgetOf("part", { maxUnavailable: 1 }));
-    await made.client.create(podDisruptionBudgetKind, budgetOf("number", { minAvailable: 0 }));
+    await testbed.client.create(podKind, aPod("odd", [owner]));
+    await testbed.client.create(podDisruptionBudgetKind, budgetOf("part", { maxUnavailable: 1 }));
+    await testbed.client.create(podDisruptionBudgetKind, budgetOf("number", { minAvailable: 0 }));
     await sim.clock.advance(5000);
-    expect(await statusOf(made, "part")).toMatchObject({
+    expect(await statusOf(testbed, "part")).toMatchObject({
       disruptionsAllowed: 0,
       conditions: [{ reason: "SyncFailed", message: "configmaps does not implement the scale subresource" }],
     });
-    expect((await statusOf(made, "number")).disruptionsAllowed).toBe(1);
-    const events = await eventsOf(made);
+    expect((await statusOf(testbed, "number")).disruptionsAllowed).toBe(1);
+    const events = await eventsOf(testbed);
     expect(events).toContainEqual([
       "part CalculateExpectedPodCountFailed",
       "Failed to calculate the number of expected pods: configmaps does not implement the scale subresource",
@@ -126,35 +126,35 @@ test("a budget allows no disruptions if its expected pod count is unknown", () =
 
 test("a budget emits an event if it matches no pods or only unmanaged pods", () =>
   simulate(4, async (sim) => {
-    const made = cluster(sim);
-    runFakeNode(made, { readyAfterMs: () => 100 });
-    await made.client.create(podDisruptionBudgetKind, budgetOf("early", { maxUnavailable: 1 }));
+    const testbed = startCluster(sim);
+    runFakeNode(testbed, { readyAfterMs: () => 100 });
+    await testbed.client.create(podDisruptionBudgetKind, budgetOf("early", { maxUnavailable: 1 }));
     await sim.clock.advance(1000);
-    expect(await eventsOf(made)).toContainEqual(["early NoPods", "No matching pods found"]);
-    await made.client.create(podKind, aPod("alone"));
+    expect(await eventsOf(testbed)).toContainEqual(["early NoPods", "No matching pods found"]);
+    await testbed.client.create(podKind, aPod("alone"));
     await sim.clock.advance(5000);
-    expect(await eventsOf(made)).toContainEqual([
+    expect(await eventsOf(testbed)).toContainEqual([
       "early UnmanagedPods",
       expect.stringContaining("(selector: &LabelSelector{MatchLabels:map[string]string{app: web,},MatchExpressions:[]"),
     ]);
-    expect((await statusOf(made, "early")).disruptionsAllowed).toBe(0);
+    expect((await statusOf(testbed, "early")).disruptionsAllowed).toBe(0);
   }));
 
 test("DisruptionTarget is cleared after two minutes if the pod was not deleted", () =>
   simulate(5, async (sim) => {
-    const made = cluster(sim);
+    const testbed = startCluster(sim);
     const lastTransitionTime = new Date(sim.clock.now()).toISOString().replace(/\.\d+/, "");
     const target = (reason: string) => ({
       conditions: [{ type: "DisruptionTarget", status: "True", reason, lastTransitionTime }],
     });
-    await made.client.create(podKind, { ...aPod("spared"), status: target("EvictionByEvictionAPI") });
-    await made.client.create(podKind, { ...aPod("kubelet"), status: target("TerminationByKubelet") });
-    const shown = async (name: string) => {
-      const pod = await made.client.get(podKind, { namespace: "default", name });
+    await testbed.client.create(podKind, { ...aPod("spared"), status: target("EvictionByEvictionAPI") });
+    await testbed.client.create(podKind, { ...aPod("kubelet"), status: target("TerminationByKubelet") });
+    const conditionStatus = async (name: string) => {
+      const pod = await testbed.client.get(podKind, { namespace: "default", name });
       return podCondition(pod, "DisruptionTarget")?.status;
     };
     await sim.clock.advance(115_000);
-    expect(await shown("spared")).toBe("True");
+    expect(await conditionStatus("spared")).toBe("True");
     await sim.clock.advance(10_000);
-    expect([await shown("spared"), await shown("kubelet")]).toEqual(["False", "True"]);
+    expect([await conditionStatus("spared"), await conditionStatus("kubelet")]).toEqual(["False", "True"]);
   }));

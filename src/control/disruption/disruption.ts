@@ -34,32 +34,32 @@ export function runDisruptionController(
   const events = eventRecorder(context, "controllermanager");
   const queue = new WorkQueue(clock);
   /** The UIDs of pods that were already reported as matching several budgets. */
-  const contested = new Set<string>();
+  const reportedOverlaps = new Set<string>();
 
   const enqueue = (budget: Budget) => queue.add(keyOf(budget));
   budgets.on({ add: enqueue, update: enqueue });
-  const enqueueProtectors = (pod: ObservedPod) => {
+  const enqueueMatchingBudgets = (pod: ObservedPod) => {
     const { namespace, name, uid } = pod.metadata;
-    const protectors = budgets.list(namespace).filter((budget) => protects(budget, pod));
-    for (const budget of protectors) enqueue(budget);
-    if (protectors.length < 2 || contested.has(uid)) return;
-    contested.add(uid);
+    const matchingBudgets = budgets.list(namespace).filter((budget) => protects(budget, pod));
+    for (const budget of matchingBudgets) enqueue(budget);
+    if (matchingBudgets.length < 2 || reportedOverlaps.has(uid)) return;
+    reportedOverlaps.add(uid);
     events.report(
       pod,
       "Warning",
       "MultiplePodDisruptionBudgets",
-      `Pod "${namespace}"/"${name}" matches multiple PodDisruptionBudgets.  Chose "${protectors[0]?.metadata.name}" arbitrarily.`,
+      `Pod "${namespace}"/"${name}" matches multiple PodDisruptionBudgets.  Chose "${matchingBudgets[0]?.metadata.name}" arbitrarily.`,
     );
   };
   pods.on({
-    add: enqueueProtectors,
+    add: enqueueMatchingBudgets,
     update(pod, old) {
-      if (!same(pod.metadata.labels, old.metadata.labels)) enqueueProtectors(old);
-      enqueueProtectors(pod);
+      if (!same(pod.metadata.labels, old.metadata.labels)) enqueueMatchingBudgets(old);
+      enqueueMatchingBudgets(pod);
     },
     delete(pod) {
-      enqueueProtectors(pod);
-      contested.delete(pod.metadata.uid);
+      enqueueMatchingBudgets(pod);
+      reportedOverlaps.delete(pod.metadata.uid);
     },
   });
 
@@ -69,11 +69,11 @@ export function runDisruptionController(
     if (budget === undefined) return;
     const protectedPods = pods.list(namespace).filter((pod) => protects(budget, pod));
     if (protectedPods.length === 0) events.report(budget, "Normal", "NoPods", "No matching pods found");
-    let wanted = 0;
+    let desiredReplicas = 0;
     if (countsByWorkload(budget)) {
       try {
         const size = await workloadSize(client, kinds, protectedPods);
-        wanted = size.wanted;
+        desiredReplicas = size.wanted;
         if (size.unmanaged.length > 0) events.report(budget, "Warning", "UnmanagedPods", unmanagedText(budget));
       } catch (error) {
         const why = describeError(error);
@@ -90,7 +90,7 @@ export function runDisruptionController(
         return { requeueAfterMs: retryMs };
       }
     }
-    const plan = planBudget(budget, protectedPods, wanted, clock.now());
+    const plan = planBudget(budget, protectedPods, desiredReplicas, clock.now());
     for (const pod of plan.spared)
       events.report(
         pod,
@@ -114,11 +114,11 @@ export function runDisruptionController(
 }
 
 function unmanagedText({ spec }: Budget): string {
-  return `Pods selected by this PodDisruptionBudget (selector: ${goText(spec.selector)}) were found to be unmanaged. As a result, the status of the PDB cannot be calculated correctly, which may result in undefined behavior. To account for these pods please set ".spec.minAvailable" field of the PDB to an integer value.`;
+  return `Pods selected by this PodDisruptionBudget (selector: ${formatSelectorAsGo(spec.selector)}) were found to be unmanaged. As a result, the status of the PDB cannot be calculated correctly, which may result in undefined behavior. To account for these pods please set ".spec.minAvailable" field of the PDB to an integer value.`;
 }
 
 /** Formats a selector as Go prints it, so that the event matches Kubernetes' text when users search for it. */
-function goText({ matchLabels = {}, matchExpressions = [] }: DeepReadonly<LabelSelector> = {}): string {
+function formatSelectorAsGo({ matchLabels = {}, matchExpressions = [] }: DeepReadonly<LabelSelector> = {}): string {
   const labels = Object.entries(matchLabels)
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([key, value]) => `${key}: ${value},`);

@@ -21,7 +21,7 @@ export interface ApiServiceContext extends ControlContext {
  */
 const unavailableRetryMs = 2000;
 const availableRecheckMs = 10_000;
-const managed = "kube-aggregator.kubernetes.io/automanaged";
+const autoManagedLabel = "kube-aggregator.kubernetes.io/automanaged";
 
 /** Kubernetes' `groupPriorityMinimum` for each built-in group. Groups of custom resources have a lower priority. */
 const priorities: Readonly<Record<string, number>> = {
@@ -60,7 +60,7 @@ export function localApiServices(kinds: readonly AnyKind[]): ReadonlyMap<string,
     const name = `${version}.${group}`;
     const number = Number(/^v(\d+)$/.exec(version)?.[1] ?? 0);
     found.set(name, {
-      metadata: { name, labels: { [managed]: groupPriorityMinimum === undefined ? "true" : "onstart" } },
+      metadata: { name, labels: { [autoManagedLabel]: groupPriorityMinimum === undefined ? "true" : "onstart" } },
       spec: {
         group,
         version,
@@ -80,36 +80,36 @@ export function runApiServiceController(context: ApiServiceContext, signal: Abor
   const apiServices = informers.of(apiServiceKind);
   const queue = new WorkQueue(clock);
   /** The queue key for syncing the local APIServices. No object can have this name. */
-  const all = "";
-  queue.add(all);
-  const forget = kinds.onChange(() => queue.add(all));
-  signal.addEventListener("abort", forget, { once: true });
-  const changed = ({ metadata }: Observed<APIService>) => queue.add(metadata.name);
+  const localServicesKey = "";
+  queue.add(localServicesKey);
+  const unsubscribe = kinds.onChange(() => queue.add(localServicesKey));
+  signal.addEventListener("abort", unsubscribe, { once: true });
+  const enqueue = ({ metadata }: Observed<APIService>) => queue.add(metadata.name);
   /** The list of kinds for which the APIServices were last synced. */
   let registered: readonly AnyKind[] | undefined;
-  const deleted = () => {
+  const onDelete = () => {
     registered = undefined;
-    queue.add(all);
+    queue.add(localServicesKey);
   };
-  apiServices.on({ add: changed, update: changed, delete: deleted });
+  apiServices.on({ add: enqueue, update: enqueue, delete: onDelete });
 
   const registerLocal = async () => {
-    const present = kinds.kinds;
-    if (present === registered) return;
-    registered = present;
-    const local = localApiServices(present);
+    const current = kinds.kinds;
+    if (current === registered) return;
+    registered = current;
+    const local = localApiServices(current);
     for (const [name, apiService] of local)
       if (apiServices.get(undefined, name) === undefined)
         await client.create(apiServiceKind, apiService).catch((error: unknown) => {
           if (!isAlreadyExists(error)) throw error;
         });
     for (const { metadata, spec } of apiServices.list())
-      if (metadata.labels?.[managed] !== undefined && !spec.service && !local.has(metadata.name))
+      if (metadata.labels?.[autoManagedLabel] !== undefined && !spec.service && !local.has(metadata.name))
         await client.delete(apiServiceKind, metadata);
   };
 
   const reconcile = async (name: string) => {
-    if (name === all) {
+    if (name === localServicesKey) {
       await registerLocal().catch((error: unknown) => {
         registered = undefined;
         throw error;
@@ -119,11 +119,11 @@ export function runApiServiceController(context: ApiServiceContext, signal: Abor
     const apiService = apiServices.get(undefined, name);
     if (apiService === undefined) return;
     const found = await context.checkExtension(apiService);
-    const present = apiService.status.conditions?.find(({ type }) => type === "Available");
-    const same =
-      present?.status === found.status && present.reason === found.reason && present.message === found.message;
-    if (!same) {
-      const lastTransitionTime = present?.status === found.status ? present.lastTransitionTime : rfc3339(clock.now());
+    const current = apiService.status.conditions?.find(({ type }) => type === "Available");
+    const isUnchanged =
+      current?.status === found.status && current.reason === found.reason && current.message === found.message;
+    if (!isUnchanged) {
+      const lastTransitionTime = current?.status === found.status ? current.lastTransitionTime : rfc3339(clock.now());
       const conditions = [{ type: "Available", ...found, lastTransitionTime }];
       const patch = { metadata: { resourceVersion: apiService.metadata.resourceVersion }, status: { conditions } };
       // Conditions are merged by type, so other conditions are preserved.

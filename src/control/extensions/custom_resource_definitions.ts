@@ -12,7 +12,7 @@ import { editable, isStoredVersion, type Observed } from "../../kinds/kind.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import type { ControlContext } from "../context.ts";
 import { same } from "../same.ts";
-import { nameDefinition } from "./custom_resource_names.ts";
+import { decideAcceptedNames } from "./custom_resource_names.ts";
 
 type Definition = Observed<CustomResourceDefinition>;
 
@@ -47,7 +47,7 @@ export function runCustomResourceDefinitions(
     const definition = items.find(({ metadata }) => metadata.name === name);
     if (definition === undefined) return;
     if (definition.metadata.deletionTimestamp !== undefined) return deleteInstances(definition);
-    const { acceptedNames, conditions } = nameDefinition(definition, items, builtIn);
+    const { acceptedNames, conditions } = decideAcceptedNames(definition, items, builtIn);
     const next = editable(definition);
     next.status.acceptedNames = acceptedNames;
     for (const condition of conditions) setCondition(next, condition, clock.now());

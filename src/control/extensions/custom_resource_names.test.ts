@@ -1,14 +1,14 @@
 import { expect, test } from "bun:test";
 import type { CustomResourceDefinition } from "../../kinds/apiextensions/definition_messages.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { nameDefinition } from "./custom_resource_names.ts";
+import { decideAcceptedNames } from "./custom_resource_names.ts";
 
 type Definition = Observed<CustomResourceDefinition>;
 
 function definition(
   plural: string,
   names: Partial<Definition["spec"]["names"]>,
-  more: Partial<Definition> = {},
+  overrides: Partial<Definition> = {},
 ): Definition {
   const kind = names.kind ?? "Boat";
   const spec = { group: "example.com", scope: "Namespaced", versions: [], names: { plural, kind, ...names } };
@@ -19,16 +19,18 @@ function definition(
     metadata: { name: `${plural}.example.com`, ...identity },
     status: {},
     spec,
-    ...more,
+    ...overrides,
   };
 }
 
-const accepted = (one: Definition): Definition => ({
-  ...one,
-  status: { ...one.status, acceptedNames: one.spec.names },
+const withAcceptedNames = (crd: Definition): Definition => ({
+  ...crd,
+  status: { ...crd.status, acceptedNames: crd.spec.names },
 });
-const conditionsOf = (one: Definition, others: readonly Definition[] = []) =>
-  nameDefinition(one, [one, ...others], []).conditions.map(({ type, status, reason }) => `${type}=${status} ${reason}`);
+const conditionsOf = (crd: Definition, others: readonly Definition[] = []) =>
+  decideAcceptedNames(crd, [crd, ...others], []).conditions.map(
+    ({ type, status, reason }) => `${type}=${status} ${reason}`,
+  );
 
 test("unused names are accepted, and the CRD is established", () => {
   expect(conditionsOf(definition("boats", { shortNames: ["bt"] }))).toEqual([
@@ -38,7 +40,7 @@ test("unused names are accepted, and the CRD is established", () => {
 });
 
 test("a conflicting short name blocks a new CRD but not an established one", () => {
-  const boats = accepted(definition("boats", { shortNames: ["bt"] }));
+  const boats = withAcceptedNames(definition("boats", { shortNames: ["bt"] }));
   const bots = definition("bots", { kind: "Bot", shortNames: ["bt"] });
   expect(conditionsOf(bots, [boats])).toEqual([
     "NamesAccepted=False ShortNamesConflict",
@@ -47,15 +49,15 @@ test("a conflicting short name blocks a new CRD but not an established one", () 
   const conditions = [{ type: "Established", status: "True" }];
   const established = { ...bots, status: { conditions, acceptedNames: { plural: "bots", kind: "Bot" } } };
   expect(conditionsOf(established, [boats])).toEqual(["NamesAccepted=False ShortNamesConflict"]);
-  expect(nameDefinition(established, [boats], []).acceptedNames).toEqual({ plural: "bots", kind: "Bot" });
+  expect(decideAcceptedNames(established, [boats], []).acceptedNames).toEqual({ plural: "bots", kind: "Bot" });
 });
 
 test("a CRD in a Kubernetes group gets the API approval condition", () => {
   const boats = definition("boats", {});
   const annotations = { "api-approved.kubernetes.io": "https://github.com/kubernetes/kubernetes/pull/1" };
-  const own = { ...boats, spec: { ...boats.spec, group: "boats.k8s.io" } };
-  expect(conditionsOf(own)).toContain("KubernetesAPIApprovalPolicyConformant=False MissingAnnotation");
-  expect(conditionsOf({ ...own, metadata: { ...own.metadata, annotations } })).toContain(
+  const inKubernetesGroup = { ...boats, spec: { ...boats.spec, group: "boats.k8s.io" } };
+  expect(conditionsOf(inKubernetesGroup)).toContain("KubernetesAPIApprovalPolicyConformant=False MissingAnnotation");
+  expect(conditionsOf({ ...inKubernetesGroup, metadata: { ...inKubernetesGroup.metadata, annotations } })).toContain(
     "KubernetesAPIApprovalPolicyConformant=True ApprovedAnnotation",
   );
 });

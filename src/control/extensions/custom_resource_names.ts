@@ -21,13 +21,13 @@ export interface Naming {
  * Decides which of a CRD's requested names are accepted, given the other CRDs in `others`. A name is taken if another
  * CRD lists it in acceptedNames. An established CRD stays established. Messages and reasons match Kubernetes.
  */
-export function nameDefinition(
+export function decideAcceptedNames(
   definition: Definition,
   others: readonly Definition[],
   builtIn: readonly Pick<AnyKind, "group" | "plural" | "singular" | "shortNames" | "kind" | "listKind">[],
 ): Naming {
-  const { names: wanted, group } = definition.spec;
-  const present: Names = definition.status.acceptedNames ?? { kind: "", plural: "" };
+  const { names: requestedNames, group } = definition.spec;
+  const currentNames: Names = definition.status.acceptedNames ?? { kind: "", plural: "" };
   // Built-in names count as taken. A CRD with such a name would share the built-in kind's storage prefix and objects.
   const taken: Names[] = [
     ...builtIn.filter((kind) => kind.group === group).map((kind) => ({ ...kind, listKind: listKindOf(kind) })),
@@ -43,27 +43,42 @@ export function nameDefinition(
   kinds.delete("");
 
   let conflict: { readonly reason: string; readonly message: string } | undefined;
-  const take = <T>(reason: string, requested: T, before: T, inUse: readonly string[]): T => {
+  const acceptIfFree = <T>(reason: string, requested: T, before: T, inUse: readonly string[]): T => {
     if (same(requested, before) || inUse.length === 0) return requested;
     const texts = inUse.map((name) => `${JSON.stringify(name)} is already in use`);
     conflict = { reason, message: texts.length === 1 ? texts.join("") : `[${texts.join(", ")}]` };
     return before;
   };
-  const among = (used: ReadonlySet<string | undefined>, name: string | undefined) =>
+  const conflictsIn = (used: ReadonlySet<string | undefined>, name: string | undefined) =>
     name !== undefined && used.has(name) ? [name] : [];
-  const shortNames = wanted.shortNames ?? [];
+  const shortNames = requestedNames.shortNames ?? [];
   const acceptedNames: Names = {
-    plural: take("PluralConflict", wanted.plural, present.plural, among(resources, wanted.plural)),
-    singular: take("SingularConflict", wanted.singular, present.singular, among(resources, wanted.singular)),
-    shortNames: take(
+    plural: acceptIfFree(
+      "PluralConflict",
+      requestedNames.plural,
+      currentNames.plural,
+      conflictsIn(resources, requestedNames.plural),
+    ),
+    singular: acceptIfFree(
+      "SingularConflict",
+      requestedNames.singular,
+      currentNames.singular,
+      conflictsIn(resources, requestedNames.singular),
+    ),
+    shortNames: acceptIfFree(
       "ShortNamesConflict",
-      wanted.shortNames,
-      present.shortNames,
+      requestedNames.shortNames,
+      currentNames.shortNames,
       shortNames.filter((name) => resources.has(name)),
     ),
-    kind: take("KindConflict", wanted.kind, present.kind, among(kinds, wanted.kind)),
-    listKind: take("ListKindConflict", wanted.listKind, present.listKind, among(kinds, wanted.listKind)),
-    categories: wanted.categories,
+    kind: acceptIfFree("KindConflict", requestedNames.kind, currentNames.kind, conflictsIn(kinds, requestedNames.kind)),
+    listKind: acceptIfFree(
+      "ListKindConflict",
+      requestedNames.listKind,
+      currentNames.listKind,
+      conflictsIn(kinds, requestedNames.listKind),
+    ),
+    categories: requestedNames.categories,
   };
   const established = isConditionTrue(definition, "Established");
   return {

@@ -9,7 +9,7 @@ import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
 import type { ControlContext } from "../context.ts";
 
 /** The queue key for the default objects. No FlowSchema can have this name. */
-const defaults = "";
+const defaultsKey = "";
 
 /** Creates the default FlowSchemas and priority levels, and sets the Dangling condition of each FlowSchema. */
 export function runFlowControlController(context: ControlContext, signal: AbortSignal): Promise<void> {
@@ -17,27 +17,27 @@ export function runFlowControlController(context: ControlContext, signal: AbortS
   const schemas = informers.of(flowSchemaKind);
   const levels = informers.of(priorityLevelConfigurationKind);
   const queue = new WorkQueue(clock);
-  queue.add(defaults);
-  const all = () => {
-    queue.add(defaults);
+  queue.add(defaultsKey);
+  const enqueueAll = () => {
+    queue.add(defaultsKey);
     for (const { metadata } of schemas.list()) queue.add(metadata.name);
   };
-  const changed = ({ metadata }: Observed<FlowSchema>) => queue.add(metadata.name);
-  schemas.on({ add: changed, update: changed, delete: all });
-  levels.on({ add: all, delete: all });
+  const enqueue = ({ metadata }: Observed<FlowSchema>) => queue.add(metadata.name);
+  schemas.on({ add: enqueue, update: enqueue, delete: enqueueAll });
+  levels.on({ add: enqueueAll, delete: enqueueAll });
 
   const reconcile = async (name: string) => {
-    if (name === defaults) {
-      const absent = (create: Promise<unknown>) =>
+    if (name === defaultsKey) {
+      const ignoreAlreadyExists = (create: Promise<unknown>) =>
         create.catch((error: unknown) => {
           if (!isAlreadyExists(error)) throw error;
         });
       for (const level of defaultPriorityLevels)
         if (levels.get(undefined, level.metadata?.name ?? "") === undefined)
-          await absent(client.create(priorityLevelConfigurationKind, level));
+          await ignoreAlreadyExists(client.create(priorityLevelConfigurationKind, level));
       for (const schema of defaultFlowSchemas)
         if (schemas.get(undefined, schema.metadata?.name ?? "") === undefined)
-          await absent(client.create(flowSchemaKind, schema));
+          await ignoreAlreadyExists(client.create(flowSchemaKind, schema));
       return;
     }
     const schema = schemas.get(undefined, name);
@@ -57,8 +57,8 @@ export function runFlowControlController(context: ControlContext, signal: AbortS
     };
     // Conditions are merged by type, so other conditions are preserved.
     const patch = { status: { conditions: [condition] } };
-    const how = "application/strategic-merge-patch+json";
-    await client.patch(flowSchemaKind, { name }, how, patch, { subresource: "status" });
+    const patchType = "application/strategic-merge-patch+json";
+    await client.patch(flowSchemaKind, { name }, patchType, patch, { subresource: "status" });
   };
 
   const synced = [schemas.synced, levels.synced];

@@ -44,7 +44,7 @@ const retryMs = 10_000;
 const retryTimeoutMs = 10 * 60_000;
 /** The queue key for cleaning up CRDs whose migration was deleted. No object can have this name. */
 const abandonedKey = "/abandoned";
-const migrating = "StorageMigrating";
+const migratingCondition = "StorageMigrating";
 
 const reasons: Readonly<Record<MigrationState, string>> = {
   Running: "MigrationRunning",
@@ -76,7 +76,7 @@ export function runStorageMigrations(context: Context, signal: AbortSignal): Pro
     const active = migrations.list().filter((each) => !isFinished(each));
     const names = new Set(active.map(({ spec }) => groupResourceText(spec.resource)));
     for (const definition of definitions.list())
-      if (isConditionTrue(definition, migrating) && !names.has(definition.metadata.name))
+      if (isConditionTrue(definition, migratingCondition) && !names.has(definition.metadata.name))
         await markDefinition(context, definition, "Failed", "the migration was deleted before it finished");
   };
 
@@ -189,7 +189,7 @@ async function markDefinition(
 ): Promise<void> {
   const next = editable(definition);
   const status = state === "Running" ? "True" : "False";
-  setCondition(next, { type: migrating, status, reason: `Migration${state}`, message }, clock.now());
+  setCondition(next, { type: migratingCondition, status, reason: `Migration${state}`, message }, clock.now());
   if (state === "Succeeded") next.status.storedVersions = [storageVersionOf(definition)];
   if (!same(next.status, definition.status)) await client.updateStatus(customResourceDefinitionKind, next);
 }
@@ -213,12 +213,12 @@ async function report(
   const [reason, message] = [reasons[state], text.slice(0, 4096)];
   const types = state === "Running" ? [state] : ["Running", state];
   const others = (next.status.conditions ?? []).filter(({ type }) => !types.includes(type));
-  const own = types.map((type) => {
+  const updatedConditions = types.map((type) => {
     const status = type === state ? "True" : "False";
     const old = current.status.conditions?.find((each) => each.type === type && each.status === status);
     return { type, status, reason, message, lastTransitionTime: old?.lastTransitionTime ?? rfc3339(clock.now()) };
   });
-  next.status.conditions = [...others, ...own];
+  next.status.conditions = [...others, ...updatedConditions];
   if (resourceVersion !== undefined) next.status.resourceVersion ||= resourceVersion;
   if (!same(next.status, current.status)) await client.updateStatus(storageVersionMigrationKind, next);
 }

@@ -12,24 +12,24 @@ import type { ControlContext } from "../context.ts";
  * not re-created if a user deletes it.
  */
 const markers = { ingress: "wherry.io/ingress-class", gateway: "wherry.io/gateway-class" };
-const system = { name: "kube-system" };
+const kubeSystem = { name: "kube-system" };
 
 const ignoreAlreadyExists = (error: unknown) => {
   if (!isAlreadyExists(error)) throw error;
 };
 
-/** Creates the built-in IngressClass and GatewayClass. `others` lists the existing IngressClasses. */
+/** Creates the built-in IngressClass and GatewayClass. `existingClasses` lists the existing IngressClasses. */
 export async function ensureClasses(
   { client }: Pick<ControlContext, "client">,
-  others: readonly Observed<IngressClass>[],
+  existingClasses: readonly Observed<IngressClass>[],
 ): Promise<void> {
-  const { metadata } = await client.get(namespaceKind, system);
+  const { metadata } = await client.get(namespaceKind, kubeSystem);
   const wasCreated = (annotation: string) => metadata.annotations?.[annotation] !== undefined;
   if (wasCreated(markers.ingress) && wasCreated(markers.gateway)) return;
   if (!wasCreated(markers.ingress))
-    await client.create(ingressClassKind, ownIngressClass(others)).catch(ignoreAlreadyExists);
+    await client.create(ingressClassKind, ownIngressClass(existingClasses)).catch(ignoreAlreadyExists);
   if (!wasCreated(markers.gateway))
     await client.create(gatewayClassKind, structuredClone(ownGatewayClass)).catch(ignoreAlreadyExists);
   const annotations = { [markers.ingress]: "made", [markers.gateway]: "made" };
-  await client.patch(namespaceKind, system, "application/merge-patch+json", { metadata: { annotations } });
+  await client.patch(namespaceKind, kubeSystem, "application/merge-patch+json", { metadata: { annotations } });
 }

@@ -20,7 +20,7 @@ export class CertificateEvents {
    * Reports an ongoing state. Safe to call on every reconcile, because an Ingress gets the same message at most once
    * per `eventRepeatMs`.
    */
-  state(spec: CertificateSpec, type: "Normal" | "Warning", reason: string, message: string): void {
+  reportState(spec: CertificateSpec, type: "Normal" | "Warning", reason: string, message: string): void {
     const nowMs = this.#context.clock.monotonicMs();
     for (const [key, atMs] of this.#reportedAtMs) if (nowMs - atMs >= eventRepeatMs) this.#reportedAtMs.delete(key);
     const ingresses = spec.ingresses.filter(({ metadata }) => !this.#reportedAtMs.has(`${metadata.uid} ${message}`));
@@ -28,7 +28,7 @@ export class CertificateEvents {
     if (ingresses.length > 0) this.#report({ ...spec, ingresses }, type, reason, message);
   }
 
-  issued(spec: CertificateSpec, message: string): void {
+  reportIssued(spec: CertificateSpec, message: string): void {
     this.#report(spec, "Normal", "CertificateMade", message);
   }
 

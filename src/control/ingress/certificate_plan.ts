@@ -34,9 +34,9 @@ export function certificateSpecs(
     const isAllowed = (host: string) =>
       isConsoleIngress(ingress) || (!reserved.includes(host) && owners.allows(namespace, host));
     // The internal CA does no validation, so a wildcard certificate would also cover other namespaces' hosts.
-    const narrowed = (host: string, issuer: TlsMode) =>
+    const narrowWildcard = (host: string, issuer: TlsMode) =>
       issuer === "internal" && owners.foreignHostUnder(namespace, host) !== undefined
-        ? owners.hostsUnder(host).filter((one) => owners.ownerOf(one) === namespace)
+        ? owners.hostsUnder(host).filter((entry) => owners.ownerOf(entry) === namespace)
         : host;
     if (mode === undefined) continue;
     for (const { hosts = [], secretName = "" } of tlsOf(ingress)) {
@@ -44,7 +44,7 @@ export function certificateSpecs(
       const before = specs.get(key);
       const all = new Set([
         ...(before?.hosts ?? []),
-        ...hosts.flatMap((host) => narrowed(host.toLowerCase(), before?.mode ?? mode)).filter(isAllowed),
+        ...hosts.flatMap((host) => narrowWildcard(host.toLowerCase(), before?.mode ?? mode)).filter(isAllowed),
       ]);
       specs.set(key, {
         namespace,
@@ -167,13 +167,13 @@ export function hostsToOrder(
   isDue: boolean,
   nowMs: number,
 ): string[] {
-  const good = hosts.filter((host) => !problems.some((problem) => problem.host === host));
-  if (!isDue && uncoveredHosts(current, good).length === 0) return [];
-  if (current === undefined) return good;
+  const orderableHosts = hosts.filter((host) => !problems.some((problem) => problem.host === host));
+  if (!isDue && uncoveredHosts(current, orderableHosts).length === 0) return [];
+  if (current === undefined) return orderableHosts;
   const dropsWorkingHost = problems.some(
     ({ host, isUnreachable }) => !isUnreachable && matchesHost(current.names, host),
   );
-  return dropsWorkingHost && nowMs < partialRenewalTimeMs(current) ? [] : good;
+  return dropsWorkingHost && nowMs < partialRenewalTimeMs(current) ? [] : orderableHosts;
 }
 
 export const isIpv6 = (address: string): boolean => address.includes(":");
@@ -182,17 +182,29 @@ const isPrivate = (address: string) =>
   /^(10\.|127\.|169\.254\.|192\.168\.|172\.(1[6-9]|2\d|3[01])\.|100\.(6[4-9]|[7-9]\d|1[01]\d|12[0-7])\.)/.test(address);
 
 /**
- * Returns an error message if the host's DNS records (`found`) do not point to the nodes' addresses (`ours`). Nodes do
+ * Returns an error message if the host's DNS records (`found`) do not point to the nodes' addresses (`nodeAddresses`). Nodes do
  * not report their IPv6 addresses, so AAAA records are checked with an HTTP request instead (acme/http_challenges.ts).
  */
-export function dnsProblem(host: string, found: readonly string[], ours: readonly string[]): string | undefined {
-  const here = ours.join(", ");
+export function dnsProblem(
+  host: string,
+  found: readonly string[],
+  nodeAddresses: readonly string[],
+): string | undefined {
+  const addressList = nodeAddresses.join(", ");
   if (host.startsWith("*."))
     return `${host} is a wildcard, which cannot be validated over HTTP: list each host, or provide your own certificate`;
   if (found.length === 0)
-    return `${host} has no address in DNS yet: create an A record that points to this cluster (${here})`;
-  const [foundV4, oursV4] = [found.filter((one) => !isIpv6(one)), ours.filter((one) => !isIpv6(one))];
+    return `${host} has no address in DNS yet: create an A record that points to this cluster (${addressList})`;
+  const [foundV4, nodeAddressesV4] = [
+    found.filter((entry) => !isIpv6(entry)),
+    nodeAddresses.filter((entry) => !isIpv6(entry)),
+  ];
   // Behind NAT, the cluster does not know its public address.
-  if (foundV4.length === 0 || foundV4.some((one) => ours.includes(one)) || oursV4.every(isPrivate)) return undefined;
-  return `${host} resolves to ${foundV4.join(", ")}, but this cluster is at ${here}: change its A record`;
+  if (
+    foundV4.length === 0 ||
+    foundV4.some((entry) => nodeAddresses.includes(entry)) ||
+    nodeAddressesV4.every(isPrivate)
+  )
+    return undefined;
+  return `${host} resolves to ${foundV4.join(", ")}, but this cluster is at ${addressList}: change its A record`;
 }

@@ -9,7 +9,7 @@ import { secretText } from "./secret_data.ts";
 
 setDefaultTimeout(60_000);
 
-const [host, other] = ["shop.example.com", "www.example.com"];
+const [host, otherHost] = ["shop.example.com", "www.example.com"];
 const managed = { labels: { "wherry.io/tls": "auto" } };
 
 /** Starts a cluster and a test CA. Add a host to the returned `failing` set to make its validation fail. */
@@ -35,8 +35,8 @@ async function setUp({ hasNode = true } = {}) {
 }
 
 test.concurrent("issues a certificate for an annotated Ingress, and reissues it if the Secret is deleted", async () => {
-  await using world = await setUp();
-  const { cluster, ca } = world;
+  await using fixture = await setUp();
+  const { cluster, ca } = fixture;
   await cluster.addIngress("web", [host]);
   expect(await cluster.event("web")).toBe(`web CertificateMade: for ${host}`);
   const { pem, names } = await cluster.issued("web");
@@ -48,18 +48,18 @@ test.concurrent("issues a certificate for an annotated Ingress, and reissues it 
 });
 
 test.concurrent("renews a certificate when a third of its lifetime remains", async () => {
-  await using world = await setUp();
+  await using fixture = await setUp();
   const old = await certificateFor([host], 61);
-  await world.cluster.addSecret("web", old, managed);
-  await world.cluster.addIngress("web", [host]);
-  const { pem } = await world.cluster.issued("web", old.certificatePem);
-  await world.cluster.until(() => world.cluster.served === pem.trim());
-  expect(world.orders()).toEqual([host]);
+  await fixture.cluster.addSecret("web", old, managed);
+  await fixture.cluster.addIngress("web", [host]);
+  const { pem } = await fixture.cluster.issued("web", old.certificatePem);
+  await fixture.cluster.until(() => fixture.cluster.served === pem.trim());
+  expect(fixture.orders()).toEqual([host]);
 });
 
 test.concurrent("checks the DNS records once a node serves Ingresses", async () => {
-  await using world = await setUp({ hasNode: false });
-  const { cluster, ca } = world;
+  await using fixture = await setUp({ hasNode: false });
+  const { cluster, ca } = fixture;
   cluster.dns.set(host, ["203.0.113.9"]);
   await cluster.addIngress("web", [host]);
   await cluster.addIngress("inner", ["inner.home.arpa"], "internal");
@@ -72,20 +72,20 @@ test.concurrent("checks the DNS records once a node serves Ingresses", async () 
 });
 
 test.concurrent("a host's back-off survives a leader change until the retry annotation changes", async () => {
-  await using world = await setUp();
-  const { cluster, ca, failing } = world;
+  await using fixture = await setUp();
+  const { cluster, ca, failing } = fixture;
   failing.add(host);
   await cluster.addIngress("web", [host]);
   expect(await cluster.event("web CertificateRefused")).toMatch(/validation of shop.* failed: .*wherry.io\/tls-retry/);
   await cluster.client.delete(ingressKind, { namespace: "default", name: "web" });
-  await cluster.addIngress("web", [other]);
-  expect((await cluster.issued("web")).names).toEqual([other]);
+  await cluster.addIngress("web", [otherHost]);
+  expect((await cluster.issued("web")).names).toEqual([otherHost]);
 
   failing.clear();
   cluster.startLeader({ directoryUrl: ca.directoryUrl });
   await cluster.addIngress("renamed", [host]);
   await cluster.event("renamed CertificateRefused");
-  expect(world.orders()).toEqual([host, other]);
+  expect(fixture.orders()).toEqual([host, otherHost]);
   const patch = { metadata: { annotations: { "wherry.io/tls-retry": "1" } } };
   await cluster.client.patch(
     ingressKind,
@@ -97,12 +97,12 @@ test.concurrent("a host's back-off survives a leader change until the retry anno
 });
 
 test.concurrent("backs off until Retry-After on a rate limit, but only briefly on a CA error", async () => {
-  await using world = await setUp();
-  const { cluster, ca } = world;
+  await using fixture = await setUp();
+  const { cluster, ca } = fixture;
   const minutesUntilRetry = (event: string) =>
     (Date.parse(/attempt at (\S+);/.exec(event)?.[1] ?? "") - Date.now()) / 60_000;
   ca.busyOrders = 3;
-  await cluster.addIngress("busy", [other]);
+  await cluster.addIngress("busy", [otherHost]);
   expect(minutesUntilRetry(await cluster.event("busy CertificateFailed"))).toBeLessThan(1);
   ca.rejectWith = { type: "rateLimited", detail: "too many certificates", retryAfter: "7200" };
   await cluster.addIngress("web", [host]);
@@ -112,33 +112,33 @@ test.concurrent("backs off until Retry-After on a rate limit, but only briefly o
 });
 
 test.concurrent("a stalled order does not delay other certificates", async () => {
-  await using world = await setUp();
-  world.ca.stalledHosts.add(host);
-  await world.cluster.addIngress("lost", [host]);
-  await world.cluster.until(() => world.orders().length > 0);
-  await world.cluster.addIngress("later", [other]);
-  await world.cluster.addIngress("inner", ["inner.home.arpa"], "internal");
-  await Promise.all([world.cluster.issued("later"), world.cluster.issued("inner")]);
-  expect(world.cluster.events.filter((event) => event.startsWith("lost"))).toEqual([]);
+  await using fixture = await setUp();
+  fixture.ca.stalledHosts.add(host);
+  await fixture.cluster.addIngress("lost", [host]);
+  await fixture.cluster.until(() => fixture.orders().length > 0);
+  await fixture.cluster.addIngress("later", [otherHost]);
+  await fixture.cluster.addIngress("inner", ["inner.home.arpa"], "internal");
+  await Promise.all([fixture.cluster.issued("later"), fixture.cluster.issued("inner")]);
+  expect(fixture.cluster.events.filter((event) => event.startsWith("lost"))).toEqual([]);
 });
 
 test.concurrent("a failing host does not block the other hosts of the same Secret", async () => {
-  await using world = await setUp();
-  const { cluster } = world;
-  const hosts = [host, "gone.example.com", other];
+  await using fixture = await setUp();
+  const { cluster } = fixture;
+  const hosts = [host, "gone.example.com", otherHost];
   const old = await certificateFor(hosts, 70);
   cluster.dns.set("gone.example.com", []);
-  world.failing.add(other);
+  fixture.failing.add(otherHost);
   await cluster.addSecret("web", old, managed);
   await cluster.addIngress("web", hosts);
   expect((await cluster.issued("web", old.certificatePem)).names).toEqual([host]);
-  expect(world.orders()).toEqual([`${host},${other}`, host]);
+  expect(fixture.orders()).toEqual([`${host},${otherHost}`, host]);
   expect(await cluster.event("web CertificateWaits")).toContain("gone.example.com has no address in DNS");
 });
 
 test.concurrent("takes over a user's Secret only shortly before its certificate expires", async () => {
-  await using world = await setUp();
-  const { cluster } = world;
+  await using fixture = await setUp();
+  const { cluster } = fixture;
   const expiring = await certificateFor([host], 89);
   await cluster.addSecret("expiring", expiring);
   await cluster.addSecret("fresh", await certificateFor([host], 1));
@@ -149,38 +149,38 @@ test.concurrent("takes over a user's Secret only shortly before its certificate 
   expect(previous).toEqual([expiring.certificatePem, expiring.privateKeyPem]);
   expect(await cluster.event("fresh")).toContain("CertificateKept: Secret fresh-tls was not issued by Wherry");
   expect(await cluster.event("shared")).toContain("is also valid for *.example.com, so Wherry does not renew it");
-  expect(world.orders()).toEqual([host]);
+  expect(fixture.orders()).toEqual([host]);
 });
 
 test.concurrent("certificates are reissued when the CA changes", async () => {
-  await using world = await setUp();
-  await using production = await world.startCa();
-  await world.cluster.addIngress("web", [host]);
-  const staging = await world.cluster.issued("web");
-  world.cluster.startLeader({ directoryUrl: production.directoryUrl });
-  const { pem } = await world.cluster.issued("web", staging.pem);
+  await using fixture = await setUp();
+  await using production = await fixture.startCa();
+  await fixture.cluster.addIngress("web", [host]);
+  const staging = await fixture.cluster.issued("web");
+  fixture.cluster.startLeader({ directoryUrl: production.directoryUrl });
+  const { pem } = await fixture.cluster.issued("web", staging.pem);
   expect(await pki.isIssuedBy(pem, production.caPem)).toBe(true);
 });
 
 test.concurrent("reissues an older version's certificate only if the CA does not recognize it", async () => {
-  await using world = await setUp();
-  const { cluster, ca } = world;
-  const [known, unknown] = [await certificateFor([host], 1), await certificateFor([other], 1)];
+  await using fixture = await setUp();
+  const { cluster, ca } = fixture;
+  const [known, unknown] = [await certificateFor([host], 1), await certificateFor([otherHost], 1)];
   ca.renewalInfo = (id) => (id === certificateId(unknown.certificatePem) ? 404 : new Date("2100-01-01"));
   await cluster.addSecret("known", known, managed);
   await cluster.addSecret("unknown", unknown, managed);
   await cluster.addIngress("known", [host]);
-  await cluster.addIngress("unknown", [other]);
+  await cluster.addIngress("unknown", [otherHost]);
   await cluster.issued("unknown", unknown.certificatePem);
   await cluster.until(
     () => cluster.secret("known")?.metadata.annotations?.["wherry.io/acme-directory"] === ca.directoryUrl,
   );
-  expect(world.orders()).toEqual([other]);
+  expect(fixture.orders()).toEqual([otherHost]);
 });
 
 test.concurrent("renews a certificate early, and only once, if the CA advises it", async () => {
-  await using world = await setUp();
-  const { cluster, ca } = world;
+  await using fixture = await setUp();
+  const { cluster, ca } = fixture;
   const revoked = await certificateFor([host], 1);
   ca.renewalInfo = () => new Date(0);
   await cluster.addSecret("web", revoked, { ...managed, annotations: { "wherry.io/acme-directory": ca.directoryUrl } });
@@ -188,14 +188,14 @@ test.concurrent("renews a certificate early, and only once, if the CA advises it
   await cluster.issued("web", revoked.certificatePem);
   ca.renewalInfo = (id) =>
     id === certificateId(secretText(cluster.secret("web"), "tls.crt") ?? "") ? new Date(0) : 503;
-  await cluster.addIngress("later", [other]);
+  await cluster.addIngress("later", [otherHost]);
   await cluster.issued("later");
-  expect(world.orders()).toEqual([`${host} replaces ${certificateId(revoked.certificatePem)}`, other]);
+  expect(fixture.orders()).toEqual([`${host} replaces ${certificateId(revoked.certificatePem)}`, otherHost]);
 });
 
 test.concurrent("orders a certificate unless the host's AAAA record points to another server", async () => {
-  await using world = await setUp();
-  const { cluster } = world;
+  await using fixture = await setUp();
+  const { cluster } = fixture;
   cluster.otherServers.set("[2001:db8::1]", "node").set("[2001:db8::2]", 404);
   cluster.dns.set("only.example.com", ["2001:db8::1"]);
   cluster.dns.set("wrong.example.com", [nodeAddress, "2001:db8::2"]);
@@ -206,5 +206,5 @@ test.concurrent("orders a certificate unless the host's AAAA record points to an
     "the AAAA record of wrong.example.com (2001:db8::2) points to another server",
   );
   expect(await cluster.event("silent CertificateCheckAAAA")).toContain("(2001:db8::3) is not reachable");
-  expect(world.orders().sort()).toEqual(["only.example.com", "silent.example.com"]);
+  expect(fixture.orders().sort()).toEqual(["only.example.com", "silent.example.com"]);
 });

@@ -76,7 +76,7 @@ export async function runCertificates(
     const state = secretState(secret, spec, acmeOptions.directoryUrl);
     if (state.owner === "other") {
       const message = `Secret ${spec.secretName} ${state.why}, so Wherry does not renew it. Delete the Secret or use another secretName to have a certificate issued`;
-      events.state(spec, "Warning", "CertificateNotManaged", message);
+      events.reportState(spec, "Warning", "CertificateNotManaged", message);
       return eventRepeatMs;
     }
     const leftMs = state.renewAtMs - clock.now();
@@ -84,7 +84,7 @@ export async function runCertificates(
     if (state.owner === "user" && isCurrent) {
       const date = new Date(state.renewAtMs).toISOString().slice(0, 10);
       const message = `Secret ${spec.secretName} was not issued by Wherry. Its certificate is served until Wherry replaces it on ${date}. Delete the Secret to replace it now`;
-      events.state(spec, "Normal", "CertificateKept", message);
+      events.reportState(spec, "Normal", "CertificateKept", message);
       return Math.min(leftMs, eventRepeatMs);
     }
     if (spec.mode === "auto") return acme.sync(spec, secret, state);
@@ -96,7 +96,7 @@ export async function runCertificates(
       acmeOptions.directoryUrl,
     );
     const { namespace, name } = internalCaConfigMap;
-    events.issued(
+    events.reportIssued(
       spec,
       `for ${spec.hosts.join(", ")}; clients must trust the CA in ConfigMap ${namespace}/${name}, key ca.crt`,
     );

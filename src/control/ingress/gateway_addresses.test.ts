@@ -63,12 +63,12 @@ test("without an address pool, only the leftover pool Services of Wherry's Gatew
         metadata: { namespace: "default", name },
         spec: { gatewayClassName, listeners: [{ name: "http", port: 80, protocol: "HTTP" }] },
       });
-    const [own, foreign] = [await gatewayOf("own"), await gatewayOf("foreign", "other")];
-    const usersName = gatewayServiceName(await gatewayOf("unowned"));
+    const [wherryGateway, foreign] = [await gatewayOf("own"), await gatewayOf("foreign", "other")];
+    const userServiceName = gatewayServiceName(await gatewayOf("unowned"));
     for (const metadata of [
-      { name: gatewayServiceName(own), ownerReferences: [controllerReference(own)] },
+      { name: gatewayServiceName(wherryGateway), ownerReferences: [controllerReference(wherryGateway)] },
       { name: gatewayServiceName(foreign), ownerReferences: [controllerReference(foreign)] },
-      { name: usersName },
+      { name: userServiceName },
     ])
       await client.create(serviceKind, {
         metadata: { namespace: "default", ...metadata },
@@ -77,5 +77,5 @@ test("without an address pool, only the leftover pool Services of Wherry's Gatew
     cluster.run(runIngressController);
     await clock.advance(2000);
     const names = services.list().map(({ metadata }) => metadata.name);
-    expect(names.sort()).toEqual([gatewayServiceName(foreign), usersName]);
+    expect(names.sort()).toEqual([gatewayServiceName(foreign), userServiceName]);
   }));

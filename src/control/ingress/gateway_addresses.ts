@@ -14,28 +14,28 @@ import { controllerReference } from "../ownership.ts";
 import { same } from "../same.ts";
 
 /** MetalLB's annotation for requesting an address, which the load balancer pool also honours. */
-const wantedAddress = "metallb.io/loadBalancerIPs";
+const requestedAddressAnnotation = "metallb.io/loadBalancerIPs";
 
 /** The label on the Services of TCP and UDP listeners. Such a Service is deleted when its listener is removed. */
 const managedBy = { key: "app.kubernetes.io/managed-by", value: "wherry-gateways" };
 /**
  * The annotation that lists the label and annotation keys copied from the Gateway, so that they can be removed later.
  */
-const copiedKeys = "wherry.io/gateway-metadata";
+const copiedKeysAnnotation = "wherry.io/gateway-metadata";
 
 function serviceMetadata(
   gateway: Observed<Gateway>,
   name: string,
-  own: Readonly<Record<string, string>>,
-  ownLabels: Readonly<Record<string, string>> = {},
+  extraAnnotations: Readonly<Record<string, string>>,
+  extraLabels: Readonly<Record<string, string>> = {},
 ) {
   const { labels = {}, annotations = {} } = gateway.spec.infrastructure ?? {};
-  const keys = [...new Set(Object.keys({ ...labels, ...annotations, ...own }))].sort().join();
+  const keys = [...new Set(Object.keys({ ...labels, ...annotations, ...extraAnnotations }))].sort().join();
   return {
     namespace: gateway.metadata.namespace,
     name,
-    labels: { ...labels, ...ownLabels, "gateway.networking.k8s.io/gateway-name": labelValue(gateway.metadata.name) },
-    annotations: { ...annotations, ...own, ...(keys === "" ? {} : { [copiedKeys]: keys }) },
+    labels: { ...labels, ...extraLabels, "gateway.networking.k8s.io/gateway-name": labelValue(gateway.metadata.name) },
+    annotations: { ...annotations, ...extraAnnotations, ...(keys === "" ? {} : { [copiedKeysAnnotation]: keys }) },
     ownerReferences: [controllerReference(gateway)],
   };
 }
@@ -61,7 +61,11 @@ function gatewayService({ gateway, ports }: GatewayReport): Service {
   );
   const unique = new Map([...declared, ...ports].map(servicePort).map((port) => [port.name, port]));
   return {
-    metadata: serviceMetadata(gateway, gatewayServiceName(gateway), requested ? { [wantedAddress]: requested } : {}),
+    metadata: serviceMetadata(
+      gateway,
+      gatewayServiceName(gateway),
+      requested ? { [requestedAddressAnnotation]: requested } : {},
+    ),
     spec: {
       type: "LoadBalancer",
       // The node that announces the address serves the clients itself, which preserves their source IPs.
@@ -97,10 +101,12 @@ function gatewaySlice(
   ports: readonly GatewayPort[],
   nodes: readonly Observed<Node>[],
 ): EndpointSlice {
-  const ofProxy = new Set(ports.flatMap(({ port, nodePort }) => (nodePort === undefined ? [] : portName({ port }))));
+  const proxyPortNames = new Set(
+    ports.flatMap(({ port, nodePort }) => (nodePort === undefined ? [] : portName({ port }))),
+  );
   const { namespace, name } = service.metadata;
   const endpoints = nodes.flatMap(({ metadata, status }) => {
-    const isReady = status.conditions?.some((one) => one.type === "Ready" && one.status === "True") === true;
+    const isReady = status.conditions?.some((entry) => entry.type === "Ready" && entry.status === "True") === true;
     const address = status.addresses?.find(({ type }) => type === "InternalIP")?.address;
     return address === undefined || !isReady
       ? []
@@ -116,11 +122,11 @@ function gatewaySlice(
     addressType: "IPv4",
     endpoints: endpoints.sort((a, b) => (a.nodeName < b.nodeName ? -1 : 1)),
     ports: (service.spec.ports ?? [])
-      .filter((one) => ofProxy.has(portName(one)))
-      .map((one) => ({
-        ...(one.name ? { name: one.name } : {}),
+      .filter((entry) => proxyPortNames.has(portName(entry)))
+      .map((entry) => ({
+        ...(entry.name ? { name: entry.name } : {}),
         protocol: "TCP",
-        port: one.nodePort ?? one.port,
+        port: entry.nodePort ?? entry.port,
       })),
   };
 }
@@ -133,10 +139,10 @@ export async function reconcileGatewayService(
 ): Promise<void> {
   const service = await ensureService(client, gatewayService(report));
   const slice = gatewaySlice(service, report.ports, nodes);
-  await ensureObject(client, endpointSliceKind, slice, (present) =>
-    same([present.endpoints, present.ports ?? []], [slice.endpoints, slice.ports])
+  await ensureObject(client, endpointSliceKind, slice, (existing) =>
+    same([existing.endpoints, existing.ports ?? []], [slice.endpoints, slice.ports])
       ? undefined
-      : { ...present, endpoints: slice.endpoints, ports: slice.ports },
+      : { ...existing, endpoints: slice.endpoints, ports: slice.ports },
   );
 }
 
@@ -183,45 +189,45 @@ export function poolServices(
 }
 
 /** Creates or updates a Service. Preserves the labels and annotations that users or other controllers have added. */
-function ensureService(client: Client, wanted: Service): Promise<Observed<Service>> {
-  return ensureObject(client, serviceKind, wanted, (present) => {
-    const { labels = {}, annotations = {} } = present.metadata;
-    const copied = new Set([copiedKeys, ...(annotations[copiedKeys]?.split(",") ?? [])]);
-    const foreign = (map: Readonly<Record<string, string>>) =>
+function ensureService(client: Client, desired: Service): Promise<Observed<Service>> {
+  return ensureObject(client, serviceKind, desired, (existing) => {
+    const { labels = {}, annotations = {} } = existing.metadata;
+    const copied = new Set([copiedKeysAnnotation, ...(annotations[copiedKeysAnnotation]?.split(",") ?? [])]);
+    const withoutCopiedKeys = (map: Readonly<Record<string, string>>) =>
       Object.fromEntries(Object.entries(map).filter(([key]) => !copied.has(key)));
     const metadata = {
-      labels: { ...foreign(labels), ...wanted.metadata?.labels },
-      annotations: { ...foreign(annotations), ...wanted.metadata?.annotations },
+      labels: { ...withoutCopiedKeys(labels), ...desired.metadata?.labels },
+      annotations: { ...withoutCopiedKeys(annotations), ...desired.metadata?.annotations },
     };
     // Existing ports keep their node ports.
-    const ports = wanted.spec?.ports?.map(
-      (one) => present.spec.ports?.find((old) => portName(old) === portName(one)) ?? one,
+    const ports = desired.spec?.ports?.map(
+      (entry) => existing.spec.ports?.find((old) => portName(old) === portName(entry)) ?? entry,
     );
-    if (same([metadata, ports], [{ labels, annotations }, present.spec.ports])) return undefined;
-    return { ...present, metadata: { ...present.metadata, ...metadata }, spec: { ...present.spec, ports } };
+    if (same([metadata, ports], [{ labels, annotations }, existing.spec.ports])) return undefined;
+    return { ...existing, metadata: { ...existing.metadata, ...metadata }, spec: { ...existing.spec, ports } };
   });
 }
 
-/** Creates or updates an object. `changed` returns the updated object, or undefined if no update is needed. */
+/** Creates or updates an object. `applyChanges` returns the updated object, or undefined if no update is needed. */
 async function ensureObject<T extends KubeObject>(
   client: Client,
   kind: Kind<T>,
-  wanted: T,
-  changed: (present: Observed<T>) => unknown,
+  desired: T,
+  applyChanges: (existing: Observed<T>) => unknown,
 ): Promise<Observed<T>> {
-  const { namespace, name = "" } = wanted.metadata ?? {};
+  const { namespace, name = "" } = desired.metadata ?? {};
   for (;;) {
-    const present = await client.get(kind, { namespace, name }).catch((error: unknown) => {
+    const existing = await client.get(kind, { namespace, name }).catch((error: unknown) => {
       if (!isNotFound(error)) throw error;
       return undefined;
     });
-    if (present !== undefined) {
-      const next = changed(present);
-      // Safe cast: `changed` returns a modified copy of the same object.
-      return next === undefined ? present : client.update(kind, editable(next) as NoInfer<T>);
+    if (existing !== undefined) {
+      const next = applyChanges(existing);
+      // Safe cast: `applyChanges` returns a modified copy of the same object.
+      return next === undefined ? existing : client.update(kind, editable(next) as NoInfer<T>);
     }
     try {
-      return await client.create(kind, wanted as NoInfer<T>);
+      return await client.create(kind, desired as NoInfer<T>);
     } catch (error) {
       if (!isAlreadyExists(error)) throw error;
     }

@@ -58,17 +58,19 @@ export class GatewayPorts {
   /** The ready nodes that run the ingress proxy. */
   readonly #nodes: readonly Observed<Node>[];
   /** The reserved host ports that are recorded on the `kubernetes` Service. See held_ports.ts. */
-  readonly #record: ReadonlySet<string> | undefined;
+  readonly #reservedPorts: ReadonlySet<string> | undefined;
 
   constructor(view: GatewayPortsView) {
     this.#view = view;
-    this.#services = new Map(view.services.map((one) => [`${one.metadata.namespace}/${one.metadata.name}`, one]));
+    this.#services = new Map(
+      view.services.map((entry) => [`${entry.metadata.namespace}/${entry.metadata.name}`, entry]),
+    );
     this.#nodes = view.nodes.filter(
       ({ status: { conditions = [] } }) =>
         conditions.some(({ type }) => type === ingressReady) &&
         conditions.some(({ type, status }) => type === "Ready" && status === "True"),
     );
-    this.#record = heldPortsOf(view.services.find(isApiService));
+    this.#reservedPorts = heldPortsOf(view.services.find(isApiService));
   }
 
   problem(port: GatewayPort): PortProblem | undefined {
@@ -81,11 +83,11 @@ export class GatewayPorts {
 
   #portProblem(port: GatewayPort): PortProblem | undefined {
     const { nodePort } = port;
-    const ofService = this.#serviceProblem(port);
-    if (ofService !== undefined) return ofService;
+    const serviceProblem = this.#serviceProblem(port);
+    if (serviceProblem !== undefined) return serviceProblem;
     if (this.#nodes.length === 0) return pending("no ready node runs the ingress proxy");
-    if (nodePort === undefined) return this.#view.hasAddressPool ? undefined : this.#coverage(port);
-    const holder = this.#holder(port, portName({ port: nodePort }));
+    if (nodePort === undefined) return this.#view.hasAddressPool ? undefined : this.#coverageProblem(port);
+    const holder = this.#describeHolder(port, portName({ port: nodePort }));
     if (holder !== undefined)
       return unavailable(`port ${nodePort} of the nodes is taken by ${holder}: choose another port`);
     const problems = this.#nodes.flatMap((node) => {
@@ -103,8 +105,9 @@ export class GatewayPorts {
       return service === undefined ? [] : addressesOf(service);
     }
     const forwarded = ports.filter(({ nodePort }) => nodePort === undefined);
-    const ofProxy = forwarded.length > 0 && forwarded.length === ports.length ? [] : servingAddresses(this.#view.nodes);
-    return [...new Set([...ofProxy, ...forwarded.flatMap((port) => this.#forwardingAddresses(port))])].sort();
+    const proxyAddresses =
+      forwarded.length > 0 && forwarded.length === ports.length ? [] : servingAddresses(this.#view.nodes);
+    return [...new Set([...proxyAddresses, ...forwarded.flatMap((port) => this.#forwardingAddresses(port))])].sort();
   }
 
   #serviceProblem(port: GatewayPort): PortProblem | undefined {
@@ -112,7 +115,7 @@ export class GatewayPorts {
     if (key === undefined) return undefined;
     const service = this.#services.get(key);
     const name = portName({ port: port.port, protocol: port.transport });
-    if (service !== undefined && publishedPortsOf(service).some((one) => portName(one) === name)) return undefined;
+    if (service !== undefined && publishedPortsOf(service).some((entry) => portName(entry) === name)) return undefined;
     const error = this.#view.serviceErrors.get(key);
     if (error !== undefined) return pending(`cannot write the Service ${key}: ${error}`);
     const condition = service?.status.conditions?.find(
@@ -129,7 +132,7 @@ export class GatewayPorts {
     return service === undefined ? [] : addressesOf(service).filter((address) => !others.includes(address));
   }
 
-  #coverage(port: GatewayPort): PortProblem | undefined {
+  #coverageProblem(port: GatewayPort): PortProblem | undefined {
     const addresses = this.#forwardingAddresses(port);
     if (addresses.length === 0) return pending("no node that runs the ingress proxy has the port");
     const isEverywhere = servingAddresses(this.#nodes).every((address) => addresses.includes(address));
@@ -137,10 +140,10 @@ export class GatewayPorts {
   }
 
   /** Describes the server or Service that takes the port's traffic before it can reach the ingress proxy, if any. */
-  #holder({ gateway }: GatewayPort, port: string): string | undefined {
+  #describeHolder({ gateway }: GatewayPort, port: string): string | undefined {
     // Ports 80 and 443 are exempt. Agent nodes serve Ingresses there even if the API server uses one of these ports,
     // and server nodes report the conflict themselves.
-    if (this.#record?.has(port) && port !== "443/TCP" && port !== "80/TCP") return "the Wherry server";
+    if (this.#reservedPorts?.has(port) && port !== "443/TCP" && port !== "80/TCP") return "the Wherry server";
     const entries = [port, ...this.#nodes.flatMap(nodeAddresses).map((address) => frontendName(address, port))];
     const holder = this.#view.services.find((service) => {
       const { namespace, name } = service.metadata;
@@ -148,7 +151,7 @@ export class GatewayPorts {
         return false;
       const held = heldPortsOf(service);
       if (entries.some((entry) => held?.has(entry))) return true;
-      return nodePortsOf(service).includes(port) && !isHeldForHttp(this.#record, port, namespace);
+      return nodePortsOf(service).includes(port) && !isHeldForHttp(this.#reservedPorts, port, namespace);
     });
     return holder && `a Service in namespace "${holder.metadata.namespace}"`;
   }
@@ -156,11 +159,11 @@ export class GatewayPorts {
   #hostPortProblem(node: Observed<Node>, port: number): string | undefined {
     const name = portName({ port });
     const pod = this.#view.hostPods.find(
-      (one) =>
-        one.spec.nodeName === node.metadata.name &&
-        !isPodTerminal(one) &&
-        hostPortsOf(one).includes(name) &&
-        !isHeldForHttp(this.#record, name, one.metadata.namespace),
+      (entry) =>
+        entry.spec.nodeName === node.metadata.name &&
+        !isPodTerminal(entry) &&
+        hostPortsOf(entry).includes(name) &&
+        !isHeldForHttp(this.#reservedPorts, name, entry.metadata.namespace),
     );
     return pod && `port ${port} is a host port of a pod in namespace "${pod.metadata.namespace}"`;
   }

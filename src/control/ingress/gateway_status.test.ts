@@ -18,22 +18,28 @@ test("writes Gateway and route statuses without removing other controllers' entr
     cluster.run(runIngressController);
     const classes = informers.of(gatewayClassKind);
     await clock.runUntil(() => classes.list().length === 1, 1000, "the class");
-    const where = { namespace: "default", name: "way-in" };
+    const objectRef = { namespace: "default", name: "way-in" };
     const listeners = [{ name: "http", port: 80, protocol: "HTTP" }];
-    await client.create(gatewayKind, { metadata: { ...where }, spec: { gatewayClassName: "wherry", listeners } });
+    await client.create(gatewayKind, { metadata: { ...objectRef }, spec: { gatewayClassName: "wherry", listeners } });
     const parentRef = { name: "way-in" };
     const conditions = [
       { type: "Accepted", status: "True", reason: "Accepted", message: "", lastTransitionTime: "2026-01-01T00:00:00Z" },
     ] as const;
-    const other = { parentRef, controllerName: "other.example/controller", conditions };
-    await client.create(httpRouteKind, { metadata: { ...where }, spec: { parentRefs: [parentRef], rules: [] } });
-    await client.patch(httpRouteKind, where, merge, { status: { parents: [other] } }, { subresource: "status" });
+    const foreignEntry = { parentRef, controllerName: "other.example/controller", conditions };
+    await client.create(httpRouteKind, { metadata: { ...objectRef }, spec: { parentRefs: [parentRef], rules: [] } });
+    await client.patch(
+      httpRouteKind,
+      objectRef,
+      merge,
+      { status: { parents: [foreignEntry] } },
+      { subresource: "status" },
+    );
 
-    const gateway = async () => (await client.get(gatewayKind, where)).status;
-    const route = async () => (await client.get(httpRouteKind, where)).status;
+    const gateway = async () => (await client.get(gatewayKind, objectRef)).status;
+    const route = async () => (await client.get(httpRouteKind, objectRef)).status;
     await clock.advance(2000);
     const summarize = (found: readonly { type: string; status: string }[] = []) =>
-      found.map((one) => `${one.type} ${one.status}`);
+      found.map((condition) => `${condition.type} ${condition.status}`);
     const before = await clock.complete(gateway(), 100);
     expect(summarize(before?.conditions)).toEqual(["Accepted True", "Programmed False", "ResolvedRefs True"]);
     expect(before?.listeners?.map(({ attachedRoutes }) => attachedRoutes)).toEqual([1]);
@@ -54,7 +60,7 @@ test("writes Gateway and route statuses without removing other controllers' entr
       "wherry.io/gateway-controller",
     ]);
 
-    await client.delete(gatewayKind, where);
+    await client.delete(gatewayKind, objectRef);
     await clock.advance(2000);
     expect((await clock.complete(route(), 100))?.parents).toHaveLength(1);
   }));

@@ -30,12 +30,12 @@ function conditionsOf(
   generation: number | bigint,
   nowMs: number,
 ): DeepReadonly<Condition>[] {
-  const ours = desired.map((condition) => {
+  const updated = desired.map((condition) => {
     const old = before.find(({ type }) => type === condition.type);
     const lastTransitionTime = old?.status === condition.status ? old.lastTransitionTime : rfc3339(nowMs);
     return { ...condition, lastTransitionTime, observedGeneration: Number(generation) };
   });
-  return [...ours, ...before.filter(({ type }) => !desired.some((condition) => condition.type === type))];
+  return [...updated, ...before.filter(({ type }) => !desired.some((condition) => condition.type === type))];
 }
 
 /**
@@ -141,7 +141,9 @@ export function gatewayStatus(
   const { metadata, status } = gateway;
   const generation = metadata.generation ?? 0;
   const problem = addressProblem(gateway, addresses);
-  const all = desired.map((one) => (one.type === "Programmed" && one.reason !== "Invalid" ? (problem ?? one) : one));
+  const all = desired.map((entry) =>
+    entry.type === "Programmed" && entry.reason !== "Invalid" ? (problem ?? entry) : entry,
+  );
   const isCurrent = ({ type }: DeepReadonly<Condition>) =>
     type !== insecureValidation || isTrue({ conditions: desired }, type);
   return {
@@ -170,7 +172,7 @@ export function listenerSetStatus(
   };
 }
 
-const isOurs = ({ controllerName }: { readonly controllerName: string }) => controllerName === gatewayController;
+const isWherryEntry = ({ controllerName }: { readonly controllerName: string }) => controllerName === gatewayController;
 
 /** Returns the route's new status, or undefined if Wherry has no entries to add or remove. */
 export function routeStatus(
@@ -178,14 +180,14 @@ export function routeStatus(
   nowMs: number,
 ): DeepReadonly<Route<unknown>["status"]> | undefined {
   const before = route.status?.parents ?? [];
-  if (parents.length === 0 && !before.some(isOurs)) return undefined;
-  const ours = parents.map(({ parentRef, conditions: desired }) => {
+  if (parents.length === 0 && !before.some(isWherryEntry)) return undefined;
+  const updated = parents.map(({ parentRef, conditions: desired }) => {
     const key = keyOf(parentRef);
-    const old = before.find((one) => isOurs(one) && keyOf(one.parentRef) === key);
+    const old = before.find((entry) => isWherryEntry(entry) && keyOf(entry.parentRef) === key);
     const conditions = conditionsOf(desired, old?.conditions ?? [], route.metadata.generation ?? 0, nowMs);
     return { parentRef, controllerName: gatewayController, conditions };
   });
-  return { ...route.status, parents: [...before.filter((one) => !isOurs(one)), ...ours] };
+  return { ...route.status, parents: [...before.filter((entry) => !isWherryEntry(entry)), ...updated] };
 }
 
 /** Returns the policy's new status, or undefined if Wherry has no entries to add or remove. */
@@ -194,19 +196,19 @@ export function policyStatus(
   nowMs: number,
 ): DeepReadonly<BackendTLSPolicy["status"]> | undefined {
   const before = policy.status?.ancestors ?? [];
-  if (ancestors.length === 0 && !before.some(isOurs)) return undefined;
-  const ours = ancestors.map(({ gateway: { metadata }, conditions: desired }) => {
+  if (ancestors.length === 0 && !before.some(isWherryEntry)) return undefined;
+  const updated = ancestors.map(({ gateway: { metadata }, conditions: desired }) => {
     const ancestorRef = {
       group: gatewayGroup,
       kind: "Gateway",
       namespace: metadata.namespace ?? "",
       name: metadata.name,
     };
-    const old = before.find((one) => isOurs(one) && keyOf(one.ancestorRef) === keyOf(ancestorRef));
+    const old = before.find((entry) => isWherryEntry(entry) && keyOf(entry.ancestorRef) === keyOf(ancestorRef));
     const conditions = conditionsOf(desired, old?.conditions ?? [], policy.metadata.generation ?? 0, nowMs);
     return { ancestorRef, controllerName: gatewayController, conditions };
   });
-  return { ...policy.status, ancestors: [...before.filter((one) => !isOurs(one)), ...ours] };
+  return { ...policy.status, ancestors: [...before.filter((entry) => !isWherryEntry(entry)), ...updated] };
 }
 
 function keyOf({

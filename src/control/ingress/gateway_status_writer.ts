@@ -35,11 +35,11 @@ export async function writeGatewayStatuses(
     await failures.attempt(() => client.updateStatus(kind, changed));
   };
   const nowMs = clock.now();
-  for (const one of classes) await write(gatewayClassKind, one, classStatus(one, nowMs));
-  for (const one of gateways) {
-    await write(gatewayKind, one.gateway, gatewayStatus(one, addressesOf(one), nowMs));
-    for (const set of one.sets) await write(listenerSetKind, set.set, listenerSetStatus(set, nowMs));
+  for (const entry of classes) await write(gatewayClassKind, entry, classStatus(entry, nowMs));
+  for (const entry of gateways) {
+    await write(gatewayKind, entry.gateway, gatewayStatus(entry, addressesOf(entry), nowMs));
+    for (const set of entry.sets) await write(listenerSetKind, set.set, listenerSetStatus(set, nowMs));
   }
-  for (const one of routes) await write<KubeObject>(routeKinds[one.kind], one.route, routeStatus(one, nowMs));
-  for (const one of policies) await write(backendTlsPolicyKind, one.policy, policyStatus(one, nowMs));
+  for (const entry of routes) await write<KubeObject>(routeKinds[entry.kind], entry.route, routeStatus(entry, nowMs));
+  for (const entry of policies) await write(backendTlsPolicyKind, entry.policy, policyStatus(entry, nowMs));
 }

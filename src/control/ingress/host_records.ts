@@ -49,8 +49,8 @@ export async function writeHostRecords(
     if (text === annotations?.[hostRecordAnnotation]) return [];
     const before = recordedHosts(namespace);
     const isMarker = name === markerNamespace && before === undefined;
-    const gains = [...roles].some(([host, role]) => role === "owner" && before?.get(host) !== "owner");
-    return { name, text, isMarker, order: isMarker ? 2 : Number(gains) };
+    const gainsHost = [...roles].some(([host, role]) => role === "owner" && before?.get(host) !== "owner");
+    return { name, text, isMarker, order: isMarker ? 2 : Number(gainsHost) };
   });
   const failures = new Failures();
   for (const { name, text, isMarker } of changes.sort((a, b) => a.order - b.order)) {

@@ -47,7 +47,7 @@ test("an Ingress lists the ready nodes' addresses until its class changes", () =
     };
     await client.create(ingressKind, { metadata: { namespace: "default", name: "web" }, spec });
     await clock.runUntil(() => addresses() === "192.0.2.1", 1000, "the ready node's address");
-    const ready = async (name: string, address: string, isReady: boolean) => {
+    const setReady = async (name: string, address: string, isReady: boolean) => {
       const { status } = nodeOf(name, address, isReady);
       await client.patch(nodeKind, { name }, merge, { status }, { subresource: "status" });
       await clock.advance(1000);
@@ -58,10 +58,10 @@ test("an Ingress lists the ready nodes' addresses until its class changes", () =
         metadata: { annotations: { "wherry.io/addresses": value } },
       });
     const both = "192.0.2.1,192.0.2.2";
-    expect(await ready("b", "192.0.2.2", true)).toBe(both);
-    expect(await ready("a", "192.0.2.1", false)).toBe("192.0.2.2");
+    expect(await setReady("b", "192.0.2.2", true)).toBe(both);
+    expect(await setReady("a", "192.0.2.1", false)).toBe("192.0.2.2");
     await annotate("one");
-    expect(await ready("a", "192.0.2.1", true)).toBe("192.0.2.2");
+    expect(await setReady("a", "192.0.2.1", true)).toBe("192.0.2.2");
     await annotate("all");
     await clock.runUntil(() => addresses() === both, 1000, "every node's address");
     await annotate("one");

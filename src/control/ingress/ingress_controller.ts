@@ -31,7 +31,7 @@ import { IngressStatusWriter } from "./ingress_status_writer.ts";
 import { outdatedNodes, servingAddresses, shadowedPorts } from "./serving_nodes.ts";
 
 /** The only queue key. All objects are reconciled together, because they can conflict with each other. */
-const everything = "all";
+const singletonKey = "all";
 /** The delay for batching changes, because related objects are usually written together. */
 const coalesceMs = 100;
 /** A periodic resync is needed because certificates expire without a watch event. */
@@ -52,11 +52,11 @@ export async function runIngressController(context: IngressContext, signal: Abor
   const nodes = informers.of(nodeKind);
   const pods = informers.of(podKind);
   const queue = new WorkQueue(clock);
-  const enqueue = () => queue.addAfter(everything, coalesceMs);
+  const enqueue = () => queue.addAfter(singletonKey, coalesceMs);
   // Host ownership records have a separate queue, so that a failing status write does not delay them.
   const recordQueue = new WorkQueue(clock);
-  const changed = () => {
-    recordQueue.addAfter(everything, coalesceMs);
+  const enqueueBoth = () => {
+    recordQueue.addAfter(singletonKey, coalesceMs);
     enqueue();
   };
   let ports: GatewayPorts | undefined;
@@ -67,14 +67,14 @@ export async function runIngressController(context: IngressContext, signal: Abor
       portProblem: (port) => ports?.problem(port),
       outdatedNodes: () => outdatedNodes(nodes.list()),
     },
-    changed,
+    enqueueBoth,
     signal,
   );
   let serviceErrors = new Map<string, string>();
   const statuses = new IngressStatusWriter(context, eventRecorder(context, "ingress-controller"));
   let hasEnsuredClasses = false;
-  queue.add(everything);
-  recordQueue.add(everything);
+  queue.add(singletonKey);
+  recordQueue.add(singletonKey);
 
   services.on({
     add: enqueue,
@@ -83,7 +83,7 @@ export async function runIngressController(context: IngressContext, signal: Abor
   });
   nodes.on({
     add: enqueue,
-    update: (node, old) => !same(servingOf(node), servingOf(old)) && enqueue(),
+    update: (node, old) => !same(servingStateOf(node), servingStateOf(old)) && enqueue(),
     delete: enqueue,
   });
 
@@ -102,9 +102,11 @@ export async function runIngressController(context: IngressContext, signal: Abor
       );
     const forwarded = hasAddressPool
       ? []
-      : gateways.flatMap((one) => one.ports).filter((port) => port.nodePort === undefined && !needsAddressPool(port));
-    const ofFormerPool = hasAddressPool ? [] : poolServices(services.list(), gateways);
-    for (const { metadata } of [...ofFormerPool, ...unusedPortServices(services.list(), forwarded)])
+      : gateways
+          .flatMap((report) => report.ports)
+          .filter((port) => port.nodePort === undefined && !needsAddressPool(port));
+    const formerPoolServices = hasAddressPool ? [] : poolServices(services.list(), gateways);
+    for (const { metadata } of [...formerPoolServices, ...unusedPortServices(services.list(), forwarded)])
       await failures.attempt(() => client.delete(serviceKind, metadata));
     for (const port of forwarded) await write(port, () => reconcilePortService(client, port));
     for (const report of hasAddressPool ? gateways : [])
@@ -124,9 +126,9 @@ export async function runIngressController(context: IngressContext, signal: Abor
       serviceErrors,
     });
     ports = gatewayPorts;
-    const found = routes.routes();
-    const ofIngresses = found.ingresses.served.length > 0 ? [80, 443] : [];
-    context.httpPorts?.set([...ofIngresses, ...found.gateways.listeners.map(({ port }) => port)]);
+    const observed = routes.routes();
+    const ingressPorts = observed.ingresses.served.length > 0 ? [80, 443] : [];
+    context.httpPorts?.set([...ingressPorts, ...observed.gateways.listeners.map(({ port }) => port)]);
     const addresses = servingAddresses(nodes.list());
     const portProblems = [
       ...nodes.list().flatMap((node) => portProblem(node) ?? []),
@@ -134,15 +136,15 @@ export async function runIngressController(context: IngressContext, signal: Abor
     ];
     const failures = new Failures();
     const nodeState = { addresses, portProblems };
-    const againAfterMs = await statuses.update(found.ingresses, ingresses.list(), nodeState, failures);
-    await reconcileServices(found.gateways.gateways, failures);
-    await writeGatewayStatuses(context, found.gateways, (report) => gatewayPorts.addresses(report), failures);
+    const againAfterMs = await statuses.update(observed.ingresses, ingresses.list(), nodeState, failures);
+    await reconcileServices(observed.gateways.gateways, failures);
+    await writeGatewayStatuses(context, observed.gateways, (report) => gatewayPorts.addresses(report), failures);
     failures.throwFirst();
     return { requeueAfterMs: againAfterMs ?? resyncMs };
   };
 
   const releases = new HostReleases();
-  const record: ControllerOptions["reconcile"] = async () => {
+  const reconcileHostRecords: ControllerOptions["reconcile"] = async () => {
     const owners = routes.owners();
     const { released, nextInMs } = releases.update(owners.unusedHosts(), clock.now());
     await writeHostRecords(context.client, owners, routes.hosts.namespaces.list(), released);
@@ -155,13 +157,19 @@ export async function runIngressController(context: IngressContext, signal: Abor
       signal,
     ),
     runController(
-      { ...context, name: "host-owners", queue: recordQueue, synced: [routes.hosts.synced], reconcile: record },
+      {
+        ...context,
+        name: "host-owners",
+        queue: recordQueue,
+        synced: [routes.hosts.synced],
+        reconcile: reconcileHostRecords,
+      },
       signal,
     ),
   ]);
 }
 
-const servingOf = (node: Observed<Node>) => [
+const servingStateOf = (node: Observed<Node>) => [
   servingAddresses([node]),
   portProblem(node),
   outdatedNodes([node]),

@@ -46,14 +46,14 @@ export class IngressStatusWriter {
   /** Writes the statuses and reports the events. Returns the delay before the next reconcile, if one is needed. */
   async update(
     { served, rejected, findings }: IngressRoutes,
-    all: readonly Observed<Ingress>[],
+    allIngresses: readonly Observed<Ingress>[],
     { addresses, portProblems }: { readonly addresses: readonly string[]; readonly portProblems: readonly string[] },
     failures: Failures,
   ): Promise<number | undefined> {
-    const ofPorts = served.flatMap((ingress) =>
+    const portFindings = served.flatMap((ingress) =>
       portProblems.map((message): IngressFinding => ({ ingress, type: "Warning", reason: "PortTaken", message })),
     );
-    const problems = [...findings, ...ofPorts, ...served.flatMap(addressesProblem)];
+    const problems = [...findings, ...portFindings, ...served.flatMap(addressesProblem)];
     const { ready, againAfterMs } = this.#findings.settled(problems, this.#context.clock.monotonicMs());
     for (const { ingress, type, reason, message } of ready) this.#events.report(ingress, type, reason, message);
     const isRejection = ({ reason }: IngressFinding) => rejectionReasons.includes(reason);
@@ -69,7 +69,7 @@ export class IngressStatusWriter {
       const listed = rejected.has(ingress.metadata.uid) ? [] : listedAddresses(ingress, addresses);
       await failures.attempt(() => this.#write(ingress, listed));
     }
-    for (const ingress of all)
+    for (const ingress of allIngresses)
       if (this.#managed.has(ingress.metadata.uid) && !uids.has(ingress.metadata.uid))
         await failures.attempt(() => this.#write(ingress, []));
     if (failures.isEmpty) for (const uid of this.#managed) if (!uids.has(uid)) this.#managed.delete(uid);

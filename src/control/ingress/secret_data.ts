@@ -22,27 +22,27 @@ export async function mergeIntoSecret(
   client: Client,
   secretRef: SecretRef,
   texts: Readonly<Record<string, string | null>>,
-  more: Pick<Secret, "type"> & { readonly labels?: Readonly<Record<string, string>> } = {},
+  options: Pick<Secret, "type"> & { readonly labels?: Readonly<Record<string, string>> } = {},
 ): Promise<Observed<Secret>> {
-  const { type, labels } = more;
+  const { type, labels } = options;
   const data = Object.fromEntries(
     Object.entries(texts).map(([key, text]) => [key, text === null ? null : Buffer.from(text).toString("base64")]),
   );
-  const labelled = labels ? { labels: { ...labels } } : {};
+  const labelMetadata = labels ? { labels: { ...labels } } : {};
   for (;;) {
     try {
-      return await client.patch(secretKind, secretRef, merge, { metadata: labelled, data });
+      return await client.patch(secretKind, secretRef, merge, { metadata: labelMetadata, data });
     } catch (error) {
       if (!isNotFound(error)) throw error;
     }
-    const present = Object.fromEntries(
+    const initialData = Object.fromEntries(
       Object.entries(data).flatMap(([key, text]) => (text === null ? [] : [[key, text]])),
     );
     try {
       return await client.create(secretKind, {
-        metadata: { ...secretRef, ...labelled },
+        metadata: { ...secretRef, ...labelMetadata },
         ...(type ? { type } : {}),
-        data: present,
+        data: initialData,
       });
     } catch (error) {
       if (!isAlreadyExists(error)) throw error;

@@ -11,7 +11,7 @@ const excludedLabel = "node.kubernetes.io/exclude-from-external-load-balancers";
 /** The sorted addresses of the nodes that serve Ingresses: each node's ExternalIP, or else its InternalIP. */
 export function servingAddresses(nodes: readonly Observed<Node>[]): string[] {
   const addresses = nodes.flatMap(({ metadata, status }) => {
-    const isTrue = (type: string) => status.conditions?.some((one) => one.type === type && one.status === "True");
+    const isTrue = (type: string) => status.conditions?.some((entry) => entry.type === type && entry.status === "True");
     if (
       !isTrue("Ready") ||
       !isTrue(ingressReady) ||
@@ -19,7 +19,7 @@ export function servingAddresses(nodes: readonly Observed<Node>[]): string[] {
       metadata.labels?.[excludedLabel] !== undefined
     )
       return [];
-    const ofType = (type: string) => status.addresses?.find((one) => one.type === type)?.address;
+    const ofType = (type: string) => status.addresses?.find((entry) => entry.type === type)?.address;
     return ofType("ExternalIP") ?? ofType("InternalIP") ?? [];
   });
   return [...new Set(addresses)].sort();

@@ -6,7 +6,7 @@ import { isConflict } from "../../kinds/meta/status_error.ts";
 import { formatIpv4, ipv4ToNumber } from "../../lib/ipv4.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 
-const nodePrefix = 24;
+const nodePrefixLength = 24;
 
 /**
  * Returns the first /24 of `clusterCidr` (such as "10.42.0.0/16") that is not in `taken`, or undefined if all are
@@ -16,11 +16,11 @@ export function freePodCidr(clusterCidr: string, taken: ReadonlySet<string>): st
   const [address = "", length = ""] = clusterCidr.split("/");
   const prefix = Number(length);
   const base = ipv4ToNumber(address);
-  const size = 2 ** (32 - nodePrefix);
-  for (let n = 0; n < 2 ** (nodePrefix - prefix); n++) {
+  const size = 2 ** (32 - nodePrefixLength);
+  for (let n = 0; n < 2 ** (nodePrefixLength - prefix); n++) {
     const start = base + n * size;
     const text = formatIpv4(start);
-    const cidr = `${text}/${nodePrefix}`;
+    const cidr = `${text}/${nodePrefixLength}`;
     if (!taken.has(cidr)) return cidr;
   }
   return undefined;

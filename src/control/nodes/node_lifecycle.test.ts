@@ -7,14 +7,14 @@ import { isPodReady } from "../pod_state.ts";
 import { runNodeLifecycleController } from "./node_lifecycle.ts";
 
 /** Disconnects a server, and measures the seconds until its pods are marked not ready. */
-const secondsUntilUnready = (isSilent: boolean) =>
+const secondsUntilUnready = (isUnresponsive: boolean) =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     let reachable = true;
     const probed: string[] = [];
     const isHostUnresponsive = async (address: string) => {
       probed.push(address);
-      return isSilent;
+      return isUnresponsive;
     };
     cluster.run((context, signal) =>
       runNodeLifecycleController({ ...context, isServerReachable: () => reachable, isHostUnresponsive }, signal),

@@ -45,7 +45,12 @@ const pressures: Readonly<Record<string, string>> = {
   PIDPressure: "node.kubernetes.io/pid-pressure",
   NetworkUnavailable: "node.kubernetes.io/network-unavailable",
 };
-const ownKeys: ReadonlySet<string> = new Set([notReady, unreachable, unschedulable, ...Object.values(pressures)]);
+const managedTaintKeys: ReadonlySet<string> = new Set([
+  notReady,
+  unreachable,
+  unschedulable,
+  ...Object.values(pressures),
+]);
 
 const conditionOf = (node: Observed<Node>, type: string) => node.status.conditions?.find((each) => each.type === type);
 
@@ -53,13 +58,13 @@ const conditionOf = (node: Observed<Node>, type: string) => node.status.conditio
  * Returns the taints that the node should have, given its conditions and spec. Taints that this controller does not
  * manage are preserved.
  */
-export function wantedTaints(node: Observed<Node>, nowMs: number): DeepReadonly<Taint>[] {
-  const present = node.spec.taints ?? [];
-  const wanted: Taint[] = [];
+export function desiredTaints(node: Observed<Node>, nowMs: number): DeepReadonly<Taint>[] {
+  const existing = node.spec.taints ?? [];
+  const desired: Taint[] = [];
   const add = (key: string, ...effects: string[]) => {
     for (const effect of effects) {
-      const before = present.find((taint) => taint.key === key && taint.effect === effect);
-      wanted.push(editable(before ?? { key, effect, timeAdded: rfc3339(nowMs) }));
+      const before = existing.find((taint) => taint.key === key && taint.effect === effect);
+      desired.push(editable(before ?? { key, effect, timeAdded: rfc3339(nowMs) }));
     }
   };
   const ready = conditionOf(node, "Ready")?.status;
@@ -68,7 +73,7 @@ export function wantedTaints(node: Observed<Node>, nowMs: number): DeepReadonly<
   if (node.spec.unschedulable) add(unschedulable, "NoSchedule");
   for (const [type, key] of Object.entries(pressures))
     if (conditionOf(node, type)?.status === "True") add(key, "NoSchedule");
-  return [...present.filter(({ key }) => !ownKeys.has(key)), ...wanted];
+  return [...existing.filter(({ key }) => !managedTaintKeys.has(key)), ...desired];
 }
 
 /** The conditions of a node that has stopped sending heartbeats. */
@@ -129,8 +134,8 @@ export function runNodeLifecycleController(
       queue.add(keyOf(node));
     },
     update: (node, old) => {
-      const beat = (each: Observed<Node>) => conditionOf(each, "Ready")?.lastHeartbeatTime;
-      if (beat(node) !== beat(old)) recordHeartbeat(node.metadata.name);
+      const heartbeatTimeOf = (each: Observed<Node>) => conditionOf(each, "Ready")?.lastHeartbeatTime;
+      if (heartbeatTimeOf(node) !== heartbeatTimeOf(old)) recordHeartbeat(node.metadata.name);
       queue.add(keyOf(node));
     },
     delete: (node) => {
@@ -180,7 +185,7 @@ export function runNodeLifecycleController(
         if (wasReady) events.report(node, "Normal", "NodeNotReady", `Node ${name} status is now: NodeNotReady`);
       }
     }
-    const taints = wantedTaints(node, clock.now());
+    const taints = desiredTaints(node, clock.now());
     if (!same(taints, node.spec.taints ?? [])) {
       const { uid, resourceVersion } = node.metadata;
       const body = { metadata: { uid, resourceVersion }, spec: { taints: taints.length > 0 ? taints : null } };

@@ -31,9 +31,13 @@ export interface NodeState {
 
 /**
  * Selects the pods to force-delete: pods of deleted nodes, terminating pods that are unscheduled or on an
- * out-of-service node, and terminated pods in excess of `keep`.
+ * out-of-service node, and terminated pods in excess of `maxRetained`.
  */
-export function planPodGarbage(pods: readonly ObservedPod[], nodes: NodeState, keep = maxTerminated): PodGarbage[] {
+export function planPodGarbage(
+  pods: readonly ObservedPod[],
+  nodes: NodeState,
+  maxRetained = maxTerminated,
+): PodGarbage[] {
   const garbage = new Map<ObservedPod, PodGarbage>();
   for (const pod of pods) {
     const { nodeName } = pod.spec;
@@ -42,10 +46,13 @@ export function planPodGarbage(pods: readonly ObservedPod[], nodes: NodeState, k
     else if (isTerminating && (!nodeName || nodes.isOutOfService(nodeName))) garbage.set(pod, { pod, lost: false });
   }
   const terminated = pods.filter(isPodTerminal);
-  const age = ({ status, metadata }: ObservedPod) =>
+  const deletionOrder = ({ status, metadata }: ObservedPod) =>
     `${status.reason === "Evicted" ? 0 : 1} ${metadata.creationTimestamp} ${metadata.name}`;
-  const first = terminated.length > keep ? [...terminated].sort((a, b) => (age(a) < age(b) ? -1 : 1)) : [];
-  for (const pod of first.slice(0, terminated.length - keep))
+  const inDeletionOrder =
+    terminated.length > maxRetained
+      ? [...terminated].sort((a, b) => (deletionOrder(a) < deletionOrder(b) ? -1 : 1))
+      : [];
+  for (const pod of inDeletionOrder.slice(0, terminated.length - maxRetained))
     if (!garbage.has(pod)) garbage.set(pod, { pod, lost: false });
   return [...garbage.values()];
 }

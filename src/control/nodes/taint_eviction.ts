@@ -14,16 +14,19 @@ import { isPodActive, isPodTerminal, type ObservedPod } from "../pod_state.ts";
  * The taints that mark a node as lost. If no node at all is ready, these taints do not evict pods, because the fault is
  * then probably not in the nodes.
  */
-const lossKeys: ReadonlySet<string> = new Set(["node.kubernetes.io/unreachable", "node.kubernetes.io/not-ready"]);
+const nodeLostTaintKeys: ReadonlySet<string> = new Set([
+  "node.kubernetes.io/unreachable",
+  "node.kubernetes.io/not-ready",
+]);
 
 /**
  * How long the pod may stay on a node with this NoExecute taint, in milliseconds: 0 if it does not tolerate the taint,
  * and undefined if there is no limit. The first matching toleration applies.
  */
 export function toleratedMs(pod: ObservedPod, taint: DeepReadonly<Taint>): number | undefined {
-  const fitting = pod.spec.tolerations?.find((toleration) => tolerates([toleration], taint));
-  if (fitting === undefined) return 0;
-  const { tolerationSeconds } = fitting;
+  const matching = pod.spec.tolerations?.find((toleration) => tolerates([toleration], taint));
+  if (matching === undefined) return 0;
+  const { tolerationSeconds } = matching;
   return tolerationSeconds === undefined ? undefined : Math.max(0, Number(tolerationSeconds)) * 1000;
 }
 
@@ -40,7 +43,7 @@ export function runTaintEvictionController(context: ControlContext, signal: Abor
   const events = eventRecorder(context, "taint-eviction-controller");
   const queue = new WorkQueue(clock);
   /** When each NoExecute taint was first seen, by node name and then by taint. */
-  const seen = new Map<string, Map<string, number>>();
+  const taintFirstSeenMs = new Map<string, Map<string, number>>();
   /** The pods that are due for eviction, by UID, with the time at which each was first seen on the tainted node. */
   const pendingEvictions = new Map<string, number>();
   const nameOf = ({ key, value = "" }: DeepReadonly<Taint>) => `${key}=${value}`;
@@ -48,17 +51,17 @@ export function runTaintEvictionController(context: ControlContext, signal: Abor
   const noExecute = (node: Observed<Node>) => (node.spec.taints ?? []).filter(({ effect }) => effect === "NoExecute");
   const trackTaints = (node: Observed<Node>) => {
     const { name } = node.metadata;
-    const before = seen.get(name);
+    const before = taintFirstSeenMs.get(name);
     const taints = noExecute(node);
     if (taints.length === 0 && before === undefined) return;
     const now = new Map(taints.map((taint) => [nameOf(taint), before?.get(nameOf(taint)) ?? clock.monotonicMs()]));
-    if (taints.length > 0) seen.set(name, now);
-    else seen.delete(name);
+    if (taints.length > 0) taintFirstSeenMs.set(name, now);
+    else taintFirstSeenMs.delete(name);
     for (const pod of pods.byIndex(byNode, name)) queue.add(keyOf(pod));
   };
-  nodes.on({ add: trackTaints, update: trackTaints, delete: (node) => seen.delete(node.metadata.name) });
+  nodes.on({ add: trackTaints, update: trackTaints, delete: (node) => taintFirstSeenMs.delete(node.metadata.name) });
   const enqueue = (pod: ObservedPod) => {
-    if (pod.spec.nodeName && seen.has(pod.spec.nodeName)) queue.add(keyOf(pod));
+    if (pod.spec.nodeName && taintFirstSeenMs.has(pod.spec.nodeName)) queue.add(keyOf(pod));
   };
   pods.on({ add: enqueue, update: enqueue, delete: (pod) => pendingEvictions.delete(pod.metadata.uid) });
 
@@ -77,18 +80,18 @@ export function runTaintEvictionController(context: ControlContext, signal: Abor
     const arrivedMs = pendingEvictions.get(uid) ?? nowMs;
     const someReady = anyReady();
     let waitMs: number | undefined;
-    let held = false;
+    let isSuspended = false;
     for (const taint of noExecute(node)) {
       const allowedMs = toleratedMs(pod, taint);
       if (allowedMs === undefined) continue;
-      if (lossKeys.has(taint.key) && !someReady) {
-        held = true;
+      if (nodeLostTaintKeys.has(taint.key) && !someReady) {
+        isSuspended = true;
         continue;
       }
-      const sinceMs = Math.max(arrivedMs, seen.get(node.metadata.name)?.get(nameOf(taint)) ?? nowMs);
+      const sinceMs = Math.max(arrivedMs, taintFirstSeenMs.get(node.metadata.name)?.get(nameOf(taint)) ?? nowMs);
       waitMs = Math.min(waitMs ?? Number.POSITIVE_INFINITY, sinceMs + allowedMs - nowMs);
     }
-    if (waitMs === undefined && !held) {
+    if (waitMs === undefined && !isSuspended) {
       if (pendingEvictions.delete(uid))
         events.report(pod, "Normal", "TaintManagerEviction", `Cancelling deletion of Pod ${namespace}/${name}`);
       return {};

@@ -140,8 +140,8 @@ export function runGarbageCollector(
     }
     const plan = planCollection(latest, states, dependentsOf(latest.metadata.uid).length > 0);
     if (plan.action === "release") {
-      const left = owners.filter(({ uid }) => !plan.from.includes(uid));
-      await setOwners(client, kind, latest, left);
+      const remaining = owners.filter(({ uid }) => !plan.from.includes(uid));
+      await setOwners(client, kind, latest, remaining);
     } else if (plan.action === "delete") {
       const { uid, resourceVersion } = latest.metadata;
       // The resourceVersion precondition prevents the deletion if an owner was added in the meantime.
@@ -215,10 +215,10 @@ export function runGarbageCollector(
       const { items } = await client.listAll(each, kind.namespaced ? { namespace } : {});
       for (const item of items) {
         const owners = item.metadata.ownerReferences ?? [];
-        const left = owners.filter((reference) => reference.uid !== uid);
-        if (left.length === owners.length) continue;
+        const remaining = owners.filter((reference) => reference.uid !== uid);
+        if (remaining.length === owners.length) continue;
         try {
-          await setOwners(client, each, item, left);
+          await setOwners(client, each, item, remaining);
         } catch (error) {
           if (!isNotFound(error)) throw error;
         }
@@ -229,10 +229,10 @@ export function runGarbageCollector(
 
   const removeFinalizer = async (kind: AnyKind, object: AnyObserved, finalizer: string) => {
     const { uid, resourceVersion, finalizers = [] } = object.metadata;
-    const left = finalizers.filter((each) => each !== finalizer);
+    const remaining = finalizers.filter((each) => each !== finalizer);
     try {
       await client.patch(kind, object.metadata, "application/merge-patch+json", {
-        metadata: { uid, resourceVersion, finalizers: left.length > 0 ? left : null },
+        metadata: { uid, resourceVersion, finalizers: remaining.length > 0 ? remaining : null },
       });
     } catch (error) {
       // The cache is stale, so try again later.

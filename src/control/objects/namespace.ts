@@ -34,9 +34,9 @@ export function namespaceConditions(
   const finalizers = new Map<string, number>();
   for (const each of remaining)
     for (const [name, count] of each.finalizers) finalizers.set(name, (finalizers.get(name) ?? 0) + count);
-  const listed = remaining.map(({ resource, count }) => `${resource} has ${count} resource instances`).sort();
-  const held = [...finalizers].map(([name, count]) => `${name} in ${count} resource instances`).sort();
-  const wanted: readonly [type: string, bad: boolean, reason: string, message: string][] = [
+  const resourceMessages = remaining.map(({ resource, count }) => `${resource} has ${count} resource instances`).sort();
+  const finalizerMessages = [...finalizers].map(([name, count]) => `${name} in ${count} resource instances`).sort();
+  const desired: readonly [type: string, bad: boolean, reason: string, message: string][] = [
     ["NamespaceDeletionDiscoveryFailure", false, "ResourcesDiscovered", "All resources successfully discovered"],
     [
       "NamespaceDeletionGroupVersionParsingFailure",
@@ -57,20 +57,25 @@ export function namespaceConditions(
           "ContentDeleted",
           "All content successfully deleted, may be waiting on finalization",
         ],
-    listed.length > 0
-      ? ["NamespaceContentRemaining", true, "SomeResourcesRemain", `Some resources are remaining: ${listed.join(", ")}`]
+    resourceMessages.length > 0
+      ? [
+          "NamespaceContentRemaining",
+          true,
+          "SomeResourcesRemain",
+          `Some resources are remaining: ${resourceMessages.join(", ")}`,
+        ]
       : ["NamespaceContentRemaining", false, "ContentRemoved", "All content successfully removed"],
-    held.length > 0
+    finalizerMessages.length > 0
       ? [
           "NamespaceFinalizersRemaining",
           true,
           "SomeFinalizersRemain",
-          `Some content in the namespace has finalizers remaining: ${held.join(", ")}`,
+          `Some content in the namespace has finalizers remaining: ${finalizerMessages.join(", ")}`,
         ]
       : ["NamespaceFinalizersRemaining", false, "ContentHasNoFinalizers", "All content-preserving finalizers finished"],
   ];
-  return wanted.map(([type, bad, reason, message]) => {
-    const status = bad ? "True" : "False";
+  return desired.map(([type, isFailing, reason, message]) => {
+    const status = isFailing ? "True" : "False";
     const old = before?.find((condition) => condition.type === type);
     const since = old?.status === status ? old.lastTransitionTime : undefined;
     return { type, status, reason, message, lastTransitionTime: since ?? rfc3339(nowMs) };
@@ -124,11 +129,11 @@ export function runNamespaceController(
     }
     // Delete pods first, because a terminating pod still needs its ServiceAccount, policies and claims.
     let remainders = [await deleteAllOf(podKind, name)];
-    if (!remains(remainders)) remainders = await Promise.all(kinds.map((kind) => deleteAllOf(kind, name)));
-    const waits = remains(remainders);
+    if (!hasRemainingContent(remainders)) remainders = await Promise.all(kinds.map((kind) => deleteAllOf(kind, name)));
+    const hasContent = hasRemainingContent(remainders);
     const conditions = namespaceConditions(namespace.status.conditions, remainders, clock.now());
     let latest = namespace;
-    if (waits && !same(conditions, namespace.status.conditions ?? [])) {
+    if (hasContent && !same(conditions, namespace.status.conditions ?? [])) {
       const copy = editable(namespace);
       copy.status.conditions = conditions;
       try {
@@ -137,7 +142,7 @@ export function runNamespaceController(
         if (!isConflict(error)) throw error;
       }
     }
-    if (waits) return { requeueAfterMs: 1000 };
+    if (hasContent) return { requeueAfterMs: 1000 };
     const copy = editable(latest);
     copy.spec.finalizers = copy.spec.finalizers?.filter((each) => each !== finalizer);
     await client.updateSubresource(namespaceKind, "finalize", copy);
@@ -150,7 +155,7 @@ export function runNamespaceController(
   );
 }
 
-function remains(remainders: readonly RemainingObjects[]): boolean {
+function hasRemainingContent(remainders: readonly RemainingObjects[]): boolean {
   return remainders.some(({ count, error }) => count > 0 || error !== undefined);
 }
 

@@ -2,7 +2,7 @@ import type { Informer } from "../../client/informer.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { PersistentVolumeClaim } from "../../kinds/core/persistent_volume_claim.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
-import { type Claim, has } from "../storage/volume_match.ts";
+import { type Claim, hasAnnotation } from "../storage/volume_match.ts";
 
 /** How long to wait for claims to be bound. Matches kube-scheduler. */
 const timeoutMs = 600_000;
@@ -46,10 +46,10 @@ export class ClaimsToBind {
           const { namespace, name, uid } = written.metadata;
           const claim = this.#options.claims.get(namespace, name);
           if (claim?.metadata.uid !== uid) return fail(`persistentvolumeclaim "${name}" not found`);
-          if (has(claim, volumeAnnotations.bindCompleted)) continue;
+          if (hasAnnotation(claim, volumeAnnotations.bindCompleted)) continue;
           isDone = false;
-          const hadSelectedNode = has(written, volumeAnnotations.selectedNode) && isNewer(claim, written);
-          if (hadSelectedNode && !has(claim, volumeAnnotations.selectedNode))
+          const hadSelectedNode = hasAnnotation(written, volumeAnnotations.selectedNode) && isNewer(claim, written);
+          if (hadSelectedNode && !hasAnnotation(claim, volumeAnnotations.selectedNode))
             return fail(`provisioning failed for PVC "${name}"`);
         }
         if (isDone) settle(resolve);
@@ -67,6 +67,6 @@ export class ClaimsToBind {
  * Whether the first claim is a later version than the second. Since Kubernetes 1.35, the resourceVersions of one
  * resource can be compared as numbers.
  */
-function isNewer(one: Claim, other: Claim): boolean {
-  return BigInt(one.metadata.resourceVersion) > BigInt(other.metadata.resourceVersion);
+function isNewer(candidate: Claim, baseline: Claim): boolean {
+  return BigInt(candidate.metadata.resourceVersion) > BigInt(baseline.metadata.resourceVersion);
 }

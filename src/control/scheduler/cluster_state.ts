@@ -27,9 +27,9 @@ export class ClusterState {
 
   setNode(node: Observed<Node>): void {
     const { name } = node.metadata;
-    const known = this.#views.get(name);
-    if (known === undefined) this.#names = undefined;
-    this.#set(name, nodeView(node, known?.pods ?? this.#podsOf(name)));
+    const existing = this.#views.get(name);
+    if (existing === undefined) this.#names = undefined;
+    this.#set(name, nodeView(node, existing?.pods ?? this.#podsOf(name)));
   }
 
   removeNode(name: string): void {

@@ -41,24 +41,30 @@ export function fittingNodes(
   const nominatedRules = nominated.size > 0 ? prepareRules(pod, withNominated, plugins) : undefined;
   const fitting: NodeView[] = [];
   const filterFailures = new Map<string, FilterFailure>();
-  const by = new Set<string>();
+  const rejectingPlugins = new Set<string>();
   for (const [at, view] of nodes.entries()) {
     const nominatedView = withNominated[at];
     const nominatedFailure =
       nominatedRules && !("rejection" in nominatedRules) && nominatedView
         ? filterFailureOf(nominatedRules, nominatedView)
         : undefined;
-    const why = nominatedFailure ?? filterFailureOf(rules, view);
-    if (why === undefined) {
+    const failure = nominatedFailure ?? filterFailureOf(rules, view);
+    if (failure === undefined) {
       fitting.push(view);
       continue;
     }
-    filterFailures.set(view.node.metadata.name, why.filterFailure);
-    by.add(why.name);
+    filterFailures.set(view.node.metadata.name, failure.filterFailure);
+    rejectingPlugins.add(failure.name);
   }
   if (fitting.length > 0) return { fitting };
   const reasons = [...filterFailures.values()].flatMap((filterFailure) => filterFailure.reasons);
-  return { rejection: { message: `${unavailablePrefix(nodes)}: ${reasonCounts(reasons)}.`, by, filterFailures } };
+  return {
+    rejection: {
+      message: `${unavailablePrefix(nodes)}: ${reasonCounts(reasons)}.`,
+      by: rejectingPlugins,
+      filterFailures,
+    },
+  };
 }
 
 type Rules = readonly { readonly name: string; readonly check: NodeCheck }[];

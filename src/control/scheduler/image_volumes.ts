@@ -30,8 +30,8 @@ export function imageVolumes(host: PluginHost): SchedulerPlugin {
       const recorded = volumes.list().flatMap((volume) => {
         if (namespace !== undefined && isLeftBehind(volume, namespace)) return [];
         const record = imageVolumeOf(volume);
-        const isOwn = record !== undefined && isSameService(record, service) && isClaimed(volume);
-        return isOwn ? [{ ...record, claim: volume.spec.claimRef?.name }] : [];
+        const belongsToService = record !== undefined && isSameService(record, service) && isClaimed(volume);
+        return belongsToService ? [{ ...record, claim: volume.spec.claimRef?.name }] : [];
       });
       const unused = recorded.filter(({ node }) => {
         const slots = new Set(recorded.filter((other) => other.node === node).map(({ slot }) => slot));
@@ -43,8 +43,10 @@ export function imageVolumes(host: PluginHost): SchedulerPlugin {
         return slots.size > (users?.length ?? 0);
       });
       if (unused.length === 0) return undefined;
-      const where = unused.map(({ claim, node }) => `${claim} on ${node}`).join(", ");
-      const reasons = [`node(s) didn't have the service's image volumes (delete the claims to start empty: ${where})`];
+      const claimLocations = unused.map(({ claim, node }) => `${claim} on ${node}`).join(", ");
+      const reasons = [
+        `node(s) didn't have the service's image volumes (delete the claims to start empty: ${claimLocations})`,
+      ];
       return (view) =>
         unused.some(({ node }) => node === view.node.metadata.name) ? undefined : { reasons, resolvable: false };
     },

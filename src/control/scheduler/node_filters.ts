@@ -13,10 +13,10 @@ type ObservedNode = Observed<Node>;
 const unschedulableTaint = { key: "node.kubernetes.io/unschedulable", effect: "NoSchedule" };
 
 /** Creates a filter that depends only on the node, not on the pods that run there. */
-function aboutNode(
+function nodePropertyFilter(
   name: string,
   reason: string,
-  suits: (pod: ObservedPod, node: ObservedNode) => boolean,
+  isSuitable: (pod: ObservedPod, node: ObservedNode) => boolean,
 ): SchedulerPlugin {
   const filterFailure: FilterFailure = { reasons: [reason], resolvable: false };
   return {
@@ -24,9 +24,12 @@ function aboutNode(
     prepare:
       (pod) =>
       ({ node }) =>
-        suits(pod, node) ? undefined : filterFailure,
+        isSuitable(pod, node) ? undefined : filterFailure,
     mayHelp: (pod, { what, now, before }) =>
-      what === "node" && now !== undefined && suits(pod, now) && (before === undefined || !suits(pod, before)),
+      what === "node" &&
+      now !== undefined &&
+      isSuitable(pod, now) &&
+      (before === undefined || !isSuitable(pod, before)),
   };
 }
 
@@ -107,23 +110,23 @@ function portsTaken({ spec }: ObservedPod, others: readonly ObservedPod[]): bool
 
 const nodeResources: SchedulerPlugin = {
   name: "NodeResourcesFit",
-  prepare: (pod) => (view) => insufficient(pod, view),
+  prepare: (pod) => (view) => insufficientResources(pod, view),
   mayHelp(pod, change) {
-    if (change.what === "node") return change.now !== undefined && hasMore(change);
+    if (change.what === "node") return change.now !== undefined && hasAllocatableChanged(change);
     const { before, now } = change;
     if (before === undefined) return false;
     if (now === undefined) return true;
-    const [had, has] = [podRequests(before), podRequests(now)];
-    return [...podRequests(pod).keys()].some((name) => (has.get(name) ?? 0) < (had.get(name) ?? 0));
+    const [previous, current] = [podRequests(before), podRequests(now)];
+    return [...podRequests(pod).keys()].some((name) => (current.get(name) ?? 0) < (previous.get(name) ?? 0));
   },
 };
 
-function hasMore({ before, now }: Extract<ClusterChange, { what: "node" }>): boolean {
-  const had = before?.status.allocatable ?? {};
-  return Object.entries(now?.status.allocatable ?? {}).some(([name, amount]) => had[name] !== amount);
+function hasAllocatableChanged({ before, now }: Extract<ClusterChange, { what: "node" }>): boolean {
+  const previous = before?.status.allocatable ?? {};
+  return Object.entries(now?.status.allocatable ?? {}).some(([name, amount]) => previous[name] !== amount);
 }
 
-function insufficient(pod: ObservedPod, view: NodeView): FilterFailure | undefined {
+function insufficientResources(pod: ObservedPod, view: NodeView): FilterFailure | undefined {
   const reasons: string[] = [];
   const podsAllowed = view.allocatable.get("pods");
   if (podsAllowed !== undefined && view.pods.length + 1 > podsAllowed) reasons.push("Too many pods");
@@ -142,14 +145,14 @@ function insufficient(pod: ObservedPod, view: NodeView): FilterFailure | undefin
  */
 export const nodeFilters: readonly SchedulerPlugin[] = [
   nodeNames,
-  aboutNode(
+  nodePropertyFilter(
     "NodeUnschedulable",
     "node(s) were unschedulable",
     ({ spec }, node) => !node.spec.unschedulable || tolerates(spec.tolerations ?? [], unschedulableTaint),
   ),
   // The message does not name the taint, because the pod's creator may not be allowed to read nodes.
-  aboutNode("TaintToleration", "node(s) had untolerated taint(s)", toleratesTaints),
-  aboutNode("NodeAffinity", "node(s) didn't match Pod's node affinity/selector", (pod, node) =>
+  nodePropertyFilter("TaintToleration", "node(s) had untolerated taint(s)", toleratesTaints),
+  nodePropertyFilter("NodeAffinity", "node(s) didn't match Pod's node affinity/selector", (pod, node) =>
     matchesNodeSelection(pod.spec, node),
   ),
   nodePorts,

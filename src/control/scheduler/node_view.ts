@@ -42,37 +42,37 @@ export function withPod(view: NodeView, pod: ObservedPod): NodeView {
   return changedView(view, [...view.pods, pod], [pod], 1);
 }
 
-export function withoutPods(view: NodeView, gone: (pod: ObservedPod) => boolean): NodeView {
+export function withoutPods(view: NodeView, shouldRemove: (pod: ObservedPod) => boolean): NodeView {
   return changedView(
     view,
-    view.pods.filter((pod) => !gone(pod)),
-    view.pods.filter(gone),
+    view.pods.filter((pod) => !shouldRemove(pod)),
+    view.pods.filter(shouldRemove),
     -1,
   );
 }
 
 /**
- * Returns a view with the given pods and updated totals. `times` is 1 if the pods in `difference` were added, and -1 if
+ * Returns a view with the given pods and updated totals. `sign` is 1 if the pods in `difference` were added, and -1 if
  * they were removed.
  */
 function changedView(
   view: NodeView,
   pods: readonly ObservedPod[],
   difference: readonly ObservedPod[],
-  times: 1 | -1,
+  sign: 1 | -1,
 ): NodeView {
   const requested = new Map(view.requested);
   const load = new Map(view.load);
   const equivalent = new Map(view.equivalent);
   let { podsWithAffinity } = view;
   for (const pod of difference) {
-    add(requested, podRequests(pod), times);
-    add(load, podLoad(pod), times);
-    if (hasPodAffinity(pod)) podsWithAffinity += times;
+    add(requested, podRequests(pod), sign);
+    add(load, podLoad(pod), sign);
+    if (hasPodAffinity(pod)) podsWithAffinity += sign;
     const key = equivalenceKeyOf(pod);
     const { sample = pod, count = 0 } = equivalent.get(key) ?? {};
-    if (count + times === 0) equivalent.delete(key);
-    else equivalent.set(key, { sample, count: count + times });
+    if (count + sign === 0) equivalent.delete(key);
+    else equivalent.set(key, { sample, count: count + sign });
   }
   return { ...view, pods, equivalent, podsWithAffinity, requested, load };
 }

@@ -23,7 +23,7 @@ export class Nominations {
   }
 
   /** The other nominated pods of equal or higher priority, for which `pod` must leave resources free. */
-  besides(pod: ObservedPod): Nominated {
+  competingWith(pod: ObservedPod): Nominated {
     const nominated = new Map<string, ObservedPod[]>();
     for (const nomination of this.#byUid.values()) {
       if (nomination.pod.metadata.uid === pod.metadata.uid || priorityOf(nomination.pod) < priorityOf(pod)) continue;
@@ -33,8 +33,8 @@ export class Nominations {
   }
 
   /** Returns the node views with the nominated pods that `pod` must leave resources for added to them. */
-  applied(views: readonly NodeView[], pod: ObservedPod): readonly NodeView[] {
-    const nominated = this.besides(pod);
+  addToViews(views: readonly NodeView[], pod: ObservedPod): readonly NodeView[] {
+    const nominated = this.competingWith(pod);
     if (nominated.size === 0) return views;
     return views.map((view) => (nominated.get(view.node.metadata.name) ?? []).reduce(withPod, view));
   }

@@ -56,30 +56,33 @@ function choose(
 }
 
 const db = { app: "db" };
-const term = (topologyKey: string, more: Partial<PodAffinityTerm> = {}): PodAffinityTerm => ({
+const term = (topologyKey: string, overrides: Partial<PodAffinityTerm> = {}): PodAffinityTerm => ({
   topologyKey,
   labelSelector: { matchLabels: db },
-  ...more,
+  ...overrides,
 });
-const apart = (...terms: PodAffinityTerm[]) => ({
+const withAntiAffinity = (...terms: PodAffinityTerm[]) => ({
   affinity: { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: terms } },
 });
-const together = (...terms: PodAffinityTerm[]) => ({
+const withAffinity = (...terms: PodAffinityTerm[]) => ({
   affinity: { podAffinity: { requiredDuringSchedulingIgnoredDuringExecution: terms } },
 });
 
-const none = (counted: string) => `0/3 nodes are available: ${counted}.`;
+const unavailable = (counted: string) => `0/3 nodes are available: ${counted}.`;
 
 test("pods with anti-affinity never share a domain, whichever is scheduled first", () => {
-  const lone = aPod("new", db, apart(term("host")));
-  expect(choose(lone, { a: [aPod("x", db)], b: [aPod("y", db)] })).toBe("c");
-  expect(choose(lone, { a: [aPod("x", db)], b: [aPod("y", db)], c: [aPod("z", db)] })).toStartWith(
-    none("3 node(s) didn't match pod anti-affinity rules"),
+  const antiAffinePod = aPod("new", db, withAntiAffinity(term("host")));
+  expect(choose(antiAffinePod, { a: [aPod("x", db)], b: [aPod("y", db)] })).toBe("c");
+  expect(choose(antiAffinePod, { a: [aPod("x", db)], b: [aPod("y", db)], c: [aPod("z", db)] })).toStartWith(
+    unavailable("3 node(s) didn't match pod anti-affinity rules"),
   );
-  expect(choose(aPod("new", db, apart(term("zone"))), { a: [aPod("x", db)] })).toBe("c");
-  const guarded = { a: [aPod("x", {}, apart(term("zone")))], c: [aPod("y", {}, apart(term("zone")))] };
+  expect(choose(aPod("new", db, withAntiAffinity(term("zone"))), { a: [aPod("x", db)] })).toBe("c");
+  const guarded = {
+    a: [aPod("x", {}, withAntiAffinity(term("zone")))],
+    c: [aPod("y", {}, withAntiAffinity(term("zone")))],
+  };
   expect(choose(aPod("new", db), guarded)).toStartWith(
-    none("3 node(s) didn't satisfy existing pods anti-affinity rules"),
+    unavailable("3 node(s) didn't satisfy existing pods anti-affinity rules"),
   );
   expect(choose(aPod("new", { app: "web" }), guarded)).toBe("b");
 });
@@ -90,11 +93,15 @@ test("a term's namespaces and namespaceSelector determine which pods it matches"
     b: [aPod("y", db, {}, "other")],
     c: [aPod("z", db, {}, "other")],
   };
-  expect(choose(aPod("new", db, apart(term("host"))), elsewhere)).toBe("a");
-  expect(choose(aPod("new", db, apart(term("host", { namespaces: ["other"] }))), elsewhere)).toStartWith("0/3");
-  expect(choose(aPod("new", db, apart(term("host", { namespaceSelector: {} }))), elsewhere)).toStartWith("0/3");
+  expect(choose(aPod("new", db, withAntiAffinity(term("host"))), elsewhere)).toBe("a");
+  expect(choose(aPod("new", db, withAntiAffinity(term("host", { namespaces: ["other"] }))), elsewhere)).toStartWith(
+    "0/3",
+  );
+  expect(choose(aPod("new", db, withAntiAffinity(term("host", { namespaceSelector: {} }))), elsewhere)).toStartWith(
+    "0/3",
+  );
   const ofTeam = (team: string) =>
-    aPod("new", db, apart(term("host", { namespaceSelector: { matchLabels: { team } } })));
+    aPod("new", db, withAntiAffinity(term("host", { namespaceSelector: { matchLabels: { team } } })));
   expect(choose(ofTeam("other-team"), elsewhere)).toStartWith("0/3");
   expect(choose(ofTeam("default-team"), elsewhere)).toBe("a");
 });
@@ -105,14 +112,16 @@ test("scoring sums the weighted affinity preferences of both the new pod and exi
     podAffinityTerm: { topologyKey, labelSelector: { matchLabels: labels } },
   });
   const web = { app: "web" };
-  const torn = {
+  const mixedAffinity = {
     podAffinity: { preferredDuringSchedulingIgnoredDuringExecution: [preference(10, db)] },
     podAntiAffinity: { preferredDuringSchedulingIgnoredDuringExecution: [preference(50, web)] },
   };
   const existing = { a: [aPod("x", web), aPod("y", db)], b: [aPod("z", db)] };
-  expect(choose(aPod("new", {}, { affinity: torn }), existing)).toBe("b");
-  const lonely = { podAntiAffinity: { preferredDuringSchedulingIgnoredDuringExecution: [preference(9, web, "zone")] } };
-  expect(choose(aPod("new", web), { a: [aPod("x", {}, { affinity: lonely })] })).toBe("c");
+  expect(choose(aPod("new", {}, { affinity: mixedAffinity }), existing)).toBe("b");
+  const avoidsWeb = {
+    podAntiAffinity: { preferredDuringSchedulingIgnoredDuringExecution: [preference(9, web, "zone")] },
+  };
+  expect(choose(aPod("new", web), { a: [aPod("x", {}, { affinity: avoidsWeb })] })).toBe("c");
 });
 
 test("a pod prefers a node that already has its large image", () => {
@@ -127,17 +136,17 @@ test("a pod that is pinned to nodes by name gets no taint reasons for other node
   const taints = { taints: [{ key: "own", effect: "NoSchedule" }] };
   expect(choose(aPod("new", {}, { affinity: { nodeAffinity } }), {}, { a: taints })).toBe("b");
   expect(choose(aPod("new", {}, { affinity: { nodeAffinity } }), {}, { a: taints, b: taints })).toStartWith(
-    none("1 node(s) had untolerated taint(s), 2 node(s) didn't satisfy plugin(s) [NodeAffinity]"),
+    unavailable("1 node(s) had untolerated taint(s), 2 node(s) didn't satisfy plugin(s) [NodeAffinity]"),
   );
 });
 
 test("a pod with affinity joins its peers, unless it is the first of its group", () => {
-  const follower = aPod("new", { app: "web" }, together(term("zone")));
+  const follower = aPod("new", { app: "web" }, withAffinity(term("zone")));
   expect(choose(follower, { c: [aPod("x", db)] })).toBe("c");
-  expect(choose(follower, {})).toStartWith(none("3 node(s) didn't match pod affinity rules"));
-  expect(choose(aPod("new", db, together(term("zone"))), {})).toBe("a");
-  expect(choose(aPod("new", db, together(term("rack"))), {})).toStartWith(
-    none("3 node(s) didn't match pod affinity rules"),
+  expect(choose(follower, {})).toStartWith(unavailable("3 node(s) didn't match pod affinity rules"));
+  expect(choose(aPod("new", db, withAffinity(term("zone"))), {})).toBe("a");
+  expect(choose(aPod("new", db, withAffinity(term("rack"))), {})).toStartWith(
+    unavailable("3 node(s) didn't match pod affinity rules"),
   );
 });
 
@@ -148,26 +157,26 @@ test("topology spread keeps the difference between domains within maxSkew", () =
     whenUnsatisfiable: "DoNotSchedule",
     labelSelector: { matchLabels: db },
   };
-  const pod = (more: Partial<TopologySpreadConstraint> = {}, spec: Partial<Live<Pod>["spec"]> = {}) =>
-    aPod("new", db, { topologySpreadConstraints: [{ ...constraint, ...more }], ...spec });
+  const pod = (overrides: Partial<TopologySpreadConstraint> = {}, spec: Partial<Live<Pod>["spec"]> = {}) =>
+    aPod("new", db, { topologySpreadConstraints: [{ ...constraint, ...overrides }], ...spec });
   const east = { a: [aPod("x", db)], b: [aPod("y", db)] };
   expect(choose(pod(), east)).toBe("c");
   expect(choose(pod({ maxSkew: 3 }), { a: [aPod("x", db)], c: [aPod("z", db), aPod("u", db)] })).toBe("b");
-  const anyway = pod({ whenUnsatisfiable: "ScheduleAnyway" });
-  expect(choose(anyway, { ...east, c: [aPod("z", {}), aPod("w", {}), aPod("v", {})] })).toBe("c");
-  expect(choose(anyway, east, { c: { unschedulable: true } })).toBe("a");
+  const softSpreadPod = pod({ whenUnsatisfiable: "ScheduleAnyway" });
+  expect(choose(softSpreadPod, { ...east, c: [aPod("z", {}), aPod("w", {}), aPod("v", {})] })).toBe("c");
+  expect(choose(softSpreadPod, east, { c: { unschedulable: true } })).toBe("a");
   // The node selector excludes zone west, so it counts only with nodeAffinityPolicy Ignore.
-  const eastern = { nodeSelector: { zone: "east" } };
-  expect(choose(pod({}, eastern), east)).toBe("a");
-  expect(choose(pod({ nodeAffinityPolicy: "Ignore" }, eastern), east)).toStartWith("0/3");
+  const eastSelector = { nodeSelector: { zone: "east" } };
+  expect(choose(pod({}, eastSelector), east)).toBe("a");
+  expect(choose(pod({ nodeAffinityPolicy: "Ignore" }, eastSelector), east)).toStartWith("0/3");
   // A taint excludes a domain only with nodeTaintsPolicy Honor.
-  const western = { c: { taints: [{ key: "own", effect: "NoSchedule" }] } };
-  expect(choose(pod(), east, western)).toStartWith("0/3");
-  expect(choose(pod({ nodeTaintsPolicy: "Honor" }), east, western)).toBe("a");
+  const taintedWest = { c: { taints: [{ key: "own", effect: "NoSchedule" }] } };
+  expect(choose(pod(), east, taintedWest)).toStartWith("0/3");
+  expect(choose(pod({ nodeTaintsPolicy: "Honor" }), east, taintedWest)).toBe("a");
   expect(choose(pod({ topologyKey: "rack" }), {})).toStartWith(
-    none("3 node(s) didn't match pod topology spread constraints (missing required label)"),
+    unavailable("3 node(s) didn't match pod topology spread constraints (missing required label)"),
   );
   expect(choose(pod({ minDomains: 3 }), { ...east, c: [aPod("z", db)] })).toStartWith(
-    none("3 node(s) didn't match pod topology spread constraints"),
+    unavailable("3 node(s) didn't match pod topology spread constraints"),
   );
 });

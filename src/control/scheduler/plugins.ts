@@ -8,19 +8,19 @@ import { volumeBinding } from "./volume_binding.ts";
 import { volumeLimits } from "./volume_limits.ts";
 import { volumeRestrictions } from "./volume_restrictions.ts";
 
-const ready =
+const asFactory =
   (rule: SchedulerPlugin): PluginFactory =>
   () =>
     rule;
 
 /** All plugins, in Kubernetes' order. The first plugin that rejects a node provides the reason. */
 export const plugins: readonly PluginFactory[] = [
-  ...nodeFilters.map(ready),
+  ...nodeFilters.map(asFactory),
   volumeRestrictions,
   volumeLimits,
   volumeBinding,
   imageVolumes,
-  ready(topologySpread),
+  asFactory(topologySpread),
   podAffinity,
-  ready(resourceClaims),
+  asFactory(resourceClaims),
 ];

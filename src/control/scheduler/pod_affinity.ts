@@ -30,12 +30,12 @@ const antiAffinityTerms = ({ spec }: ObservedPod): readonly Term[] =>
 /** Enforces required pod affinity and anti-affinity, including the anti-affinity of existing pods. */
 export function podAffinity({ informers, retry }: PluginHost): SchedulerPlugin {
   const namespaces = informers.of(namespaceKind);
-  const byNamespace = (pod: ObservedPod) =>
+  const hasNamespaceSelector = (pod: ObservedPod) =>
     [...affinityTerms(pod), ...antiAffinityTerms(pod)].some(({ namespaceSelector }) => namespaceSelector !== undefined);
   namespaces.on({
-    add: () => retry(byNamespace),
+    add: () => retry(hasNamespaceSelector),
     update: ({ metadata }, old) => {
-      if (JSON.stringify(metadata.labels) !== JSON.stringify(old.metadata.labels)) retry(byNamespace);
+      if (JSON.stringify(metadata.labels) !== JSON.stringify(old.metadata.labels)) retry(hasNamespaceSelector);
     },
   });
   return podAffinityRule((name) => namespaces.get(undefined, name)?.metadata.labels);
@@ -64,9 +64,9 @@ export function podAffinityRule(labelsOf: NamespaceLabels): SchedulerPlugin {
       const isFirstOfGroup = found.isEmpty && affinity.every((term) => matches(term, pod, pod));
       return (view) => {
         if (affinity.some(({ topologyKey }) => domainOf(view, topologyKey) === undefined)) return affinityFailure;
-        if (!isFirstOfGroup && !affinity.every((term) => found.at(view, term) > 0)) return affinityFailure;
-        if (antiAffinity.some((term) => avoided.at(view, term) > 0)) return antiAffinityFailure;
-        return excluded.isNear(view) ? existingAntiAffinityFailure : undefined;
+        if (!isFirstOfGroup && !affinity.every((term) => found.sumAt(view, term) > 0)) return affinityFailure;
+        if (antiAffinity.some((term) => avoided.sumAt(view, term) > 0)) return antiAffinityFailure;
+        return excluded.hasPositiveSum(view) ? existingAntiAffinityFailure : undefined;
       };
     },
     mayHelp(pod, change) {
@@ -93,13 +93,13 @@ export function affinityScores(
   labelsOf: NamespaceLabels,
 ): ((view: NodeView) => number) | undefined {
   const matches = termMatcher(labelsOf);
-  const own = preferencesOf(pod);
+  const podPreferences = preferencesOf(pod);
   const preferences = new Domains();
-  const concerned = own.length > 0 || nodes.some(hasAffinityPods) ? nodes : noNodes;
+  const nodesToScan = podPreferences.length > 0 || nodes.some(hasAffinityPods) ? nodes : noNodes;
   forEachGroup(
-    concerned,
+    nodesToScan,
     (other) => [
-      ...own.filter(({ term }) => matches(term, pod, other)),
+      ...podPreferences.filter(({ term }) => matches(term, pod, other)),
       ...preferencesOf(other).filter(({ term }) => matches(term, other, pod)),
       ...affinityTerms(other)
         .filter((term) => matches(term, other, pod))
@@ -107,7 +107,7 @@ export function affinityScores(
     ],
     (view, { term, weight }, count) => preferences.add(view, term, weight * count),
   );
-  return preferences.isEmpty ? undefined : (view) => preferences.near(view);
+  return preferences.isEmpty ? undefined : (view) => preferences.sumOf(view);
 }
 
 const hasAffinityPods = ({ podsWithAffinity }: NodeView) => podsWithAffinity > 0;
@@ -124,8 +124,8 @@ const groupCache = new WeakMap<readonly NodeView[], ReadonlyMap<string, PodGroup
 
 /** Groups of equivalent pods, with the nodes that they are on. */
 function groupsOn(nodes: readonly NodeView[]): ReadonlyMap<string, PodGroup> {
-  const known = groupCache.get(nodes);
-  if (known !== undefined) return known;
+  const cached = groupCache.get(nodes);
+  if (cached !== undefined) return cached;
   const groups = new Map<string, PodGroup>();
   for (const view of nodes) {
     for (const [key, { sample, count }] of view.equivalent) {
@@ -155,9 +155,9 @@ function forEachGroup<T>(
 const noNodes: readonly NodeView[] = [];
 
 /** Counts, per topology domain, the pods that the terms match. */
-function domainsOf(nodes: readonly NodeView[], termsAbout: (other: ObservedPod) => readonly Term[]): Domains {
+function domainsOf(nodes: readonly NodeView[], termsMatching: (other: ObservedPod) => readonly Term[]): Domains {
   const domains = new Domains();
-  forEachGroup(nodes, termsAbout, (view, term, count) => domains.add(view, term, count));
+  forEachGroup(nodes, termsMatching, (view, term, count) => domains.add(view, term, count));
   return domains;
 }
 
@@ -175,9 +175,9 @@ function preferencesOf({ spec }: ObservedPod): { readonly term: Term; readonly w
 function termMatcher(labelsOf: NamespaceLabels) {
   return ({ namespaces = [], namespaceSelector, labelSelector }: Term, owner: ObservedPod, other: ObservedPod) => {
     const { namespace = "", labels } = other.metadata;
-    const isHome = namespaces.length === 0 && namespaceSelector === undefined;
-    const isNear = isHome ? namespace === owner.metadata.namespace : namespaces.includes(namespace);
-    return (isNear || selects(namespaceSelector, labelsOf(namespace))) && selects(labelSelector, labels);
+    const usesOwnerNamespace = namespaces.length === 0 && namespaceSelector === undefined;
+    const isInNamespace = usesOwnerNamespace ? namespace === owner.metadata.namespace : namespaces.includes(namespace);
+    return (isInNamespace || selects(namespaceSelector, labelsOf(namespace))) && selects(labelSelector, labels);
   };
 }
 
@@ -198,18 +198,18 @@ class Domains {
     this.#sums.set(topologyKey, sums);
   }
 
-  at(view: NodeView, { topologyKey }: Pick<Term, "topologyKey">): number {
+  sumAt(view: NodeView, { topologyKey }: Pick<Term, "topologyKey">): number {
     return this.#sums.get(topologyKey)?.get(domainOf(view, topologyKey) ?? "") ?? 0;
   }
 
   /** The sum over all of the node's domains. */
-  near(view: NodeView): number {
+  sumOf(view: NodeView): number {
     let sum = 0;
-    for (const topologyKey of this.#sums.keys()) sum += this.at(view, { topologyKey });
+    for (const topologyKey of this.#sums.keys()) sum += this.sumAt(view, { topologyKey });
     return sum;
   }
 
-  isNear(view: NodeView): boolean {
-    return this.near(view) > 0;
+  hasPositiveSum(view: NodeView): boolean {
+    return this.sumOf(view) > 0;
   }
 }

@@ -14,13 +14,18 @@ const identity = (name: string) => ({
 });
 
 /** A pod that requests `cpu` of a node's 4 CPUs. */
-function aPod(name: string, priority: number, cpu: number, more: { app?: string; started?: string } = {}): ObservedPod {
+function aPod(
+  name: string,
+  priority: number,
+  cpu: number,
+  options: { app?: string; started?: string } = {},
+): ObservedPod {
   return {
     apiVersion: "v1",
     kind: "Pod",
-    metadata: { ...identity(name), namespace: "default", labels: { app: more.app ?? name } },
+    metadata: { ...identity(name), namespace: "default", labels: { app: options.app ?? name } },
     spec: { priority, containers: [{ name: "m", resources: { requests: { cpu: String(cpu) } } }] },
-    status: { startTime: more.started ?? "2026-01-01T00:00:00Z" },
+    status: { startTime: options.started ?? "2026-01-01T00:00:00Z" },
   };
 }
 

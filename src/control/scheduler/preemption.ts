@@ -95,24 +95,24 @@ function candidateOn(
 ): Candidate | { readonly reasons: readonly string[] } {
   const lowerPriority = view.pods.filter((other) => priorityOf(other) < priorityOf(pod));
   if (lowerPriority.length === 0) return { reasons: ["No preemption victims found for incoming pod"] };
-  const why = (changed: NodeView) =>
+  const failureOn = (changed: NodeView) =>
     filterFailureOn(
       pod,
       changed,
       nodes.map((each) => (each === view ? changed : each)),
       plugins,
     );
-  const gone = new Set(lowerPriority);
-  let left = withoutPods(view, (other) => gone.has(other));
-  const filterFailure = why(left);
+  const removable = new Set(lowerPriority);
+  let remaining = withoutPods(view, (other) => removable.has(other));
+  const filterFailure = failureOn(remaining);
   if (filterFailure !== undefined) return { reasons: filterFailure.reasons };
-  const { guarded, others } = byBudget([...lowerPriority].sort(byImportance), budgets);
+  const { guarded, others } = splitByBudget([...lowerPriority].sort(byImportance), budgets);
   const victims: ObservedPod[] = [];
   let violations = 0;
   for (const other of [...guarded, ...others]) {
-    const fuller = withPod(left, other);
-    if (why(fuller) === undefined) {
-      left = fuller;
+    const withPodRestored = withPod(remaining, other);
+    if (failureOn(withPodRestored) === undefined) {
+      remaining = withPodRestored;
       continue;
     }
     victims.push(other);
@@ -129,15 +129,15 @@ function byImportance(a: ObservedPod, b: ObservedPod): number {
 }
 
 /** Splits the pods by whether preempting them, in this order, would violate a budget. */
-function byBudget(pods: readonly ObservedPod[], budgets: PreemptionContext["budgets"]) {
-  const left = new Map(budgets.map((budget) => [budget, budget.status.disruptionsAllowed]));
+function splitByBudget(pods: readonly ObservedPod[], budgets: PreemptionContext["budgets"]) {
+  const remaining = new Map(budgets.map((budget) => [budget, budget.status.disruptionsAllowed]));
   const guarded: ObservedPod[] = [];
   const others: ObservedPod[] = [];
   for (const pod of pods) {
     let isGuarded = false;
-    for (const [budget, allowed] of left) {
+    for (const [budget, allowed] of remaining) {
       if (!protects(budget, pod) || budget.status.disruptedPods?.[pod.metadata.name] !== undefined) continue;
-      left.set(budget, allowed - 1);
+      remaining.set(budget, allowed - 1);
       if (allowed <= 0) isGuarded = true;
     }
     (isGuarded ? guarded : others).push(pod);
@@ -150,15 +150,17 @@ function isLessDisruptive(a: Candidate, b: Candidate): boolean {
   const [highA, highB] = [a.victims[0], b.victims[0]];
   // The offset makes every victim's weight non-negative, even with a negative priority.
   const sum = ({ victims }: Candidate) => victims.reduce((total, pod) => total + priorityOf(pod) + 2 ** 31, 0);
-  const youngest = ({ victims }: Candidate) => {
+  const earliestStartTime = ({ victims }: Candidate) => {
     const first = victims[0];
-    const alike = victims.filter((pod) => first !== undefined && priorityOf(pod) === priorityOf(first));
-    return alike.map(startOf).sort()[0] ?? "";
+    const highestPriorityVictims = victims.filter(
+      (pod) => first !== undefined && priorityOf(pod) === priorityOf(first),
+    );
+    return highestPriorityVictims.map(startOf).sort()[0] ?? "";
   };
   const difference =
     a.violations - b.violations ||
     (highA && highB ? priorityOf(highA) - priorityOf(highB) : a.victims.length - b.victims.length) ||
     sum(a) - sum(b) ||
     a.victims.length - b.victims.length;
-  return difference < 0 || (difference === 0 && youngest(a) > youngest(b));
+  return difference < 0 || (difference === 0 && earliestStartTime(a) > earliestStartTime(b));
 }

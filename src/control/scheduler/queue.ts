@@ -12,7 +12,7 @@ interface Entry {
   rejectedBy: ReadonlySet<string>;
 }
 
-interface Timed {
+interface WaitingEntry {
   readonly entry: Entry;
   readonly timer: Timer;
 }
@@ -32,9 +32,9 @@ export class SchedulingQueue {
   readonly #clock: Clock;
   /** The pods that are ready to be scheduled, grouped by priority. Each group is in FIFO order. */
   readonly #active = new Map<number, Map<string, Entry>>();
-  readonly #unschedulable = new Map<string, Timed>();
-  readonly #backingOff = new Map<string, Timed>();
-  #taken: Entry | undefined;
+  readonly #unschedulable = new Map<string, WaitingEntry>();
+  readonly #backingOff = new Map<string, WaitingEntry>();
+  #inProgress: Entry | undefined;
   #waiting: ((key: string | undefined) => void) | undefined;
   #closed = false;
 
@@ -44,10 +44,10 @@ export class SchedulingQueue {
 
   add(key: string, uid: string, priority: number): void {
     if (this.#closed) return;
-    const known = this.#find(key);
-    if (known?.uid === uid && known.priority === priority) return;
+    const existing = this.#find(key);
+    if (existing?.uid === uid && existing.priority === priority) return;
     this.remove(key);
-    const attempts = known?.uid === uid ? known.attempts : 0;
+    const attempts = existing?.uid === uid ? existing.attempts : 0;
     this.#activate({ key, uid, priority, attempts, notBeforeMs: 0, rejectedBy: new Set() });
   }
 
@@ -57,12 +57,12 @@ export class SchedulingQueue {
       map.get(key)?.timer.cancel();
       map.delete(key);
     }
-    if (this.#taken?.key === key) this.#taken = undefined;
+    if (this.#inProgress?.key === key) this.#inProgress = undefined;
   }
 
   /** Waits for the next pod and returns its key, or undefined once the queue is closed. */
   next(): Promise<string | undefined> {
-    this.#taken = undefined;
+    this.#inProgress = undefined;
     if (this.#closed) return Promise.resolve(undefined);
     const first = this.#take();
     if (first !== undefined) return Promise.resolve(first);
@@ -73,9 +73,9 @@ export class SchedulingQueue {
 
   /** Parks the pod that `next` last returned. Call this synchronously, so that no cluster change is missed. */
   markUnschedulable(key: string, rejectedBy: ReadonlySet<string>): void {
-    const entry = this.#taken;
+    const entry = this.#inProgress;
     if (entry?.key !== key || this.#closed) return;
-    this.#taken = undefined;
+    this.#inProgress = undefined;
     entry.attempts++;
     entry.rejectedBy = rejectedBy;
     entry.notBeforeMs = this.#clock.monotonicMs() + backoffDelayMs(entry.attempts - 1, initialBackoffMs, maxBackoffMs);
@@ -90,9 +90,9 @@ export class SchedulingQueue {
   }
 
   /** Requeues the unschedulable pods that a change may have made schedulable. */
-  wake(concerns: (key: string, rejectedBy: ReadonlySet<string>) => boolean, atOnce = false): void {
+  wake(isAffected: (key: string, rejectedBy: ReadonlySet<string>) => boolean, atOnce = false): void {
     const waiting = [...this.#unschedulable.values(), ...(atOnce ? this.#backingOff.values() : [])];
-    for (const { entry } of waiting) if (concerns(entry.key, entry.rejectedBy)) this.#wake(entry, atOnce);
+    for (const { entry } of waiting) if (isAffected(entry.key, entry.rejectedBy)) this.#wake(entry, atOnce);
   }
 
   close(): void {
@@ -110,7 +110,7 @@ export class SchedulingQueue {
       const entry = entries.get(key);
       if (entry !== undefined) return entry;
     }
-    const taken = this.#taken?.key === key ? this.#taken : undefined;
+    const taken = this.#inProgress?.key === key ? this.#inProgress : undefined;
     return taken ?? this.#unschedulable.get(key)?.entry ?? this.#backingOff.get(key)?.entry;
   }
 
@@ -146,7 +146,7 @@ export class SchedulingQueue {
     const [first] = entries?.values() ?? [];
     if (first === undefined) return undefined;
     entries?.delete(first.key);
-    this.#taken = first;
+    this.#inProgress = first;
     return first.key;
   }
 }

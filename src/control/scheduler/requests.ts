@@ -15,7 +15,7 @@ export function amountsOf(quantities: Readonly<Record<string, string>> | undefin
   return amounts;
 }
 
-const known = new WeakMap<ObservedPod, Amounts>();
+const requestsCache = new WeakMap<ObservedPod, Amounts>();
 
 /**
  * Returns a pod's effective requests. For each resource, this is the pod overhead plus the larger of two amounts:
@@ -23,31 +23,31 @@ const known = new WeakMap<ObservedPod, Amounts>();
  * - the highest sum of one init container and the sidecars that start before it
  */
 export function podRequests(pod: ObservedPod): Amounts {
-  const before = known.get(pod);
-  if (before !== undefined) return before;
+  const cached = requestsCache.get(pod);
+  if (cached !== undefined) return cached;
   const { overhead, resources, containers, initContainers = [] } = pod.spec;
-  const needs = needsOf(pod);
+  const effectiveRequests = containerRequestsOf(pod);
   const total = new Map<string, number>();
-  for (const container of containers) add(total, needs(container));
+  for (const container of containers) add(total, effectiveRequests(container));
   const sidecars = new Map<string, number>();
   const peak = new Map<string, number>();
   for (const container of initContainers) {
-    const own = needs(container);
+    const containerRequests = effectiveRequests(container);
     if (container.restartPolicy === "Always") {
-      add(sidecars, own);
-      atLeast(peak, sidecars);
+      add(sidecars, containerRequests);
+      raiseTo(peak, sidecars);
     } else {
-      const together = new Map(sidecars);
-      add(together, own);
-      atLeast(peak, together);
+      const withSidecars = new Map(sidecars);
+      add(withSidecars, containerRequests);
+      raiseTo(peak, withSidecars);
     }
   }
   add(total, sidecars);
-  atLeast(total, peak);
+  raiseTo(total, peak);
   // Pod-level requests override those of the containers.
   for (const [name, amount] of amountsOf(resources?.requests)) total.set(name, amount);
   add(total, amountsOf(overhead));
-  known.set(pod, total);
+  requestsCache.set(pod, total);
   return total;
 }
 
@@ -56,17 +56,19 @@ export function podRequests(pod: ObservedPod): Amounts {
  * allocated resources from the pod's status. If the resize is Deferred, it uses the larger of the allocated and the
  * desired resources.
  */
-function needsOf(pod: ObservedPod): (container: DeepReadonly<Container>) => Amounts {
+function containerRequestsOf(pod: ObservedPod): (container: DeepReadonly<Container>) => Amounts {
   const pending = podCondition(pod, "PodResizePending")?.reason;
   if (pending !== "Infeasible" && pending !== "Deferred") return requestsOf;
   const { containerStatuses = [], initContainerStatuses = [] } = pod.status;
-  const has = new Map([...containerStatuses, ...initContainerStatuses].map(({ name, resources }) => [name, resources]));
+  const allocated = new Map(
+    [...containerStatuses, ...initContainerStatuses].map(({ name, resources }) => [name, resources]),
+  );
   return (container) => {
-    const resources = has.get(container.name);
+    const resources = allocated.get(container.name);
     if (resources === undefined) return requestsOf(container);
-    const needs = new Map(requestsOf({ resources }));
-    if (pending === "Deferred") atLeast(needs, requestsOf(container));
-    return needs;
+    const effectiveRequests = new Map(requestsOf({ resources }));
+    if (pending === "Deferred") raiseTo(effectiveRequests, requestsOf(container));
+    return effectiveRequests;
   };
 }
 
@@ -98,6 +100,6 @@ export function add(sum: Map<string, number>, amounts: Amounts, times = 1): void
   for (const [name, amount] of amounts) sum.set(name, (sum.get(name) ?? 0) + times * amount);
 }
 
-function atLeast(sum: Map<string, number>, amounts: Amounts): void {
+function raiseTo(sum: Map<string, number>, amounts: Amounts): void {
   for (const [name, amount] of amounts) sum.set(name, Math.max(sum.get(name) ?? 0, amount));
 }

@@ -199,13 +199,13 @@ const cases: readonly [
   ],
 ];
 
-for (const [name, pod, node, existing, why, hint] of cases) {
+for (const [name, pod, node, existing, reason, hint] of cases) {
   test(`filter: ${name}`, () => {
     const choice = chooseNode(pod, [nodeView(node, existing)]);
-    if (why === undefined) expect(choice).toEqual({ nodeName: "n" });
+    if (reason === undefined) expect(choice).toEqual({ nodeName: "n" });
     else
       expect(choice.message).toBe(
-        `0/1 nodes are available: 1 ${why}. no new claims to deallocate, preemption: 0/1 nodes are available: 1 ${hint}.`,
+        `0/1 nodes are available: 1 ${reason}. no new claims to deallocate, preemption: 0/1 nodes are available: 1 ${hint}.`,
       );
   });
 }
@@ -260,17 +260,17 @@ test("the queue orders pods by priority and retries unschedulable pods after a b
     expect(await queue.next()).toBe("high");
     expect(await queue.next()).toBe("low");
     queue.markUnschedulable("low", cpu);
-    let got: string | undefined;
+    let dequeued: string | undefined;
     queue.next().then((key) => {
-      got = key;
+      dequeued = key;
     });
     await clock.advance(100);
     queue.wake((_, rejectedBy) => rejectedBy.has("VolumeBinding"));
     await clock.advance(5000);
-    expect(got).toBeUndefined();
+    expect(dequeued).toBeUndefined();
     queue.wake((key, rejectedBy) => key === "low" && rejectedBy === cpu);
     await clock.advance(0);
-    expect(got).toBe("low");
+    expect(dequeued).toBe("low");
     queue.markUnschedulable("low", cpu);
     queue.wake(always);
     // The back-off doubles after the second failed attempt.
@@ -299,10 +299,10 @@ test("waking with atOnce skips the back-off", () =>
     queue.close();
   }));
 
-function cluster(sim: Simulation) {
-  const made = testCluster(sim);
-  made.run(runScheduler);
-  return { ...made, pods: made.informers.of(podKind) };
+function startCluster(sim: Simulation) {
+  const base = testCluster(sim);
+  base.run(runScheduler);
+  return { ...base, pods: base.informers.of(podKind) };
 }
 const node = (name: string, spec: Node["spec"] = {}): Node => ({
   metadata: { name },
@@ -316,7 +316,7 @@ const pod = (name: string, cpu = "100m"): Pod => ({
 
 test("binding a pod reports the Scheduled event", () =>
   simulate(2, async (sim) => {
-    const { client, clock, pods } = cluster(sim);
+    const { client, clock, pods } = startCluster(sim);
     await client.create(nodeKind, node("one"));
     await client.create(podKind, pod("p"));
     await clock.runUntil(() => pods.get("default", "p")?.spec.nodeName === "one", 1000);
@@ -334,7 +334,7 @@ test("binding a pod reports the Scheduled event", () =>
 
 test("an unschedulable pod gets the reason in its condition, and is bound when resources are freed", () =>
   simulate(3, async (sim) => {
-    const { client, clock, pods, api } = cluster(sim);
+    const { client, clock, pods, api } = startCluster(sim);
     await client.create(nodeKind, node("one"));
     await client.create(podKind, pod("first", "700m"));
     await clock.advance(100);
@@ -358,7 +358,7 @@ test("an unschedulable pod gets the reason in its condition, and is bound when r
 
 test("a burst of a hundred pods fills three nodes without overcommitting them", () =>
   simulate(4, async (sim) => {
-    const { client, clock, pods } = cluster(sim);
+    const { client, clock, pods } = startCluster(sim);
     for (const name of ["a", "b", "c"]) await client.create(nodeKind, node(name));
     for (let n = 0; n < 100; n++) await client.create(podKind, pod(`p${n}`));
     await clock.advance(30_000);
@@ -370,12 +370,12 @@ test("a burst of a hundred pods fills three nodes without overcommitting them", 
 
 test("a pod with pod affinity is bound after its peer is", () =>
   simulate(6, async (sim) => {
-    const { client, clock, pods } = cluster(sim);
+    const { client, clock, pods } = startCluster(sim);
     await client.create(nodeKind, { ...node("one"), metadata: { name: "one", labels: { zone: "z" } } });
     const terms = [{ topologyKey: "zone", labelSelector: { matchLabels: { app: "db" } } }];
     const affinity = { podAffinity: { requiredDuringSchedulingIgnoredDuringExecution: terms } };
-    const made = pod("follower");
-    await client.create(podKind, { ...made, spec: { containers: [{ name: "main" }], affinity } });
+    const base = pod("follower");
+    await client.create(podKind, { ...base, spec: { containers: [{ name: "main" }], affinity } });
     await clock.advance(20_000);
     expect(pods.get("default", "follower")?.spec.nodeName).toBeUndefined();
     await client.create(podKind, {
@@ -387,7 +387,7 @@ test("a pod with pod affinity is bound after its peer is", () =>
 
 test("a pod that arrives before any node is bound when the node becomes schedulable", () =>
   simulate(5, async (sim) => {
-    const { client, clock, pods } = cluster(sim);
+    const { client, clock, pods } = startCluster(sim);
     await client.create(podKind, pod("p"));
     await clock.advance(5000);
     const notReady = { key: "node.kubernetes.io/not-ready", effect: "NoSchedule" };
@@ -403,7 +403,7 @@ test("a pod that arrives before any node is bound when the node becomes schedula
 
 test("a pod that was rejected just before the node became schedulable skips its back-off", () =>
   simulate(7, async (sim) => {
-    const { client, clock, pods } = cluster(sim);
+    const { client, clock, pods } = startCluster(sim);
     const notReady = { key: "node.kubernetes.io/not-ready", effect: "NoSchedule" };
     await client.create(nodeKind, node("one", { taints: [notReady] }));
     await clock.advance(1000);
@@ -413,18 +413,18 @@ test("a pod that was rejected just before the node became schedulable skips its 
     await clock.runUntil(() => pods.list()[0]?.spec.nodeName === "one", 100);
   }));
 
-const urgent = (name: string, cpu: string, spec: Partial<NonNullable<Pod["spec"]>> = {}): Pod => {
-  const made = pod(name, cpu);
-  return { ...made, spec: { containers: [], ...made.spec, priority: 1000, ...spec } };
+const highPriorityPod = (name: string, cpu: string, spec: Partial<NonNullable<Pod["spec"]>> = {}): Pod => {
+  const base = pod(name, cpu);
+  return { ...base, spec: { containers: [], ...base.spec, priority: 1000, ...spec } };
 };
 
 test("a higher-priority pod preempts a lower-priority one, and waits until it has terminated", () =>
   simulate(8, async (sim) => {
-    const { client, clock, pods } = cluster(sim);
+    const { client, clock, pods } = startCluster(sim);
     await client.create(nodeKind, node("one"));
     await client.create(podKind, pod("low", "700m"));
     await clock.runUntil(() => pods.get("default", "low")?.spec.nodeName === "one", 1000);
-    await client.create(podKind, urgent("high", "700m"));
+    await client.create(podKind, highPriorityPod("high", "700m"));
     await clock.runUntil(() => pods.get("default", "low")?.metadata.deletionTimestamp !== undefined, 1000);
     const low = pods.get("default", "low");
     expect(low && podCondition(low, "DisruptionTarget")).toMatchObject({
@@ -452,7 +452,7 @@ test("a higher-priority pod preempts a lower-priority one, and waits until it ha
 
 test("a pending pod is retried only after a relevant change", () =>
   simulate(9, async (sim) => {
-    const { client, clock, pods } = cluster(sim);
+    const { client, clock, pods } = startCluster(sim);
     const merge = "application/merge-patch+json";
     await client.create(nodeKind, { ...node("one"), metadata: { name: "one", labels: { host: "one" } } });
     await client.create(podKind, {
@@ -462,32 +462,32 @@ test("a pending pod is retried only after a relevant change", () =>
     const apart = [{ topologyKey: "host", labelSelector: { matchLabels: { app: "a" } } }];
     const affinity = { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: apart } };
     await clock.advance(100);
-    await client.create(podKind, urgent("apart", "100m", { affinity, preemptionPolicy: "Never" }));
-    await client.create(podKind, urgent("fast", "100m", { nodeSelector: { disk: "fast" } }));
+    await client.create(podKind, highPriorityPod("apart", "100m", { affinity, preemptionPolicy: "Never" }));
+    await client.create(podKind, highPriorityPod("fast", "100m", { nodeSelector: { disk: "fast" } }));
     await client.create(podKind, pod("large", "950m"));
-    const tries = async (name: string) =>
+    const attemptsOf = async (name: string) =>
       (await client.list(eventKind)).items
         .filter(({ involvedObject, reason }) => involvedObject.name === name && reason === "FailedScheduling")
         .reduce((sum, { count }) => sum + (count ?? 1), 0);
     await clock.advance(15_000);
-    expect([await tries("apart"), await tries("fast"), await tries("large")]).toEqual([1, 1, 1]);
+    expect([await attemptsOf("apart"), await attemptsOf("fast"), await attemptsOf("large")]).toEqual([1, 1, 1]);
     await client.patch(nodeKind, { name: "one" }, merge, { metadata: { labels: { color: "red" } } });
     await client.patch(podKind, { namespace: "default", name: "there" }, merge, { metadata: { labels: { b: "c" } } });
     await clock.advance(15_000);
-    expect([await tries("apart"), await tries("fast"), await tries("large")]).toEqual([1, 1, 1]);
+    expect([await attemptsOf("apart"), await attemptsOf("fast"), await attemptsOf("large")]).toEqual([1, 1, 1]);
     await client.patch(podKind, { namespace: "default", name: "there" }, merge, { metadata: { labels: { app: "b" } } });
     await clock.runUntil(() => pods.get("default", "apart")?.spec.nodeName === "one", 1000);
     await client.patch(nodeKind, { name: "one" }, merge, { metadata: { labels: { disk: "fast" } } });
     await clock.runUntil(() => pods.get("default", "fast")?.spec.nodeName === "one", 1000);
-    expect(await tries("large")).toBe(1);
+    expect(await attemptsOf("large")).toBe(1);
   }));
 
 test("pods with another scheduler or with scheduling gates are ignored", () =>
   simulate(10, async (sim) => {
-    const { client, clock, pods, api } = cluster(sim);
+    const { client, clock, pods, api } = startCluster(sim);
     await client.create(nodeKind, node("one"));
-    await client.create(podKind, urgent("strange", "100m", { schedulerName: "mine" }));
-    await client.create(podKind, urgent("gated", "100m", { schedulingGates: [{ name: "example.com/wait" }] }));
+    await client.create(podKind, highPriorityPod("strange", "100m", { schedulerName: "mine" }));
+    await client.create(podKind, highPriorityPod("gated", "100m", { schedulingGates: [{ name: "example.com/wait" }] }));
     await clock.advance(1000);
     api.calls.length = 0;
     await clock.advance(400_000);

@@ -61,10 +61,10 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
 
   const createPlugin = (makePlugin: PluginFactory): SchedulerPlugin => {
     let name = "";
-    const retry = (concerns: (pod: ObservedPod) => boolean = () => true, { atOnce = false } = {}) =>
+    const retry = (isAffected: (pod: ObservedPod) => boolean = () => true, { atOnce = false } = {}) =>
       queue.wake((key, rejectedBy) => {
         const pod = rejectedBy.has(name) ? pods.byKey(key) : undefined;
-        return pod !== undefined && concerns(pod);
+        return pod !== undefined && isAffected(pod);
       }, atOnce);
     const plugin = makePlugin({ ...context, retry });
     name = plugin.name;
@@ -72,7 +72,7 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
   };
   const plugins = allPlugins.map(createPlugin);
 
-  const changed = (change: ClusterChange) =>
+  const onClusterChange = (change: ClusterChange) =>
     queue.wake((key, rejectedBy) => {
       const pod = pods.byKey(key);
       if (pod === undefined) return false;
@@ -80,43 +80,44 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
       return plugins.some((plugin) => rejectedBy.has(plugin.name) && mayHelp(plugin, pod, change));
     }, change.what === "node");
 
-  const consider = (pod: ObservedPod) => {
+  const trackPod = (pod: ObservedPod) => {
     const { uid } = pod.metadata;
     if (pod.spec.nodeName || isPodTerminal(pod)) assumed.delete(uid);
-    if (!isWaiting(pod)) queue.remove(keyOf(pod));
+    if (!awaitsScheduling(pod)) queue.remove(keyOf(pod));
     else if (!assumed.has(uid)) queue.add(keyOf(pod), uid, pod.spec.priority ?? 0);
     const { nodeName } = pod.spec;
     if (nodeName && !isPodTerminal(pod)) state.place(pod, nodeName);
     else if (!assumed.has(uid)) state.remove(uid);
-    if (!isWaiting(pod)) nominations.remove(uid);
+    if (!awaitsScheduling(pod)) nominations.remove(uid);
   };
   const ifOccupyingNode = (pod: ObservedPod) => (pod.spec.nodeName && !isPodTerminal(pod) ? pod : undefined);
   pods.on({
     add: (pod) => {
-      consider(pod);
+      trackPod(pod);
       const { nominatedNodeName } = pod.status;
-      if (isWaiting(pod) && nominatedNodeName) nominations.set(pod, nominatedNodeName);
-      if (ifOccupyingNode(pod)) changed({ what: "pod", before: undefined, now: pod });
+      if (awaitsScheduling(pod) && nominatedNodeName) nominations.set(pod, nominatedNodeName);
+      if (ifOccupyingNode(pod)) onClusterChange({ what: "pod", before: undefined, now: pod });
     },
     update: (pod, old) => {
-      consider(pod);
-      if (isWaiting(pod) && !same(pendingPodFields(pod), pendingPodFields(old))) queue.changed(keyOf(pod));
+      trackPod(pod);
+      if (awaitsScheduling(pod) && !same(pendingPodFields(pod), pendingPodFields(old))) queue.changed(keyOf(pod));
       const [before, now] = [ifOccupyingNode(old), ifOccupyingNode(pod)];
-      if (!same(before && boundPodFields(before), now && boundPodFields(now))) changed({ what: "pod", before, now });
+      if (!same(before && boundPodFields(before), now && boundPodFields(now)))
+        onClusterChange({ what: "pod", before, now });
     },
     delete: (pod) => {
       const { uid } = pod.metadata;
-      const held = ifOccupyingNode(pod) ?? nominations.remove(uid);
+      const released = ifOccupyingNode(pod) ?? nominations.remove(uid);
       assumed.delete(uid);
       state.remove(uid);
       queue.remove(keyOf(pod));
-      if (held) changed({ what: "pod", before: held, now: undefined });
+      if (released) onClusterChange({ what: "pod", before: released, now: undefined });
     },
   });
   nodes.on({
     add: (node) => {
       state.setNode(node);
-      changed({ what: "node", before: undefined, now: node });
+      onClusterChange({ what: "node", before: undefined, now: node });
     },
     update: (node, old) => {
       state.setNode(node);
@@ -126,11 +127,11 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
         metadata.labels,
         metadata.deletionTimestamp,
       ];
-      if (!same(relevantFields(node), relevantFields(old))) changed({ what: "node", before: old, now: node });
+      if (!same(relevantFields(node), relevantFields(old))) onClusterChange({ what: "node", before: old, now: node });
     },
     delete: (node) => {
       state.removeNode(node.metadata.name);
-      changed({ what: "node", before: node, now: undefined });
+      onClusterChange({ what: "node", before: node, now: undefined });
     },
   });
 
@@ -147,10 +148,10 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
     // If the binding succeeded despite the error, the informer reports it.
     if (!assumed.delete(uid)) return;
     state.remove(uid);
-    changed({ what: "pod", before: pod, now: undefined });
+    onClusterChange({ what: "pod", before: pod, now: undefined });
     clock.schedule(bindRetryMs, () => {
       const latest = pods.byKey(keyOf(pod));
-      if (latest !== undefined) consider(latest);
+      if (latest !== undefined) trackPod(latest);
     });
   };
 
@@ -159,7 +160,7 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
     const plan =
       rejection.filterFailures.size > 0
         ? planPreemption(pod, rejection, {
-            nodes: nominations.applied(state.views, pod),
+            nodes: nominations.addToViews(state.views, pod),
             plugins,
             budgets: budgets.list(),
             nominated: before,
@@ -193,9 +194,9 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
     const key = await queue.next();
     if (key === undefined) return;
     const pod = pods.byKey(key);
-    if (pod === undefined || !isWaiting(pod) || assumed.has(pod.metadata.uid)) continue;
+    if (pod === undefined || !awaitsScheduling(pod) || assumed.has(pod.metadata.uid)) continue;
     const { views } = state;
-    const { fitting, rejection } = fittingNodes(pod, views, plugins, nominations.besides(pod));
+    const { fitting, rejection } = fittingNodes(pod, views, plugins, nominations.competingWith(pod));
     if (rejection) {
       queue.markUnschedulable(key, rejection.by);
       void handleUnschedulable(pod, rejection);
@@ -225,7 +226,7 @@ function boundPodFields(pod: ObservedPod) {
   return [labels, generation, deletionTimestamp, podCondition(pod, "PodResizePending")?.reason];
 }
 
-function isWaiting(pod: ObservedPod): boolean {
+function awaitsScheduling(pod: ObservedPod): boolean {
   return (
     !pod.spec.nodeName &&
     !isPodTerminal(pod) &&

@@ -19,20 +19,20 @@ export function bestNode(
   labelsOf: NamespaceLabels = () => undefined,
 ): NodeView | undefined {
   if (fitting.length < 2) return fitting[0];
-  const uneven = spreadSkew(pod, all) ?? ((view: NodeView) => siblings(pod, view));
+  const skewOf = spreadSkew(pod, all) ?? ((view: NodeView) => siblingCount(pod, view));
   const preferences = affinityScores(pod, all, labelsOf);
-  const parts: readonly [weight: number, values: readonly number[]][] = [
+  const components: readonly [weight: number, values: readonly number[]][] = [
     [1, fitting.map((view) => resourceScore(pod, view))],
     [1, imageLocalityScores(pod, fitting, all)],
-    [2, inverted(fitting.map(uneven))],
+    [2, inverted(fitting.map(skewOf))],
     [3, inverted(fitting.map((view) => untoleratedPreferences(pod, view)))],
     [2, normalized(fitting.map((view) => preferredAffinity(pod, view)))],
-    [2, preferences ? stretched(fitting.map(preferences)) : []],
+    [2, preferences ? minMaxScaled(fitting.map(preferences)) : []],
   ];
   let best: NodeView | undefined;
   let bestScore = -1;
   fitting.forEach((view, n) => {
-    const score = parts.reduce((sum, [weight, values]) => sum + weight * (values[n] ?? 0), 0);
+    const score = components.reduce((sum, [weight, values]) => sum + weight * (values[n] ?? 0), 0);
     const first = best === undefined || view.node.metadata.name < best.node.metadata.name;
     if (score > bestScore || (score === bestScore && first)) {
       best = view;
@@ -56,11 +56,11 @@ function resourceScore(pod: ObservedPod, { allocatable, load }: NodeView): numbe
 }
 
 /**
- * The size range for image locality scoring. Images below `smallImage` pull quickly on any node, so they score nothing.
- * The score reaches its maximum at `largeImage` bytes per container.
+ * The size range for image locality scoring. Images below `smallImageBytes` pull quickly on any node, so they score nothing.
+ * The score reaches its maximum at `largeImageBytes` bytes per container.
  */
-const smallImage = 23 * 1024 * 1024;
-const largeImage = 1000 * 1024 * 1024;
+const smallImageBytes = 23 * 1024 * 1024;
+const largeImageBytes = 1000 * 1024 * 1024;
 
 /**
  * Scores by the size of the pod's images that each node already has. Each size is weighted by the fraction of nodes
@@ -68,38 +68,40 @@ const largeImage = 1000 * 1024 * 1024;
  */
 function imageLocalityScores({ spec }: ObservedPod, fitting: readonly NodeView[], all: readonly NodeView[]): number[] {
   const containers = [...spec.containers, ...(spec.initContainers ?? [])];
-  const names = containers.map(({ image = "" }) => plainImage(image));
-  const parts = names.map((name) => all.filter(({ node }) => imagesOf(node).has(name)).length / all.length);
-  if (parts.every((part) => part === 0)) return [];
-  const maxBytes = largeImage * containers.length;
+  const names = containers.map(({ image = "" }) => normalizeImageName(image));
+  const components = names.map((name) => all.filter(({ node }) => imagesOf(node).has(name)).length / all.length);
+  if (components.every((part) => part === 0)) return [];
+  const maxBytes = largeImageBytes * containers.length;
   return fitting.map(({ node }) => {
-    const bytes = names.reduce((sum, name, at) => sum + (imagesOf(node).get(name) ?? 0) * (parts[at] ?? 0), 0);
-    return ((Math.min(Math.max(bytes, smallImage), maxBytes) - smallImage) * 100) / (maxBytes - smallImage);
+    const bytes = names.reduce((sum, name, at) => sum + (imagesOf(node).get(name) ?? 0) * (components[at] ?? 0), 0);
+    return (
+      ((Math.min(Math.max(bytes, smallImageBytes), maxBytes) - smallImageBytes) * 100) / (maxBytes - smallImageBytes)
+    );
   });
 }
 
 const images = new WeakMap<Observed<Node>, ReadonlyMap<string, number>>();
 
 function imagesOf(node: Observed<Node>): ReadonlyMap<string, number> {
-  let known = images.get(node);
-  if (known === undefined) {
+  let cached = images.get(node);
+  if (cached === undefined) {
     const entries = (node.status.images ?? []).flatMap(({ names = [], sizeBytes = 0 }) =>
-      names.map((name) => [plainImage(name), Number(sizeBytes)] as const),
+      names.map((name) => [normalizeImageName(name), Number(sizeBytes)] as const),
     );
-    known = new Map(entries);
-    images.set(node, known);
+    cached = new Map(entries);
+    images.set(node, cached);
   }
-  return known;
+  return cached;
 }
 
 /** Normalizes an image name, so that "docker.io/library/nginx" equals "nginx:latest". */
-function plainImage(name: string): string {
+function normalizeImageName(name: string): string {
   const plain = name.replace(/^docker\.io\/(library\/)?/, "");
   return /[:@][^/]*$/.test(plain) ? plain : `${plain}:latest`;
 }
 
 /** The number of pods on the node that have the same controller. */
-function siblings(pod: ObservedPod, view: NodeView): number {
+function siblingCount(pod: ObservedPod, view: NodeView): number {
   const owner = controllerOf(pod)?.uid;
   return owner === undefined ? 0 : view.pods.filter((each) => controllerOf(each)?.uid === owner).length;
 }
@@ -128,7 +130,7 @@ function inverted(values: readonly number[]): number[] {
 }
 
 /** Scales the values so that the smallest becomes 0, and the largest 100. */
-function stretched(values: readonly number[]): number[] {
+function minMaxScaled(values: readonly number[]): number[] {
   const min = Math.min(...values);
   return normalized(values.map((value) => value - min));
 }

@@ -5,15 +5,15 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
 type Labels = Readonly<Record<string, string>> | undefined;
 
 /** Caches parsed selectors, because every selector is tested against every pod for each new pod. */
-const known = new WeakMap<DeepReadonly<LabelSelector>, LabelRequirements>();
+const requirementsCache = new WeakMap<DeepReadonly<LabelSelector>, LabelRequirements>();
 
 /** Like `matchesSelector`, but cached. The selector must be immutable, as in an informer's objects. */
 export function selects(selector: DeepReadonly<LabelSelector> | undefined, labels: Labels): boolean {
   if (selector === undefined) return false;
-  let requirements = known.get(selector);
+  let requirements = requirementsCache.get(selector);
   if (requirements === undefined) {
     requirements = requirementsOf(selector) ?? [];
-    known.set(selector, requirements);
+    requirementsCache.set(selector, requirements);
   }
   return matchesLabels(requirements, labels);
 }

@@ -13,7 +13,10 @@ const noDomain: FilterFailure = {
   reasons: ["node(s) didn't match pod topology spread constraints (missing required label)"],
   resolvable: false,
 };
-const uneven: FilterFailure = { reasons: ["node(s) didn't match pod topology spread constraints"], resolvable: true };
+const skewExceeded: FilterFailure = {
+  reasons: ["node(s) didn't match pod topology spread constraints"],
+  resolvable: true,
+};
 
 /** Spreads matching pods evenly over topology domains, such as zones or nodes. */
 export const topologySpread: SchedulerPlugin = {
@@ -31,7 +34,7 @@ export const topologySpread: SchedulerPlugin = {
       for (const { topologyKey, counts, maxCount } of rules) {
         const domain = domainOf(view, topologyKey);
         if (domain === undefined) return noDomain;
-        if ((counts.get(domain) ?? 0) > maxCount) return uneven;
+        if ((counts.get(domain) ?? 0) > maxCount) return skewExceeded;
       }
       return undefined;
     };
@@ -114,8 +117,8 @@ function isCounted({ labelSelector, matchLabelKeys = [] }: Constraint, pod: Obse
     namespace === pod.metadata.namespace &&
     selects(labelSelector, labels) &&
     matchLabelKeys.every((key) => {
-      const own = pod.metadata.labels?.[key];
-      return own === undefined || labels?.[key] === own;
+      const podValue = pod.metadata.labels?.[key];
+      return podValue === undefined || labels?.[key] === podValue;
     })
   );
 }

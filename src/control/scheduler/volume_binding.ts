@@ -12,7 +12,14 @@ import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { isRelocating } from "../../kinds/storage/volume_hold.ts";
 import type { ObservedPod } from "../pod_state.ts";
 import { claimOf, claimsOf } from "../storage/pod_claims.ts";
-import { bestVolume, type Claim, classOf, has, requestOf, type StoredVolume } from "../storage/volume_match.ts";
+import {
+  bestVolume,
+  type Claim,
+  classOf,
+  hasAnnotation,
+  requestOf,
+  type StoredVolume,
+} from "../storage/volume_match.ts";
 import { ClaimsToBind } from "./claims_to_bind.ts";
 import type { NodeView } from "./node_view.ts";
 import type { FilterFailure, PluginHost, Reservation, SchedulerPlugin } from "./plugin.ts";
@@ -35,13 +42,13 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
   const claims = informers.of(persistentVolumeClaimKind);
   const volumes = informers.of(persistentVolumeKind);
   const classes = informers.of(storageClassKind);
-  const awaited = new ClaimsToBind({ claims, clock });
+  const claimsToBind = new ClaimsToBind({ claims, clock });
   const capacity = new StorageCapacity(informers, () => host.retry(usesClaims));
   /**
    * The volumes that are reserved for assumed pods, because the caches do not show these bindings yet. Maps the volume
    * name to the pod UID.
    */
-  const chosen = new Map<string, string>();
+  const reservedVolumes = new Map<string, string>();
   let plans: { readonly uid: string; readonly on: (nodeName: string) => Plan | undefined } | undefined;
 
   const usesClaims = (pod: ObservedPod) => claimsOf(pod).length > 0;
@@ -72,14 +79,14 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
    * claims take the smallest volumes that fit.
    */
   const planFor = (unbound: readonly Claim[], view: NodeView): Plan | FilterFailure => {
-    const taken = new Set(chosen.keys());
+    const taken = new Set(reservedVolumes.keys());
     const bind: { claim: Claim; volume: StoredVolume }[] = [];
     const provision: Claim[] = [];
     for (const claim of unbound) {
       const selected = claim.metadata.annotations?.[volumeAnnotations.selectedNode];
       const volume =
         selected === undefined
-          ? bestVolume(claim, volumes.list(), { taken, reaches: (each) => reaches(each, view.node) })
+          ? bestVolume(claim, volumes.list(), { taken, reaches: (each) => isAccessibleFrom(each, view.node) })
           : undefined;
       const storageClass = classes.get(undefined, classOf(claim));
       if (volume !== undefined) {
@@ -131,7 +138,7 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
         if (isRelocating(volume)) return filterFailure("node(s) unavailable while a volume is being moved");
         const why = whyReplicaIsUnusable(volume, view.node);
         if (why !== undefined) return filterFailure(`node(s) cannot use the replicated volume, because ${why}`);
-        if (!reaches(volume, view.node)) return filterFailure("node(s) had volume node affinity conflict");
+        if (!isAccessibleFrom(volume, view.node)) return filterFailure("node(s) had volume node affinity conflict");
       }
       const plan = planFor(unbound, view);
       return "bind" in plan ? undefined : plan;
@@ -142,9 +149,9 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
     const plan = plans?.uid === pod.metadata.uid ? plans.on(nodeName) : undefined;
     if (plan === undefined || plan.bind.length + plan.provision.length === 0) return undefined;
     const names = plan.bind.map(({ volume }) => volume.metadata.name);
-    for (const name of names) chosen.set(name, pod.metadata.uid);
+    for (const name of names) reservedVolumes.set(name, pod.metadata.uid);
     const release = () => {
-      for (const name of names) if (chosen.get(name) === pod.metadata.uid) chosen.delete(name);
+      for (const name of names) if (reservedVolumes.get(name) === pod.metadata.uid) reservedVolumes.delete(name);
     };
     return {
       release,
@@ -152,19 +159,19 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
         const provisioned = await Promise.all(plan.provision.map((claim) => selectNode(claim, nodeName)));
         await Promise.all(plan.bind.map(({ claim, volume }) => preBindVolume(volume, claim)));
         const all = [...plan.bind.map(({ claim }) => claim), ...provisioned];
-        await awaited.bound(all, signal);
+        await claimsToBind.bound(all, signal);
         // A claim may have been bound to another volume, or provisioned on another node.
-        await Promise.all(all.map((claim) => checkReach(claim, nodeName)));
+        await Promise.all(all.map((claim) => checkNodeAffinity(claim, nodeName)));
         release();
       },
     };
   };
 
-  const checkReach = async ({ metadata }: Claim, nodeName: string) => {
+  const checkNodeAffinity = async ({ metadata }: Claim, nodeName: string) => {
     const { spec } = await client.get(persistentVolumeClaimKind, metadata);
     const volume = await client.get(persistentVolumeKind, { name: spec.volumeName ?? "" });
     const node = informers.of(nodeKind).get(undefined, nodeName);
-    if (node === undefined || !reaches(volume, node))
+    if (node === undefined || !isAccessibleFrom(volume, node))
       throw new Error(`binding volumes: pv "${volume.metadata.name}" node affinity doesn't match node "${nodeName}"`);
   };
 
@@ -204,14 +211,14 @@ function isReplicaUsable(volume: StoredVolume): boolean {
   return record !== undefined && whyNotMountable(record, record.holder) === undefined;
 }
 
-function reaches(volume: StoredVolume, node: Observed<Node>): boolean {
+function isAccessibleFrom(volume: StoredVolume, node: Observed<Node>): boolean {
   if (whyReplicaIsUnusable(volume, node) !== undefined) return false;
   const terms = volume.spec.nodeAffinity?.required?.nodeSelectorTerms;
   return terms === undefined || terms.some((term) => matchesNodeTerm(term, node));
 }
 
 function isBound(claim: Claim): boolean {
-  return Boolean(claim.spec.volumeName) && has(claim, volumeAnnotations.bindCompleted);
+  return Boolean(claim.spec.volumeName) && hasAnnotation(claim, volumeAnnotations.bindCompleted);
 }
 
 /** Why the claim makes the pod unschedulable on every node, or undefined. */
@@ -237,10 +244,13 @@ function rejectionOf(
 function canProvision(storageClass: DeepReadonly<StorageClass>, view: NodeView): boolean {
   if (storageClass.provisioner.startsWith("kubernetes.io/")) return false;
   const topologies = storageClass.allowedTopologies ?? [];
-  return topologies.length === 0 || topologies.some((term) => isWithin(term, view));
+  return topologies.length === 0 || topologies.some((term) => matchesTopology(term, view));
 }
 
-function isWithin({ matchLabelExpressions = [] }: DeepReadonly<TopologySelectorTerm>, { node }: NodeView): boolean {
+function matchesTopology(
+  { matchLabelExpressions = [] }: DeepReadonly<TopologySelectorTerm>,
+  { node }: NodeView,
+): boolean {
   const labels = node.metadata.labels ?? {};
   return matchLabelExpressions.every(({ key, values }) => values.includes(labels[key] ?? ""));
 }

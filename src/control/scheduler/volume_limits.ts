@@ -47,12 +47,14 @@ export function volumeLimits({ informers, retry }: PluginHost): SchedulerPlugin 
   return {
     name: "NodeVolumeLimits",
     prepare(pod) {
-      const wanted = volumesOf(pod);
-      if (wanted.size === 0) return undefined;
-      const needed = [...wanted.values()].filter((name) => drivers.byKey(name)?.spec.preventPodSchedulingIfMissing);
+      const podVolumes = volumesOf(pod);
+      if (podVolumes.size === 0) return undefined;
+      const requiredDrivers = [...podVolumes.values()].filter(
+        (name) => drivers.byKey(name)?.spec.preventPodSchedulingIfMissing,
+      );
       return ({ node, pods }) => {
         const nodeName = node.metadata.name;
-        const missing = needed.find(
+        const missing = requiredDrivers.find(
           (driver) => !csiNodes.byKey(nodeName)?.spec.drivers?.some(({ name }) => name === driver),
         );
         if (missing !== undefined)
@@ -64,18 +66,20 @@ export function volumeLimits({ informers, retry }: PluginHost): SchedulerPlugin 
               allocatable?.count === undefined ? [] : [[name, allocatable.count]],
             ),
         );
-        if (![...wanted.values()].some((driver) => limits.has(driver))) return undefined;
-        const present = new Map<string, string>();
-        for (const other of pods) if (!isPodTerminal(other)) volumesOf(other, present);
+        if (![...podVolumes.values()].some((driver) => limits.has(driver))) return undefined;
+        const nodeVolumes = new Map<string, string>();
+        for (const other of pods) if (!isPodTerminal(other)) volumesOf(other, nodeVolumes);
         for (const { spec } of attachments.list()) {
           const csi = volumes.byKey(spec.source.persistentVolumeName ?? "")?.spec.csi;
           if (spec.nodeName === nodeName && csi)
-            present.set(attachedVolumeName(csi.driver, csi.volumeHandle), csi.driver);
+            nodeVolumes.set(attachedVolumeName(csi.driver, csi.volumeHandle), csi.driver);
         }
         const countOf = (driver: string, of: Iterable<string>) => [...of].filter((each) => each === driver).length;
         const isOver = [...limits].some(([driver, limit]) => {
-          const more = [...wanted].flatMap(([name, of]) => (of === driver && !present.has(name) ? [of] : []));
-          return more.length > 0 && more.length + countOf(driver, present.values()) > limit;
+          const additional = [...podVolumes].flatMap(([name, of]) =>
+            of === driver && !nodeVolumes.has(name) ? [of] : [],
+          );
+          return additional.length > 0 && additional.length + countOf(driver, nodeVolumes.values()) > limit;
         });
         return isOver ? { reasons: ["node(s) exceed max volume count"], resolvable: true } : undefined;
       };

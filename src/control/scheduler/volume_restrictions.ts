@@ -10,17 +10,17 @@ export function volumeRestrictions({ informers }: PluginHost): SchedulerPlugin {
     name: "VolumeRestrictions",
     prepare(pod, nodes) {
       const { namespace, uid } = pod.metadata;
-      const own = claimsOf(pod).filter((name) =>
+      const exclusiveClaims = claimsOf(pod).filter((name) =>
         claims.get(namespace, name)?.spec.accessModes?.includes("ReadWriteOncePod"),
       );
-      if (own.length === 0) return undefined;
+      if (exclusiveClaims.length === 0) return undefined;
       const isTaken = nodes.some(({ pods }) =>
         pods.some(
           (other) =>
             other.metadata.namespace === namespace &&
             other.metadata.uid !== uid &&
             !isPodTerminal(other) &&
-            claimsOf(other).some((name) => own.includes(name)),
+            claimsOf(other).some((name) => exclusiveClaims.includes(name)),
         ),
       );
       if (!isTaken) return undefined;

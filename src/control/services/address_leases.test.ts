@@ -9,10 +9,10 @@ import { type AddressLeasesView, planAddressLeases, runAddressLeases } from "./a
 import { AddressPool } from "./load_balancer_pool.ts";
 
 const anywhere = (...addresses: string[]) => new Map(addresses.map((address) => [address, undefined]));
-const on = (names: string, ...networks: string[]) =>
+const nodesNamed = (names: string, ...networks: string[]) =>
   [...names].map((name) => ({ name, networks: networks.length === 0 ? undefined : networks }));
 const plan = (view: Partial<AddressLeasesView>) =>
-  planAddressLeases({ addresses: new Map(), nodes: on("abc"), present: [], ...view }).map(
+  planAddressLeases({ addresses: new Map(), nodes: nodesNamed("abc"), present: [], ...view }).map(
     ({ address, holder, standby }) => `${address} ${holder} ${standby ?? "-"}`,
   );
 
@@ -20,23 +20,25 @@ test("addresses are spread over the nodes, and stay with their current holder", 
   expect(plan({ addresses: anywhere("1", "2", "3") })).toEqual(["1 a b", "2 b c", "3 c a"]);
   const present = [{ address: "1", holder: "c", standby: "a" }];
   expect(plan({ addresses: anywhere("1"), present })).toEqual(["1 c a"]);
-  expect(plan({ addresses: anywhere("1"), present, nodes: on("ab") })).toEqual(["1 a b"]);
-  expect(plan({ addresses: anywhere("1"), present, nodes: on("b") })).toEqual(["1 b -"]);
+  expect(plan({ addresses: anywhere("1"), present, nodes: nodesNamed("ab") })).toEqual(["1 a b"]);
+  expect(plan({ addresses: anywhere("1"), present, nodes: nodesNamed("b") })).toEqual(["1 b -"]);
   expect(plan({ addresses: anywhere("1"), present, nodes: [] })).toEqual([]);
 });
 
 test("an address is assigned to a node on its network, if there is one", () => {
-  const nodes = [...on("a", "198.51.100.0/24"), ...on("b", "192.0.2.0/24", "10.0.0.0/8")];
+  const nodes = [...nodesNamed("a", "198.51.100.0/24"), ...nodesNamed("b", "192.0.2.0/24", "10.0.0.0/8")];
   const addresses = anywhere("192.0.2.100", "203.0.113.1");
   expect(plan({ addresses, nodes })).toEqual(["192.0.2.100 b -", "203.0.113.1 a b"]);
   // A node that has not reported its networks is eligible.
-  expect(plan({ addresses: anywhere("192.0.2.100"), nodes: [...nodes, ...on("c")] })).toEqual(["192.0.2.100 b c"]);
+  expect(plan({ addresses: anywhere("192.0.2.100"), nodes: [...nodes, ...nodesNamed("c")] })).toEqual([
+    "192.0.2.100 b c",
+  ]);
 });
 
 test("with externalTrafficPolicy Local, an address is assigned to a node with a pod", () => {
   const present = [{ address: "1", holder: "a", standby: "b" }];
-  const at = (...nodes: string[]) => plan({ addresses: new Map([["1", new Set(nodes)]]), present });
-  expect([at("b", "c"), at("c"), at()]).toEqual([["1 b c"], ["1 c -"], ["1 a b"]]);
+  const planWithPodsOn = (...nodes: string[]) => plan({ addresses: new Map([["1", new Set(nodes)]]), present });
+  expect([planWithPodsOn("b", "c"), planWithPodsOn("c"), planWithPodsOn()]).toEqual([["1 b c"], ["1 c -"], ["1 a b"]]);
 });
 
 test("a lost node's address moves to the standby node", () =>

@@ -16,7 +16,7 @@ import { isAlreadyExists, isConflict, isNotFound } from "../../kinds/meta/status
 import { isStrictSubnet, parseCidr } from "../../lib/ip.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { same } from "../same.ts";
-import { isOurs } from "./load_balancer_plan.ts";
+import { isManagedLoadBalancer } from "./load_balancer_plan.ts";
 import type { AddressPool } from "./load_balancer_pool.ts";
 import { watchLoadBalancers } from "./load_balancer_watch.ts";
 import { addressesOf } from "./port_owners.ts";
@@ -41,25 +41,27 @@ export function planAddressLeases({ addresses, nodes, present }: AddressLeasesVi
   const assignments: AddressLease[] = [];
   for (const address of [...addresses.keys()].sort()) {
     const wanted = addresses.get(address);
-    const onNetwork = nodes.filter(({ networks }) => networks?.some((network) => isWithin(address, network)) ?? true);
+    const onNetwork = nodes.filter(
+      ({ networks }) => networks?.some((network) => isInNetwork(address, network)) ?? true,
+    );
     // An address outside every node's networks is assumed to be routed, so any node can hold it.
     const reachable = (onNetwork.length > 0 ? onNetwork : nodes).map(({ name }) => name);
     const withEndpoints = reachable.filter((node) => wanted?.has(node) ?? true);
     const eligible = withEndpoints.length > 0 ? withEndpoints : reachable;
-    const choose = (others: readonly string[], ...preferred: (string | undefined)[]) =>
-      preferred.find((node) => node !== undefined && others.includes(node)) ??
-      [...others].sort((a, b) => (load.get(a) ?? 0) - (load.get(b) ?? 0) || (a < b ? -1 : 1))[0];
+    const choose = (candidates: readonly string[], ...preferred: (string | undefined)[]) =>
+      preferred.find((node) => node !== undefined && candidates.includes(node)) ??
+      [...candidates].sort((a, b) => (load.get(a) ?? 0) - (load.get(b) ?? 0) || (a < b ? -1 : 1))[0];
     const old = before.get(address);
     const holder = choose(eligible, old?.holder, old?.standby);
     if (holder === undefined) continue;
     load.set(holder, (load.get(holder) ?? 0) + 1);
-    const others = eligible.filter((node) => node !== holder);
-    assignments.push({ address, holder, standby: choose(others, old?.standby) });
+    const candidates = eligible.filter((node) => node !== holder);
+    assignments.push({ address, holder, standby: choose(candidates, old?.standby) });
   }
   return assignments;
 }
 
-function isWithin(address: string, cidr: string): boolean {
+function isInNetwork(address: string, cidr: string): boolean {
   const [host, network] = [parseCidr(`${address}/32`), parseCidr(cidr)];
   return host !== undefined && network !== undefined && isStrictSubnet(host, network);
 }
@@ -93,7 +95,8 @@ export async function runAddressLeases(
   const lastSeenMs = new Map<string, number>();
   const isAlive = ({ metadata: { name }, status }: Observed<Node>): boolean => {
     const nowMs = clock.monotonicMs();
-    const isReady = status.conditions?.some((one) => one.type === "Ready" && one.status === "True") === true;
+    const isReady =
+      status.conditions?.some((condition) => condition.type === "Ready" && condition.status === "True") === true;
     if (isServerReachable(name) ?? isReady) lastSeenMs.set(name, nowMs);
     // A new leader has not heard from every node yet, so each node starts with a full grace period.
     else if (!lastSeenMs.has(name)) lastSeenMs.set(name, nowMs);
@@ -103,7 +106,7 @@ export async function runAddressLeases(
   const addresses = () => {
     const found = new Map<string, ReadonlySet<string> | undefined>();
     for (const service of services.list())
-      for (const address of isOurs(service) ? addressesOf(service) : []) {
+      for (const address of isManagedLoadBalancer(service) ? addressesOf(service) : []) {
         if (!pool?.has(address)) continue;
         const withEndpoints = service.spec.externalTrafficPolicy === "Local" ? endpointNodes.of(service) : undefined;
         const other = found.get(address);
@@ -143,7 +146,7 @@ export async function runAddressLeases(
       if (before?.holder === assignment.holder) continue;
       const holders = services
         .list()
-        .filter((service) => isOurs(service) && addressesOf(service).includes(assignment.address));
+        .filter((service) => isManagedLoadBalancer(service) && addressesOf(service).includes(assignment.address));
       for (const service of holders)
         events.report(
           service,

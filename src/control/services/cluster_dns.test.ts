@@ -56,10 +56,10 @@ test("the DNS Service is re-created a minute after deletion, unless another Serv
     await clock.runUntil(exists, 2000, "the Service again");
 
     await client.delete(serviceKind, target);
-    const own = { metadata: { namespace: "kube-system", name: "coredns" }, spec: { clusterIP: "10.43.0.10" } };
-    await client.create(serviceKind, own);
+    const customDns = { metadata: { namespace: "kube-system", name: "coredns" }, spec: { clusterIP: "10.43.0.10" } };
+    await client.create(serviceKind, customDns);
     await clock.advance(120_000);
     expect(exists()).toBe(false);
-    await client.delete(serviceKind, own.metadata);
+    await client.delete(serviceKind, customDns.metadata);
     await clock.runUntil(exists, 2000, "the Service when its address is free");
   }));

@@ -94,18 +94,18 @@ export function runClusterDnsController(
       return undefined;
     }
     if (hasManagedEndpoints(service) || service.spec.clusterIP !== clusterDns) return undefined;
-    const wanted = dnsEndpoints(service, nodes.list());
+    const desired = dnsEndpoints(service, nodes.list());
     const existing = endpoints.get(namespace, name);
     if (existing === undefined) {
-      await ignoreAlreadyExists(client.create(endpointsKind, wanted));
+      await ignoreAlreadyExists(client.create(endpointsKind, desired));
       return undefined;
     }
-    if (same(existing.subsets ?? [], wanted.subsets) && same(existing.metadata.labels, wanted.metadata?.labels))
+    if (same(existing.subsets ?? [], desired.subsets) && same(existing.metadata.labels, desired.metadata?.labels))
       return undefined;
     const copy = editable(existing);
-    copy.metadata.labels = wanted.metadata?.labels;
-    copy.metadata.ownerReferences = wanted.metadata?.ownerReferences;
-    copy.subsets = wanted.subsets;
+    copy.metadata.labels = desired.metadata?.labels;
+    copy.metadata.ownerReferences = desired.metadata?.ownerReferences;
+    copy.subsets = desired.subsets;
     await client.update(endpointsKind, copy);
     return undefined;
   };

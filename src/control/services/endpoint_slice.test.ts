@@ -11,15 +11,15 @@ import { runReplicaSetController } from "../workloads/replica_set/controller.ts"
 import { runEndpointSliceController } from "./endpoint_slice.ts";
 import { runEndpointsController } from "./endpoints.ts";
 
-function cluster(sim: Simulation, readyAfterMs: () => number | undefined = () => 1000) {
-  const made = testCluster(sim);
-  runFakeNode(made, { readyAfterMs });
-  made.run(runDeploymentController, runReplicaSetController, runEndpointSliceController, runEndpointsController);
-  const slices = made.informers.of(endpointSliceKind);
-  const endpoints = made.informers.of(endpointsKind);
+function startCluster(sim: Simulation, readyAfterMs: () => number | undefined = () => 1000) {
+  const base = testCluster(sim);
+  runFakeNode(base, { readyAfterMs });
+  base.run(runDeploymentController, runReplicaSetController, runEndpointSliceController, runEndpointsController);
+  const slices = base.informers.of(endpointSliceKind);
+  const endpoints = base.informers.of(endpointsKind);
   const conditions = () => slices.list().flatMap((slice) => slice.endpoints.map(({ conditions }) => conditions));
   return {
-    ...made,
+    ...base,
     slices,
     endpoints,
     conditions,
@@ -39,7 +39,7 @@ const service = (spec: Service["spec"] = {}): Service => ({
 
 test("a Service's slice and Endpoints list its ready pods with names, nodes and ports", () =>
   simulate(1, async (sim) => {
-    const { client, clock, slices, endpoints, ready } = cluster(sim);
+    const { client, clock, slices, endpoints, ready } = startCluster(sim);
     await client.create(serviceKind, service());
     await clock.runUntil(() => slices.list().length === 1, 1000, "the empty slice");
     expect(slices.list()[0]).toMatchObject({ endpoints: [], ports: [], addressType: "IPv4" });
@@ -68,7 +68,7 @@ test("a Service's slice and Endpoints list its ready pods with names, nodes and 
 
 test("a terminating pod is immediately marked not ready in the slice, but still serving", () =>
   simulate(2, async (sim) => {
-    const { client, clock, slices, endpoints, ready, conditions } = cluster(sim);
+    const { client, clock, slices, endpoints, ready, conditions } = startCluster(sim);
     await client.create(serviceKind, service());
     await client.create(podKind, {
       metadata: { namespace: "default", name: "one", labels: { app: "web" } },
@@ -87,7 +87,7 @@ test("a terminating pod is immediately marked not ready in the slice, but still 
 
 test("an unready pod is not a ready endpoint, unless publishNotReadyAddresses is set", () =>
   simulate(3, async (sim) => {
-    const { client, clock, endpoints, conditions } = cluster(sim, () => undefined);
+    const { client, clock, endpoints, conditions } = startCluster(sim, () => undefined);
     await client.create(serviceKind, service());
     await client.create(serviceKind, {
       ...service({ publishNotReadyAddresses: true, clusterIP: "None" }),
@@ -118,7 +118,7 @@ test("an unready pod is not a ready endpoint, unless publishNotReadyAddresses is
 
 test("named target ports with different numbers are in different slices", () =>
   simulate(4, async (sim) => {
-    const { client, clock, slices, endpoints, ready } = cluster(sim);
+    const { client, clock, slices, endpoints, ready } = startCluster(sim);
     await client.create(
       serviceKind,
       service({ ports: [{ name: "web", port: 80, targetPort: "http", protocol: "TCP" }] }),
@@ -153,7 +153,7 @@ test(
   "250 pods fill three slices, and a change updates only the affected slice",
   () =>
     simulate(5, async (sim) => {
-      const { client, clock, slices, ready, api } = cluster(sim);
+      const { client, clock, slices, ready, api } = startCluster(sim);
       await client.create(serviceKind, service());
       await client.create(deploymentKind, deploymentOf("web", { replicas: 250 }));
       await clock.runUntil(() => ready() === 250, 60_000);
@@ -177,7 +177,7 @@ test(
 
 test("ready endpoints have topology hints while trafficDistribution is set", () =>
   simulate(5, async (sim) => {
-    const { client, clock, slices, ready } = cluster(sim);
+    const { client, clock, slices, ready } = startCluster(sim);
     await client.create(serviceKind, service({ trafficDistribution: "PreferSameNode" }));
     await client.create(deploymentKind, deploymentOf("web", { replicas: 1 }));
     await clock.runUntil(() => ready() === 1, 10_000, "a ready endpoint");

@@ -69,9 +69,9 @@ test("Endpoints are not mirrored if the Service has a selector or they have the 
     await clock.advance(1000);
     expect(slices.list()).toEqual([]);
 
-    const without = editable(await client.get(serviceKind, db));
-    without.spec.selector = undefined;
-    await client.update(serviceKind, without);
+    const withoutSelector = editable(await client.get(serviceKind, db));
+    withoutSelector.spec.selector = undefined;
+    await client.update(serviceKind, withoutSelector);
     await clock.runUntil(() => slices.list().length === 1, 1000, "the copy of a Service that lost its selector");
     const marked = editable(await client.get(endpointsKind, db));
     marked.metadata.labels = { "endpointslice.kubernetes.io/skip-mirror": "true" };

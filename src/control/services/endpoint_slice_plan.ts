@@ -58,20 +58,21 @@ export function arrangeEndpoints(
 ): EndpointSlicePlan {
   const create: EndpointSlice[] = [];
   const update: EndpointSlice[] = [];
-  const left = new Set(slices);
+  const unusedSlices = new Set(slices);
   for (const group of groups) {
     const missing = new Map(group.endpoints);
     const kept: { readonly slice: Observed<EndpointSlice>; readonly endpoints: Endpoint[] }[] = [];
     for (const slice of slices) {
-      if (!left.has(slice) || slice.addressType !== group.family || !samePorts(slice.ports, group.ports)) continue;
+      if (!unusedSlices.has(slice) || slice.addressType !== group.family || !samePorts(slice.ports, group.ports))
+        continue;
       const endpoints = slice.endpoints.flatMap((endpoint) => {
         const key = identityOf(endpoint);
-        const wanted = missing.get(key);
+        const desired = missing.get(key);
         missing.delete(key);
-        return wanted === undefined ? [] : [wanted];
+        return desired === undefined ? [] : [desired];
       });
       kept.push({ slice, endpoints });
-      left.delete(slice);
+      unusedSlices.delete(slice);
     }
     for (const { endpoints } of kept) {
       for (const [key, endpoint] of missing) {
@@ -84,24 +85,24 @@ export function arrangeEndpoints(
     let mayStayEmpty = !hasAny && group.endpoints.size === 0;
     for (const { slice, endpoints } of kept) {
       if (endpoints.length === 0 && !mayStayEmpty) {
-        left.add(slice);
+        unusedSlices.add(slice);
         continue;
       }
       if (endpoints.length === 0) mayStayEmpty = false;
-      const wanted = sliceOf(group, endpoints);
-      if (isUpToDate(slice, wanted)) continue;
+      const desired = sliceOf(group, endpoints);
+      if (isUpToDate(slice, desired)) continue;
       const copy = editable(slice);
       copy.endpoints = endpoints;
-      copy.metadata.labels = wanted.metadata?.labels;
-      copy.metadata.ownerReferences = wanted.metadata?.ownerReferences;
+      copy.metadata.labels = desired.metadata?.labels;
+      copy.metadata.ownerReferences = desired.metadata?.ownerReferences;
       update.push(copy);
     }
-    const rest = [...missing.values()];
-    for (let at = 0; at < rest.length; at += maxEndpointsPerSlice)
-      create.push(sliceOf(group, rest.slice(at, at + maxEndpointsPerSlice)));
+    const unplaced = [...missing.values()];
+    for (let at = 0; at < unplaced.length; at += maxEndpointsPerSlice)
+      create.push(sliceOf(group, unplaced.slice(at, at + maxEndpointsPerSlice)));
     if (kept.length === 0 && group.endpoints.size === 0) create.push(sliceOf(group, []));
   }
-  return { create, update, remove: [...left] };
+  return { create, update, remove: [...unusedSlices] };
 }
 
 /**
@@ -111,7 +112,7 @@ export function arrangeEndpoints(
 function groupsOf({ service, pods, node }: EndpointSliceView): EndpointGroup[] {
   const groups: EndpointGroup[] = [];
   const isServing = (pod: ObservedPod) => isPodReady(pod) && pod.metadata.deletionTimestamp === undefined;
-  const isLastResort = servesUnready(service) && !pods.some(isServing);
+  const usesUnreadyPods = servesUnready(service) && !pods.some(isServing);
   for (const text of service.spec.ipFamilies ?? ["IPv4"]) {
     const family = text === "IPv6" ? "IPv6" : "IPv4";
     const byPorts = new Map<string, EndpointGroup>();
@@ -122,7 +123,7 @@ function groupsOf({ service, pods, node }: EndpointSliceView): EndpointGroup[] {
       const key = portsKey(ports);
       const group = byPorts.get(key) ?? { family, ports, endpoints: new Map() };
       byPorts.set(key, group);
-      const endpoint = endpointOf(service, pod, address, node, isLastResort);
+      const endpoint = endpointOf(service, pod, address, node, usesUnreadyPods);
       group.endpoints.set(identityOf(endpoint), endpoint);
     }
     if (byPorts.size === 0) groups.push({ family, ports: [], endpoints: new Map() });
@@ -152,10 +153,10 @@ function endpointOf(
   pod: ObservedPod,
   address: string,
   node: EndpointSliceView["node"],
-  isLastResort: boolean,
+  usesUnreadyPods: boolean,
 ): Endpoint {
   const { namespace, name, uid } = pod.metadata;
-  const serving = isPodReady(pod) || (isLastResort && isRunning(pod));
+  const serving = isPodReady(pod) || (usesUnreadyPods && isRunning(pod));
   const terminating = pod.metadata.deletionTimestamp !== undefined;
   const hostname = hostnameIn(service, pod);
   const { nodeName } = pod.spec;
@@ -214,12 +215,12 @@ function sliceOf(service: ObservedService, group: EndpointGroup, endpoints: Endp
   };
 }
 
-function isUpToDate(slice: Observed<EndpointSlice>, wanted: EndpointSlice): boolean {
+function isUpToDate(slice: Observed<EndpointSlice>, desired: EndpointSlice): boolean {
   const labels = slice.metadata.labels ?? {};
   const owners = slice.metadata.ownerReferences ?? [];
   return (
-    same(labels, wanted.metadata?.labels) &&
-    same(owners, wanted.metadata?.ownerReferences) &&
-    same(slice.endpoints, wanted.endpoints)
+    same(labels, desired.metadata?.labels) &&
+    same(owners, desired.metadata?.ownerReferences) &&
+    same(slice.endpoints, desired.endpoints)
   );
 }

@@ -119,21 +119,21 @@ export function runEndpointsController(context: ControlContext, signal: AbortSig
       return;
     }
     if (!hasManagedEndpoints(service) || service.metadata.deletionTimestamp !== undefined) return;
-    const wanted = endpointsOf(service, podsOf(service, pods));
+    const desired = endpointsOf(service, podsOf(service, pods));
     if (existing === undefined) {
       try {
-        await client.create(endpointsKind, wanted);
+        await client.create(endpointsKind, desired);
       } catch (error) {
         // The cache is stale. The pending watch event triggers another reconcile.
         if (!isAlreadyExists(error)) throw error;
       }
       return;
     }
-    const labels = wanted.metadata?.labels;
-    if (same(existing.subsets ?? [], wanted.subsets) && same(existing.metadata.labels, labels)) return;
+    const labels = desired.metadata?.labels;
+    if (same(existing.subsets ?? [], desired.subsets) && same(existing.metadata.labels, labels)) return;
     const copy = editable(existing);
     copy.metadata.labels = labels;
-    copy.subsets = wanted.subsets;
+    copy.subsets = desired.subsets;
     await client.update(endpointsKind, copy);
   };
 

@@ -44,7 +44,7 @@ test("a Service waits for a pool address until another Service releases it", () 
     const reason = () =>
       statusOf("second")
         ?.conditions?.filter(({ status }) => status === "False")
-        .map((one) => `${one.type} ${one.status} ${one.reason}`)
+        .map((condition) => `${condition.type} ${condition.status} ${condition.reason}`)
         .join();
     await clock.runUntil(() => reason() === "AddressAssigned False PoolExhausted", 1000, "the condition");
     await clock.advance(60_000);
@@ -87,16 +87,20 @@ test("no two Services get the same address, even if requests fail", async () => 
       );
       const { client, clock, informers } = cluster;
       const services = informers.of(serviceKind);
-      const given = () =>
+      const assigned = () =>
         services.list().flatMap(({ status }) => (status.loadBalancer?.ingress ?? []).map(({ ip }) => ip ?? ""));
       for (let at = 0; at < 8; at++) {
         await client.create(serviceKind, service(`s${at}`)).catch(() => undefined);
         await clock.advance(sim.random.between(0, 200));
-        expect(new Set(given()).size).toBe(given().length);
+        expect(new Set(assigned()).size).toBe(assigned().length);
       }
       stopFaults();
-      await clock.runUntil(() => given().length === Math.min(5, services.list().length), 60_000, "all addresses given");
-      expect(new Set(given()).size).toBe(given().length);
+      await clock.runUntil(
+        () => assigned().length === Math.min(5, services.list().length),
+        60_000,
+        "all addresses given",
+      );
+      expect(new Set(assigned()).size).toBe(assigned().length);
     });
 });
 

@@ -42,7 +42,7 @@ interface LoadBalancerContext extends ControlContext {
 /** A Service has this condition, set to False, while it has no address or lacks the address that it requested. */
 const conditionType = "AddressAssigned";
 
-const ownConditions = [conditionType, heldPortsCondition, portConflictCondition];
+const managedConditionTypes = [conditionType, heldPortsCondition, portConflictCondition];
 /** The maximum number of conflicts to list in a message, because a Service can have thousands of ports. */
 const maxReportedConflicts = 3;
 /**
@@ -57,34 +57,34 @@ function conflictMessage({ conflicts }: ServicePlan): string | undefined {
 }
 
 /** The desired status of the Service, or undefined if the status is up to date. */
-function wantedStatus(plan: ServicePlan, nowMs: number): ServiceStatus | undefined {
+function desiredStatus(plan: ServicePlan, nowMs: number): ServiceStatus | undefined {
   const { service, addresses, problem, held } = plan;
   const { status, metadata } = service;
   const conflict = conflictMessage(plan);
   // The PortsHeld condition records the ports that nodes may forward to the Service. A load balancer with addresses
   // gets the condition even if it is empty, so that nodes forward none of its ports.
   const hasRecord = held.size > 0 || addresses.length > 0 || isApiService(service);
-  const wanted = [
+  const desired = [
     ...(problem ? [{ type: conditionType, status: "False", ...problem }] : []),
     ...(conflict ? [{ type: portConflictCondition, status: "False", reason: "PortTaken", message: conflict }] : []),
     ...(hasRecord
       ? [{ type: heldPortsCondition, status: "True", reason: "Held", message: formatHeldPorts(held) }]
       : []),
   ];
-  const present = (status.conditions ?? []).filter(({ type }) => ownConditions.includes(type));
+  const current = (status.conditions ?? []).filter(({ type }) => managedConditionTypes.includes(type));
   const texts = (conditions: readonly { readonly reason?: string; readonly message?: string }[]) =>
     conditions.map(({ reason, message = "" }) => `${reason} ${message}`).sort();
   const hasAddresses = same(addressesOf(service), addresses);
-  if (hasAddresses && same(texts(present), texts(wanted))) return undefined;
+  if (hasAddresses && same(texts(current), texts(desired))) return undefined;
   const copy = editable(status);
   if (!hasAddresses)
     copy.loadBalancer = addresses.length === 0 ? {} : { ingress: addresses.map((ip) => ({ ip, ipMode: "VIP" })) };
   copy.conditions = [
-    ...(copy.conditions ?? []).filter(({ type }) => !ownConditions.includes(type)),
-    ...wanted.map((condition) => ({
+    ...(copy.conditions ?? []).filter(({ type }) => !managedConditionTypes.includes(type)),
+    ...desired.map((condition) => ({
       ...condition,
       observedGeneration: metadata.generation,
-      lastTransitionTime: present.find(({ type }) => type === condition.type)?.lastTransitionTime ?? rfc3339(nowMs),
+      lastTransitionTime: current.find(({ type }) => type === condition.type)?.lastTransitionTime ?? rfc3339(nowMs),
     })),
   ];
   if (copy.conditions.length === 0) delete copy.conditions;
@@ -105,13 +105,14 @@ export function runLoadBalancerController(context: LoadBalancerContext, signal: 
 
   const report = (plan: ServicePlan) => {
     const { service, addresses, problem } = plan;
-    const isNew = (message: string) => !service.status.conditions?.some((one) => one.message === message);
-    const given = addresses.filter((address) => !addressesOf(service).includes(address));
+    const isNew = (message: string) => !service.status.conditions?.some((condition) => condition.message === message);
+    const newAddresses = addresses.filter((address) => !addressesOf(service).includes(address));
     const conflict = conflictMessage(plan);
     if (conflict !== undefined && isNew(conflict)) events.report(service, "Warning", "PortConflict", conflict);
     if (problem !== undefined)
       events.report(service, "Warning", "AllocationFailed", `Failed to allocate an address: ${problem.message}`);
-    else if (given.length > 0) events.report(service, "Normal", "IPAllocated", `Assigned IP ${JSON.stringify(given)}`);
+    else if (newAddresses.length > 0)
+      events.report(service, "Normal", "IPAllocated", `Assigned IP ${JSON.stringify(newAddresses)}`);
   };
 
   const reconcile: ControllerOptions["reconcile"] = async () => {
@@ -129,7 +130,7 @@ export function runLoadBalancerController(context: LoadBalancerContext, signal: 
     const failures = new Failures();
     let isStale = false;
     for (const plan of plans) {
-      const status = wantedStatus(plan, clock.now());
+      const status = desiredStatus(plan, clock.now());
       // Write the PortsHeld condition of the Service default/kubernetes last, because it signals to the nodes that all
       // other Services have theirs.
       if (status === undefined || (isApiService(plan.service) && (isStale || !failures.isEmpty))) continue;
@@ -148,6 +149,6 @@ export function runLoadBalancerController(context: LoadBalancerContext, signal: 
     return plans.some(({ service }) => service.spec.externalIPs?.length) ? { requeueAfterMs: peerCheckMs } : undefined;
   };
 
-  const known = [...synced, pods.synced, namespaces.synced, ...(httpPorts ? [httpPorts.known] : [])];
-  return runController({ ...context, name: "load-balancer", queue, synced: known, reconcile }, signal);
+  const prerequisites = [...synced, pods.synced, namespaces.synced, ...(httpPorts ? [httpPorts.known] : [])];
+  return runController({ ...context, name: "load-balancer", queue, synced: prerequisites, reconcile }, signal);
 }

@@ -58,8 +58,8 @@ const nodes = [node("a", "192.0.2.11"), node("b", "192.0.2.12")];
 
 /** One line per Service, sorted by name: its addresses, or the reason why it has none. */
 function plan(services: Observed<Service>[], view: Partial<LoadBalancerView> = {}): string[] {
-  const nothing = { hostPods: [], serverPorts: [6443], nodesWithEndpoints: () => new Set<string>() };
-  const results = planAddresses({ ...nothing, nodes, ...view, services });
+  const defaults = { hostPods: [], serverPorts: [6443], nodesWithEndpoints: () => new Set<string>() };
+  const results = planAddresses({ ...defaults, nodes, ...view, services });
   const texts = results.map(({ service: { metadata }, addresses, problem }) =>
     [metadata.name, ...addresses, ...(problem ? [`${problem.reason}: ${problem.message}`] : [])].join(" "),
   );
@@ -78,15 +78,15 @@ describe("without a pool", () => {
   });
 
   test("Services of other classes or types, and terminating Services, are ignored", () => {
-    const going = service("going");
-    const metadata = { ...going.metadata, deletionTimestamp: "2026-01-02T00:00:00Z" };
-    const ours = service("ours", { spec: { loadBalancerClass: "wherry.io/load-balancer" } });
+    const terminating = service("going");
+    const metadata = { ...terminating.metadata, deletionTimestamp: "2026-01-02T00:00:00Z" };
+    const wherryClass = service("ours", { spec: { loadBalancerClass: "wherry.io/load-balancer" } });
     const others = [
       service("metal", { spec: { loadBalancerClass: "metallb.io/metallb" } }),
       service("inner", { spec: { type: "ClusterIP" } }),
-      { ...going, metadata },
+      { ...terminating, metadata },
     ];
-    expect(plan([ours, ...others])).toEqual(["ours 192.0.2.11 192.0.2.12"]);
+    expect(plan([wherryClass, ...others])).toEqual(["ours 192.0.2.11 192.0.2.12"]);
   });
 
   test("a second Service on the same port gets an error that names the first Service", () => {
@@ -101,8 +101,10 @@ describe("without a pool", () => {
     expect(plan([service("api", { ports: [6443] })])).toEqual([
       "api PortTaken: port 6443/TCP of the nodes is taken by the Wherry server",
     ]);
-    const outer = service("outer", { spec: { type: "NodePort", ports: [{ port: 1, nodePort: 30080 }] } });
-    expect(plan([outer, service("web", { ports: [30080] })])[0]).toContain("the node port of Service shop/outer");
+    const nodePortService = service("outer", { spec: { type: "NodePort", ports: [{ port: 1, nodePort: 30080 }] } });
+    expect(plan([nodePortService, service("web", { ports: [30080] })])[0]).toContain(
+      "the node port of Service shop/outer",
+    );
   });
 
   test("a new Service cannot take an Ingress port, but an existing holder keeps it", () => {
@@ -134,8 +136,8 @@ describe("without a pool", () => {
     expect(plan([git()], { hostPods: [pod] })).toEqual(["git 192.0.2.11"]);
     // A Service keeps a port that it already holds.
     expect(plan([git("192.0.2.12")])).toEqual(["git 192.0.2.12"]);
-    const silent = nodes.map((one) => ({ ...one, metadata: { ...one.metadata, annotations: {} } }));
-    expect(plan([service("web")], { nodes: silent })[0]).toStartWith("web NoNode");
+    const nodesWithoutReport = nodes.map((entry) => ({ ...entry, metadata: { ...entry.metadata, annotations: {} } }));
+    expect(plan([service("web")], { nodes: nodesWithoutReport })[0]).toStartWith("web NoNode");
   });
 
   test("with externalTrafficPolicy Local, only nodes with a ready pod are used", () => {
@@ -194,8 +196,8 @@ describe("with a pool", () => {
     const mail = service("mail", { ports: [25], annotations: key });
     const web = service("web", { ports: [443], annotations: key });
     expect(plan([mail, web], { pool })).toEqual(["mail 192.0.2.100", "web 192.0.2.100"]);
-    const same = service("again", { ports: [25], annotations: key });
-    expect(plan([mail, same], { pool })).toEqual(["again 192.0.2.101", "mail 192.0.2.100"]);
+    const samePort = service("again", { ports: [25], annotations: key });
+    expect(plan([mail, samePort], { pool })).toEqual(["again 192.0.2.101", "mail 192.0.2.100"]);
     const requested = service("wish", {
       ports: [25],
       annotations: { ...key, "metallb.io/loadBalancerIPs": "192.0.2.100" },
@@ -211,9 +213,12 @@ describe("with a pool", () => {
   });
 
   test("two Services that request each other's address keep their current addresses", () => {
-    const wants = (name: string, has: string, requested: string) =>
+    const requesting = (name: string, has: string, requested: string) =>
       service(name, { has, annotations: { "metallb.io/loadBalancerIPs": requested } });
-    const given = plan([wants("a", "192.0.2.100", "192.0.2.101"), wants("b", "192.0.2.101", "192.0.2.100")], { pool });
-    expect(given.map((text) => text.split(" ")[1])).toEqual(["192.0.2.100", "192.0.2.101"]);
+    const results = plan(
+      [requesting("a", "192.0.2.100", "192.0.2.101"), requesting("b", "192.0.2.101", "192.0.2.100")],
+      { pool },
+    );
+    expect(results.map((text) => text.split(" ")[1])).toEqual(["192.0.2.100", "192.0.2.101"]);
   });
 });

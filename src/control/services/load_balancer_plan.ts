@@ -16,7 +16,7 @@ import type { ObservedService } from "./service_pods.ts";
 
 /** The class that selects this controller. Services without a class are handled too. */
 export const loadBalancerClass = "wherry.io/load-balancer";
-const excluded = "node.kubernetes.io/exclude-from-external-load-balancers";
+const excludedLabel = "node.kubernetes.io/exclude-from-external-load-balancers";
 /** MetalLB's annotations, newer names first. */
 const addressAnnotations = ["metallb.io/loadBalancerIPs", "metallb.universe.tf/loadBalancerIPs"];
 const sharingAnnotations = ["metallb.io/allow-shared-ip", "metallb.universe.tf/allow-shared-ip"];
@@ -47,7 +47,7 @@ export interface AddressResult {
   readonly problem?: { readonly reason: string; readonly message: string } | undefined;
 }
 
-export function isOurs({ spec }: ObservedService): boolean {
+export function isManagedLoadBalancer({ spec }: ObservedService): boolean {
   const { type, loadBalancerClass: other } = spec;
   return type === "LoadBalancer" && (other === undefined || other === loadBalancerClass);
 }
@@ -58,25 +58,34 @@ export function isOurs({ spec }: ObservedService): boolean {
  */
 export function planAddresses(
   view: LoadBalancerView,
-  owners = new PortOwners({ ...view, usesNodes: (service) => view.pool === undefined && isOurs(service) }),
+  owners = new PortOwners({
+    ...view,
+    usesNodes: (service) => view.pool === undefined && isManagedLoadBalancer(service),
+  }),
 ): AddressResult[] {
-  const ours = view.services.filter((service) => isOurs(service) && service.metadata.deletionTimestamp === undefined);
-  const has = (service: ObservedService) => addressesOf(service).length > 0;
+  const managedServices = view.services.filter(
+    (service) => isManagedLoadBalancer(service) && service.metadata.deletionTimestamp === undefined,
+  );
+  const hasAddress = (service: ObservedService) => addressesOf(service).length > 0;
   const holdsAll = (service: ObservedService) =>
     addressesOf(service).some((address) => portsOf(service).every((port) => owners.holds(service, address, port)));
   // Services that already hold all of their ports are planned first. Otherwise a Service that shares their pool address
   // could displace them.
-  const ranks = new Map(ours.map((service) => [service, Number(has(service)) + Number(holdsAll(service))]));
-  ours.sort((a, b) => (ranks.get(b) ?? 0) - (ranks.get(a) ?? 0) || olderFirst(a, b));
-  return view.pool === undefined ? planNodeAddresses(ours, view, owners) : planPool(ours, view, view.pool, owners);
+  const ranks = new Map(
+    managedServices.map((service) => [service, Number(hasAddress(service)) + Number(holdsAll(service))]),
+  );
+  managedServices.sort((a, b) => (ranks.get(b) ?? 0) - (ranks.get(a) ?? 0) || olderFirst(a, b));
+  return view.pool === undefined
+    ? planNodeAddresses(managedServices, view, owners)
+    : planPool(managedServices, view, view.pool, owners);
 }
 
 function planNodeAddresses(
-  ours: readonly ObservedService[],
+  managedServices: readonly ObservedService[],
   view: LoadBalancerView,
   owners: PortOwners,
 ): AddressResult[] {
-  const usable = view.nodes.filter(({ metadata }) => metadata.labels?.[excluded] === undefined);
+  const usable = view.nodes.filter(({ metadata }) => metadata.labels?.[excludedLabel] === undefined);
   const ready = usable.filter(isReady);
   // If no node is ready, as during a cluster restart, use all nodes so that Services do not lose their addresses.
   const nodes = ready.length > 0 ? ready : usable;
@@ -90,11 +99,11 @@ function planNodeAddresses(
     }
     // Check the Ingress and Gateway ports last, because `httpPorts` also includes listeners that failed to get their
     // port.
-    const ofHttp = view.httpPorts?.find((port) => added.includes(`${port}/TCP`));
-    if (ofHttp !== undefined) {
-      const isOfHosts = nodes.length > 0 && nodes.every((node) => unavailablePorts(node).has(ofHttp));
-      const holder = isOfHosts ? "a process on each host" : "Ingresses or Gateways";
-      return rejected(service, "PortTaken", `port ${ofHttp}/TCP of the nodes is taken by ${holder}`);
+    const httpPortConflict = view.httpPorts?.find((port) => added.includes(`${port}/TCP`));
+    if (httpPortConflict !== undefined) {
+      const isUsedOnEveryHost = nodes.length > 0 && nodes.every((node) => unavailablePorts(node).has(httpPortConflict));
+      const holder = isUsedOnEveryHost ? "a process on each host" : "Ingresses or Gateways";
+      return rejected(service, "PortTaken", `port ${httpPortConflict}/TCP of the nodes is taken by ${holder}`);
     }
     const endpointNodes = service.spec.externalTrafficPolicy === "Local" ? view.nodesWithEndpoints(service) : undefined;
     const candidates = nodes.filter(({ metadata }) => endpointNodes?.has(metadata.name) ?? true);
@@ -104,16 +113,16 @@ function planNodeAddresses(
       const pods = view.hostPods.filter(({ spec }) => spec.nodeName === name);
       const isHeld = held.includes(nodeAddress(node) ?? "");
       // Another namespace's pod cannot take a port that the Service holds on this node.
-      const contested = ({ metadata }: ObservedPod) =>
+      const contestedPorts = ({ metadata }: ObservedPod) =>
         isHeld && metadata.namespace !== service.metadata.namespace ? added : ports;
-      const pod = pods.find((one) => hasPortConflict(one, service, contested(one)));
+      const pod = pods.find((entry) => hasPortConflict(entry, service, contestedPorts(entry)));
       if (pod !== undefined) conflicts.push(`${describeHolder("pod", pod.metadata, service)} on ${name}`);
-      const checked = isHeld ? ports.filter((one) => added.includes(one) || isTunnelPort(node, one)) : ports;
+      const checked = isHeld ? ports.filter((entry) => added.includes(entry) || isTunnelPort(node, entry)) : ports;
       if (pod !== undefined || (isHeld && checked.length === 0)) return pod === undefined;
       const report = hostReportOf(node);
-      const port = checked.find((one) => report?.ports.includes(one));
+      const port = checked.find((entry) => report?.ports.includes(entry));
       // The process that uses the port may be one of the Service's own host-network pods.
-      const isTaken = port !== undefined && !pods.some((one) => one.spec.hostNetwork && selects(service, one));
+      const isTaken = port !== undefined && !pods.some((entry) => entry.spec.hostNetwork && selects(service, entry));
       if (isTaken) conflicts.push(`a process on ${name} (${port})`);
       return report !== undefined && !isTaken;
     });
@@ -129,7 +138,7 @@ function planNodeAddresses(
         : "no ready node runs a ready pod of this Service, and externalTrafficPolicy is Local";
     return rejected(service, "NoNode", why);
   };
-  return ours.map((service) => {
+  return managedServices.map((service) => {
     const result = decide(service, portsOf(service));
     const kept = portsOf(service).filter((port) => owners.holds(service, undefined, port));
     if (result.problem?.reason !== "PortTaken" || kept.length === 0) return result;
@@ -150,9 +159,9 @@ function isReady({ status }: Observed<Node>): boolean {
 }
 
 function nodeAddress({ status }: Observed<Node>): string | undefined {
-  const of = (wanted: string) =>
-    status.addresses?.find(({ type, address }) => type === wanted && !address?.includes(":"))?.address;
-  return of("ExternalIP") ?? of("InternalIP");
+  const addressOfType = (addressType: string) =>
+    status.addresses?.find(({ type, address }) => type === addressType && !address?.includes(":"))?.address;
+  return addressOfType("ExternalIP") ?? addressOfType("InternalIP");
 }
 
 /**
@@ -186,24 +195,24 @@ export function hostPortsOf({ spec }: ObservedPod): string[] {
  * one.
  */
 function planPool(
-  ours: readonly ObservedService[],
+  managedServices: readonly ObservedService[],
   view: LoadBalancerView,
   pool: AddressPool,
   owners: PortOwners,
 ): AddressResult[] {
-  const ofNodes = new Map(
+  const nodeNameByAddress = new Map(
     view.nodes.flatMap(({ metadata, status }) =>
       (status.addresses ?? []).map(({ address = "" }) => [address, metadata.name] as const),
     ),
   );
-  const given = new Map<string, ObservedService[]>();
+  const servicesByAddress = new Map<string, ObservedService[]>();
   /** Why the Service cannot have the address, or undefined if it can. */
   const obstacle = (service: ObservedService, address: string): string | undefined => {
     if (!pool.has(address))
       return `${address} is not in the pool ${pool}: request an address from the pool, or add this one to --load-balancer-pool`;
-    const node = ofNodes.get(address);
+    const node = nodeNameByAddress.get(address);
     if (node !== undefined) return `${address} is the address of node ${node}`;
-    const other = given.get(address)?.find((one) => !mayShare(one, service));
+    const other = servicesByAddress.get(address)?.find((entry) => !mayShare(entry, service));
     if (other !== undefined)
       return `${describeHolder("Service", other.metadata, service)} has ${address}${sharingAdvice(other, service)}`;
     for (const port of portsOf(service)) {
@@ -212,43 +221,43 @@ function planPool(
     }
     return undefined;
   };
-  const give = (service: ObservedService, address: string) =>
-    given.set(address, [...(given.get(address) ?? []), service]);
+  const assign = (service: ObservedService, address: string) =>
+    servicesByAddress.set(address, [...(servicesByAddress.get(address) ?? []), service]);
   const decide = (service: ObservedService, held: string | undefined): AddressResult => {
     const requested = requestedAddressOf(service);
     const keep = (problem?: AddressResult["problem"]): AddressResult => {
-      if (held !== undefined) give(service, held);
+      if (held !== undefined) assign(service, held);
       return { service, addresses: held === undefined ? [] : [held], problem };
     };
     if (requested === undefined) {
       if (held !== undefined) return keep();
       const isFree = (address: string) => obstacle(service, address) === undefined;
-      const shared = sharingKeyOf(service) && [...given.keys()].find(isFree);
+      const shared = sharingKeyOf(service) && [...servicesByAddress.keys()].find(isFree);
       const found = shared || pool.find(isFree);
       if (found === undefined)
         return keep({ reason: "PoolExhausted", message: `every address of the pool ${pool} is taken` });
-      give(service, found);
+      assign(service, found);
       return { service, addresses: [found] };
     }
     const why = requested.includes(":") ? `${requested} is not an IPv4 address` : obstacle(service, requested);
     if (why !== undefined) return keep({ reason: "AddressRefused", message: why });
-    give(service, requested);
+    assign(service, requested);
     return { service, addresses: [requested] };
   };
   // Reserve the current addresses first, so that neither an explicit request nor a new Service takes them.
   const held = new Map<ObservedService, string>();
-  for (const service of ours) {
+  for (const service of managedServices) {
     const kept = addressesOf(service).find((address) => obstacle(service, address) === undefined);
     if (kept === undefined) continue;
     held.set(service, kept);
-    give(service, kept);
+    assign(service, kept);
   }
-  return ours.map((service) => {
+  return managedServices.map((service) => {
     const kept = held.get(service);
     if (kept !== undefined) {
-      const others = (given.get(kept) ?? []).filter((one) => one !== service);
-      if (others.length > 0) given.set(kept, others);
-      else given.delete(kept);
+      const others = (servicesByAddress.get(kept) ?? []).filter((entry) => entry !== service);
+      if (others.length > 0) servicesByAddress.set(kept, others);
+      else servicesByAddress.delete(kept);
     }
     return decide(service, kept);
   });
@@ -273,19 +282,19 @@ const sharingKeyOf = (service: ObservedService) => annotationOf(service, sharing
  * Whether two Services may share an address. As in MetalLB, they must have the same sharing key and no port in common.
  * If either uses externalTrafficPolicy Local, they must also have the same selector.
  */
-function mayShare(one: ObservedService, other: ObservedService): boolean {
-  const key = sharingKeyOf(one);
+function mayShare(entry: ObservedService, other: ObservedService): boolean {
+  const key = sharingKeyOf(entry);
   if (key === "" || key !== sharingKeyOf(other)) return false;
-  if (portsOf(one).some((port) => portsOf(other).includes(port))) return false;
-  const isSpread = (service: ObservedService) => service.spec.externalTrafficPolicy !== "Local";
-  return (isSpread(one) && isSpread(other)) || same(one.spec.selector, other.spec.selector);
+  if (portsOf(entry).some((port) => portsOf(other).includes(port))) return false;
+  const usesClusterPolicy = (service: ObservedService) => service.spec.externalTrafficPolicy !== "Local";
+  return (usesClusterPolicy(entry) && usesClusterPolicy(other)) || same(entry.spec.selector, other.spec.selector);
 }
 
-function sharingAdvice(one: ObservedService, other: ObservedService): string {
-  const key = sharingKeyOf(one);
+function sharingAdvice(entry: ObservedService, other: ObservedService): string {
+  const key = sharingKeyOf(entry);
   if (key === "" || key !== sharingKeyOf(other))
     return `; to share it, both need the same value of the annotation ${sharingAnnotations[0]}`;
-  const port = portsOf(one).find((each) => portsOf(other).includes(each));
+  const port = portsOf(entry).find((each) => portsOf(other).includes(each));
   return port === undefined
     ? "; with externalTrafficPolicy Local, only Services that select the same pods can share an address"
     : ` with port ${port}`;

@@ -18,10 +18,14 @@ test("a pool consists of ranges, CIDRs and single addresses", () => {
 
 test("addresses are assigned in order, skipping those that end in 0 or 255", () => {
   const pool = poolOf("192.0.2.254-192.0.3.2");
-  const given: string[] = [];
-  for (let found = pool.find(() => true); found !== undefined; found = pool.find((one) => !given.includes(one)))
-    given.push(found);
-  expect(given).toEqual(["192.0.2.254", "192.0.3.1", "192.0.3.2"]);
+  const assigned: string[] = [];
+  for (
+    let found = pool.find(() => true);
+    found !== undefined;
+    found = pool.find((candidate) => !assigned.includes(candidate))
+  )
+    assigned.push(found);
+  expect(assigned).toEqual(["192.0.2.254", "192.0.3.1", "192.0.3.2"]);
 });
 
 test.each([["boat"], ["192.0.2.9-192.0.2.1"], ["192.0.2.1/24"], ["2001:db8::/120"], ["192.0.2.1-192.0.2.2-192.0.2.3"]])(

@@ -6,7 +6,7 @@ interface AddressRange {
   readonly last: bigint;
 }
 
-const text = (value: bigint) => formatIp({ family: "IPv4", value });
+const formatAddress = (value: bigint) => formatIp({ family: "IPv4", value });
 const numberOf = (address: string) => (ipFamily(address) === "IPv4" ? parseIp(address)?.value : undefined);
 
 /** Parses "192.0.2.100-192.0.2.120", "192.0.2.128/28" or a single address. Returns undefined for anything else. */
@@ -16,9 +16,9 @@ function parseRange(part: string): AddressRange | undefined {
     if (network === undefined || network.value !== network.address.value) return undefined;
     return { first: network.value, last: network.value + (1n << BigInt(32 - network.length)) - 1n };
   }
-  const [from = "", to = from, ...more] = part.split("-").map((address) => address.trim());
+  const [from = "", to = from, ...extra] = part.split("-").map((address) => address.trim());
   const [first, last] = [numberOf(from), numberOf(to)];
-  return first === undefined || last === undefined || first > last || more.length > 0 ? undefined : { first, last };
+  return first === undefined || last === undefined || first > last || extra.length > 0 ? undefined : { first, last };
 }
 
 export class AddressPool {
@@ -63,7 +63,7 @@ export class AddressPool {
     for (const { first, last } of this.#ranges)
       for (let value = first; value <= last; value++) {
         const lastOctet = value & 255n;
-        if (lastOctet !== 0n && lastOctet !== 255n && isFree(text(value))) return text(value);
+        if (lastOctet !== 0n && lastOctet !== 255n && isFree(formatAddress(value))) return formatAddress(value);
       }
     return undefined;
   }

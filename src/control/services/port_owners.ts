@@ -17,7 +17,7 @@ export interface PortView {
   usesNodes(service: ObservedService): boolean;
 }
 
-interface Holding {
+interface PortHolding {
   readonly service: ObservedService;
   /** The address on which the port is held, or undefined for the addresses of all nodes. */
   readonly address: string | undefined;
@@ -59,7 +59,7 @@ export function describeHolder(
  * ports that they grant.
  */
 export class PortOwners {
-  readonly #byPort = new Map<string, Holding[]>();
+  readonly #byPort = new Map<string, PortHolding[]>();
   readonly #held = new Map<ObservedService, Set<string>>();
   readonly #nodeAddresses: ReadonlySet<string | undefined>;
   readonly #serverPorts: ReadonlySet<string>;
@@ -106,8 +106,8 @@ export class PortOwners {
     const overlaps = (other: string | undefined) =>
       other === address ||
       (other === undefined ? this.isNodeAddress(address) : address === undefined && this.isNodeAddress(other));
-    const isRelevant = (one: Holding) =>
-      one.service === service ? !one.isNodePort && one.address === address : overlaps(one.address);
+    const isRelevant = (holding: PortHolding) =>
+      holding.service === service ? !holding.isNodePort && holding.address === address : overlaps(holding.address);
     // The first holder wins, even against a node port that was allocated later.
     const first = this.#byPort.get(port)?.find(isRelevant);
     if (first === undefined || first.service === service) return undefined;
@@ -126,7 +126,9 @@ export class PortOwners {
   }
 
   release(service: ObservedService, address: string, port: string): void {
-    const others = this.#byPort.get(port)?.filter((one) => one.service !== service || one.address !== address);
+    const others = this.#byPort
+      .get(port)
+      ?.filter((holding) => holding.service !== service || holding.address !== address);
     this.#byPort.set(port, others ?? []);
     this.#held.get(service)?.delete(frontendName(address, port));
   }
@@ -136,7 +138,7 @@ export class PortOwners {
     return this.#held.get(service) ?? new Set();
   }
 
-  #add(port: string, holding: Holding): void {
+  #add(port: string, holding: PortHolding): void {
     const holdings = this.#byPort.get(port);
     if (holdings === undefined) this.#byPort.set(port, [holding]);
     else holdings.push(holding);

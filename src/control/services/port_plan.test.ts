@@ -15,7 +15,7 @@ import { type PortPlanView, planPorts } from "./port_plan.ts";
 
 const [a, b, outside] = ["192.0.2.1", "192.0.2.2", "198.51.100.1"];
 /** A second address of host b. */
-const second = "203.0.113.2";
+const secondaryAddress = "203.0.113.2";
 const metadataOf = (namespace: string, name: string, year = 2026) => ({
   namespace,
   name,
@@ -32,7 +32,7 @@ const nodes = [a, b].map(
       annotations: reportAnnotations({
         ports: ["22/TCP"],
         networks: [],
-        otherAddresses: address === b ? [second] : [],
+        otherAddresses: address === b ? [secondaryAddress] : [],
       }),
     },
     spec: { podCIDR: "10.42.0.0/24" },
@@ -86,10 +86,10 @@ class Cluster {
 describe("an older Service cannot take a port from its holder", () => {
   const exposures = { balancer: balancer(30080), "external IP": external(a, 30080), "node port": nodePort(30080) };
   // The API server itself rejects a node port that is already allocated.
-  for (const [holds, held] of Object.entries(exposures))
+  for (const [holderKind, held] of Object.entries(exposures))
     for (const [requestKind, requested] of Object.entries(exposures))
-      if (holds !== "node port" || requestKind !== "node port")
-        test(`${holds} against ${requestKind}`, () => {
+      if (holderKind !== "node port" || requestKind !== "node port")
+        test(`${holderKind} against ${requestKind}`, () => {
           const cluster = new Cluster().put("thief", balancer(7101)).put("shop", held);
           const { shop } = cluster.plan();
           expect(shop?.rejection).toBeUndefined();
@@ -108,8 +108,8 @@ test.each([
   [outside, 6443, "the Wherry server"],
   [b, 80, "Ingresses or Gateways"],
   [b, 22, `a process on ${b}`],
-  [second, 80, "Ingresses or Gateways"],
-  [second, 22, `a process on ${b}`],
+  [secondaryAddress, 80, "Ingresses or Gateways"],
+  [secondaryAddress, 22, `a process on ${b}`],
   ["10.43.0.1", 443, "a Service's cluster IP"],
   ["10.42.0.7", 443, "the pod network"],
 ])("an external IP cannot have %s:%d", (address, port, holder) => {
@@ -122,8 +122,9 @@ test.each([
 
 test("a load balancer holds its port on a host's secondary address only with wherry.io/all-addresses", () => {
   const held = (annotations: Record<string, string>) =>
-    new Cluster().put("shop", balancer(81), annotations).put("thief", external(second, 81)).plan().thief?.held;
-  expect([held({}), held({ "wherry.io/all-addresses": "true" })]).toEqual([[`${second}:81/TCP`], []]);
+    new Cluster().put("shop", balancer(81), annotations).put("thief", external(secondaryAddress, 81)).plan().thief
+      ?.held;
+  expect([held({}), held({ "wherry.io/all-addresses": "true" })]).toEqual([[`${secondaryAddress}:81/TCP`], []]);
 });
 
 test.each([82, 80, 22, 6443])("a load balancer that adds the taken port %d keeps serving its existing port", (port) => {

@@ -19,7 +19,7 @@ import { cidrsOverlap, parseIpv4 } from "../../lib/ipv4.ts";
 import {
   type AddressResult,
   hasPortConflict,
-  isOurs,
+  isManagedLoadBalancer,
   type LoadBalancerView,
   planAddresses,
   selects,
@@ -55,10 +55,11 @@ const isExposed = ({ spec: { type, externalIPs }, status }: ObservedService) =>
  */
 export function planPorts(view: PortPlanView): ServicePlan[] {
   const { pool, assignsAddresses, serverPorts } = view;
-  const usesNodes = (service: ObservedService) => assignsAddresses && pool === undefined && isOurs(service);
+  const usesNodes = (service: ObservedService) =>
+    assignsAddresses && pool === undefined && isManagedLoadBalancer(service);
   const services = view.services.filter((service) => isExposed(service) && !isApiService(service)).sort(olderFirst);
   const owners = new PortOwners({ ...view, services, usesNodes });
-  const results = new Map((assignsAddresses ? planAddresses(view, owners) : []).map((one) => [one.service, one]));
+  const results = new Map((assignsAddresses ? planAddresses(view, owners) : []).map((entry) => [entry.service, entry]));
   const resultOf = (service: ObservedService) => results.get(service) ?? { service, addresses: addressesOf(service) };
   for (const service of services) {
     if (usesNodes(service) || service.spec.type !== "LoadBalancer") continue;
@@ -71,19 +72,19 @@ export function planPorts(view: PortPlanView): ServicePlan[] {
   }
   const api = view.services.find(isApiService);
   const external = new ExternalIps(view, owners, heldPortsOf(api) !== undefined);
-  const ofHttp = httpRecord(view, services, heldPortsOf(api));
+  const httpEntries = httpRecord(view, services, heldPortsOf(api));
   const plans = services.map((service): ServicePlan => {
-    const ofNodePorts = nodePortsOf(service).flatMap((port) => {
+    const nodePortConflicts = nodePortsOf(service).flatMap((port) => {
       const holder =
         owners.holderOf(service, undefined, port) ??
-        (isHeldForHttp(ofHttp, port, service.metadata.namespace) ? "Ingresses or Gateways" : undefined);
+        (isHeldForHttp(httpEntries, port, service.metadata.namespace) ? "Ingresses or Gateways" : undefined);
       return holder === undefined ? [] : `node port ${port} is taken by ${holder}`;
     });
-    const conflicts = [...ofNodePorts, ...external.grant(service)];
+    const conflicts = [...nodePortConflicts, ...external.grant(service)];
     return { ...resultOf(service), held: owners.heldBy(service), conflicts };
   });
   if (api === undefined) return plans;
-  const held = new Set([...serverPorts.map((port) => portName({ port })), ...ofHttp]);
+  const held = new Set([...serverPorts.map((port) => portName({ port })), ...httpEntries]);
   if (pool !== undefined) held.add(addressPoolEntry);
   return [...plans, { ...resultOf(api), held, conflicts: [] }];
 }
@@ -161,7 +162,7 @@ class ExternalIps {
     });
     if (isPeer) return "a Wherry server or witness";
     const isTunnel = (node: Observed<Node>) =>
-      isTunnelPort(node, port) && node.status.addresses?.some((one) => one.address === address);
+      isTunnelPort(node, port) && node.status.addresses?.some((entry) => entry.address === address);
     if (this.#view.nodes.some(isTunnel)) return "the pod network";
     if (this.#clusterIps.has(address)) return "a Service's cluster IP";
     const isPodAddress = this.#view.nodes.some(
@@ -178,17 +179,17 @@ class ExternalIps {
     if (holder !== undefined || !this.#hasRecords || this.#owners.holds(service, address, port)) return holder;
     if (pool?.has(address)) return "the load balancer pool";
     const node =
-      nodes.find(({ status }) => status.addresses?.some((one) => one.address === address)) ??
-      nodes.find((one) => hostReportOf(one)?.otherAddresses?.includes(address));
+      nodes.find(({ status }) => status.addresses?.some((entry) => entry.address === address)) ??
+      nodes.find((entry) => hostReportOf(entry)?.otherAddresses?.includes(address));
     if (node === undefined || this.#owners.holds(service, undefined, port)) return undefined;
     // Only load balancers with the wherry.io/all-addresses annotation also listen on a host's secondary addresses.
-    const balancer = this.#onAllAddresses.find((one) => this.#owners.holds(one, undefined, port));
+    const balancer = this.#onAllAddresses.find((entry) => this.#owners.holds(entry, undefined, port));
     if (balancer !== undefined) return describeHolder("Service", balancer.metadata, service);
-    if (httpPorts.some((one) => portName({ port: one }) === port)) return "Ingresses or Gateways";
+    if (httpPorts.some((entry) => portName({ port: entry }) === port)) return "Ingresses or Gateways";
     const pods = hostPods.filter(({ spec }) => spec.nodeName === node.metadata.name);
-    const pod = pods.find((one) => hasPortConflict(one, service, [port]));
+    const pod = pods.find((entry) => hasPortConflict(entry, service, [port]));
     if (pod !== undefined) return describeHolder("pod", pod.metadata, service);
-    const isOwnProcess = pods.some((one) => one.spec.hostNetwork && selects(service, one));
+    const isOwnProcess = pods.some((entry) => entry.spec.hostNetwork && selects(service, entry));
     return hostReportOf(node)?.ports.includes(port) && !isOwnProcess ? `a process on ${node.metadata.name}` : undefined;
   }
 }

@@ -29,7 +29,8 @@ export function runServiceCidrController(
 
   const setReady = async (range: Observed<ServiceCIDR>, status: string, reason: string, message: string) => {
     const conditions = range.status?.conditions ?? [];
-    if (conditions.some((one) => one.type === "Ready" && one.status === status && one.message === message)) return;
+    if (conditions.some((entry) => entry.type === "Ready" && entry.status === status && entry.message === message))
+      return;
     const copy = editable(range);
     const ready = { type: "Ready", status, reason, message, lastTransitionTime: rfc3339(clock.now()) };
     copy.status = { conditions: [...conditions.filter(({ type }) => type !== "Ready"), ready] };
@@ -47,7 +48,9 @@ export function runServiceCidrController(
   const isNeeded = async (range: Observed<ServiceCIDR>) => {
     const others = ranges.list().filter(({ metadata }) => metadata.deletionTimestamp === undefined);
     const { items } = await client.listAll(ipAddressKind, { labelSelector: serviceAddressSelector });
-    return items.some(({ metadata: { name } }) => contains(range, name) && !others.some((one) => contains(one, name)));
+    return items.some(
+      ({ metadata: { name } }) => contains(range, name) && !others.some((entry) => contains(entry, name)),
+    );
   };
 
   const reconcile: ControllerOptions["reconcile"] = async (name) => {
@@ -71,7 +74,7 @@ export function runServiceCidrController(
     }
     await setFinalizers(
       range,
-      finalizers.filter((one) => one !== finalizer),
+      finalizers.filter((entry) => entry !== finalizer),
     );
     return undefined;
   };

@@ -29,8 +29,8 @@ export function runUnservedPorts(context: ControlContext, signal: AbortSignal): 
   const events = eventRecorder(context, "service-ports");
   const queue = new WorkQueue(clock);
   const enqueue = (service: Observed<Service>) => {
-    const has = service.status.conditions?.some(({ type }) => type === conditionType) === true;
-    if (has || unservedPorts(service) !== undefined)
+    const hasCondition = service.status.conditions?.some(({ type }) => type === conditionType) === true;
+    if (hasCondition || unservedPorts(service) !== undefined)
       queue.add(`${service.metadata.namespace}/${service.metadata.name}`);
   };
   services.on({ add: enqueue, update: enqueue });

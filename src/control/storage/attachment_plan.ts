@@ -10,7 +10,7 @@ import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
 export type Attachment = Observed<VolumeAttachment>;
 
 /** A volume that pods on the node need. */
-export interface WantedVolume {
+export interface DesiredVolume {
   readonly volume: Observed<PersistentVolume>;
   readonly driver: string;
   readonly handle: string;
@@ -21,7 +21,7 @@ export interface AttachmentsOfNode {
   readonly nodeName: string;
   /** Undefined if the Node was deleted. */
   readonly node: Observed<Node> | undefined;
-  readonly wanted: readonly WantedVolume[];
+  readonly wanted: readonly DesiredVolume[];
   /** The attachments to this node. */
   readonly attachments: readonly Attachment[];
   /** The volume's attachments to other nodes. */
@@ -31,9 +31,9 @@ export interface AttachmentsOfNode {
 }
 
 export interface AttachmentPlan {
-  readonly attach: readonly WantedVolume[];
+  readonly attach: readonly DesiredVolume[];
   /** Volumes that are needed here, but are exclusively attached to another node. */
-  readonly taken: readonly { readonly wanted: WantedVolume; readonly by: readonly Attachment[] }[];
+  readonly taken: readonly { readonly wanted: DesiredVolume; readonly by: readonly Attachment[] }[];
   readonly detach: readonly Attachment[];
   /** The new `status.volumesAttached` of the Node. It must be written before anything is detached. */
   readonly attached: readonly string[];
@@ -56,16 +56,16 @@ export function planAttachments(observed: AttachmentsOfNode): AttachmentPlan {
     names.set(attachmentOf(name, nodeName) ?? "", name);
     inUse.add(attachmentOf(name, nodeName) ?? "");
   }
-  const attach: WantedVolume[] = [];
+  const attach: DesiredVolume[] = [];
   const taken: AttachmentPlan["taken"][number][] = [];
-  for (const one of wanted) {
-    const name = attachmentName(one.driver, one.handle, nodeName);
+  for (const needed of wanted) {
+    const name = attachmentName(needed.driver, needed.handle, nodeName);
     wantedNames.add(name);
-    names.set(name, attachedVolumeName(one.driver, one.handle));
+    names.set(name, attachedVolumeName(needed.driver, needed.handle));
     if (byName.has(name)) continue;
-    const by = isExclusive(one.volume) ? observed.elsewhere(one.volume.metadata.name) : [];
-    if (by.length === 0) attach.push(one);
-    else taken.push({ wanted: one, by });
+    const otherAttachments = isExclusive(needed.volume) ? observed.elsewhere(needed.volume.metadata.name) : [];
+    if (otherAttachments.length === 0) attach.push(needed);
+    else taken.push({ wanted: needed, by: otherAttachments });
   }
 
   const isOutOfService = node?.spec.taints?.some(({ key }) => key === outOfService) ?? false;

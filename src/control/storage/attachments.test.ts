@@ -34,14 +34,14 @@ class Fixture {
       const status = { conditions: [{ type: "Ready", status: "True" }] };
       await this.do(client.create(nodeKind, { metadata: { name: node }, status }));
     }
-    const where = { namespace: "default", name: "data" };
+    const claimRef = { namespace: "default", name: "data" };
     const claim = await this.do(
-      client.create(persistentVolumeClaimKind, { metadata: where, spec: { accessModes, volumeName: "pv" } }),
+      client.create(persistentVolumeClaimKind, { metadata: claimRef, spec: { accessModes, volumeName: "pv" } }),
     );
     const spec = {
       accessModes,
       csi: { driver, volumeHandle: "handle-data" },
-      claimRef: { ...where, uid: claim.metadata.uid },
+      claimRef: { ...claimRef, uid: claim.metadata.uid },
     };
     await this.do(client.create(persistentVolumeKind, { metadata: { name: "pv" }, spec }));
   }
@@ -179,9 +179,9 @@ test("an attach error or timeout is reported on the pod", () =>
   withFixture(5, async (fixture) => {
     await fixture.build();
     await fixture.pod("one", "east");
-    const late = `timed out waiting for external-attacher of ${driver} CSI driver to attach volume handle-data`;
+    const timeoutMessage = `timed out waiting for external-attacher of ${driver} CSI driver to attach volume handle-data`;
     const failed = 'Warning FailedAttachVolume: AttachVolume.Attach failed for volume "pv" : ';
-    await fixture.until(() => fixture.events("one").includes(failed + late), "the time-out", 150_000);
+    await fixture.until(() => fixture.events("one").includes(failed + timeoutMessage), "the time-out", 150_000);
     await fixture.attached("east", { attached: false, attachError: { message: "no such quay" } });
     await fixture.until(() => fixture.events("one").includes(`${failed}no such quay`), "the driver's error");
   }));
@@ -190,18 +190,20 @@ test("a volume is force-detached from an unreachable or out-of-service node", ()
   withFixture(6, async (fixture) => {
     const { client, clock } = fixture.cluster;
     await fixture.build();
-    const lose = async (node: string, taints: { key: string; effect: string }[]) => {
+    const makeUnreachable = async (node: string, taints: { key: string; effect: string }[]) => {
       await fixture.inUse(node, [name]);
       const found = editable(await fixture.do(client.get(nodeKind, { name: node })));
       const conditions = [{ type: "Ready", status: "Unknown" }];
-      const silent = await fixture.do(
+      const unreachableNode = await fixture.do(
         client.updateStatus(nodeKind, { ...found, status: { ...found.status, conditions } }),
       );
-      await fixture.do(client.update(nodeKind, editable({ ...silent, spec: { ...silent.spec, taints } })));
+      await fixture.do(
+        client.update(nodeKind, editable({ ...unreachableNode, spec: { ...unreachableNode.spec, taints } })),
+      );
     };
     await fixture.pod("one", "east");
     await fixture.attached("east", { attached: true });
-    await lose("east", []);
+    await makeUnreachable("east", []);
     await fixture.remove("one");
     await clock.advance(350_000);
     expect(fixture.attachments()).toEqual(["east"]);
@@ -209,7 +211,7 @@ test("a volume is force-detached from an unreachable or out-of-service node", ()
 
     await fixture.pod("two", "west");
     await fixture.attached("west", { attached: true });
-    await lose("west", [{ key: "node.kubernetes.io/out-of-service", effect: "NoExecute" }]);
+    await makeUnreachable("west", [{ key: "node.kubernetes.io/out-of-service", effect: "NoExecute" }]);
     await fixture.remove("two");
     await fixture.until(() => fixture.attachments().length === 0, "the detachment", 2000);
   }));

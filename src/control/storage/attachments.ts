@@ -14,7 +14,7 @@ import { volumeAttachmentKind } from "../../kinds/storage/volume_attachment.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import type { ObservedPod } from "../pod_state.ts";
 import { same } from "../same.ts";
-import { type Attachment, planAttachments, usesVolumes, type WantedVolume } from "./attachment_plan.ts";
+import { type Attachment, type DesiredVolume, planAttachments, usesVolumes } from "./attachment_plan.ts";
 import { byClaim, claimKeysOf, claimsOf } from "./pod_claims.ts";
 
 const byNode = "node";
@@ -23,7 +23,7 @@ const byVolume = "volume";
  * Matches the names of the VolumeAttachments that this controller creates. Other clients may create VolumeAttachments
  * too.
  */
-const ourName = /^csi-[0-9a-f]{64}$/;
+const managedNamePattern = /^csi-[0-9a-f]{64}$/;
 /** How long the external-attacher may take before a timeout is reported on the pods. */
 const attachTimeoutMs = 120_000;
 
@@ -78,8 +78,8 @@ export function runAttachments(context: ControlContext, signal: AbortSignal): Pr
     },
   });
 
-  const wantedOn = (nodeName: string): WantedVolume[] => {
-    const wanted = new Map<string, WantedVolume & { readonly pods: ObservedPod[] }>();
+  const desiredVolumesOn = (nodeName: string): DesiredVolume[] => {
+    const wanted = new Map<string, DesiredVolume & { readonly pods: ObservedPod[] }>();
     for (const pod of pods.byIndex(byNode, nodeName)) {
       if (!usesVolumes(pod)) continue;
       for (const name of claimsOf(pod)) {
@@ -88,8 +88,8 @@ export function runAttachments(context: ControlContext, signal: AbortSignal): Pr
         const csi = volume?.spec.csi;
         if (volume === undefined || csi === undefined || volume.spec.claimRef?.uid !== claim?.metadata.uid) continue;
         if (csi.driver === replicatedDriver || drivers.byKey(csi.driver)?.spec.attachRequired === false) continue;
-        const known = wanted.get(volume.metadata.name);
-        if (known !== undefined) known.pods.push(pod);
+        const existing = wanted.get(volume.metadata.name);
+        if (existing !== undefined) existing.pods.push(pod);
         else wanted.set(volume.metadata.name, { volume, driver: csi.driver, handle: csi.volumeHandle, pods: [pod] });
       }
     }
@@ -103,20 +103,20 @@ export function runAttachments(context: ControlContext, signal: AbortSignal): Pr
     return now - since;
   };
 
-  const report = (wanted: WantedVolume, type: "Normal" | "Warning", reason: string, message: string) => {
+  const report = (wanted: DesiredVolume, type: "Normal" | "Warning", reason: string, message: string) => {
     for (const pod of wanted.pods) events.report(pod, type, reason, message);
   };
 
   const reconcile: ControllerOptions["reconcile"] = async (nodeName) => {
-    const own = attachments.byIndex(byNode, nodeName).filter(({ metadata }) => ourName.test(metadata.name));
-    const wanted = wantedOn(nodeName);
+    const own = attachments.byIndex(byNode, nodeName).filter(({ metadata }) => managedNamePattern.test(metadata.name));
+    const wanted = desiredVolumesOn(nodeName);
     if (own.length === 0 && wanted.length === 0 && !nodes.byKey(nodeName)?.status.volumesAttached?.length)
       return undefined;
     const elsewhere = (volume: string) =>
       attachments.byIndex(byVolume, volume).filter(({ spec }) => spec.nodeName !== nodeName);
     for (const { driver, handle } of wanted) unwantedSince.delete(attachmentName(driver, handle, nodeName));
-    const planFor = (of: typeof node) =>
-      planAttachments({ nodeName, node: of, wanted, attachments: own, elsewhere, unwantedForMs });
+    const planFor = (nodeVersion: typeof node) =>
+      planAttachments({ nodeName, node: nodeVersion, wanted, attachments: own, elsewhere, unwantedForMs });
     let node = nodes.byKey(nodeName);
     let plan = planFor(node);
     if (plan.detach.length > 0 && node !== undefined) {
@@ -146,26 +146,28 @@ export function runAttachments(context: ControlContext, signal: AbortSignal): Pr
         });
 
     let againMs = plan.requeueAfterMs;
-    for (const { wanted: one, by } of plan.taken)
-      report(one, "Warning", "FailedAttachVolume", multiAttachMessage(one, by));
-    for (const one of wanted) {
-      const subject = `for volume "${one.volume.metadata.name}"`;
-      const name = attachedVolumeName(one.driver, one.handle);
+    for (const { wanted: desired, by } of plan.taken)
+      report(desired, "Warning", "FailedAttachVolume", multiAttachMessage(desired, by));
+    for (const desired of wanted) {
+      const subject = `for volume "${desired.volume.metadata.name}"`;
+      const name = attachedVolumeName(desired.driver, desired.handle);
       if (plan.attached.includes(name)) {
         if (!before.has(name))
-          report(one, "Normal", "SuccessfulAttachVolume", `AttachVolume.Attach succeeded ${subject} `);
+          report(desired, "Normal", "SuccessfulAttachVolume", `AttachVolume.Attach succeeded ${subject} `);
         continue;
       }
-      const attachment = attachments.byKey(attachmentName(one.driver, one.handle, nodeName));
+      const attachment = attachments.byKey(attachmentName(desired.driver, desired.handle, nodeName));
       if (attachment === undefined || attachment.status.attached) continue;
       const failed = (why: string) =>
-        report(one, "Warning", "FailedAttachVolume", `AttachVolume.Attach failed ${subject} : ${why}`);
+        report(desired, "Warning", "FailedAttachVolume", `AttachVolume.Attach failed ${subject} : ${why}`);
       const problem = attachment.status.attachError?.message;
       const leftMs = Date.parse(attachment.metadata.creationTimestamp ?? "") + attachTimeoutMs - clock.now();
       if (problem) failed(problem);
       else if (leftMs > 0) againMs = Math.min(againMs ?? leftMs, leftMs);
       else {
-        failed(`timed out waiting for external-attacher of ${one.driver} CSI driver to attach volume ${one.handle}`);
+        failed(
+          `timed out waiting for external-attacher of ${desired.driver} CSI driver to attach volume ${desired.handle}`,
+        );
         againMs = attachTimeoutMs;
       }
     }
@@ -173,7 +175,7 @@ export function runAttachments(context: ControlContext, signal: AbortSignal): Pr
   };
 
   /** The Multi-Attach error message. It names only pods in the claim's namespace. */
-  const multiAttachMessage = ({ volume, pods: own }: WantedVolume, by: readonly Attachment[]) => {
+  const multiAttachMessage = ({ volume, pods: own }: DesiredVolume, by: readonly Attachment[]) => {
     const claim = volume.spec.claimRef;
     const nodesOfOthers = new Set(by.map(({ spec }) => spec.nodeName));
     const others = pods

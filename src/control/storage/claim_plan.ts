@@ -3,7 +3,15 @@
 import type { Observed } from "../../kinds/kind.ts";
 import { isDefaultClass, type StorageClass } from "../../kinds/storage/storage_class.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
-import { bestVolume, type Claim, classOf, has, isFor, mismatch, type StoredVolume } from "./volume_match.ts";
+import {
+  bestVolume,
+  type Claim,
+  classOf,
+  hasAnnotation,
+  isReservedFor,
+  mismatch,
+  type StoredVolume,
+} from "./volume_match.ts";
 
 export interface ClaimEvent {
   readonly type: "Normal" | "Warning";
@@ -32,9 +40,9 @@ export interface ClaimContext {
 const normal = (reason: string, message: string): ClaimEvent => ({ type: "Normal", reason, message });
 const warning = (reason: string, message: string): ClaimEvent => ({ type: "Warning", reason, message });
 
-export function planClaim(claim: Claim, around: ClaimContext): ClaimPlan {
-  if (has(claim, volumeAnnotations.bindCompleted)) return planBound(claim, around.volumes);
-  return claim.spec.volumeName ? planNamed(claim, around.volumes) : planUnbound(claim, around);
+export function planClaim(claim: Claim, context: ClaimContext): ClaimPlan {
+  if (hasAnnotation(claim, volumeAnnotations.bindCompleted)) return planBound(claim, context.volumes);
+  return claim.spec.volumeName ? planNamed(claim, context.volumes) : planUnbound(claim, context);
 }
 
 function planBound(claim: Claim, volumes: readonly StoredVolume[]): ClaimPlan {
@@ -45,7 +53,7 @@ function planBound(claim: Claim, volumes: readonly StoredVolume[]): ClaimPlan {
   const volume = volumes.find(({ metadata }) => metadata.name === volumeName);
   if (volume === undefined)
     return lose("ClaimLost", "Bound claim has lost its PersistentVolume. Data on the volume is lost!");
-  if (volume.spec.claimRef !== undefined && !isFor(volume, claim))
+  if (volume.spec.claimRef !== undefined && !isReservedFor(volume, claim))
     return lose("ClaimMisbound", "Two claims are bound to the same volume, this one is bound incorrectly");
   return { action: "bind", volume };
 }
@@ -58,7 +66,7 @@ function planNamed(claim: Claim, volumes: readonly StoredVolume[]): ClaimPlan {
   if (deletionTimestamp !== undefined)
     return { action: "wait", notice: warning("FailedBinding", `volume "${name}" is being deleted.`) };
   if (volume.spec.claimRef !== undefined) {
-    if (isFor(volume, claim)) return { action: "bind", volume };
+    if (isReservedFor(volume, claim)) return { action: "bind", volume };
     return {
       action: "wait",
       notice: warning("FailedBinding", `volume "${name}" already bound to a different claim.`),
@@ -82,8 +90,8 @@ function planUnbound(claim: Claim, { volumes, classes, waitingPods }: ClaimConte
     const message = "no persistent volumes available for this claim and no storage class is set";
     return { action: "wait", notice: normal("FailedBinding", message) };
   }
-  if (isDelayed && !has(claim, volumeAnnotations.selectedNode))
-    return { action: "wait", notice: awaitedPod(waitingPods) };
+  if (isDelayed && !hasAnnotation(claim, volumeAnnotations.selectedNode))
+    return { action: "wait", notice: waitingForPodEvent(waitingPods) };
   const fail = (message: string): ClaimPlan => ({ action: "wait", notice: warning("ProvisioningFailed", message) });
   if (storageClass === undefined) return fail(`storageclass.storage.k8s.io "${className}" not found`);
   const { provisioner } = storageClass;
@@ -92,7 +100,7 @@ function planUnbound(claim: Claim, { volumes, classes, waitingPods }: ClaimConte
   return { action: "provision", provisioner, notice: normal("ExternalProvisioning", message) };
 }
 
-function awaitedPod(pods: readonly string[]): ClaimEvent {
+function waitingForPodEvent(pods: readonly string[]): ClaimEvent {
   if (pods.length === 0)
     return normal("WaitForFirstConsumer", "waiting for first consumer to be created before binding");
   return normal(

@@ -39,6 +39,6 @@ function needsExpansion(claim: Claim): boolean {
   const { metadata, status } = claim;
   const provisioner = metadata.annotations?.[volumeAnnotations.provisioner];
   const isLocal = provisioner === localPathProvisioner || provisioner === replicatedDriver;
-  const has = parseQuantity(status.capacity?.storage ?? "0");
-  return !isLocal && status.phase === "Bound" && compareQuantities(requestOf(claim), has) > 0;
+  const capacity = parseQuantity(status.capacity?.storage ?? "0");
+  return !isLocal && status.phase === "Bound" && compareQuantities(requestOf(claim), capacity) > 0;
 }

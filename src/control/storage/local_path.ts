@@ -24,7 +24,7 @@ import { type Claim, classOf, type StoredVolume } from "./volume_match.ts";
  * is not re-created if a user deletes it.
  */
 const classCreatedAnnotation = "wherry.io/local-path-class";
-const system = { name: "kube-system" };
+const kubeSystem = { name: "kube-system" };
 /** The queue key for creating the StorageClass. No claim or volume can have this name. */
 const classKey = "";
 
@@ -47,8 +47,8 @@ export function runLocalPathController(context: ControlContext, signal: AbortSig
 
   const enqueueClaim = (claim: Claim) => {
     const provisioner = claim.metadata.annotations?.[volumeAnnotations.provisioner];
-    const isOurs = provisioner === localPathProvisioner || provisioner === replicatedDriver;
-    if (isOurs && !claim.spec.volumeName) queue.add(keyOf(claim));
+    const isBuiltIn = provisioner === localPathProvisioner || provisioner === replicatedDriver;
+    if (isBuiltIn && !claim.spec.volumeName) queue.add(keyOf(claim));
   };
   const enqueueVolume = (volume: StoredVolume) => {
     if (locationOf(volume) !== undefined) queue.add(volume.metadata.name);
@@ -68,19 +68,20 @@ export function runLocalPathController(context: ControlContext, signal: AbortSig
   });
 
   const ensureClass = async () => {
-    const { metadata } = await client.get(namespaceKind, system);
+    const { metadata } = await client.get(namespaceKind, kubeSystem);
     if (metadata.annotations?.[classCreatedAnnotation] !== undefined) return;
     await client.create(storageClassKind, localPathClass).catch((error: unknown) => {
       if (!isAlreadyExists(error)) throw error;
     });
     const patch = { metadata: { annotations: { [classCreatedAnnotation]: "made" } } };
-    await client.patch(namespaceKind, system, "application/merge-patch+json", patch);
+    await client.patch(namespaceKind, kubeSystem, "application/merge-patch+json", patch);
   };
 
   const setNode = async (claim: Claim, nodeName: string | undefined) => {
     const copy = editable(claim);
-    const { [volumeAnnotations.selectedNode]: _before, ...rest } = copy.metadata.annotations ?? {};
-    copy.metadata.annotations = nodeName === undefined ? rest : { ...rest, [volumeAnnotations.selectedNode]: nodeName };
+    const { [volumeAnnotations.selectedNode]: _before, ...otherAnnotations } = copy.metadata.annotations ?? {};
+    copy.metadata.annotations =
+      nodeName === undefined ? otherAnnotations : { ...otherAnnotations, [volumeAnnotations.selectedNode]: nodeName };
     await client.update(persistentVolumeClaimKind, copy);
   };
 
@@ -102,10 +103,11 @@ export function runLocalPathController(context: ControlContext, signal: AbortSig
   const reconcileVolume = async (volume: StoredVolume) => {
     const volumeLocation = locationOf(volume);
     if (volumeLocation === undefined || nodes.get(undefined, volumeLocation.nodeName) !== undefined) return;
-    const isWanted = volume.status.phase === "Released" && volume.spec.persistentVolumeReclaimPolicy === "Delete";
+    const isDueForDeletion =
+      volume.status.phase === "Released" && volume.spec.persistentVolumeReclaimPolicy === "Delete";
     if (volume.metadata.deletionTimestamp === undefined) {
       const message = `node "${volumeLocation.nodeName}" is no longer in the cluster: ${volumeLocation.path} remains on that host; delete this PersistentVolume to stop tracking it`;
-      if (isWanted) events.report(volume, "Warning", "VolumeFailedDelete", message);
+      if (isDueForDeletion) events.report(volume, "Warning", "VolumeFailedDelete", message);
       return;
     }
     if (volume.status.phase === "Bound") return;

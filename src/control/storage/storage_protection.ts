@@ -29,13 +29,13 @@ export function runStorageProtectionController(context: ControlContext, signal: 
   };
   claims.on({ add: enqueue, update: enqueue });
   volumes.on({ add: enqueue, update: enqueue });
-  const released = (pod: ObservedPod) => {
+  const enqueueClaimsOf = (pod: ObservedPod) => {
     for (const name of claimsOf(pod)) {
       const claim = claims.get(pod.metadata.namespace, name);
       if (claim !== undefined) enqueue(claim);
     }
   };
-  pods.on({ update: (pod) => isPodTerminal(pod) && released(pod), delete: released });
+  pods.on({ update: (pod) => isPodTerminal(pod) && enqueueClaimsOf(pod), delete: enqueueClaimsOf });
 
   const reconcile: ControllerOptions["reconcile"] = async (key) => {
     const claim = key.includes("/") ? claims.byKey(key) : undefined;

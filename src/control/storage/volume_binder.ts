@@ -13,7 +13,7 @@ import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
 import { same } from "../same.ts";
 import { type ClaimEvent, planClaim } from "./claim_plan.ts";
 import { byClaim, claimKeysOf, claimsOf } from "./pod_claims.ts";
-import { type Claim, has, isFor, type StoredVolume } from "./volume_match.ts";
+import { type Claim, hasAnnotation, isReservedFor, type StoredVolume } from "./volume_match.ts";
 import { planVolume } from "./volume_plan.ts";
 
 /** A pending claim's event is repeated at this interval, because events expire after an hour. */
@@ -44,7 +44,8 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
   );
 
   const enqueuePending = () => {
-    for (const claim of claims.list()) if (!has(claim, volumeAnnotations.bindCompleted)) queue.add(keyOf(claim));
+    for (const claim of claims.list())
+      if (!hasAnnotation(claim, volumeAnnotations.bindCompleted)) queue.add(keyOf(claim));
   };
   const enqueueVolume = (volume: StoredVolume) => {
     queue.add(volume.metadata.name);
@@ -61,7 +62,7 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
     if (pod.spec.nodeName) return;
     for (const name of claimsOf(pod)) {
       const claim = claims.get(pod.metadata.namespace, name);
-      if (claim !== undefined && !has(claim, volumeAnnotations.bindCompleted)) queue.add(keyOf(claim));
+      if (claim !== undefined && !hasAnnotation(claim, volumeAnnotations.bindCompleted)) queue.add(keyOf(claim));
     }
   };
   volumes.on({ add: enqueueVolume, update: enqueueVolume, delete: enqueueVolume });
@@ -94,12 +95,12 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
   };
 
   const setClaimStatus = async (claim: Claim, phase: string, volume?: StoredVolume): Promise<void> => {
-    const { accessModes: _modes, capacity, ...rest } = claim.status;
+    const { accessModes: _modes, capacity, ...otherStatus } = claim.status;
     const status =
       volume === undefined
-        ? { ...rest, phase }
+        ? { ...otherStatus, phase }
         : {
-            ...rest,
+            ...otherStatus,
             phase,
             accessModes: volume.spec.accessModes,
             // Copy the volume's capacity only when binding. After that, the claim's capacity is the size of the file
@@ -125,10 +126,14 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
     }
     await setVolumePhase(bound, "Bound");
     let named = claim;
-    if (claim.spec.volumeName !== volume.metadata.name || !has(claim, volumeAnnotations.bindCompleted)) {
+    if (claim.spec.volumeName !== volume.metadata.name || !hasAnnotation(claim, volumeAnnotations.bindCompleted)) {
       const copy = editable(claim);
-      const chosen = claim.spec.volumeName ? {} : { [volumeAnnotations.boundByController]: "yes" };
-      copy.metadata.annotations = { ...copy.metadata.annotations, ...chosen, [volumeAnnotations.bindCompleted]: "yes" };
+      const controllerAnnotation = claim.spec.volumeName ? {} : { [volumeAnnotations.boundByController]: "yes" };
+      copy.metadata.annotations = {
+        ...copy.metadata.annotations,
+        ...controllerAnnotation,
+        [volumeAnnotations.bindCompleted]: "yes",
+      };
       copy.spec.volumeName = volume.metadata.name;
       named = await client.update(persistentVolumeClaimKind, copy);
     }
@@ -174,8 +179,10 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
       case "lose": {
         // The volume cache may lag behind the claim cache, so check with the API before reporting data loss.
         const { volumeName } = claim.spec;
-        const current = volumeName ? await find(client.get(persistentVolumeKind, { name: volumeName })) : undefined;
-        if (current !== undefined && (current.spec.claimRef === undefined || isFor(current, claim))) {
+        const current = volumeName
+          ? await undefinedIfNotFound(client.get(persistentVolumeKind, { name: volumeName }))
+          : undefined;
+        if (current !== undefined && (current.spec.claimRef === undefined || isReservedFor(current, claim))) {
           await bind(claim, current);
           return undefined;
         }
@@ -189,11 +196,12 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
   const reconcileVolume = async (volume: StoredVolume) => {
     const { claimRef } = volume.spec;
     const name = { namespace: claimRef?.namespace, name: claimRef?.name ?? "" };
-    const isNamed = (claim: Claim | undefined) =>
+    const ifUidMatches = (claim: Claim | undefined) =>
       claim !== undefined && (!claimRef?.uid || claim.metadata.uid === claimRef.uid) ? claim : undefined;
-    let claim = claimRef && isNamed(claims.get(name.namespace, name.name));
+    let claim = claimRef && ifUidMatches(claims.get(name.namespace, name.name));
     // Confirm with the API that the claim is gone, because releasing the volume may delete its data.
-    if (claimRef?.uid && claim === undefined) claim = isNamed(await find(client.get(persistentVolumeClaimKind, name)));
+    if (claimRef?.uid && claim === undefined)
+      claim = ifUidMatches(await undefinedIfNotFound(client.get(persistentVolumeClaimKind, name)));
     const plan = planVolume(volume, claim);
     switch (plan.action) {
       case "phase":
@@ -216,7 +224,7 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
       }
       case "unbind": {
         const copy = editable(volume);
-        if (has(volume, volumeAnnotations.boundByController)) {
+        if (hasAnnotation(volume, volumeAnnotations.boundByController)) {
           delete copy.metadata.annotations?.[volumeAnnotations.boundByController];
           delete copy.spec.claimRef;
         } else delete copy.spec.claimRef?.uid;
@@ -244,9 +252,9 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
   return runController({ ...context, name: "persistentvolume-binder", queue, synced, reconcile }, signal);
 }
 
-async function find<T>(getting: Promise<T>): Promise<T | undefined> {
+async function undefinedIfNotFound<T>(request: Promise<T>): Promise<T | undefined> {
   try {
-    return await getting;
+    return await request;
   } catch (error) {
     if (isNotFound(error)) return undefined;
     throw error;

@@ -10,7 +10,7 @@ import { matchesSelector } from "../../kinds/meta/label_selector.ts";
 export type Claim = Observed<PersistentVolumeClaim>;
 export type StoredVolume = Observed<PersistentVolume>;
 
-export function has({ metadata }: Pick<Claim, "metadata">, annotation: string): boolean {
+export function hasAnnotation({ metadata }: Pick<Claim, "metadata">, annotation: string): boolean {
   return metadata.annotations?.[annotation] !== undefined;
 }
 
@@ -23,7 +23,7 @@ export const requestOf = ({ spec }: Claim) => parseQuantity(spec.resources?.requ
 export const capacityOf = ({ spec }: StoredVolume) => parseQuantity(spec.capacity?.storage ?? "0");
 
 /** Whether the volume is bound or pre-bound to the claim. */
-export function isFor({ spec: { claimRef } }: StoredVolume, { metadata }: Claim): boolean {
+export function isReservedFor({ spec: { claimRef } }: StoredVolume, { metadata }: Claim): boolean {
   if (claimRef === undefined || claimRef.name !== metadata.name || claimRef.namespace !== metadata.namespace)
     return false;
   return !claimRef.uid || claimRef.uid === metadata.uid;
@@ -33,7 +33,7 @@ export function sameMode({ spec: claim }: Claim, { spec: volume }: StoredVolume)
   return (claim.volumeMode ?? "Filesystem") === (volume.volumeMode ?? "Filesystem");
 }
 
-const offers = ({ spec: volume }: StoredVolume, { spec: claim }: Claim) =>
+const supportsAccessModes = ({ spec: volume }: StoredVolume, { spec: claim }: Claim) =>
   (claim.accessModes ?? []).every((mode) => volume.accessModes?.includes(mode));
 
 /** Why the volume that a claim names cannot satisfy it, or undefined if it can. */
@@ -43,10 +43,10 @@ export function mismatch(volume: StoredVolume, claim: Claim): string | undefined
   if ((volume.spec.volumeAttributesClassName ?? "") !== (claim.spec.volumeAttributesClassName ?? ""))
     return "volumeAttributesClassName does not match";
   if (!sameMode(claim, volume)) return "incompatible volumeMode";
-  return offers(volume, claim) ? undefined : "incompatible accessMode";
+  return supportsAccessModes(volume, claim) ? undefined : "incompatible accessMode";
 }
 
-export interface Search {
+export interface VolumeSearch {
   /**
    * If true, only a volume that is pre-bound to the claim can match. Used with WaitForFirstConsumer, where the
    * scheduler chooses among the other volumes.
@@ -65,20 +65,20 @@ export interface Search {
 export function bestVolume(
   claim: Claim,
   volumes: readonly StoredVolume[],
-  search: Search = {},
+  search: VolumeSearch = {},
 ): StoredVolume | undefined {
   const { onlyPreBound = false, reaches = () => true, taken } = search;
-  const wanted = requestOf(claim);
+  const requested = requestOf(claim);
   const possible = volumes.filter(
     (volume) =>
       !taken?.has(volume.metadata.name) &&
       volume.metadata.deletionTimestamp === undefined &&
-      offers(volume, claim) &&
+      supportsAccessModes(volume, claim) &&
       sameMode(claim, volume) &&
       (volume.spec.volumeAttributesClassName ?? "") === (claim.spec.volumeAttributesClassName ?? "") &&
-      compareQuantities(capacityOf(volume), wanted) >= 0,
+      compareQuantities(capacityOf(volume), requested) >= 0,
   );
-  const preBound = possible.find((volume) => isFor(volume, claim));
+  const preBound = possible.find((volume) => isReservedFor(volume, claim));
   if (preBound !== undefined) return reaches(preBound) ? preBound : undefined;
   if (onlyPreBound) return undefined;
   const free = possible.filter(

@@ -5,7 +5,7 @@
 
 import { deletableHostPath } from "../../additions/wherry_api/storage/local_path.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
-import { type Claim, has, type StoredVolume, sameMode } from "./volume_match.ts";
+import { type Claim, hasAnnotation, type StoredVolume, sameMode } from "./volume_match.ts";
 
 export type VolumePlan =
   | { readonly action: "phase"; readonly phase: "Available" | "Bound" | "Released" }
@@ -34,7 +34,7 @@ export function planVolume(volume: StoredVolume, claim: Claim | undefined): Volu
   if (!claim.spec.volumeName) return { action: sameMode(claim, volume) ? "lookAtClaim" : "mismatch" };
   if (claim.spec.volumeName === volume.metadata.name) return { action: "phase", phase: "Bound" };
   // The volume was provisioned for a claim that has since been bound to another volume.
-  if (has(volume, volumeAnnotations.provisionedBy) && persistentVolumeReclaimPolicy === "Delete")
+  if (hasAnnotation(volume, volumeAnnotations.provisionedBy) && persistentVolumeReclaimPolicy === "Delete")
     return planReleased(volume);
   return { action: "unbind" };
 }
@@ -52,8 +52,8 @@ function planReleased(volume: StoredVolume): VolumePlan {
       reason: "VolumeFailedRecycle",
       message: "the reclaim policy Recycle is not supported: the volume's data is retained",
     };
-  const isOthers = !provisioner.startsWith("kubernetes.io/") || deletableHostPath(volume) !== undefined;
-  if (policy !== "Delete" || isOthers) return { action: "phase", phase: "Released" };
+  const hasDeleter = !provisioner.startsWith("kubernetes.io/") || deletableHostPath(volume) !== undefined;
+  if (policy !== "Delete" || hasDeleter) return { action: "phase", phase: "Released" };
   const message =
     hostPath !== undefined
       ? `host_path deleter only supports /tmp/.+ but received provided ${hostPath.path}`

@@ -37,10 +37,12 @@ export const byNumber = (a: Revision, b: Revision): number =>
 export function planRevision(template: DeepReadonly<PodTemplateSpec>, revisions: readonly Revision[]): RevisionStep {
   const ordered = [...revisions].sort(byNumber);
   const newest = ordered.at(-1);
-  const present = ordered.findLast((revision) => sameTemplate(templateOf(revision), template));
+  const matchingRevision = ordered.findLast((revision) => sameTemplate(templateOf(revision), template));
   const number = BigInt(newest?.revision ?? 0) + 1n;
-  if (present === undefined) return { action: "create", number };
-  return present === newest ? { action: "keep", revision: present } : { action: "renumber", revision: present, number };
+  if (matchingRevision === undefined) return { action: "create", number };
+  return matchingRevision === newest
+    ? { action: "keep", revision: matchingRevision }
+    : { action: "renumber", revision: matchingRevision, number };
 }
 
 /** The oldest revisions that exceed the limit. A revision for which `live` is true is never returned. */

@@ -25,13 +25,17 @@ function mismatches(architecture: Architecture, expected: Readonly<Record<string
     ...headers.map((header) => `#include <${header}>`),
     ...Object.entries(expected).map(([name, value]) => `_Static_assert((${name}) == ${value}, "${name}");`),
   ];
-  const macro = (of: Architecture) => `__${architectureNames[of].machine}__`;
+  const macro = (target: Architecture) => `__${architectureNames[target].machine}__`;
   const builtIn = spawnSync("gcc", ["-print-file-name=include"], { encoding: "utf8" }).stdout.trim();
-  const foreign = [
+  const crossCompileFlags = [
     ...["-nostdinc", "-isystem", includeDirectory(architecture), "-isystem", builtIn],
     ...[`-U${macro(processArchitecture())}`, `-D${macro(architecture)}`],
   ];
-  const flags = ["-fsyntax-only", "-D_GNU_SOURCE", ...(architecture === processArchitecture() ? [] : foreign)];
+  const flags = [
+    "-fsyntax-only",
+    "-D_GNU_SOURCE",
+    ...(architecture === processArchitecture() ? [] : crossCompileFlags),
+  ];
   const { stderr } = spawnSync("gcc", [...flags, "-xc", "-"], {
     input: source.join("\n"),
     encoding: "utf8",

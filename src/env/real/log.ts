@@ -1,7 +1,7 @@
 import type { Clock } from "../clock.ts";
 import { describeError, type Log, type LogFields, type LogLevel } from "../log.ts";
 
-const order: Readonly<Record<LogLevel, number>> = { debug: 0, info: 1, warn: 2, error: 3 };
+const levelRank: Readonly<Record<LogLevel, number>> = { debug: 0, info: 1, warn: 2, error: 3 };
 
 export interface LogOptions {
   readonly level: LogLevel;
@@ -14,12 +14,12 @@ export interface LogOptions {
 /** Writes one line of text or JSON for each record of at least `level`. */
 export function createLog(options: LogOptions, context: LogFields = {}): Log {
   const record = (level: LogLevel, message: string, fields: LogFields = {}): void => {
-    if (order[level] < order[options.level]) return;
+    if (levelRank[level] < levelRank[options.level]) return;
     const time = new Date(options.clock.now()).toISOString();
     const all = { ...context, ...fields };
     options.write(
       options.format === "json"
-        ? JSON.stringify({ time, level, message, ...all }, (_, value) => plain(value))
+        ? JSON.stringify({ time, level, message, ...all }, (_, value) => toSerializable(value))
         : `${time} ${level.toUpperCase().padEnd(5)} ${message}${asText(all)}`,
     );
   };
@@ -32,7 +32,7 @@ export function createLog(options: LogOptions, context: LogFields = {}): Log {
   };
 }
 
-function plain(value: unknown): unknown {
+function toSerializable(value: unknown): unknown {
   if (value instanceof Error) return describeError(value);
   return typeof value === "bigint" ? value.toString() : value;
 }
@@ -41,8 +41,8 @@ function asText(fields: LogFields): string {
   let text = "";
   for (const [key, value] of Object.entries(fields)) {
     if (value === undefined) continue;
-    const shown = plain(value);
-    const formatted = typeof shown === "string" ? shown : (JSON.stringify(shown) ?? "null");
+    const serializable = toSerializable(value);
+    const formatted = typeof serializable === "string" ? serializable : (JSON.stringify(serializable) ?? "null");
     text += ` ${key}=${/^[^\s"=]+$/.test(formatted) ? formatted : JSON.stringify(formatted)}`;
   }
   return text;

@@ -31,7 +31,7 @@ export async function startMailServer(identity: Identity, startsEncrypted: boole
     serve(startsEncrypted ? secure(socket) : socket, startsEncrypted, true);
   });
 
-  const serve = (socket: Socket, isEncrypted: boolean, greets: boolean) => {
+  const serve = (socket: Socket, isEncrypted: boolean, sendGreeting: boolean) => {
     let [from, signedInAs, text, pending] = ["", "", "", ""];
     let to: string[] = [];
     let isData = false;
@@ -79,7 +79,7 @@ export async function startMailServer(identity: Identity, startsEncrypted: boole
       pending = lines.pop() ?? "";
       for (const line of lines) handleLine(line);
     });
-    if (greets) reply("220 mail.example");
+    if (sendGreeting) reply("220 mail.example");
   };
 
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));

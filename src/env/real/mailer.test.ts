@@ -34,8 +34,8 @@ for (const [scheme, startsEncrypted] of [
   ["smtps", true],
 ] as const)
   test(`mail is sent over ${scheme} with TLS and authentication, but not to an untrusted server`, async () => {
-    const { caPem, ...own } = await identity();
-    const server = await startMailServer(own, startsEncrypted);
+    const { caPem, ...serverIdentity } = await identity();
+    const server = await startMailServer(serverIdentity, startsEncrypted);
     try {
       const url = `${scheme}://127.0.0.1:${server.port}`;
       await expect(realMailer.send({ ...mail, server: url })).rejects.toThrow("127.0.0.1");

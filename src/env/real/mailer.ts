@@ -30,8 +30,8 @@ export const realMailer: Mailer = {
       const { rejected } = await Promise.race([sent, failed.promise]);
       if (rejected.length > 0) throw new Error(`${host} rejected mail for ${rejected.join(", ")}`);
     } catch (cause) {
-      const why = cause instanceof Error ? cause.message : String(cause);
-      throw new Error(why.includes(host) ? why : `${host}: ${why}`, { cause });
+      const reason = cause instanceof Error ? cause.message : String(cause);
+      throw new Error(reason.includes(host) ? reason : `${host}: ${reason}`, { cause });
     } finally {
       clearTimeout(deadline);
       transport.close();

@@ -8,10 +8,10 @@ import { realRandom } from "./random.ts";
 export const pki = realPki(realClock, realRandom);
 
 /** Polls in real time until `condition` holds. Throws after `timeoutMs`. */
-export async function until(condition: () => boolean, what: string, timeoutMs = 15_000): Promise<void> {
+export async function until(condition: () => boolean, description: string, timeoutMs = 15_000): Promise<void> {
   const endMs = realClock.monotonicMs() + timeoutMs;
   while (!condition()) {
-    if (realClock.monotonicMs() > endMs) throw new Error(`Waited in vain for ${what}`);
+    if (realClock.monotonicMs() > endMs) throw new Error(`Waited in vain for ${description}`);
     await new Promise<void>((resolve) => realClock.schedule(1, resolve));
   }
 }

@@ -3,7 +3,7 @@ import type { Secret } from "../../kinds/core/secret.ts";
 import { ingressRoutes } from "../ingress_routes.ts";
 import { clusterOf, ingressOf, nginxAnnotations, responseFor, routeFor, stored } from "../objects.test_support.ts";
 
-type Texts = Readonly<Record<string, string>>;
+type AnnotationValues = Readonly<Record<string, string>>;
 
 const secret = (name: string, auth: string, namespace = "shop") =>
   stored<Secret>({ metadata: { namespace, name }, data: { auth: btoa(auth) } });
@@ -15,7 +15,7 @@ const secrets = [
   stored<Secret>({ metadata: { name: "keyless" } }),
 ];
 
-function served(annotations: Texts) {
+function translate(annotations: AnnotationValues) {
   const ingress = ingressOf("web", { annotations: nginxAnnotations(annotations), paths: [{ to: "web" }] });
   const { secure, findings } = ingressRoutes(clusterOf([ingress], { secrets }), 0);
   return {
@@ -30,7 +30,7 @@ const url = { "auth-url": "https://sso.example.com/check" };
 
 test("filters run in nginx's order", () => {
   const ranges = { "whitelist-source-range": "10.0.0.0/8, 2001:db8::/32", "denylist-source-range": "10.0.0.1" };
-  const { filters, events } = served({ ...basic, "auth-realm": "Staff", ...url, ...ranges, "limit-rps": "2" });
+  const { filters, events } = translate({ ...basic, "auth-realm": "Staff", ...url, ...ranges, "limit-rps": "2" });
   expect(events).toEqual([]);
   expect(filters).toMatchObject([
     { type: "rateLimit", rates: [{ requests: 2, perMs: 1000, burst: 10 }] },
@@ -48,7 +48,7 @@ test("filters run in nginx's order", () => {
   ]);
 });
 
-test.each<[Texts, string]>([
+test.each<[AnnotationValues, string]>([
   [{ "allowlist-source-range": "" }, "allowlist-source-range (it is empty"],
   [{ "whitelist-source-range": " , " }, "whitelist-source-range (it is empty"],
   [{ "allowlist-source-range": "10.0.0.0/8 10.1.0.0/16" }, '"10.0.0.0/8 10.1.0.0/16"'],
@@ -89,12 +89,12 @@ test.each<[Texts, string]>([
   [{ "auth-tls-verify-client": "on" }, "auth-tls-secret is missing"],
   [{ "auth-tls-secret": "shop/none", "auth-tls-match-cn": "CN=(" }, '"CN=("'],
 ])("returns 503 for the annotations %j", (annotations, reason) => {
-  const { response, events } = served(annotations);
+  const { response, events } = translate(annotations);
   expect(response).toBe("503");
   expect(events.filter((event) => event.startsWith("NotServed"))).toEqual([expect.stringContaining(reason)]);
 });
 
-test.each<[Texts, string]>([
+test.each<[AnnotationValues, string]>([
   [{ "allowlist-source-range": "10.0.0.0/8,office" }, '"office"'],
   [{ "allowlist-source-range": "10.0.0.1", "whitelist-source-range": "10.0.0.2" }, "applies instead"],
   [{ "limit-rps": "1", "limit-whitelist": "office" }, '"office"'],
@@ -108,35 +108,35 @@ test.each<[Texts, string]>([
   [{ ...url, "auth-cache-key": "$nothing" }, "$nothing"],
   [{ ...url, "auth-cache-key": "$remote_user", "auth-cache-duration": "200" }, '"200"'],
 ])("serves the annotations %j and reports an event", (annotations, reason) => {
-  const { response, events } = served(annotations);
+  const { response, events } = translate(annotations);
   expect([response, events]).toEqual(["web", [expect.stringContaining(reason)]]);
 });
 
-test.each<Texts>([
+test.each<AnnotationValues>([
   { "enable-global-auth": "false" },
   { "limit-rps": "0" },
   { "auth-tls-verify-client": "off" },
   { satisfy: "any" },
 ])("%j needs neither a filter nor an event", (annotations) => {
-  expect(served(annotations)).toEqual({ response: "web", filters: [], events: [] });
+  expect(translate(annotations)).toEqual({ response: "web", filters: [], events: [] });
 });
 
 test("an event names the users with unusable password hashes without revealing the hashes", () => {
-  const { response, events } = served({ ...basic, "auth-secret": "mixed" });
+  const { response, events } = translate({ ...basic, "auth-secret": "mixed" });
   expect(response).toBe("web");
   expect(events).toEqual([expect.stringMatching(/"bob" has plain text.*"cy" has .* \$y\$ hash.*"di" has .* cost/)]);
   expect(events.join()).not.toMatch(/hunter2|salt|"ann"/);
 });
 
 test("an htpasswd file in another namespace is used without naming its users in events", () => {
-  const { filters, events } = served({ ...basic, "auth-secret": "other/staff" });
+  const { filters, events } = translate({ ...basic, "auth-secret": "other/staff" });
   expect(filters).toMatchObject([{ type: "basicAuth", users: ["eve:hunter2"] }]);
   expect(events[0]).toStartWith("SecretInOtherNamespace");
   expect(events.join()).not.toContain('"eve"');
 });
 
 test("cache durations are read like nginx's proxy_cache_valid", () => {
-  const { filters } = served({ ...url, "auth-cache-key": "k", "auth-cache-duration": "200 202 10m, 30s,any 1h" });
+  const { filters } = translate({ ...url, "auth-cache-key": "k", "auth-cache-duration": "200 202 10m, 30s,any 1h" });
   const durations = [
     { statuses: [200, 202], ms: 600_000 },
     { statuses: [200, 301, 302], ms: 30_000 },

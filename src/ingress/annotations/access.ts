@@ -12,14 +12,14 @@ const defaultBurstMultiplier = 5;
 
 /** Returns an Ingress's access-control filters, in the order in which nginx runs them. */
 export function accessFilters(annotations: Annotations, context: AnnotationContext): HttpFilter[] {
-  const before = [clientCertificateFilter(annotations, context), rateLimitOf(annotations, context)];
-  const checks = combined(annotations, {
+  const earlyFilters = [clientCertificateFilter(annotations, context), rateLimitOf(annotations, context)];
+  const checks = combineChecks(annotations, {
     denied: deniedRanges(annotations),
     allowed: allowedRanges(annotations),
     basicAuth: basicAuthOf(annotations, context),
     service: authServiceOf(annotations, context),
   });
-  return [...before, ...checks].filter((filter) => filter !== undefined);
+  return [...earlyFilters, ...checks].filter((filter) => filter !== undefined);
 }
 
 interface Checks {
@@ -29,7 +29,7 @@ interface Checks {
   readonly service: AuthService | undefined;
 }
 
-function combined(annotations: Annotations, checks: Checks): (HttpAccessFilter | undefined)[] {
+function combineChecks(annotations: Annotations, checks: Checks): (HttpAccessFilter | undefined)[] {
   const { denied, allowed, basicAuth, service } = checks;
   const satisfy = annotations.read("satisfy", (text) => (text === "any" || text === "all" ? text : undefined));
   if (satisfy === "any" && (basicAuth !== undefined || service !== undefined))
@@ -95,7 +95,7 @@ function deniedRanges(annotations: Annotations): string[] | undefined {
 }
 
 function rateLimitOf(annotations: Annotations, { ingress }: AnnotationContext): HttpAccessFilter | undefined {
-  const multiplier = annotations.read("limit-burst-multiplier", count) ?? defaultBurstMultiplier;
+  const multiplier = annotations.read("limit-burst-multiplier", parseCount) ?? defaultBurstMultiplier;
   const rate = (name: string, perMs: number) => {
     const requests = limitOf(annotations, name);
     return requests === undefined ? [] : [{ requests, perMs, burst: requests * multiplier }];
@@ -108,13 +108,13 @@ function rateLimitOf(annotations: Annotations, { ingress }: AnnotationContext): 
   return { type: "rateLimit", zone, rates, ...defined("connections", connections), exempt };
 }
 
-const count = (text: string): number | undefined => (text.length <= 9 ? wholeNumber(text) : undefined);
+const parseCount = (text: string): number | undefined => (text.length <= 9 ? wholeNumber(text) : undefined);
 
 /** Reads a limit annotation. Returns undefined if it is absent or 0, which both mean no limit. */
 function limitOf(annotations: Annotations, name: string): number | undefined {
   const text = annotations.take(name);
   if (text === undefined) return undefined;
-  const limit = count(text);
+  const limit = parseCount(text);
   if (limit === undefined) annotations.guard(name, `${JSON.stringify(text)} is not a whole number from 0 to 999999999`);
   return limit || undefined;
 }

@@ -2,7 +2,7 @@ import { hashesByUser, hashScheme, htpasswdLines } from "../htpasswd_file.ts";
 import type { BasicAuth } from "../http_access.ts";
 import type { AnnotationContext } from "./context.ts";
 import type { Annotations } from "./reader.ts";
-import { decoded, foreignProblem, parseReference, type Reference } from "./references.ts";
+import { decodeBase64Text, foreignProblem, parseReference, type Reference } from "./references.ts";
 
 const maxReportedUsers = 10;
 
@@ -15,27 +15,29 @@ export function basicAuthOf(annotations: Annotations, context: AnnotationContext
   const secret = annotations.take("auth-secret");
   const secretType = annotations.take("auth-secret-type") ?? "auth-file";
   const realm = annotations.take("auth-realm") ?? "";
-  const close = (name: string, reason: string) => void annotations.guard(name, reason);
+  const blockIngress = (name: string, reason: string) => void annotations.guard(name, reason);
   if (type === undefined) {
     if (secret !== undefined) annotations.ignore("auth-secret", 'no password is required unless auth-type is "basic"');
     return undefined;
   }
-  if (type !== "basic") return close("auth-type", `${JSON.stringify(type)} is not supported; use "basic"`);
+  if (type !== "basic") return blockIngress("auth-type", `${JSON.stringify(type)} is not supported; use "basic"`);
   if (secretType !== "auth-file" && secretType !== "auth-map")
-    return close("auth-secret-type", `${JSON.stringify(secretType)} is neither "auth-file" nor "auth-map"`);
-  if (secret === undefined) return close("auth-type", "auth-secret is missing");
+    return blockIngress("auth-secret-type", `${JSON.stringify(secretType)} is neither "auth-file" nor "auth-map"`);
+  if (secret === undefined) return blockIngress("auth-type", "auth-secret is missing");
   const reference = parseReference(secret, context);
-  if ("problem" in reference) return close("auth-secret", reference.problem);
+  if ("problem" in reference) return blockIngress("auth-secret", reference.problem);
   // Reject an auth-map in another namespace, because it would turn every key of an arbitrary Secret into a password. An
   // auth-file in another namespace is still accepted for compatibility.
   if (reference.isForeign && secretType === "auth-map")
-    return close("auth-secret", foreignProblem("Secret", reference));
+    return blockIngress("auth-secret", foreignProblem("Secret", reference));
   const use = secretType === "auth-map" ? "auth-map" : "auth-file";
   const found = context.objects.secret(reference.namespace, reference.name, use);
-  if (found === undefined) return close("auth-secret", `Secret "${secret}" does not exist`);
+  if (found === undefined) return blockIngress("auth-secret", `Secret "${secret}" does not exist`);
   const { data = {} } = found;
-  const file = secretType === "auth-map" ? mapAsFile(data) : data.auth === undefined ? undefined : decoded(data.auth);
-  if (file === undefined) return close("auth-secret", `Secret "${secret}" has no key "auth" with an htpasswd file`);
+  const file =
+    secretType === "auth-map" ? mapAsFile(data) : data.auth === undefined ? undefined : decodeBase64Text(data.auth);
+  if (file === undefined)
+    return blockIngress("auth-secret", `Secret "${secret}" has no key "auth" with an htpasswd file`);
   const users = htpasswdLines(file);
   reportUsers(users, reference, context);
   return { type: "basicAuth", realm, users };
@@ -45,7 +47,7 @@ export function basicAuthOf(annotations: Annotations, context: AnnotationContext
  * Converts an auth-map Secret, in which each key is a user name and each value is a password hash, to an htpasswd file.
  */
 function mapAsFile(data: Readonly<Record<string, string>>): string {
-  const hashOf = (value: string) => /^\uFEFF?([^\r\n]*)/.exec(decoded(value))?.[1];
+  const hashOf = (value: string) => /^\uFEFF?([^\r\n]*)/.exec(decodeBase64Text(value))?.[1];
   return Object.entries(data)
     .map(([user, value]) => `${user}:${hashOf(value)}`)
     .sort()

@@ -11,7 +11,7 @@ const entries = catalog.flatMap(({ prefixes, rows }) =>
 );
 
 /** Values that enable features, because parsers read a feature's options only if it is enabled. */
-const enabling = {
+const featureSwitches = {
   "auth-type": "basic",
   "auth-url": "http://sso.example/check",
   "auth-tls-secret": "shop/ca",
@@ -27,14 +27,17 @@ const enabling = {
  * read with `take`.
  */
 function takenKeys(): Set<string> {
-  const every = Object.fromEntries(entries.map(({ key }) => [key, "true"]));
+  const allAnnotations = Object.fromEntries(entries.map(({ key }) => [key, "true"]));
   const ingresses = [{}, { canary: "true" }, { "auth-url": "" }].map((variant, index) => {
-    const values = Object.entries({ ...enabling, ...variant }).map(([name, value]) => [nginxPrefix + name, value]);
+    const values = Object.entries({ ...featureSwitches, ...variant }).map(([name, value]) => [
+      nginxPrefix + name,
+      value,
+    ]);
     // Without wherry.io/serve-without, the Ingress would return 503 and its Service would not be read.
     const annotations = {
-      ...every,
+      ...allAnnotations,
       ...Object.fromEntries(values),
-      "wherry.io/serve-without": Object.keys(every).join(),
+      "wherry.io/serve-without": Object.keys(allAnnotations).join(),
     };
     return ingressOf(`web-${index}`, {
       className: "traefik",
@@ -44,7 +47,10 @@ function takenKeys(): Set<string> {
   });
   const certificate = certificateSecret("ca", "ca.test").data?.["tls.crt"] ?? "";
   const secrets = [stored({ metadata: { name: "ca" }, data: { "ca.crt": certificate } })];
-  const service = stored<Service>({ metadata: { name: "web", annotations: every }, spec: { ports: [{ port: 80 }] } });
+  const service = stored<Service>({
+    metadata: { name: "web", annotations: allAnnotations },
+    spec: { ports: [{ port: 80 }] },
+  });
   const take = spyOn(Annotations.prototype, "take");
   try {
     ingressRoutes({ ...clusterOf(ingresses, { secrets }), service: () => service }, 0);

@@ -57,10 +57,10 @@ const restricts = (names: string, details: Details = {}) => row(true, names, det
 const implemented = (entry: CatalogRow): CatalogRow => ({ ...entry, implemented: true });
 const alias = (entry: CatalogRow, sameAs: string): CatalogRow => ({ ...entry, implemented: true, sameAs });
 
-const always = /^/;
+const anyValue = /^/;
 const off = /^(false|off)$/i;
 const on = /^(true|on)$/i;
-const unless = (pattern: RegExp, reason: string) => (value: string) => (pattern.test(value) ? undefined : reason);
+const riskUnless = (pattern: RegExp, reason: string) => (value: string) => (pattern.test(value) ? undefined : reason);
 const rewriteRisk = "without the rewrite, other paths of the backend would be exposed";
 
 function requestHeaderRisk(separator: string) {
@@ -105,7 +105,7 @@ const ingressNginx: readonly CatalogRow[] = [
   implemented(harmless("auth-signin auth-signin-redirect-param auth-request-redirect auth-always-set-cookie")),
   implemented(harmless("auth-cache-key auth-cache-duration")),
   harmless("auth-keepalive auth-keepalive-requests auth-keepalive-share-vars auth-keepalive-timeout", {
-    noop: always,
+    noop: anyValue,
     note: "Wherry reuses its connections anyway",
   }),
   restricts("enable-global-auth", { noop: off, note: "there is no global authentication; set auth-url" }),
@@ -142,7 +142,7 @@ const ingressNginx: readonly CatalogRow[] = [
   implemented(harmless("cors-expose-headers cors-max-age")),
   harmless("custom-headers", { note: notes.headers }),
   harmless("custom-http-errors", { note: notes.errors }),
-  harmless("disable-proxy-intercept-errors", { noop: always, note: notes.errors }),
+  harmless("disable-proxy-intercept-errors", { noop: anyValue, note: notes.errors }),
   harmless("mirror-target mirror-host mirror-request-body mirror-uri", { note: "use an HTTPRoute to mirror requests" }),
   harmless("add-base-url base-url-scheme", { note: "response bodies are not changed" }),
   harmless("ssl-passthrough", {
@@ -172,7 +172,7 @@ const ingressNginx: readonly CatalogRow[] = [
   ),
   implemented(harmless("session-cookie-expires session-cookie-samesite session-cookie-secure")),
   implemented(harmless("session-cookie-conditional-samesite-none")),
-  harmless("session-cookie-hash", { noop: always, note: "the cookie's value is opaque" }),
+  harmless("session-cookie-hash", { noop: anyValue, note: "the cookie's value is opaque" }),
   implemented(harmless("load-balance upstream-hash-by")),
   harmless("upstream-hash-by-subset upstream-hash-by-subset-size", {
     note: notes.balancing,
@@ -182,14 +182,14 @@ const ingressNginx: readonly CatalogRow[] = [
 
   // Tuning and observability
   harmless("client-body-buffer-size proxy-buffers-number proxy-busy-buffers-size proxy-max-temp-file-size", {
-    noop: always,
+    noop: anyValue,
     note: notes.buffers,
   }),
   headerBufferSize,
   harmless("proxy-buffering proxy-request-buffering", { noop: off, note: notes.buffers }),
   harmless("proxy-http-version", { noop: /^1\.1$/, note: "backends get HTTP/1.1" }),
   harmless("connection-proxy-header", { noop: /^(keep-alive|upgrade)$/i, note: "Wherry manages its own connections" }),
-  harmless("websocket-services", { noop: always, note: "WebSockets need no annotation" }),
+  harmless("websocket-services", { noop: anyValue, note: "WebSockets need no annotation" }),
   harmless("http2-push-preload", { noop: off, note: "HTTP/2 server push is not used" }),
   harmless("enable-access-log", { note: notes.logs }),
   harmless("enable-rewrite-log", { noop: off, note: "rewrites are not logged" }),
@@ -262,10 +262,10 @@ const traefikV1: readonly CatalogRow[] = [
   restricts("rate-limit", { note: "use nginx.ingress.kubernetes.io/limit-rps" }),
   restricts("redirect-regex", { note: "the redirect may hide paths of the backend" }),
   restricts("request-modifier", { note: rewriteRisk }),
-  restricts("rewrite-target", { risk: unless(/^\/$/, rewriteRisk), note: "use the annotation of ingress-nginx" }),
+  restricts("rewrite-target", { risk: riskUnless(/^\/$/, rewriteRisk), note: "use the annotation of ingress-nginx" }),
   restricts("rule-type", {
     noop: /^PathPrefix$/,
-    risk: unless(/^PathPrefixStrip$/, "it changes which paths match"),
+    risk: riskUnless(/^PathPrefixStrip$/, "it changes which paths match"),
     note: "use pathType and nginx.ingress.kubernetes.io/rewrite-target",
   }),
   restricts("custom-request-headers", { risk: requestHeaderRisk("||"), note: "request headers are not changed" }),
@@ -294,7 +294,7 @@ const traefikLabels: readonly CatalogRow[] = [
   restricts("frontend.redirect.regex", { note: "the redirect may hide paths of the backend" }),
   restricts("frontend.rule.type", {
     noop: /^PathPrefix$/,
-    risk: unless(/^PathPrefixStrip$/, "it changes which paths match"),
+    risk: riskUnless(/^PathPrefixStrip$/, "it changes which paths match"),
   }),
   harmless(
     `frontend.passhostheader frontend.passtlscert frontend.priority frontend.redirect.replacement backend.circuitbreaker
@@ -319,9 +319,9 @@ const f5: readonly CatalogRow[] = [
   restricts("location-snippets", { risk: snippetRisk }),
   restricts("server-snippets", { risk: snippetRisk, scope: "host" }),
   restricts("path-regex", { scope: "paths", note: "use pathType or nginx.ingress.kubernetes.io/use-regex" }),
-  restricts("rewrite-target", { risk: unless(/^\/$/, rewriteRisk), note: "use the annotation of ingress-nginx" }),
+  restricts("rewrite-target", { risk: riskUnless(/^\/$/, rewriteRisk), note: "use the annotation of ingress-nginx" }),
   restricts("rewrites", {
-    risk: unless(/^(\s*serviceName=\S+ rewrite=\/\s*(;|$))+$/, rewriteRisk),
+    risk: riskUnless(/^(\s*serviceName=\S+ rewrite=\/\s*(;|$))+$/, rewriteRisk),
     note: "use nginx.ingress.kubernetes.io/rewrite-target",
   }),
   restricts("proxy-set-headers", { risk: requestHeaderRisk(","), note: "request headers are not changed" }),
@@ -354,9 +354,9 @@ const f5: readonly CatalogRow[] = [
   harmless(
     `client-body-buffer-size proxy-buffers proxy-busy-buffers-size proxy-max-temp-file-size
     upstream-zone-size`,
-    { noop: always, note: notes.buffers },
+    { noop: anyValue, note: notes.buffers },
   ),
-  harmless("websocket-services", { noop: always, note: "WebSockets need no annotation" }),
+  harmless("websocket-services", { noop: anyValue, note: "WebSockets need no annotation" }),
 ];
 
 const appProtect: readonly CatalogRow[] = [

@@ -42,14 +42,14 @@ export function certificateHosts(
     [...new Set([namespace, owners.ownerOf(host)])].flatMap(
       (candidate) => requirements.get(`${candidate} ${host}`) ?? [],
     );
-  for (const [ingress, own] of filters)
-    if (own !== closed)
+  for (const [ingress, routeFilter] of filters)
+    if (routeFilter !== closed)
       for (const host of hostsOf(ingress))
         for (const requirement of requirementsOf(ingress.metadata.namespace, host)) {
           const other = describeIngress(requirement.cause, ingress.metadata.namespace);
-          reportRequirement(host, other, requirement.filter, own, reporter(ingress));
+          reportRequirement(host, other, requirement.filter, routeFilter, reporter(ingress));
         }
-  return (hosts, isSecure) => protect(hosts, requirementsOf, isSecure);
+  return (hosts, isSecure) => applyRequirements(hosts, requirementsOf, isSecure);
 }
 
 /**
@@ -70,7 +70,7 @@ function reportRequirement(
   host: string,
   other: string,
   filter: HttpFilter,
-  own: HttpFilter | undefined,
+  routeFilter: HttpFilter | undefined,
   report: Report,
 ) {
   const name = host || "the default host";
@@ -79,14 +79,14 @@ function reportRequirement(
       closedReason,
       `${name} returns 503 because ${other} requires client certificates for the whole host, which cannot be enforced. Fix that Ingress`,
     );
-  else if (own !== undefined && !isSame(own, filter))
+  else if (routeFilter !== undefined && !isSame(routeFilter, filter))
     report(
       "ClientCertificateConflict",
       `the older ${other} has other auth-tls-* settings for ${name}. Both apply, so a client must satisfy both. Use the same settings`,
     );
 }
 
-function protect(hosts: readonly HttpHost[], requirementsOf: RequirementsOf, isSecure: boolean): HttpHost[] {
+function applyRequirements(hosts: readonly HttpHost[], requirementsOf: RequirementsOf, isSecure: boolean): HttpHost[] {
   // The routes of a wildcard and of the default host are also copied into the tables of more specific hosts.
   const hostless = new Set(hosts.find(({ name }) => name === "")?.routes.map(({ key }) => key));
   const inherited = new Map<string, Requirement[]>();
@@ -102,11 +102,11 @@ function protect(hosts: readonly HttpHost[], requirementsOf: RequirementsOf, isS
     routes: host.routes.map((route) => {
       if (!isSecure && isOpenOverHttp(route)) return route;
       const namespace = namespaceOfRoute(route);
-      const ofHost = requirementsOf(namespace, host.name);
+      const hostRequirements = requirementsOf(namespace, host.name);
       // An inherited requirement is replaced only by a requirement from the route's own namespace. Otherwise any
       // namespace that shares the host could remove it.
-      const isReplaced = ofHost.some(({ cause }) => cause.metadata.namespace === namespace);
-      const all = isReplaced ? ofHost : [...(inherited.get(route.key) ?? []), ...ofHost];
+      const isReplaced = hostRequirements.some(({ cause }) => cause.metadata.namespace === namespace);
+      const all = isReplaced ? hostRequirements : [...(inherited.get(route.key) ?? []), ...hostRequirements];
       return all.reduce((guarded, { filter }) => withFilter(guarded, filter), route);
     }),
   }));
@@ -126,7 +126,10 @@ function isOpenOverHttp({ key, path, backends }: HttpRoute): boolean {
  */
 function withFilter(route: HttpRoute, filter: HttpFilter): HttpRoute {
   if (filter === closed) return { key: route.key, path: route.path, filters: [closed], backends: [] };
-  return { ...route, filters: [filter, ...(route.filters ?? []).filter((own) => !isSame(own, filter))] };
+  return {
+    ...route,
+    filters: [filter, ...(route.filters ?? []).filter((routeFilter) => !isSame(routeFilter, filter))],
+  };
 }
 
 const isSame = (a: HttpFilter, b: HttpFilter): boolean => a.type === b.type && JSON.stringify(a) === JSON.stringify(b);

@@ -5,7 +5,7 @@ import { pemBlocks } from "../pem.ts";
 import { planRegex } from "../regex/regex_plan.ts";
 import type { AnnotationContext } from "./context.ts";
 import type { Annotations } from "./reader.ts";
-import { decoded, foreignProblem, parseReference } from "./references.ts";
+import { decodeBase64Text, foreignProblem, parseReference } from "./references.ts";
 import { defined, wholeNumber } from "./values.ts";
 
 const modes = ["on", "optional", "optional_no_ca", "off"] as const;
@@ -77,11 +77,11 @@ function trustOf(
   const secret = context.objects.secret(reference.namespace, reference.name, "ca");
   if (secret === undefined) return { problem: `Secret "${text}" does not exist` };
   const { "ca.crt": ca = "", "ca.crl": crl } = secret.data ?? {};
-  const certificates = pemBlocks(decoded(ca), "CERTIFICATE");
+  const certificates = pemBlocks(decodeBase64Text(ca), "CERTIFICATE");
   if (certificates.length === 0 || !certificates.every(isCertificate))
     return { problem: `Secret "${text}" has no key "ca.crt" with valid PEM certificates` };
   if (crl === undefined || crl === "") return { ca: certificates.join("") };
-  const lists = pemBlocks(decoded(crl), "X509 CRL");
+  const lists = pemBlocks(decodeBase64Text(crl), "X509 CRL");
   if (lists.length === 0) return { problem: `the key "ca.crl" of Secret "${text}" is not a PEM revocation list` };
   return { ca: certificates.join(""), crl: lists.join("") };
 }

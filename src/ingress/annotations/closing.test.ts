@@ -8,7 +8,7 @@ const nginx = "nginx.ingress.kubernetes.io/";
 const traefik = "traefik.ingress.kubernetes.io/";
 const users = stored({ metadata: { name: "users" }, data: { auth: btoa("ann:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=\n") } });
 
-function served(annotations: Values) {
+function translate(annotations: Values) {
   const ingress = ingressOf("web", { annotations, paths: [{ host: "shop.test", to: "web" }] });
   const { secure, findings } = ingressRoutes(clusterOf([ingress], { secrets: [users] }), 0);
   return {
@@ -40,11 +40,11 @@ describe("an annotation that is not implemented", () => {
     ["nginx.com/jwt-key", "keys"],
     ["appprotect.f5.com/app-protect-enable", "True"],
   ])("%s: %j returns 503 unless it is listed in wherry.io/serve-without", (key, value) => {
-    const { response, events } = served({ [key]: value });
+    const { response, events } = translate({ [key]: value });
     expect(response).toBe("503");
     expect(events).toEqual([expect.stringMatching(/^NotServed: /)]);
     expect(events[0]).toEndWith(`wherry.io/serve-without=${key}`);
-    expect(served({ [key]: value, "wherry.io/serve-without": key })).toMatchObject({
+    expect(translate({ [key]: value, "wherry.io/serve-without": key })).toMatchObject({
       response: "web",
       events: [expect.stringMatching(/^AccessControlWaived: /)],
     });
@@ -63,7 +63,7 @@ describe("an annotation that is not implemented", () => {
     ["ingress.kubernetes.io/rewrite-target", "/"],
     ["nginx.org/hsts", "true"],
   ])("%s: %j is served, and named in an event", (key, value) => {
-    const { response, events } = served({ [key]: value });
+    const { response, events } = translate({ [key]: value });
     expect(response).toBe("web");
     expect(events).toEqual([expect.stringMatching(new RegExp(`^AnnotationIgnored: .*${key}`))]);
   });
@@ -77,7 +77,7 @@ describe("an annotation that is not implemented", () => {
     ["cert-manager.io/cluster-issuer", "letsencrypt"],
     ["traefik.io/auth", "x"],
   ])("%s: %j changes nothing, and raises no event", (key, value) => {
-    expect(served({ [key]: value })).toMatchObject({ response: "web", events: [] });
+    expect(translate({ [key]: value })).toMatchObject({ response: "web", events: [] });
   });
 });
 
@@ -88,22 +88,22 @@ test("wherry.io/serve-without waives only the annotations that it lists", () => 
     [`${nginx}allowlist-source-range`]: "10.0.0.0/8",
   };
   for (const waiver of ["jwt-key", "true", "*", ""])
-    expect(served({ ...guards, "wherry.io/serve-without": waiver }).response).toBe("503");
-  const { route } = served({ ...guards, "wherry.io/serve-without": "jwt-key, policies, allowlist-source-range" });
+    expect(translate({ ...guards, "wherry.io/serve-without": waiver }).response).toBe("503");
+  const { route } = translate({ ...guards, "wherry.io/serve-without": "jwt-key, policies, allowlist-source-range" });
   expect(route?.filters).toMatchObject([{ type: "sources", allowed: ["10.0.0.0/8"] }]);
 });
 
 test("an equivalent annotation of another controller is enforced, unless it conflicts", () => {
   const basic = { "ingress.kubernetes.io/auth-type": "basic", [`${traefik}auth-secret`]: "users" };
-  expect(served(basic).route?.filters).toMatchObject([{ type: "basicAuth" }]);
-  expect(served({ "nginx.org/client-max-body-size": "1k" }).route?.maxBodyBytes).toBe(1024);
-  expect(served({ "ingress.kubernetes.io/protocol": "h2c" }).route?.backends[0]?.protocol).toBe("h2c");
+  expect(translate(basic).route?.filters).toMatchObject([{ type: "basicAuth" }]);
+  expect(translate({ "nginx.org/client-max-body-size": "1k" }).route?.maxBodyBytes).toBe(1024);
+  expect(translate({ "ingress.kubernetes.io/protocol": "h2c" }).route?.backends[0]?.protocol).toBe("h2c");
   const ranges = (old: string) => ({
     [`${nginx}whitelist-source-range`]: "10.0.0.0/8",
     "ingress.kubernetes.io/whitelist-source-range": old,
   });
-  expect(served(ranges("10.0.0.0/8"))).toMatchObject({ response: "web", events: [] });
-  expect(served(ranges("10.1.0.0/16"))).toMatchObject({
+  expect(translate(ranges("10.0.0.0/8"))).toMatchObject({ response: "web", events: [] });
+  expect(translate(ranges("10.1.0.0/16"))).toMatchObject({
     response: "503",
     events: [expect.stringContaining("conflicts")],
   });
@@ -111,7 +111,7 @@ test("an equivalent annotation of another controller is enforced, unless it conf
 
 test("an annotation that is repeated under the old prefix counts once", () => {
   const repeated = { [`${nginx}limit-rps`]: "5", "ingress.kubernetes.io/limit-rps": "5" };
-  expect(served(repeated)).toMatchObject({ response: "web", events: [] });
+  expect(translate(repeated)).toMatchObject({ response: "web", events: [] });
 });
 
 describe("an annotation for the whole host", () => {
@@ -123,8 +123,8 @@ describe("an annotation for the whole host", () => {
     ];
     const { secure, findings } = ingressRoutes(clusterOf(ingresses), 0);
     const warned = findings.map(({ ingress }) => ingress.metadata.name).filter((name) => name !== "guarded");
-    const at = (name: string, path: string) => responseFor(secure, name, path);
-    return [at("shop.test", "/admin"), at("other.test", "/admin"), at("other.test", "/c"), ...warned];
+    const respond = (name: string, path: string) => responseFor(secure, name, path);
+    return [respond("shop.test", "/admin"), respond("other.test", "/admin"), respond("other.test", "/c"), ...warned];
   }
   const snippet = { [`${nginx}server-snippet`]: "location /admin { deny all; }" };
 

@@ -14,7 +14,7 @@ const methods = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "TR
 const headerName = /^[\w-]+$/;
 /** The framing and hop-by-hop headers. They cannot be configured, because the proxy sets them itself. */
 const framingHeader = /^(connection|content-length|expect|keep-alive|te|trailer|transfer-encoding|upgrade)$/;
-const dependents = [
+const authUrlOptions = [
   "auth-method",
   "auth-signin-redirect-param",
   "auth-request-redirect",
@@ -38,14 +38,14 @@ export function authServiceOf(annotations: Annotations, context: AnnotationConte
     const reason = "there is no global authentication service; set auth-url";
     if (global !== undefined && !/^(false|f|0|off)$/i.test(global)) annotations.guard("enable-global-auth", reason);
     if (annotations.take("auth-signin") !== undefined) annotations.guard("auth-signin", reason);
-    for (const name of dependents)
+    for (const name of authUrlOptions)
       if (annotations.take(name) !== undefined) annotations.ignore(name, "auth-url is not set");
     return undefined;
   }
   const text = withConstants(annotations.take("auth-url") ?? "", context);
   const url = parseAuthUrl(text);
   const subrequest = subrequestOf(annotations, "problem" in url ? "/" : url.target, context);
-  const service = "problem" in url ? url : locate(url, subrequest, context);
+  const service = "problem" in url ? url : resolveAuthService(url, subrequest, context);
   if (!("problem" in service)) return service;
   annotations.guard("auth-url", service.problem);
   return undefined;
@@ -90,7 +90,7 @@ function parseAuthUrl(text: string): AuthUrl | { problem: string } {
   return { problem: `a client could choose the server ${JSON.stringify(authority)}; use a fixed name or only $host` };
 }
 
-function locate(
+function resolveAuthService(
   { isSecure, host, port }: AuthUrl,
   subrequest: AuthSubrequest,
   { ingress, objects }: AnnotationContext,
@@ -196,9 +196,11 @@ function configMapHeaders(text: string, context: AnnotationContext): Header[] | 
 function snippetHeaders(text: string): Header[] | { problem: string } {
   const directives = parseSnippet(text);
   if (directives === undefined) return { problem: "it is not valid nginx configuration" };
-  const other = directives.find(({ name, args }) => name !== "proxy_set_header" || args.length !== 2);
-  if (other !== undefined)
-    return { problem: `it contains ${JSON.stringify(other.name)}; only "proxy_set_header NAME VALUE" is supported` };
+  const unsupported = directives.find(({ name, args }) => name !== "proxy_set_header" || args.length !== 2);
+  if (unsupported !== undefined)
+    return {
+      problem: `it contains ${JSON.stringify(unsupported.name)}; only "proxy_set_header NAME VALUE" is supported`,
+    };
   return directives.map(({ args: [name = "", value = ""] }) => ({ name, value }));
 }
 

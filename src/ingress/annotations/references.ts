@@ -10,15 +10,15 @@ export interface Reference {
 
 /** Parses an annotation that refers to a Secret or a ConfigMap as "name" or "namespace/name". */
 export function parseReference(text: string, { ingress }: AnnotationContext): Reference | { problem: string } {
-  const { namespace: own = "" } = ingress.metadata;
+  const { namespace: ingressNamespace = "" } = ingress.metadata;
   const [, prefix, name = ""] = /^(?:([^/]*)\/)?(.*)$/s.exec(text) ?? [];
-  const namespace = prefix || own;
+  const namespace = prefix || ingressNamespace;
   if (dnsLabelProblems(namespace).length > 0 || dnsSubdomainProblems(name).length > 0)
     return { problem: text === "" ? "it is empty" : `${JSON.stringify(text)} is not NAME or NAMESPACE/NAME` };
-  return { namespace, name, isForeign: namespace !== own };
+  return { namespace, name, isForeign: namespace !== ingressNamespace };
 }
 
 export const foreignProblem = (kind: string, { namespace, name }: Reference): string =>
   `${kind} ${namespace}/${name} is in another namespace; copy it into the namespace of the Ingress`;
 
-export const decoded = (base64: string): string => Buffer.from(base64, "base64").toString();
+export const decodeBase64Text = (base64: string): string => Buffer.from(base64, "base64").toString();

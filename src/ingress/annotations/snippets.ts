@@ -95,12 +95,12 @@ function isHarmless({ name, args, block }: Directive): boolean {
 export function snippetRisk(text: string): string | undefined {
   const directives = parseSnippet(text);
   if (directives === undefined) return "it cannot be parsed";
-  const risky = (directive: Directive): string[] => {
+  const riskyDirectiveNames = (directive: Directive): string[] => {
     if (isHarmless(directive)) return [];
     const { name, args, block } = directive;
-    if (name === "if" && block !== undefined) return block.flatMap(risky);
+    if (name === "if" && block !== undefined) return block.flatMap(riskyDirectiveNames);
     return [name.endsWith("_set_header") ? `${name} ${args[0] ?? ""}` : name];
   };
-  const names = [...new Set(directives.flatMap(risky))];
+  const names = [...new Set(directives.flatMap(riskyDirectiveNames))];
   return names.length === 0 ? undefined : `it contains ${names.map((name) => JSON.stringify(name)).join(", ")}`;
 }

@@ -35,16 +35,16 @@ test.each<[Values, string]>([
 });
 
 test("each listener serves only the Ingresses of its entry point", () => {
-  const on = (name: string, path = "/") =>
+  const ingressOnEntryPoint = (name: string, path = "/") =>
     ingressOf(name, { annotations: prefixed({ "router.entrypoints": name }), paths: [{ path, to: name }] });
-  const responses = (...ingresses: ReturnType<typeof on>[]) => {
+  const responses = (...ingresses: ReturnType<typeof ingressOnEntryPoint>[]) => {
     const { plain, secure } = ingressRoutes(clusterOf(ingresses), 0);
     return [plain, secure].map((hosts) => responseFor(hosts, "shop.test", "/admin"));
   };
-  expect(responses(on("websecure"))).toEqual(["308", "websecure"]);
-  expect(responses(on("web"))).toEqual(["web", "404"]);
-  expect(responses(on("websecure"), on("web"))).toEqual(["web", "websecure"]);
-  expect(responses(on("websecure"), on("vpn", "/admin"))).toEqual(["503", "503"]);
+  expect(responses(ingressOnEntryPoint("websecure"))).toEqual(["308", "websecure"]);
+  expect(responses(ingressOnEntryPoint("web"))).toEqual(["web", "404"]);
+  expect(responses(ingressOnEntryPoint("websecure"), ingressOnEntryPoint("web"))).toEqual(["web", "websecure"]);
+  expect(responses(ingressOnEntryPoint("websecure"), ingressOnEntryPoint("vpn", "/admin"))).toEqual(["503", "503"]);
 });
 
 function backendOf(onService: Values, port = { name: "http", port: 80 }, className = "traefik", annotations = {}) {

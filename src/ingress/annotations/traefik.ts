@@ -33,14 +33,14 @@ export function servedSchemes(annotations: Annotations): Schemes {
     if (listed.length === 0) continue;
     const http = schemes.http && listed.some((entryPoint) => httpEntryPoints.includes(entryPoint));
     const https = schemes.https && listed.some((entryPoint) => httpsEntryPoints.includes(entryPoint));
-    const others = listed
+    const unknownEntryPoints = listed
       .filter((entryPoint) => !httpEntryPoints.includes(entryPoint) && !httpsEntryPoints.includes(entryPoint))
       .join(", ");
     if (http || https) {
       schemes = { http, https };
-      if (others !== "") annotations.ignore(name, `there is no entry point ${others}`);
-    } else if (others !== "")
-      annotations.guard(name, `the entry point ${others} may be private; only web and websecure exist`);
+      if (unknownEntryPoints !== "") annotations.ignore(name, `there is no entry point ${unknownEntryPoints}`);
+    } else if (unknownEntryPoints !== "")
+      annotations.guard(name, `the entry point ${unknownEntryPoints} may be private; only web and websecure exist`);
     else annotations.guard(name, `the entry point ${listed.join(", ")} contradicts the Ingress's other annotations`);
   }
   for (const name of redirectNames) {

@@ -8,7 +8,7 @@ import type { AnnotationContext } from "./context.ts";
 import { Annotations } from "./reader.ts";
 import { defined, matching, token } from "./values.ts";
 
-type Found = Exclude<FoundPort, { readonly problem: string }>;
+type ResolvedPort = Exclude<FoundPort, { readonly problem: string }>;
 type Overrides = Partial<Pick<HttpBackend, "protocol" | "affinityCookie" | "filters">>;
 
 const schemes = ["http", "https", "h2c"] as const;
@@ -16,7 +16,7 @@ const sameSiteValues = ["None", "Lax", "Strict"] as const;
 const sticky = `${traefikPrefix}service.sticky.cookie`;
 
 /** The backend's fields that Traefik derives from the Service. The Ingress's `backend-protocol` takes precedence. */
-export function traefikBackend({ service, port }: Found, context: AnnotationContext): Overrides {
+export function traefikBackend({ service, port }: ResolvedPort, context: AnnotationContext): Overrides {
   const { ingress } = context;
   if (classNameOf(ingress) === "nginx") return {};
   const { namespace, name, annotations = {} } = service.metadata;

@@ -134,17 +134,18 @@ function attach(
   listeners: readonly LiveListener[],
   objects: GatewayObjects,
 ): Attachment {
-  const none = (reason: string, message: string): Attachment => ({
+  const notAttached = (reason: string, message: string): Attachment => ({
     listeners: [],
     accepted: falseCondition("Accepted", reason, message),
   });
-  const named = listeners.filter(
+  const selectedListeners = listeners.filter(
     ({ spec }) =>
       (parent.sectionName === undefined || spec.name === parent.sectionName) &&
       (parent.port === undefined || spec.port === parent.port),
   );
-  if (named.length === 0) return none("NoMatchingParent", "the parent has no listener with that sectionName and port");
-  const open = named.filter(
+  if (selectedListeners.length === 0)
+    return notAttached("NoMatchingParent", "the parent has no listener with that sectionName and port");
+  const allowingListeners = selectedListeners.filter(
     (listener) =>
       listener.isAccepted &&
       listener.kinds.some((allowed) => allowed.kind === kind && (allowed.group ?? gatewayGroup) === gatewayGroup) &&
@@ -155,20 +156,20 @@ function attach(
         objects,
       ),
   );
-  if (open.length === 0)
-    return none(
+  if (allowingListeners.length === 0)
+    return notAttached(
       "NotAllowedByListeners",
       "no listener allows routes of this kind from this namespace: check the listeners' allowedRoutes",
     );
   const wanted = (route.spec.hostnames ?? []).map((host) => host.toLowerCase());
-  const matching = open.flatMap((listener) => {
+  const matching = allowingListeners.flatMap((listener) => {
     const hosts = (wanted.length === 0 ? [""] : wanted).flatMap(
       (host) => intersectHosts(listener.hostname, host) ?? [],
     );
     return hosts.length === 0 ? [] : [{ listener, hosts: [...new Set(hosts)] }];
   });
   if (matching.length === 0)
-    return none("NoMatchingListenerHostname", `no listener has a hostname that matches ${wanted.join(", ")}`);
+    return notAttached("NoMatchingListenerHostname", `no listener has a hostname that matches ${wanted.join(", ")}`);
   return { listeners: matching, accepted: trueCondition("Accepted") };
 }
 

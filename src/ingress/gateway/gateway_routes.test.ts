@@ -37,7 +37,7 @@ const routeOf = (name: string, rules: HttpRouteRule[], { hostnames, parent, name
     spec: { parentRefs: [{ name: "edge", ...parent }], ...(hostnames && { hostnames }), rules },
   });
 
-const to = (name: string, path = "/", overrides: Partial<HttpRouteRule> = {}): HttpRouteRule => ({
+const ruleTo = (name: string, path = "/", overrides: Partial<HttpRouteRule> = {}): HttpRouteRule => ({
   matches: [{ path: { type: "PathPrefix", value: path } }],
   backendRefs: [{ name, port: 80 }],
   ...overrides,
@@ -66,9 +66,12 @@ test("a request is routed through the listener with the most specific matching h
   const found = translate({
     gateways: [gatewayOf("edge", { hostname: "*.example.com" }, { hostname: "shop.example.com" })],
     httpRoutes: [
-      routeOf("shop", [to("shop")], { hostnames: ["shop.example.com"], parent: { sectionName: "1" } }),
-      routeOf("all", [to("all")], { parent: { sectionName: "0" } }),
-      routeOf("sub", [to("sub")], { hostnames: ["a.b.example.com", "other.example"], parent: { sectionName: "0" } }),
+      routeOf("shop", [ruleTo("shop")], { hostnames: ["shop.example.com"], parent: { sectionName: "1" } }),
+      routeOf("all", [ruleTo("all")], { parent: { sectionName: "0" } }),
+      routeOf("sub", [ruleTo("sub")], {
+        hostnames: ["a.b.example.com", "other.example"],
+        parent: { sectionName: "0" },
+      }),
     ],
   });
   const { hosts } = portOf(found, 80);
@@ -80,11 +83,11 @@ test("a request is routed through the listener with the most specific matching h
 
 test("rules of several routes are ordered by exact path, path length, method and route age", () => {
   const match = (overrides: NonNullable<HttpRouteRule["matches"]>[number]) => ({ matches: [overrides] });
-  const older = routeOf("older", [to("older", "/a"), to("long", "/a/b/")]);
+  const older = routeOf("older", [ruleTo("older", "/a"), ruleTo("long", "/a/b/")]);
   const younger = routeOf("younger", [
-    to("younger", "/a"),
-    to("exact", "/", match({ path: { type: "Exact", value: "/a/b/c" } })),
-    to("post", "/", match({ path: { value: "/a" }, method: "POST" })),
+    ruleTo("younger", "/a"),
+    ruleTo("exact", "/", match({ path: { type: "Exact", value: "/a/b/c" } })),
+    ruleTo("post", "/", match({ path: { value: "/a" }, method: "POST" })),
   ]);
   const { hosts } = portOf(translate({ httpRoutes: [younger, older] }), 80);
   const table = hosts.find(({ name }) => name === "");
@@ -98,18 +101,18 @@ test("rules of several routes are ordered by exact path, path length, method and
 });
 
 test("a route's status explains why it is not attached or its backends are not resolved", () => {
-  const elsewhere = to("far", "/", { backendRefs: [{ name: "far", namespace: "other", port: 80 }] });
+  const elsewhere = ruleTo("far", "/", { backendRefs: [{ name: "far", namespace: "other", port: 80 }] });
   const found = translate({
     gateways: [gatewayOf("edge", { hostname: "shop.example.com" })],
     httpRoutes: [
-      routeOf("good", [to("web")]),
-      routeOf("section", [to("web")], { parent: { sectionName: "none" } }),
-      routeOf("stranger", [to("web")], { namespace: "other", parent: { namespace: "shop" } }),
-      routeOf("host", [to("web")], { hostnames: ["other.example"] }),
-      routeOf("missing", [to("no-service")]),
-      routeOf("kind", [to("x", "/", { backendRefs: [{ kind: "Pod", name: "x", port: 80 }] })]),
+      routeOf("good", [ruleTo("web")]),
+      routeOf("section", [ruleTo("web")], { parent: { sectionName: "none" } }),
+      routeOf("stranger", [ruleTo("web")], { namespace: "other", parent: { namespace: "shop" } }),
+      routeOf("host", [ruleTo("web")], { hostnames: ["other.example"] }),
+      routeOf("missing", [ruleTo("no-service")]),
+      routeOf("kind", [ruleTo("x", "/", { backendRefs: [{ kind: "Pod", name: "x", port: 80 }] })]),
       routeOf("far", [elsewhere]),
-      routeOf("orphan", [to("web")], { parent: { name: "other" } }),
+      routeOf("orphan", [ruleTo("web")], { parent: { name: "other" } }),
     ],
   });
   const resolved = "ResolvedRefs True ResolvedRefs";
@@ -134,7 +137,7 @@ test("a reference to another namespace needs a ReferenceGrant that names the tar
     },
   });
   const backendRefs = ["far", "near"].map((name) => ({ name, namespace: "other", port: 80, weight: 3 }));
-  const found = translate({ grants: [grant], httpRoutes: [routeOf("far", [to("far", "/", { backendRefs })])] });
+  const found = translate({ grants: [grant], httpRoutes: [routeOf("far", [ruleTo("far", "/", { backendRefs })])] });
   const [far, near] = routeFor(portOf(found, 80).hosts, "x", "/")?.backends ?? [];
   expect(far).toMatchObject({ key: "other/far:80", weight: 3, endpoints: [{ address: "pod-of-far" }] });
   expect(near).toMatchObject({ weight: 3, endpoints: [], filters: [{ type: "answer", status: 500 }] });
@@ -202,7 +205,7 @@ test("gRPC calls are matched by service and method, and forwarded over HTTP/2", 
 
 test("a route's status reports an unsupported regular expression", () => {
   const matches = [{ path: { type: "RegularExpression", value: "/(?>a)" } }];
-  const found = translate({ httpRoutes: [routeOf("web", [to("web", "/", { matches })])] });
+  const found = translate({ httpRoutes: [routeOf("web", [ruleTo("web", "/", { matches })])] });
   expect(found.routes[0]?.parents[0]?.conditions[0]).toMatchObject({
     status: "False",
     reason: "UnsupportedValue",
@@ -212,6 +215,6 @@ test("a route's status reports an unsupported regular expression", () => {
 
 test("a backend with an unsupported filter responds with 500 instead of being served without it", () => {
   const backendRefs = [{ name: "web", port: 80, filters: [{ type: "ExtensionRef" }] }];
-  const found = translate({ httpRoutes: [routeOf("web", [to("web", "/", { backendRefs })])] });
+  const found = translate({ httpRoutes: [routeOf("web", [ruleTo("web", "/", { backendRefs })])] });
   expect(routeFor(portOf(found, 80).hosts, "x", "/")?.backends[0]?.filters).toMatchObject([{ status: 500 }]);
 });

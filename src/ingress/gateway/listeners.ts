@@ -79,11 +79,11 @@ export function listenersOf(
     const transport = protocol === "UDP" ? "UDP" : "TCP";
     const earlier = acceptedByPort.get(`${port}/${transport}`) ?? [];
     const unsupported = unsupportedSetting(spec);
-    const taken =
+    const ownershipConflict =
       owners?.allows(namespace, hostname, id) === false
         ? falseCondition("Accepted", "HostnameConflict", owners.rejectionMessage(namespace, hostname))
         : undefined;
-    const conflict = unsupported ? undefined : (conflictWith(earlier, protocol, hostname) ?? taken);
+    const conflict = unsupported ? undefined : (conflictWith(earlier, protocol, hostname) ?? ownershipConflict);
     const { kinds, problem: kindsProblem } = supportedKinds(spec);
     const isPassthrough = protocol === "TLS" && spec.tls?.mode === "Passthrough";
     const { certificates, problem: tlsProblem } =
@@ -93,7 +93,7 @@ export function listenersOf(
     const { filter, problem: caProblem } = clientValidationOf(gateway, spec, objects);
     const noCa =
       filter?.ca === "" ? falseCondition("Accepted", "NoValidCACertificate", caProblem?.message ?? "") : undefined;
-    const resolved = kindsProblem ?? tlsProblem ?? caProblem;
+    const referenceProblem = kindsProblem ?? tlsProblem ?? caProblem;
     const rejection = unsupported ?? conflict ?? noCa;
     const isProgrammed = rejection === undefined && tlsProblem === undefined && kinds.length > 0;
     const hasOptions = Object.keys(spec.tls?.options ?? {}).length > 0;
@@ -123,8 +123,8 @@ export function listenersOf(
           ),
         isProgrammed
           ? trueCondition("Programmed")
-          : falseCondition("Programmed", conflict?.reason ?? "Invalid", (rejection ?? resolved)?.message ?? ""),
-        resolved ?? trueCondition("ResolvedRefs"),
+          : falseCondition("Programmed", conflict?.reason ?? "Invalid", (rejection ?? referenceProblem)?.message ?? ""),
+        referenceProblem ?? trueCondition("ResolvedRefs"),
         conflict === undefined
           ? falseCondition("Conflicted", "NoConflicts", "")
           : trueCondition("Conflicted", conflict.reason, conflict.message),
@@ -172,11 +172,11 @@ function supportedKinds({ protocol, allowedRoutes }: Spec): {
   if (requested.length === 0 || known.length === 0)
     return { kinds: known.map((kind) => ({ group: gatewayGroup, kind })), problem: undefined };
   const isKnown = ({ group = gatewayGroup, kind }: RouteKind) => group === gatewayGroup && known.includes(kind);
-  const others = requested.filter((item) => !isKnown(item)).map(({ kind }) => kind);
-  const message = `${others.join(", ")}: protocol ${protocol} supports only ${known.join(" and ")}`;
+  const unsupportedKinds = requested.filter((item) => !isKnown(item)).map(({ kind }) => kind);
+  const message = `${unsupportedKinds.join(", ")}: protocol ${protocol} supports only ${known.join(" and ")}`;
   return {
     kinds: requested.filter(isKnown).map(({ kind }) => ({ group: gatewayGroup, kind })),
-    problem: others.length === 0 ? undefined : falseCondition("ResolvedRefs", "InvalidRouteKinds", message),
+    problem: unsupportedKinds.length === 0 ? undefined : falseCondition("ResolvedRefs", "InvalidRouteKinds", message),
   };
 }
 

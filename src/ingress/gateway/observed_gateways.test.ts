@@ -8,7 +8,7 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import { simulate } from "../../sim/simulation.ts";
 import { ObservedGateways } from "./observed_gateways.ts";
 
-const newer = ["tlsroutes", "tcproutes", "udproutes", "listenersets", "backendtlspolicies"];
+const newerResources = ["tlsroutes", "tcproutes", "udproutes", "listenersets", "backendtlspolicies"];
 
 test.each([403, 404])(
   "syncs without the kinds that an older server rejects with %i, and picks them up after an upgrade",
@@ -19,7 +19,8 @@ test.each([403, 404])(
       let isUpgraded = false;
       const transport: Transport = {
         async send(call) {
-          if (!isUpgraded && newer.includes(call.resource.plural)) throw new StatusError(code, "NotFound", "no", {});
+          if (!isUpgraded && newerResources.includes(call.resource.plural))
+            throw new StatusError(code, "NotFound", "no", {});
           return api.send(call);
         },
         watch: (call, signal) => api.watch(call, signal),

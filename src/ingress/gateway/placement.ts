@@ -75,23 +75,26 @@ export class Placements {
   #place(attached: AttachedRoute, { listeners, accepted }: Parent): GatewayCondition[] {
     const { namespace = "", uid } = attached.route.metadata;
     const declared = (attached.route.spec.hostnames ?? []).map((host) => host.toLowerCase()).sort(bySpecificity);
-    const problems = listeners.length === 0 ? [...this.#read(attached).problems] : [];
+    const problems = listeners.length === 0 ? [...this.#parseRules(attached).problems] : [];
     let rejection: { readonly reason: string; readonly message: string } | undefined;
     let [isPlaced, isShadowed] = [false, false];
     for (const { listener, hosts } of listeners) {
-      const read = this.#read(attached, listener);
-      problems.push(...read.problems);
+      const parsedRules = this.#parseRules(attached, listener);
+      problems.push(...parsedRules.problems);
       for (const host of hosts) {
         const rejected = this.#rejection(attached, listener, host);
         rejection ??= rejected;
         if (rejected !== undefined) continue;
-        const routes = read.routes.filter((route) => {
-          const taken = host === "" ? this.#foreignPath(namespace, listener, route) : undefined;
-          if (taken === undefined) return true;
-          rejection ??= { reason: hostTakenReason, message: this.#owners.rejectionMessage(namespace, taken) };
+        const routes = parsedRules.routes.filter((route) => {
+          const conflictingClaim = host === "" ? this.#foreignPath(namespace, listener, route) : undefined;
+          if (conflictingClaim === undefined) return true;
+          rejection ??= {
+            reason: hostTakenReason,
+            message: this.#owners.rejectionMessage(namespace, conflictingClaim),
+          };
           return false;
         });
-        if (routes.length === 0 && read.routes.length > 0) continue;
+        if (routes.length === 0 && parsedRules.routes.length > 0) continue;
         const placement = { listener, host, declaredHost: declared.find((name) => coversHost(name, host)) ?? "" };
         isPlaced = true;
         this.#attached.set(
@@ -106,7 +109,7 @@ export class Placements {
         const key = `${listener.id} ${placement.declaredHost}`;
         if (!this.#streamOwners.has(key)) this.#streamOwners.set(key, uid);
         isShadowed ||= this.#streamOwners.get(key) !== uid;
-        this.streams.push({ ...placement, namespace, backends: read.backends });
+        this.streams.push({ ...placement, namespace, backends: parsedRules.backends });
       }
     }
     const findProblem = (type: string, status: string) =>
@@ -155,32 +158,33 @@ export class Placements {
   }
 
   /** Parses the route's rules for a listener. Without a listener, only the `problems` of the result are meaningful. */
-  #read(attached: AttachedRoute, listener?: LiveListener): ParsedRules {
+  #parseRules(attached: AttachedRoute, listener?: LiveListener): ParsedRules {
     const isOpaque = listener === undefined || listener.nodePort === undefined || listener.isPassthrough;
     const tlsFor = (target: PolicyTarget) => {
       if (listener !== undefined) this.policies.noteUse(target, listener.gateway, !isOpaque);
       return isOpaque ? undefined : this.policies.tlsFor(target);
     };
-    const read =
+    const parsedRules =
       attached.kind === "HTTPRoute"
         ? httpRules(attached.route, tlsFor, this.#objects)
         : attached.kind === "GRPCRoute"
           ? grpcRules(attached.route, tlsFor, this.#objects)
           : streamRules(attached.kind, attached.route, tlsFor, this.#objects);
-    if (listener === undefined) return read;
+    if (listener === undefined) return parsedRules;
     const { gateway, clientValidation } = listener;
     const certificate = this.#clientCertificates.get(gateway);
-    const identified = certificate === undefined ? read : withClientCertificate(read, certificate);
-    if (clientValidation === undefined) return identified;
-    const routes = identified.routes.map((route) => ({
+    const withBackendCertificate =
+      certificate === undefined ? parsedRules : withClientCertificate(parsedRules, certificate);
+    if (clientValidation === undefined) return withBackendCertificate;
+    const routes = withBackendCertificate.routes.map((route) => ({
       ...route,
       filters: [clientValidation, ...(route.filters ?? [])],
     }));
-    return { ...identified, routes };
+    return { ...withBackendCertificate, routes };
   }
 }
 
-function withClientCertificate(read: ParsedRules, clientCertificate: string): ParsedRules {
+function withClientCertificate(parsedRules: ParsedRules, clientCertificate: string): ParsedRules {
   const mapFilters = ({ filters }: { readonly filters?: readonly HttpFilter[] }) =>
     filters && {
       filters: filters.map((filter) =>
@@ -196,5 +200,5 @@ function withClientCertificate(read: ParsedRules, clientCertificate: string): Pa
     ...mapFilters(route),
     backends: route.backends.map(mapBackend),
   });
-  return { ...read, routes: read.routes.map(mapRoute), backends: read.backends.map(mapBackend) };
+  return { ...parsedRules, routes: parsedRules.routes.map(mapRoute), backends: parsedRules.backends.map(mapBackend) };
 }

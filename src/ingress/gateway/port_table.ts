@@ -22,8 +22,8 @@ export interface ListenerStream extends Placement {
   readonly backends: readonly HttpBackend[];
 }
 
-const width = (host: string) => (host === "" ? 2 : host.startsWith("*.") ? 1 : 0);
-export const bySpecificity = (a: string, b: string) => width(a) - width(b) || b.length - a.length;
+const breadthRank = (host: string) => (host === "" ? 2 : host.startsWith("*.") ? 1 : 0);
+export const bySpecificity = (a: string, b: string) => breadthRank(a) - breadthRank(b) || b.length - a.length;
 
 /**
  * Returns, for each Gateway, the listener whose hostname best matches `name`. A wildcard listener from another
@@ -55,7 +55,7 @@ export function gatewayHosts(
   const httpListeners = listeners.filter(({ spec }) => spec.protocol !== "TLS");
   if (httpListeners.length === 0) return [];
   const names = new Set([...httpListeners.map(({ hostname }) => hostname), ...placed.map(({ host }) => host)]);
-  const isBroad = ({ host }: ListenerRoute) => width(host) > 0;
+  const isBroad = ({ host }: ListenerRoute) => breadthRank(host) > 0;
   const broad = placed.filter(isBroad);
   const exact = Map.groupBy(
     placed.filter((placement) => !isBroad(placement)),
@@ -95,7 +95,7 @@ export function tlsRoutesOf(
   owners: HostOwners,
 ): TlsRoute[] {
   const byHost = Map.groupBy(placed, ({ host }) => host);
-  const broad = placed.filter(({ host }) => width(host) > 0);
+  const broad = placed.filter(({ host }) => breadthRank(host) > 0);
   const https = new Set(httpsHosts);
   const others = [...listeners.map(({ hostname }) => hostname), ...https, ...owners.hosts()];
   const covered = others.filter((name) => broad.some(({ host }) => coversHost(host, name)));

@@ -46,10 +46,10 @@ export function gatewayReport({ gateway, sets, listeners }: ServedGateway, sourc
   const byParent = Map.groupBy(listeners, ({ parent }) => parent);
   const reportsOf = (parent: LiveListener["parent"]) =>
     (byParent.get(parent) ?? []).map((item) => listenerReport(item, sources));
-  const own = reportsOf(gateway);
+  const gatewayListeners = reportsOf(gateway);
   const setReports = sets.map((set) => setReport(set, reportsOf(set)));
-  const all = [...own, ...setReports.flatMap((item) => item.listeners)];
-  const unresolved = own.filter((item) => !isTrue(item, "ResolvedRefs")).map(({ name }) => name);
+  const allListeners = [...gatewayListeners, ...setReports.flatMap((item) => item.listeners)];
+  const unresolved = gatewayListeners.filter((item) => !isTrue(item, "ResolvedRefs")).map(({ name }) => name);
   const isInsecure = listeners.some(({ clientValidation }) => clientValidation?.verify === "any");
   const ports = listeners
     .filter(({ isAccepted }) => isAccepted)
@@ -57,10 +57,14 @@ export function gatewayReport({ gateway, sets, listeners }: ServedGateway, sourc
   return {
     gateway,
     conditions: [
-      unsupportedSetting(gateway) ?? acceptance(own, all),
-      all.some((item) => isTrue(item, "Programmed"))
+      unsupportedSetting(gateway) ?? acceptance(gatewayListeners, allListeners),
+      allListeners.some((item) => isTrue(item, "Programmed"))
         ? trueCondition("Programmed")
-        : falseCondition("Programmed", all.some(isPending) ? "Pending" : "Invalid", "no listener can be served"),
+        : falseCondition(
+            "Programmed",
+            allListeners.some(isPending) ? "Pending" : "Invalid",
+            "no listener can be served",
+          ),
       sources.clientCertificateProblem ??
         (unresolved.length === 0
           ? trueCondition("ResolvedRefs")
@@ -75,7 +79,7 @@ export function gatewayReport({ gateway, sets, listeners }: ServedGateway, sourc
           ]
         : []),
     ],
-    listeners: own,
+    listeners: gatewayListeners,
     sets: setReports,
     ports: [...new Map(ports).values()],
   };
@@ -101,10 +105,13 @@ function unsupportedSetting({
   );
 }
 
-function acceptance(own: readonly ListenerReport[], all: readonly ListenerReport[]): GatewayCondition {
-  const rejected = own.filter((item) => !isTrue(item, "Accepted")).map(({ name }) => name);
+function acceptance(
+  gatewayListeners: readonly ListenerReport[],
+  allListeners: readonly ListenerReport[],
+): GatewayCondition {
+  const rejected = gatewayListeners.filter((item) => !isTrue(item, "Accepted")).map(({ name }) => name);
   if (rejected.length === 0) return trueCondition("Accepted");
-  const verdict = all.some((item) => isTrue(item, "Accepted")) ? trueCondition : falseCondition;
+  const verdict = allListeners.some((item) => isTrue(item, "Accepted")) ? trueCondition : falseCondition;
   return verdict("Accepted", "ListenersNotValid", `not accepted: ${rejected.join(", ")}`);
 }
 

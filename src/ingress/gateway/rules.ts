@@ -33,7 +33,7 @@ const defaultBackoffMs = 25;
 const maxRetries = 10;
 
 /** A backend with an unsupported filter responds with 500, rather than being served without that filter. */
-const unsupported: HttpFilter = { type: "answer", status: 500, body: "Internal Server Error\n" };
+const unsupportedFilterResponse: HttpFilter = { type: "answer", status: 500, body: "Internal Server Error\n" };
 
 export function httpRules(route: Observed<HTTPRoute>, tlsFor: TlsFor, objects: GatewayObjects): ParsedRules {
   const rules = (route.spec.rules ?? []).map((rule) => ({ rule, matches: (rule.matches ?? [{}]).map(httpMatch) }));
@@ -92,7 +92,7 @@ function readRules(
   const routes = rules.flatMap(({ rule, matches }, index) => {
     const filters = filtersOf(rule.filters ?? [], referrer, objects);
     const backendFilters = (ref: { readonly filters?: Rule["filters"] }) =>
-      filtersOf(ref.filters ?? [], referrer, objects) ?? [unsupported];
+      filtersOf(ref.filters ?? [], referrer, objects) ?? [unsupportedFilterResponse];
     const backends = backendsOf(rule.backendRefs ?? [], backendFilters, referrer, objects);
     const { request, backendRequest } = rule.timeouts ?? {};
     const [requestTimeoutMs, responseTimeoutMs] = [durationMs(request), durationMs(backendRequest)];

@@ -30,9 +30,9 @@ export function allowedIngress(ingress: Observed<Ingress>, owners: HostOwners): 
   const isAllowedPath = ({ path = "" }: { readonly path?: string | undefined }) => {
     const isBroad = hasRegexes && path !== "/" && !staysInSegment(path);
     const isOwn = isChallengePath(path) || owners.allows(namespace, pathClaim(path));
-    const taken = isOwn ? (isBroad ? owners.foreignPath(namespace) : undefined) : pathClaim(path);
-    if (taken !== undefined) inRules.add(taken);
-    return taken === undefined;
+    const conflictingClaim = isOwn ? (isBroad ? owners.foreignPath(namespace) : undefined) : pathClaim(path);
+    if (conflictingClaim !== undefined) inRules.add(conflictingClaim);
+    return conflictingClaim === undefined;
   };
   const remaining = rules.flatMap((rule) => {
     if (rule.host || rule.http === undefined) return inRules.has(rule.host?.toLowerCase() ?? "") ? [] : [rule];

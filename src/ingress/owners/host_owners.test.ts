@@ -150,31 +150,33 @@ class Cluster {
 describe("an older object of another namespace does not change the owner's routes or certificate", () => {
   const tls = (...hosts: string[]) => ({ tls: [{ secretName: "tls", hosts }] });
   const attempts: Record<string, (cluster: Cluster) => void> = {
-    "the same path": (c) => c.put("thief", [`${host}/app`]),
-    "a longer path": (c) => c.put("thief", [`${host}/app/login`]),
-    "a free path": (c) => c.put("thief", [`${host}/free`]),
-    "an ACME solver": (c) => c.put("thief", [`${host}/.well-known/acme-challenge/x`]),
-    "a canary": (c) => c.put("thief", [`${host}/app`], { annotations: canary }),
-    "client certificates": (c) =>
-      c.put("thief", [`${host}/x`], { annotations: nginxAnnotations({ "auth-tls-secret": "none" }) }),
-    "a server snippet": (c) =>
-      c.put("thief", [`${host}/x`], { annotations: nginxAnnotations({ "server-snippet": "deny all;" }) }),
-    "app-root": (c) => c.put("thief", [`${host}/x`], { annotations: nginxAnnotations({ "app-root": "/x" }) }),
-    "use-regex": (c) => c.put("thief", [`${host}/x.*`], { annotations: nginxAnnotations({ "use-regex": "true" }) }),
-    "the owner's alias": (c) =>
-      c.put("thief", [`www.${host}/`], { annotations: nginxAnnotations({ "from-to-www-redirect": "true" }) }),
-    "a wildcard": (c) => c.put("thief", ["*.example.com/"], { annotations: share("*") }),
-    "a rule without a host": (c) => c.put("thief", ["/"]),
-    "a default backend": (c) => c.put("thief", [], { defaultBackend: "thief" }),
-    "a certificate": (c) => c.put("thief", ["thief.test/"], tls(host)),
-    "a wildcard certificate": (c) => c.put("thief", ["thief.test/"], tls("*.example.com")),
-    "a certificate without hosts": (c) => c.put("thief", ["thief.test/"], tls()),
-    "a Gateway listener": (c) => c.gateway("thief", host).route("thief", "thief", "/app/login"),
-    "an HTTPRoute": (c) => c.gateway("infra").route("thief", "infra", "/app/login", host),
-    "an HTTPRoute without a host": (c) => c.gateway("infra").route("thief", "infra", "/"),
+    "the same path": (testCluster) => testCluster.put("thief", [`${host}/app`]),
+    "a longer path": (testCluster) => testCluster.put("thief", [`${host}/app/login`]),
+    "a free path": (testCluster) => testCluster.put("thief", [`${host}/free`]),
+    "an ACME solver": (testCluster) => testCluster.put("thief", [`${host}/.well-known/acme-challenge/x`]),
+    "a canary": (testCluster) => testCluster.put("thief", [`${host}/app`], { annotations: canary }),
+    "client certificates": (testCluster) =>
+      testCluster.put("thief", [`${host}/x`], { annotations: nginxAnnotations({ "auth-tls-secret": "none" }) }),
+    "a server snippet": (testCluster) =>
+      testCluster.put("thief", [`${host}/x`], { annotations: nginxAnnotations({ "server-snippet": "deny all;" }) }),
+    "app-root": (testCluster) =>
+      testCluster.put("thief", [`${host}/x`], { annotations: nginxAnnotations({ "app-root": "/x" }) }),
+    "use-regex": (testCluster) =>
+      testCluster.put("thief", [`${host}/x.*`], { annotations: nginxAnnotations({ "use-regex": "true" }) }),
+    "the owner's alias": (testCluster) =>
+      testCluster.put("thief", [`www.${host}/`], { annotations: nginxAnnotations({ "from-to-www-redirect": "true" }) }),
+    "a wildcard": (testCluster) => testCluster.put("thief", ["*.example.com/"], { annotations: share("*") }),
+    "a rule without a host": (testCluster) => testCluster.put("thief", ["/"]),
+    "a default backend": (testCluster) => testCluster.put("thief", [], { defaultBackend: "thief" }),
+    "a certificate": (testCluster) => testCluster.put("thief", ["thief.test/"], tls(host)),
+    "a wildcard certificate": (testCluster) => testCluster.put("thief", ["thief.test/"], tls("*.example.com")),
+    "a certificate without hosts": (testCluster) => testCluster.put("thief", ["thief.test/"], tls()),
+    "a Gateway listener": (testCluster) => testCluster.gateway("thief", host).route("thief", "thief", "/app/login"),
+    "an HTTPRoute": (testCluster) => testCluster.gateway("infra").route("thief", "infra", "/app/login", host),
+    "an HTTPRoute without a host": (testCluster) => testCluster.gateway("infra").route("thief", "infra", "/"),
   };
   const certificates = new Cluster();
-  const own = certificates.certificate("shop", "*.example.com");
+  const ownerCertificate = certificates.certificate("shop", "*.example.com");
   certificates.certificate("thief", "*.example.com");
   test.each(Object.keys(attempts))("%s", (name) => {
     const cluster = new Cluster();
@@ -188,7 +190,7 @@ describe("an older object of another namespace does not change the owner's route
       return [tables, (certificateOf(host) ?? certificateOf("*.example.com"))?.certificate];
     };
     const before = served();
-    expect(before[1]).toBe(own);
+    expect(before[1]).toBe(ownerCertificate);
     attempts[name]?.(cluster);
     expect(served()).toEqual(before);
     cluster.record();

@@ -84,7 +84,8 @@ export class HostOwners {
     for (const host of new Set([...this.#claims.keys(), ...byHost.keys()]))
       this.#applyRecords(host, byHost.get(host) ?? noRoles, terminating);
     for (const { namespace, host, listener } of owning)
-      if (!this.#byHost.has(host) && (!hasMarker || this.allows(namespace, host, listener))) this.#own(host, namespace);
+      if (!this.#byHost.has(host) && (!hasMarker || this.allows(namespace, host, listener)))
+        this.#setOwner(host, namespace);
     if (!hasMarker) this.#keepSharing(inOrder);
   }
 
@@ -150,11 +151,13 @@ export class HostOwners {
   rejectionMessage(namespace: string, host: string): string {
     const wildcard = this.#byHost.has(host) ? undefined : this.#wildcardOver(host);
     const describe = (name: string) => (isPathClaim(name) ? describePathClaim(name) : name);
-    const held = wildcard ?? (this.#byHost.has(host) ? host : defaultBackendClaim);
+    const reservingClaim = wildcard ?? (this.#byHost.has(host) ? host : defaultBackendClaim);
     const through =
-      held === host ? "" : `, which has ${held === defaultBackendClaim ? "the default backend" : describe(held)}`;
+      reservingClaim === host
+        ? ""
+        : `, which has ${reservingClaim === defaultBackendClaim ? "the default backend" : describe(reservingClaim)}`;
     const owned = `${describe(host)} belongs to namespace "${this.ownerOf(host)}"${through}`;
-    if (this.#unused.has(held))
+    if (this.#unused.has(reservingClaim))
       return `${owned}. That namespace has stopped using it, so it is released within ${hostReleaseMinutes} minutes`;
     return (
       `${owned}. Use ${isPathClaim(host) ? "a" : "another"} host, or ask that namespace to ` +
@@ -183,11 +186,11 @@ export class HostOwners {
       claims.find(({ namespace }) => roles.includes(recorded.get(namespace)));
     const holder = claims.find(({ kind }) => kind === "console") ?? withRole("owner");
     const absentOwner = holder ? undefined : [...recorded].find(([, role]) => role === "owner")?.[0];
-    const user = (holder ?? withRole("kept", "guest"))?.namespace;
-    const namespace = user ?? absentOwner;
-    if (namespace === undefined || (user === undefined && terminating.has(namespace))) return;
-    if (user === undefined) this.#unused.add(host);
-    const { inherited, sharedWith } = this.#own(host, namespace, absentOwner);
+    const activeNamespace = (holder ?? withRole("kept", "guest"))?.namespace;
+    const namespace = activeNamespace ?? absentOwner;
+    if (namespace === undefined || (activeNamespace === undefined && terminating.has(namespace))) return;
+    if (activeNamespace === undefined) this.#unused.add(host);
+    const { inherited, sharedWith } = this.#setOwner(host, namespace, absentOwner);
     if (sharedWith !== undefined) return;
     for (const [other, role] of recorded) {
       if (role === "kept" || role === "fallback") inherited.set(other, role);
@@ -196,14 +199,14 @@ export class HostOwners {
     }
   }
 
-  #own(host: string, owner: string, absentOwner?: string): Ownership {
-    const own = (this.#claims.get(host) ?? []).filter(({ namespace }) => namespace === owner);
-    const isListed = own.some(({ sharedWith }) => sharedWith !== undefined);
+  #setOwner(host: string, owner: string, absentOwner?: string): Ownership {
+    const ownerClaims = (this.#claims.get(host) ?? []).filter(({ namespace }) => namespace === owner);
+    const isListed = ownerClaims.some(({ sharedWith }) => sharedWith !== undefined);
     const ownership: Ownership = {
       owner,
-      isDeep: own.some(({ isDeep }) => isDeep),
-      listeners: new Set(own.flatMap(({ listener }) => listener ?? [])),
-      sharedWith: isListed ? new Set(own.flatMap(({ sharedWith }) => sharedWith ?? [])) : undefined,
+      isDeep: ownerClaims.some(({ isDeep }) => isDeep),
+      listeners: new Set(ownerClaims.flatMap(({ listener }) => listener ?? [])),
+      sharedWith: isListed ? new Set(ownerClaims.flatMap(({ sharedWith }) => sharedWith ?? [])) : undefined,
       inherited: new Map(),
       absentOwner: isListed ? undefined : absentOwner,
     };

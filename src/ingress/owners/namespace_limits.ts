@@ -76,8 +76,8 @@ interface Size {
 const sizes = new WeakMap<Observed<Ingress>, Size>();
 
 function sizeOf(ingress: Observed<Ingress>): Size {
-  const known = sizes.get(ingress);
-  if (known !== undefined) return known;
+  const cached = sizes.get(ingress);
+  if (cached !== undefined) return cached;
   const { metadata, spec } = ingress;
   const settings = Object.entries(metadata.annotations ?? {}).filter(([key]) => classify(key) !== undefined);
   const settingBytes = settings.reduce((sum, [, value]) => sum + value.length, 0);

@@ -35,7 +35,7 @@ export function ownedCertificates(offers: readonly OfferedCertificate[], owners:
     const offer = chosen.has(host) ? undefined : best(host, byHost.get(wildcard));
     if (offer !== undefined && offer !== chosen.get(wildcard)) chosen.set(host, offer);
   }
-  const part = (isWildcard: boolean) => {
+  const certificatesOfKind = (isWildcard: boolean) => {
     const entries = [...chosen].filter(([host]) => host.startsWith("*.") === isWildcard);
     return [...Map.groupBy(entries, ([, offer]) => offer)].map(([{ certificate, key }, hosts]) => ({
       hosts: hosts.map(([host]) => host).sort(),
@@ -43,5 +43,5 @@ export function ownedCertificates(offers: readonly OfferedCertificate[], owners:
       key,
     }));
   };
-  return [...part(false), ...part(true)];
+  return [...certificatesOfKind(false), ...certificatesOfKind(true)];
 }

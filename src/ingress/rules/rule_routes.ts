@@ -35,17 +35,18 @@ export function ruleAction(parsed: ParsedIngress, rule: Rule, listener: Listener
   const isCatchAll = rule.type === "Default" && !parsed.hosts.includes(rule.host);
   const rewrite = isCatchAll ? undefined : rewriteFilter(rewrites, rule.variables);
   // A CORS preflight carries no credentials, so it comes before access control.
-  const first = cors === undefined ? [] : [cors];
+  const corsFilters = cors === undefined ? [] : [cors];
   const redirect =
     (redirects.everything && redirectFilter(redirects.everything, rule.variables, redirects.isRelative)) ??
     (rewrite?.type === "nginxRedirect" ? rewrite : needsHttps(parsed, rule, listener) ? httpsRedirect : undefined);
   // nginx checks the size of the body before it redirects.
-  if (redirect !== undefined) return { ...redirectAction(parsed, [...first, redirect], listener), ...upstream.limits };
+  if (redirect !== undefined)
+    return { ...redirectAction(parsed, [...corsFilters, redirect], listener), ...upstream.limits };
 
   const main = backendOf(parsed, rule, parsed, parsed.settings.balancing, listener);
   if (main.filters?.includes(closed)) return closedAction;
   const filters = [
-    ...withGuards(guardsOf(parsed, rule, listener), first, listener),
+    ...withGuards(guardsOf(parsed, rule, listener), corsFilters, listener),
     ...(rewrite === undefined ? [] : [rewrite]),
     ...headerFilters(rewrites, rule.variables, rewrite !== undefined),
   ];
@@ -95,8 +96,8 @@ function needsHttps({ settings, schemes }: ParsedIngress, { host, path }: Rule, 
 function canaryBackends(main: ParsedIngress, rule: Rule, listener: ListenerContext): HttpBackend[] {
   const canary = listener.canaries.of(main, rule);
   if (canary === undefined) return [];
-  const own = canary.parsed.settings.balancing;
-  const balancing = canary.isSticky ? { ...own, cookie: main.settings.balancing.cookie } : own;
+  const canaryBalancing = canary.parsed.settings.balancing;
+  const balancing = canary.isSticky ? { ...canaryBalancing, cookie: main.settings.balancing.cookie } : canaryBalancing;
   const backend = backendOf(canary.parsed, canary.source, main, balancing, listener);
   return backend.filters?.includes(closed) ? [] : [{ ...backend, weight: 0, canary: canary.rule }];
 }

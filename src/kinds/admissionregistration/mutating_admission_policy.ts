@@ -8,16 +8,16 @@ import { mutatingVersions, type PolicyVersion, policyMessages } from "./policy_m
 import { defaultMatchResources, paramKindText, validatePolicy } from "./policy_validation.ts";
 
 function schemaOf(version: PolicyVersion) {
-  const published = `io.k8s.api.admissionregistration.${version}`;
+  const schemaPrefix = `io.k8s.api.admissionregistration.${version}`;
   const { MatchResources, ParamKind, MatchCondition, Variable, byName, atomic } = policyMessages(version);
 
-  const Mutation = message(`${published}.Mutation`, {
-    applyConfiguration: optional(3, message(`${published}.ApplyConfiguration`, { expression: optional(1, string) })),
-    jsonPatch: optional(4, message(`${published}.JSONPatch`, { expression: optional(1, string) })),
+  const Mutation = message(`${schemaPrefix}.Mutation`, {
+    applyConfiguration: optional(3, message(`${schemaPrefix}.ApplyConfiguration`, { expression: optional(1, string) })),
+    jsonPatch: optional(4, message(`${schemaPrefix}.JSONPatch`, { expression: optional(1, string) })),
     patchType: required(2, string),
   });
 
-  const MutatingAdmissionPolicySpec = message(`${published}.MutatingAdmissionPolicySpec`, {
+  const MutatingAdmissionPolicySpec = message(`${schemaPrefix}.MutatingAdmissionPolicySpec`, {
     failurePolicy: optional(5, string),
     matchConditions: optional(6, list(MatchCondition), byName),
     matchConstraints: optional(2, MatchResources),
@@ -27,7 +27,7 @@ function schemaOf(version: PolicyVersion) {
     variables: optional(3, list(Variable), atomic),
   });
 
-  return message(`${published}.MutatingAdmissionPolicy`, {
+  return message(`${schemaPrefix}.MutatingAdmissionPolicy`, {
     apiVersion: optional([], string),
     kind: optional([], string),
     metadata: optional(1, ObjectMeta),

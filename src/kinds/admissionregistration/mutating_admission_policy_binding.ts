@@ -6,16 +6,16 @@ import { mutatingVersions, type PolicyVersion, policyMessages } from "./policy_m
 import { defaultMatchResources, paramRefText, validateBinding } from "./policy_validation.ts";
 
 function schemaOf(version: PolicyVersion) {
-  const published = `io.k8s.api.admissionregistration.${version}`;
+  const schemaPrefix = `io.k8s.api.admissionregistration.${version}`;
   const { MatchResources, ParamRef } = policyMessages(version);
 
-  const MutatingAdmissionPolicyBindingSpec = message(`${published}.MutatingAdmissionPolicyBindingSpec`, {
+  const MutatingAdmissionPolicyBindingSpec = message(`${schemaPrefix}.MutatingAdmissionPolicyBindingSpec`, {
     matchResources: optional(3, MatchResources),
     paramRef: optional(2, ParamRef),
     policyName: optional(1, string),
   });
 
-  return message(`${published}.MutatingAdmissionPolicyBinding`, {
+  return message(`${schemaPrefix}.MutatingAdmissionPolicyBinding`, {
     apiVersion: optional([], string),
     kind: optional([], string),
     metadata: optional(1, ObjectMeta),

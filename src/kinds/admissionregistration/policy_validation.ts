@@ -84,9 +84,9 @@ function validateParamKind({ apiVersion = "", kind = "" }: DeepReadonly<ParamKin
 function validateParamRef(ref: DeepReadonly<ParamRef>, path: string): Errors {
   const { name = "", selector, parameterNotFoundAction } = ref;
   const errors = name === "" ? [] : checkName(pathSegmentProblems, name, `${path}.name`);
-  const both = "name and selector are mutually exclusive";
+  const conflictMessage = "name and selector are mutually exclusive";
   if (name !== "" && selector !== undefined)
-    errors.push(forbiddenValue(`${path}.name`, both), forbiddenValue(`${path}.selector`, both));
+    errors.push(forbiddenValue(`${path}.name`, conflictMessage), forbiddenValue(`${path}.selector`, conflictMessage));
   if (selector !== undefined) errors.push(...validateLabelSelector(selector, `${path}.selector`));
   if (name === "" && selector === undefined)
     errors.push(requiredValue(path, "one of name or selector must be specified"));

@@ -34,10 +34,10 @@ export function validateRule(rule: DeepReadonly<RuleWithOperations>, path: strin
   return errors;
 }
 
-function checkList(values: readonly string[], path: string, what: string): Errors {
+function checkList(values: readonly string[], path: string, description: string): Errors {
   if (values.length === 0) return [requiredValue(path)];
   if (values.length === 1 || !values.includes("*")) return [];
-  return [invalidValue(path, values, `if '*' is present, must not specify other ${what}`)];
+  return [invalidValue(path, values, `if '*' is present, must not specify other ${description}`)];
 }
 
 /**
@@ -46,16 +46,16 @@ function checkList(values: readonly string[], path: string, what: string): Error
 function checkResources(resources: readonly string[], path: string): Errors {
   if (resources.length === 0) return [requiredValue(path)];
   const errors: Errors = [];
-  const earlier = new Set<string>();
+  const earlierResources = new Set<string>();
   for (const [index, resource] of resources.entries()) {
     const at = `${path}[${index}]`;
     if (resource === "") errors.push(requiredValue(at));
     const slash = resource.indexOf("/");
     if (slash < 0) continue;
-    for (const wide of [`${resource.slice(0, slash)}/*`, `*/${resource.slice(slash + 1)}`])
-      if (earlier.has(wide))
-        errors.push(invalidValue(at, resource, `if '${wide}' is present, must not specify ${resource}`));
-    earlier.add(resource);
+    for (const wildcard of [`${resource.slice(0, slash)}/*`, `*/${resource.slice(slash + 1)}`])
+      if (earlierResources.has(wildcard))
+        errors.push(invalidValue(at, resource, `if '${wildcard}' is present, must not specify ${resource}`));
+    earlierResources.add(resource);
   }
   if (resources.length > 1 && resources.includes("*/*"))
     errors.push(invalidValue(path, resources, "if '*/*' is present, must not specify other resources"));

@@ -9,10 +9,10 @@ import { MatchCondition } from "./match_condition.ts";
 import { policyMessages } from "./policy_messages.ts";
 import { defaultMatchResources, paramKindText, validatePolicy } from "./policy_validation.ts";
 
-const published = "io.k8s.api.admissionregistration.v1";
+const schemaPrefix = "io.k8s.api.admissionregistration.v1";
 const { MatchResources, ParamKind, Variable, byName, atomic } = policyMessages("v1");
 
-export const Validation = message(`${published}.Validation`, {
+export const Validation = message(`${schemaPrefix}.Validation`, {
   expression: required(1, string),
   message: optional(2, string),
   messageExpression: optional(4, string),
@@ -20,13 +20,13 @@ export const Validation = message(`${published}.Validation`, {
 });
 export type Validation = Infer<typeof Validation>;
 
-export const AuditAnnotation = message(`${published}.AuditAnnotation`, {
+export const AuditAnnotation = message(`${schemaPrefix}.AuditAnnotation`, {
   key: required(1, string),
   valueExpression: required(2, string),
 });
 export type AuditAnnotation = Infer<typeof AuditAnnotation>;
 
-export const ValidatingAdmissionPolicySpec = message(`${published}.ValidatingAdmissionPolicySpec`, {
+export const ValidatingAdmissionPolicySpec = message(`${schemaPrefix}.ValidatingAdmissionPolicySpec`, {
   auditAnnotations: optional(5, list(AuditAnnotation), atomic),
   failurePolicy: optional(4, string),
   matchConditions: optional(6, list(MatchCondition), byName),
@@ -37,23 +37,23 @@ export const ValidatingAdmissionPolicySpec = message(`${published}.ValidatingAdm
 });
 export type ValidatingAdmissionPolicySpec = Infer<typeof ValidatingAdmissionPolicySpec>;
 
-export const ExpressionWarning = message(`${published}.ExpressionWarning`, {
+export const ExpressionWarning = message(`${schemaPrefix}.ExpressionWarning`, {
   fieldRef: required(2, string),
   warning: required(3, string),
 });
 export type ExpressionWarning = Infer<typeof ExpressionWarning>;
 
-export const TypeChecking = message(`${published}.TypeChecking`, {
+export const TypeChecking = message(`${schemaPrefix}.TypeChecking`, {
   expressionWarnings: optional(1, list(ExpressionWarning), atomic),
 });
 
-export const ValidatingAdmissionPolicyStatus = message(`${published}.ValidatingAdmissionPolicyStatus`, {
+export const ValidatingAdmissionPolicyStatus = message(`${schemaPrefix}.ValidatingAdmissionPolicyStatus`, {
   conditions: optional(3, list(Condition), { listType: "map", listMapKeys: ["type"] }),
   observedGeneration: optional(1, int64),
   typeChecking: optional(2, TypeChecking),
 });
 
-export const ValidatingAdmissionPolicy = message(`${published}.ValidatingAdmissionPolicy`, {
+export const ValidatingAdmissionPolicy = message(`${schemaPrefix}.ValidatingAdmissionPolicy`, {
   apiVersion: optional([], string),
   kind: optional([], string),
   metadata: optional(1, ObjectMeta),
@@ -94,7 +94,10 @@ export const validatingAdmissionPolicyKind = defineKind<typeof ValidatingAdmissi
     spec.failurePolicy ??= "Fail";
     defaultMatchResources(spec.matchConstraints);
   },
-  validate: ({ metadata, spec = {} }) => [...validatePolicy(spec), ...validateOutcomes(spec, metadata?.name ?? "")],
+  validate: ({ metadata, spec = {} }) => [
+    ...validatePolicy(spec),
+    ...validateValidationsAndAuditAnnotations(spec, metadata?.name ?? ""),
+  ],
   validateStatus({ status }) {
     const warnings = status?.typeChecking?.expressionWarnings ?? [];
     return warnings.flatMap(({ fieldRef, warning }, index) => {
@@ -111,13 +114,16 @@ const reasons = ["Forbidden", "Invalid", "RequestEntityTooLarge", "Unauthorized"
 const maxAnnotations = 20;
 const maxExpressionBytes = 5 * 1024;
 
-function validateOutcomes(spec: DeepReadonly<ValidatingAdmissionPolicySpec>, name: string): Errors {
+function validateValidationsAndAuditAnnotations(
+  spec: DeepReadonly<ValidatingAdmissionPolicySpec>,
+  name: string,
+): Errors {
   const { validations = [], auditAnnotations = [] } = spec;
   if (validations.length === 0 && auditAnnotations.length === 0) {
     const missing = "validations or auditAnnotations must contain at least one item";
     return [requiredValue("spec.validations", missing), requiredValue("spec.auditAnnotations", missing)];
   }
-  const errors = validations.flatMap((validation, index) => validateOne(validation, `spec.validations[${index}]`));
+  const errors = validations.flatMap((validation, index) => checkValidation(validation, `spec.validations[${index}]`));
   if (auditAnnotations.length > maxAnnotations)
     errors.push(
       invalidValue(
@@ -141,7 +147,7 @@ function validateOutcomes(spec: DeepReadonly<ValidatingAdmissionPolicySpec>, nam
   return errors;
 }
 
-function validateOne(validation: DeepReadonly<Validation>, path: string): Errors {
+function checkValidation(validation: DeepReadonly<Validation>, path: string): Errors {
   const { expression, message: text = "", messageExpression = "", reason } = validation;
   const errors: Errors = [];
   if (expression.trim() === "") errors.push(requiredValue(`${path}.expression`, "expression is not specified"));

@@ -78,12 +78,12 @@ export function validateClientConfig({ url, service }: DeepReadonly<WebhookClien
 }
 
 function validateUrl(text: string, path: string): Errors {
-  const form = "; desired format: https://host[/path]";
+  const formatHint = "; desired format: https://host[/path]";
   const url = URL.parse(text);
   // Go parses a URL without a scheme as relative, and JavaScript rejects it. Both cases get the scheme error.
   if (url === null || url.protocol !== "https:") {
     const scheme = url?.protocol.slice(0, -1) ?? "";
-    return [invalidValue(path, scheme, `'https' is the only allowed URL scheme${form}`)];
+    return [invalidValue(path, scheme, `'https' is the only allowed URL scheme${formatHint}`)];
   }
   const errors: Errors = [];
   if (url.username !== "" || url.password !== "")
@@ -102,8 +102,9 @@ function validateService({ name, namespace, path: urlPath, port }: DeepReadonly<
     errors.push(invalidValue(`${at}.port`, port, `port is not valid: ${problem}`));
   if (urlPath === undefined || urlPath === "" || urlPath === "/") return errors;
   if (!urlPath.startsWith("/")) errors.push(invalidValue(`${at}.path`, urlPath, "must start with a '/'"));
-  for (const [index, step] of urlPath.replace(/^\//, "").replace(/\/$/, "").split("/").entries()) {
-    const problems = step === "" ? ["may not be empty"] : dnsSubdomainProblems(step).map((problem) => `: ${problem}`);
+  for (const [index, segment] of urlPath.replace(/^\//, "").replace(/\/$/, "").split("/").entries()) {
+    const problems =
+      segment === "" ? ["may not be empty"] : dnsSubdomainProblems(segment).map((problem) => `: ${problem}`);
     for (const problem of problems)
       errors.push(
         invalidValue(`${at}.path`, urlPath, `segment[${index}]${problem.startsWith(":") ? "" : " "}${problem}`),

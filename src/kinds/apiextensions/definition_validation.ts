@@ -66,7 +66,9 @@ function validateGroup(group: string): FieldError[] {
 }
 
 function isEstablished({ status }: Observed<CustomResourceDefinition>): boolean {
-  return status.conditions?.some((one) => one.type === "Established" && one.status === "True") === true;
+  return (
+    status.conditions?.some((condition) => condition.type === "Established" && condition.status === "True") === true
+  );
 }
 
 function validateChange({ spec }: Definition, old: Observed<CustomResourceDefinition>): FieldError[] {
@@ -103,7 +105,7 @@ function validateVersions(
     selectableFields: versionPath("selectableFields"),
   };
   const reported = new Set<string>();
-  const once = (path: string, check: () => FieldError[]) => {
+  const checkOncePerPath = (path: string, check: () => FieldError[]) => {
     if (!reported.has(path)) errors.push(...check());
     reported.add(path);
   };
@@ -120,18 +122,18 @@ function validateVersions(
     if (schema === undefined) errors.push(requiredValue(`${at}.schema.openAPIV3Schema`, "schemas are required"));
     // An unchanged schema is not validated again, because the rules or cost estimates may have become stricter.
     else if (before === undefined || !sameValue(before, version.schema))
-      once(`${versionPaths.schema(index)}.openAPIV3Schema`, () =>
+      checkOncePerPath(`${versionPaths.schema(index)}.openAPIV3Schema`, () =>
         schemaProblems(schema, `${versionPaths.schema(index)}.openAPIV3Schema`, { status, compiler }),
       );
-    once(versionPaths.subresources(index), () =>
+    checkOncePerPath(versionPaths.subresources(index), () =>
       validateSubresources(version.subresources, versionPaths.subresources(index)),
     );
-    once(versionPaths.additionalPrinterColumns(index), () =>
+    checkOncePerPath(versionPaths.additionalPrinterColumns(index), () =>
       (version.additionalPrinterColumns ?? []).flatMap((column, number) =>
         validateColumn(column, `${versionPaths.additionalPrinterColumns(index)}[${number}]`),
       ),
     );
-    once(versionPaths.selectableFields(index), () =>
+    checkOncePerPath(versionPaths.selectableFields(index), () =>
       validateSelectable(version, schema, versionPaths.selectableFields(index)),
     );
   }
@@ -183,8 +185,8 @@ function validateSubresources(subresources: DeepReadonly<CustomResourceSubresour
     if (value === "") return [requiredValue(at)];
     if (!value.startsWith(".")) return [invalidValue(at, value, "must be a simple json path starting with .")];
     if (roots.some((root) => value.startsWith(`.${root}.`))) return [];
-    const wanted = roots.length > 1 ? `either ${roots.map((root) => `.${root}`).join(" or ")}` : `.${roots[0]}`;
-    return [invalidValue(at, value, `should be a json path under ${wanted}`)];
+    const allowedRoots = roots.length > 1 ? `either ${roots.map((root) => `.${root}`).join(" or ")}` : `.${roots[0]}`;
+    return [invalidValue(at, value, `should be a json path under ${allowedRoots}`)];
   };
   return [
     ...check(scale.specReplicasPath, "specReplicasPath", ["spec"]),
@@ -291,12 +293,12 @@ function validateCaBundle(
 ): FieldError[] {
   const bundle = conversion?.webhook?.clientConfig?.caBundle ?? "";
   const before = old?.webhook?.clientConfig?.caBundle ?? "";
-  if (bundle === "" || holdsCertificate(bundle) || (before !== "" && !holdsCertificate(before))) return [];
-  const why = "unable to load root certificates: unable to parse bytes as PEM block";
-  return [invalidValue("spec.conversion.webhookClientConfig.caBundle", bundle, why)];
+  if (bundle === "" || containsCertificate(bundle) || (before !== "" && !containsCertificate(before))) return [];
+  const detail = "unable to load root certificates: unable to parse bytes as PEM block";
+  return [invalidValue("spec.conversion.webhookClientConfig.caBundle", bundle, detail)];
 }
 
-function holdsCertificate(base64: string): boolean {
+function containsCertificate(base64: string): boolean {
   return atob(base64).includes("-----BEGIN CERTIFICATE-----");
 }
 

@@ -15,14 +15,14 @@ import {
   string,
 } from "../schema.ts";
 
-const published = "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1";
+const schemaPrefix = "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1";
 
-export const ExternalDocumentation = message(`${published}.ExternalDocumentation`, {
+export const ExternalDocumentation = message(`${schemaPrefix}.ExternalDocumentation`, {
   description: optional(1, string),
   url: optional(2, string),
 });
 
-export const ValidationRule = message(`${published}.ValidationRule`, {
+export const ValidationRule = message(`${schemaPrefix}.ValidationRule`, {
   fieldPath: optional(5, string),
   message: optional(2, string),
   messageExpression: optional(3, string),
@@ -36,7 +36,7 @@ export type ValidationRule = Infer<typeof ValidationRule>;
  * An OpenAPI v3 schema in a CRD. Fields that accept a schema, a boolean or a list are declared as `json`, and
  * `checkNested` checks their content.
  */
-export const JsonSchemaProps: Message = message(`${published}.JSONSchemaProps`, {
+export const JsonSchemaProps: Message = message(`${schemaPrefix}.JSONSchemaProps`, {
   $ref: optional(3, string),
   $schema: optional(2, string),
   additionalItems: optional(33, json),
@@ -144,49 +144,51 @@ export function checkNested(schema: unknown): unknown {
   if (!isRecord(schema)) return schema;
   let copy: Record<string, unknown> | undefined;
   for (const [name, value] of Object.entries(schema)) {
-    const after = nestedIn(name, value);
-    if (after === value) continue;
+    const checked = checkNestedField(name, value);
+    if (checked === value) continue;
     copy ??= { ...schema };
-    copy[name] = after;
+    copy[name] = checked;
   }
   return copy ?? schema;
 }
 
-function nestedIn(name: string, value: unknown): unknown {
+function checkNestedField(name: string, value: unknown): unknown {
   switch (name) {
     case "items":
-      return Array.isArray(value) ? each(value, looseSchema) : looseSchema(value);
+      return Array.isArray(value) ? checkItems(value, checkUntypedSchema) : checkUntypedSchema(value);
     case "additionalItems":
     case "additionalProperties":
-      return typeof value === "boolean" ? value : looseSchema(value);
+      return typeof value === "boolean" ? value : checkUntypedSchema(value);
     case "dependencies":
-      return eachValue(value, (one) => (Array.isArray(one) ? one : looseSchema(one)));
+      return checkValues(value, (dependency) =>
+        Array.isArray(dependency) ? dependency : checkUntypedSchema(dependency),
+      );
     case "not":
       return checkNested(value);
     case "allOf":
     case "anyOf":
     case "oneOf":
-      return Array.isArray(value) ? each(value, checkNested) : value;
+      return Array.isArray(value) ? checkItems(value, checkNested) : value;
     case "definitions":
     case "patternProperties":
     case "properties":
-      return eachValue(value, checkNested);
+      return checkValues(value, checkNested);
     default:
       return value;
   }
 }
 
-function looseSchema(value: unknown): unknown {
+function checkUntypedSchema(value: unknown): unknown {
   return checkNested(checkMessage(JsonSchemaProps, value).object);
 }
 
-function each(values: readonly unknown[], check: (value: unknown) => unknown): readonly unknown[] {
-  const after = values.map(check);
-  return after.some((value, index) => value !== values[index]) ? after : values;
+function checkItems(values: readonly unknown[], check: (value: unknown) => unknown): readonly unknown[] {
+  const checked = values.map(check);
+  return checked.some((value, index) => value !== values[index]) ? checked : values;
 }
 
-function eachValue(values: unknown, check: (value: unknown) => unknown): unknown {
+function checkValues(values: unknown, check: (value: unknown) => unknown): unknown {
   if (!isRecord(values)) return values;
-  const after = Object.entries(values).map(([key, value]) => [key, check(value)] as const);
-  return after.some(([key, value]) => value !== values[key]) ? Object.fromEntries(after) : values;
+  const checked = Object.entries(values).map(([key, value]) => [key, check(value)] as const);
+  return checked.some(([key, value]) => value !== values[key]) ? Object.fromEntries(checked) : values;
 }

@@ -117,7 +117,7 @@ function validateUpdateStrategy({ type, rollingUpdate }: DaemonSetUpdateStrategy
   return errors;
 }
 
-const counts = [
+const statusCountFields = [
   "currentNumberScheduled",
   "numberMisscheduled",
   "desiredNumberScheduled",
@@ -129,12 +129,12 @@ const counts = [
   "collisionCount",
 ] as const;
 
-function count(
+function countColumn(
   name: string,
   description: string,
-  of: (status: Observed<DaemonSet>["status"]) => number | undefined,
+  getCount: (status: Observed<DaemonSet>["status"]) => number | undefined,
 ): Column<DaemonSet> {
-  return { name, type: "integer", description, cell: ({ status }) => of(status) ?? 0 };
+  return { name, type: "integer", description, cell: ({ status }) => getCount(status) ?? 0 };
 }
 
 export const daemonSetKind = defineKind<typeof DaemonSet>({
@@ -151,15 +151,15 @@ export const daemonSetKind = defineKind<typeof DaemonSet>({
   generation: true,
   columns: [
     nameColumn,
-    count("Desired", "The number of nodes that should run the pod.", (status) => status.desiredNumberScheduled),
-    count("Current", "The number of those nodes that run the pod.", (status) => status.currentNumberScheduled),
-    count("Ready", "The number of nodes on which the pod is ready.", (status) => status.numberReady),
-    count(
+    countColumn("Desired", "The number of nodes that should run the pod.", (status) => status.desiredNumberScheduled),
+    countColumn("Current", "The number of those nodes that run the pod.", (status) => status.currentNumberScheduled),
+    countColumn("Ready", "The number of nodes on which the pod is ready.", (status) => status.numberReady),
+    countColumn(
       "Up-to-date",
       "The number of nodes on which the pod has the latest template.",
       (status) => status.updatedNumberScheduled,
     ),
-    count(
+    countColumn(
       "Available",
       "The number of nodes on which the pod has been ready for minReadySeconds.",
       (status) => status.numberAvailable,
@@ -203,7 +203,7 @@ export const daemonSetKind = defineKind<typeof DaemonSet>({
       : [...errors, ...checkImmutable(spec.selector, old.spec.selector, "spec.selector")];
   },
   validateStatus: ({ status }, { old }) => [
-    ...counts.flatMap((field) => checkNotNegative(status?.[field], `status.${field}`)),
+    ...statusCountFields.flatMap((field) => checkNotNegative(status?.[field], `status.${field}`)),
     ...checkCollisionCount(status?.collisionCount, old?.status.collisionCount),
   ],
   warnsOfNewGenerationsOnly: true,

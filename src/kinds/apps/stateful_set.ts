@@ -173,9 +173,9 @@ function validateStatefulSetUpdate(spec: StatefulSetSpec, old: Observed<Stateful
   const errors = fields.flatMap((field) => checkImmutable(spec[field], old[field], `spec.${field}`));
   // Kubernetes 1.37 only reports the immutable fields. Also return the message of older versions, because tools match
   // on it to decide whether to re-create the StatefulSet.
-  const earlier =
+  const legacyMessage =
     "updates to statefulset spec for fields other than 'replicas', 'ordinals', 'template', 'updateStrategy', 'revisionHistoryLimit', 'persistentVolumeClaimRetentionPolicy' and 'minReadySeconds' are forbidden";
-  return errors.length === 0 ? [] : [...errors, forbiddenValue("spec", earlier)];
+  return errors.length === 0 ? [] : [...errors, forbiddenValue("spec", legacyMessage)];
 }
 
 function validateStatefulSetStatus(status: StatefulSetStatus, old: Observed<StatefulSet>["status"]): Errors {

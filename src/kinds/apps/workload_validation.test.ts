@@ -6,15 +6,16 @@ import { replicaSetKind } from "./replica_set.ts";
 
 type Fields = Record<string, unknown>;
 const selector = { matchLabels: { app: "web" } };
-const template = (more: Fields = {}, labels: Fields = { app: "web" }) => ({
+const template = (overrides: Fields = {}, labels: Fields = { app: "web" }) => ({
   metadata: { labels },
-  spec: { containers: [{ name: "a", image: "nginx" }], ...more },
+  spec: { containers: [{ name: "a", image: "nginx" }], ...overrides },
 });
 
 const kinds: readonly AnyKind[] = [deploymentKind, replicaSetKind];
 for (const kind of kinds)
   describe(`a ${kind.kind}`, () => {
-    const create = (more: Fields) => createProblems(kind, { spec: { selector, template: template(), ...more } });
+    const create = (overrides: Fields) =>
+      createProblems(kind, { spec: { selector, template: template(), ...overrides } });
 
     test("is accepted if its selector matches its template", () => {
       expect(create({})).toEqual([]);
@@ -59,7 +60,8 @@ for (const kind of kinds)
         ["spec.template.spec.activeDeadlineSeconds: Forbidden: activeDeadlineSeconds in ReplicaSet is not Supported"],
       ],
     ];
-    for (const [what, more, texts] of cases) test(`is rejected for ${what}`, () => expect(create(more)).toEqual(texts));
+    for (const [what, overrides, texts] of cases)
+      test(`is rejected for ${what}`, () => expect(create(overrides)).toEqual(texts));
 
     test("has an immutable selector", () => {
       const other = { matchLabels: { app: "db" } };
@@ -84,8 +86,8 @@ for (const kind of kinds)
   });
 
 describe("a deployment's strategy", () => {
-  const create = (strategy: Fields, more: Fields = {}) =>
-    createProblems(deploymentKind, { spec: { selector, template: template(), strategy, ...more } });
+  const create = (strategy: Fields, overrides: Fields = {}) =>
+    createProblems(deploymentKind, { spec: { selector, template: template(), strategy, ...overrides } });
   const rolling = (maxUnavailable: unknown, maxSurge: unknown) =>
     create({ rollingUpdate: { maxUnavailable, maxSurge } });
 

@@ -33,18 +33,18 @@ export function validateWorkloadSelector(
   workload: "deployment" | "statefulset" | "daemonset",
 ): Errors {
   const errors: Errors = [];
-  let usable = true;
+  let isSelectorValid = true;
   if (selector === undefined) {
     if (workload !== "daemonset") errors.push(requiredValue("spec.selector"));
   } else {
     const problems = validateLabelSelector(selector, "spec.selector");
-    usable = problems.length === 0;
+    isSelectorValid = problems.length === 0;
     errors.push(...problems);
     if (isEmpty(selector))
       errors.push(invalidValue("spec.selector", selector, `empty selector is invalid for ${workload}`));
   }
   const labels = template.metadata?.labels;
-  if (usable && !(selector !== undefined && isEmpty(selector)) && !matchesSelector(selector, labels))
+  if (isSelectorValid && !(selector !== undefined && isEmpty(selector)) && !matchesSelector(selector, labels))
     errors.push(
       invalidValue("spec.template.metadata.labels", labels ?? null, "`selector` does not match template `labels`"),
     );

@@ -14,7 +14,7 @@ function convertIfSet(value: unknown, convert: (source: AnyRecord) => unknown): 
   return value === undefined || value === null ? undefined : convert(asRecord(value));
 }
 
-export function metricOf(spec: unknown): unknown {
+export function metricFromV1(spec: unknown): unknown {
   const { type, object, pods, resource, containerResource, external } = asRecord(spec);
   const convertResource = (source: AnyRecord) => ({
     name: source.name,
@@ -51,7 +51,7 @@ export function metricOf(spec: unknown): unknown {
   };
 }
 
-export function metricInV1({
+export function metricToV1({
   type,
   object,
   pods,
@@ -92,7 +92,7 @@ export function metricInV1({
   };
 }
 
-export function statusOf(status: unknown): unknown {
+export function metricStatusFromV1(status: unknown): unknown {
   const { type, object, pods, resource, containerResource, external } = asRecord(status);
   const convertResource = (source: AnyRecord) => ({
     name: source.name,
@@ -121,7 +121,7 @@ export function statusOf(status: unknown): unknown {
   };
 }
 
-export function statusInV1(status: DeepReadonly<MetricStatus>): unknown {
+export function metricStatusToV1(status: DeepReadonly<MetricStatus>): unknown {
   const { type, object, pods, resource, containerResource, external } = status;
   const convertResource = ({ name, current }: DeepReadonly<ResourceMetricStatus>) => ({
     name,
@@ -160,10 +160,10 @@ export function statusInV1(status: DeepReadonly<MetricStatus>): unknown {
  * Recursively renames every object key. This is needed for the behavior annotation, which uses Go's capitalized field
  * names.
  */
-export function renamed(value: unknown, rename: (key: string) => string): unknown {
-  if (Array.isArray(value)) return value.map((item) => renamed(item, rename));
+export function renameKeys(value: unknown, rename: (key: string) => string): unknown {
+  if (Array.isArray(value)) return value.map((item) => renameKeys(item, rename));
   if (typeof value !== "object" || value === null) return value;
-  return Object.fromEntries(Object.entries(value).map(([key, member]) => [rename(key), renamed(member, rename)]));
+  return Object.fromEntries(Object.entries(value).map(([key, member]) => [rename(key), renameKeys(member, rename)]));
 }
 
 export const capitalize = (key: string) => key.charAt(0).toUpperCase() + key.slice(1);
@@ -187,4 +187,4 @@ export function parseAnnotation<M extends Message>(
   }
 }
 
-export const listed = (value: unknown): readonly unknown[] => (Array.isArray(value) ? value : []);
+export const asArray = (value: unknown): readonly unknown[] => (Array.isArray(value) ? value : []);

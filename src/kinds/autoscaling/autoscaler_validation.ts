@@ -114,11 +114,11 @@ function validateMetric(metric: DeepReadonly<MetricSpec>, path: string): Errors 
   if (!isSource(type)) errors.push(notSupportedValue(`${path}.type`, type, Object.keys(sources)));
   if (object !== undefined) {
     errors.push(...validateReference(object.describedObject, `${path}.object.describedObject`));
-    errors.push(...validateIdentified(object, "must set either a target value or averageValue", `${path}.object`));
+    errors.push(...validateNamedMetric(object, "must set either a target value or averageValue", `${path}.object`));
   }
   if (external !== undefined) {
     const at = `${path}.external`;
-    errors.push(...validateIdentified(external, "must set either a target value for metric or a per-pod target", at));
+    errors.push(...validateNamedMetric(external, "must set either a target value for metric or a per-pod target", at));
     if (external.target.value !== undefined && external.target.averageValue !== undefined)
       errors.push(
         forbiddenValue(`${at}.target.value`, "may not set both a target value for metric and a per-pod target"),
@@ -126,7 +126,7 @@ function validateMetric(metric: DeepReadonly<MetricSpec>, path: string): Errors 
   }
   if (pods !== undefined)
     errors.push(
-      ...validateIdentified(
+      ...validateNamedMetric(
         { ...pods, target: { ...pods.target, value: undefined } },
         "must specify a positive target averageValue",
         `${path}.pods`,
@@ -151,16 +151,16 @@ function validateMetric(metric: DeepReadonly<MetricSpec>, path: string): Errors 
   return errors;
 }
 
-/** Validates a Pods, Object or External metric. `missing` is the error message if no target is set. */
-function validateIdentified(
+/** Validates a Pods, Object or External metric. `missingTargetMessage` is the error message if no target is set. */
+function validateNamedMetric(
   { metric, target }: { readonly metric: DeepReadonly<MetricIdentifier>; readonly target: DeepReadonly<MetricTarget> },
-  missing: string,
+  missingTargetMessage: string,
   path: string,
 ): Errors {
   const errors = checkPathName(metric.name, `${path}.metric.name`, "must specify a metric name");
   errors.push(...validateTarget(target, `${path}.target`));
   if (target.value === undefined && target.averageValue === undefined)
-    errors.push(requiredValue(`${path}.target.averageValue`, missing));
+    errors.push(requiredValue(`${path}.target.averageValue`, missingTargetMessage));
   return errors;
 }
 

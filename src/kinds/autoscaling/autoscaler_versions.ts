@@ -11,14 +11,14 @@ import {
   type MetricStatus,
 } from "./autoscaler.ts";
 import {
+  asArray,
   capitalize,
-  listed,
-  metricInV1,
-  metricOf,
+  metricFromV1,
+  metricStatusFromV1,
+  metricStatusToV1,
+  metricToV1,
   parseAnnotation,
-  renamed,
-  statusInV1,
-  statusOf,
+  renameKeys,
   uncapitalize,
 } from "./autoscaler_annotations.ts";
 
@@ -78,11 +78,11 @@ function isCpuUtilization({ type, resource }: DeepReadonly<MetricSpec>): boolean
 
 export const autoscalerConversion: Conversion<HorizontalPodAutoscalerV1, HorizontalPodAutoscaler> = {
   toStored({ spec, status, metadata, kind }) {
-    const { targetCPUUtilizationPercentage, ...sameSpec } = spec ?? {
+    const { targetCPUUtilizationPercentage, ...commonSpec } = spec ?? {
       maxReplicas: 0,
       scaleTargetRef: { kind: "", name: "" },
     };
-    const { currentCPUUtilizationPercentage: current, ...sameStatus } = status ?? {
+    const { currentCPUUtilizationPercentage: current, ...commonStatus } = status ?? {
       currentReplicas: 0,
       desiredReplicas: 0,
     };
@@ -97,52 +97,56 @@ export const autoscalerConversion: Conversion<HorizontalPodAutoscalerV1, Horizon
       ...annotations
     } = others;
     const annotatedSpec = parseAnnotation(HorizontalPodAutoscalerSpec, metrics, (parsed) => ({
-      metrics: listed(parsed).map(metricOf),
+      metrics: asArray(parsed).map(metricFromV1),
     }));
     const annotatedBehavior = parseAnnotation(HorizontalPodAutoscalerBehavior, behavior, (parsed) =>
-      renamed(parsed, uncapitalize),
+      renameKeys(parsed, uncapitalize),
     );
     const annotatedStatus = parseAnnotation(HorizontalPodAutoscalerStatus, currentMetrics, (parsed) => ({
-      currentMetrics: listed(parsed).map(statusOf),
+      currentMetrics: asArray(parsed).map(metricStatusFromV1),
     }));
     const annotatedConditions = parseAnnotation(HorizontalPodAutoscalerStatus, conditions, (parsed) => ({
       conditions: parsed,
     }));
-    const all = [
+    const allMetrics = [
       ...(annotatedSpec?.metrics ?? []),
       ...(targetCPUUtilizationPercentage === undefined ? [] : [cpu(targetCPUUtilizationPercentage)]),
     ];
-    const cpuNow: MetricStatus[] =
+    const currentCpuMetrics: MetricStatus[] =
       current === undefined
         ? []
         : [{ type: "Resource", resource: { name: "cpu", current: { averageUtilization: current } } }];
-    const shown = annotatedStatus?.currentMetrics ?? cpuNow;
+    const statusMetrics = annotatedStatus?.currentMetrics ?? currentCpuMetrics;
     return {
       apiVersion: "autoscaling/v2",
       kind,
       metadata: { ...metadata, annotations: Object.keys(annotations).length === 0 ? undefined : annotations },
       spec: {
-        ...sameSpec,
-        metrics: all.length === 0 ? [cpu(defaultCpuUtilization)] : all,
+        ...commonSpec,
+        metrics: allMetrics.length === 0 ? [cpu(defaultCpuUtilization)] : allMetrics,
         ...(annotatedBehavior === undefined ? {} : { behavior: annotatedBehavior }),
       },
       status: {
-        ...sameStatus,
-        ...(shown.length === 0 ? {} : { currentMetrics: shown }),
+        ...commonStatus,
+        ...(statusMetrics.length === 0 ? {} : { currentMetrics: statusMetrics }),
         ...(annotatedConditions?.conditions === undefined ? {} : { conditions: annotatedConditions.conditions }),
       },
     };
   },
   fromStored({ spec, status, metadata, kind }) {
-    const { metrics = [], behavior, ...sameSpec } = spec ?? { maxReplicas: 0, scaleTargetRef: { kind: "", name: "" } };
-    const { currentMetrics = [], conditions = [], ...sameStatus } = status ?? { desiredReplicas: 0 };
+    const {
+      metrics = [],
+      behavior,
+      ...commonSpec
+    } = spec ?? { maxReplicas: 0, scaleTargetRef: { kind: "", name: "" } };
+    const { currentMetrics = [], conditions = [], ...commonStatus } = status ?? { desiredReplicas: 0 };
     const annotations: Record<string, string> = { ...metadata?.annotations };
     for (const name of Object.values(annotationKeys)) delete annotations[name];
     const others = metrics.filter((metric) => !isCpuUtilization(metric));
-    if (others.length > 0) annotations[annotationKeys.metrics] = JSON.stringify(others.map(metricInV1));
+    if (others.length > 0) annotations[annotationKeys.metrics] = JSON.stringify(others.map(metricToV1));
     if (currentMetrics.length > 0)
-      annotations[annotationKeys.currentMetrics] = JSON.stringify(currentMetrics.map(statusInV1));
-    if (behavior !== undefined) annotations[annotationKeys.behavior] = JSON.stringify(renamed(behavior, capitalize));
+      annotations[annotationKeys.currentMetrics] = JSON.stringify(currentMetrics.map(metricStatusToV1));
+    if (behavior !== undefined) annotations[annotationKeys.behavior] = JSON.stringify(renameKeys(behavior, capitalize));
     if (conditions.length > 0) annotations[annotationKeys.conditions] = JSON.stringify(conditions);
     const target = metrics.find(isCpuUtilization)?.resource?.target.averageUtilization;
     const current = currentMetrics.findLast(({ type, resource }) => type === "Resource" && resource?.name === "cpu");
@@ -151,10 +155,10 @@ export const autoscalerConversion: Conversion<HorizontalPodAutoscalerV1, Horizon
       apiVersion: "autoscaling/v1",
       kind,
       metadata: { ...metadata, annotations: Object.keys(annotations).length === 0 ? undefined : annotations },
-      spec: { ...sameSpec, ...(target === undefined ? {} : { targetCPUUtilizationPercentage: target }) },
+      spec: { ...commonSpec, ...(target === undefined ? {} : { targetCPUUtilizationPercentage: target }) },
       status: {
-        ...sameStatus,
-        currentReplicas: sameStatus.currentReplicas ?? 0,
+        ...commonStatus,
+        currentReplicas: commonStatus.currentReplicas ?? 0,
         ...(utilization === undefined ? {} : { currentCPUUtilizationPercentage: utilization }),
       },
     };

@@ -77,13 +77,16 @@ function defaultAutoscaler({ spec }: HorizontalPodAutoscaler): void {
     spec.metrics = [{ type: "Resource", resource: { name: "cpu", target } }];
   }
   if (spec.behavior === undefined) return;
-  const all = { type: "Percent", value: 100, periodSeconds: 15 };
+  const hundredPercentPolicy = { type: "Percent", value: 100, periodSeconds: 15 };
   spec.behavior.scaleUp = defaultRules(spec.behavior.scaleUp, {
     stabilizationWindowSeconds: 0,
     selectPolicy: "Max",
-    policies: [{ type: "Pods", value: 4, periodSeconds: 15 }, all],
+    policies: [{ type: "Pods", value: 4, periodSeconds: 15 }, hundredPercentPolicy],
   });
-  spec.behavior.scaleDown = defaultRules(spec.behavior.scaleDown, { selectPolicy: "Max", policies: [all] });
+  spec.behavior.scaleDown = defaultRules(spec.behavior.scaleDown, {
+    selectPolicy: "Max",
+    policies: [hundredPercentPolicy],
+  });
 }
 
 const names = {
@@ -98,7 +101,7 @@ const names = {
   status: true,
 };
 
-const noSpec: HorizontalPodAutoscalerSpec = { maxReplicas: 0, scaleTargetRef: { kind: "", name: "" } };
+const emptySpec: HorizontalPodAutoscalerSpec = { maxReplicas: 0, scaleTargetRef: { kind: "", name: "" } };
 
 function validateAutoscalerStatus(status: DeepReadonly<HorizontalPodAutoscaler>["status"]): Errors {
   return [
@@ -115,7 +118,7 @@ function validateAutoscalerStatus(status: DeepReadonly<HorizontalPodAutoscaler>[
  * Increments `metadata.generation` if the spec changed. The registry cannot do this generically, because v1 stores
  * parts of the spec in annotations.
  */
-function countGeneration(
+function bumpGeneration(
   { metadata }: Pick<HorizontalPodAutoscaler, "metadata">,
   spec: DeepReadonly<HorizontalPodAutoscaler>["spec"],
   old: DeepReadonly<HorizontalPodAutoscaler>,
@@ -166,8 +169,8 @@ export const horizontalPodAutoscalerKind = defineKind<typeof HorizontalPodAutosc
     autoscaler.status = { currentReplicas: 0, desiredReplicas: 0 };
     if (autoscaler.metadata) autoscaler.metadata.generation = 1;
   },
-  prepareForUpdate: (autoscaler, old) => countGeneration(autoscaler, autoscaler.spec, old),
-  validate: ({ spec }, { old }) => validateAutoscaler(spec ?? noSpec, old?.spec),
+  prepareForUpdate: (autoscaler, old) => bumpGeneration(autoscaler, autoscaler.spec, old),
+  validate: ({ spec }, { old }) => validateAutoscaler(spec ?? emptySpec, old?.spec),
   validateStatus: ({ status }) => validateAutoscalerStatus(status),
 });
 
@@ -193,7 +196,7 @@ export const horizontalPodAutoscalerV1Kind = defineKind<typeof HorizontalPodAuto
     changeAsStored(autoscalerConversion, autoscaler, (stored) => {
       stored.status = before.status;
     });
-    countGeneration(autoscaler, autoscalerConversion.toStored(autoscaler).spec, before);
+    bumpGeneration(autoscaler, autoscalerConversion.toStored(autoscaler).spec, before);
   },
   prepareForStatusUpdate(autoscaler, old) {
     const { spec } = editable(autoscalerConversion.toStored(old));
@@ -203,7 +206,7 @@ export const horizontalPodAutoscalerV1Kind = defineKind<typeof HorizontalPodAuto
   },
   validate: (autoscaler, { old }) =>
     validateAutoscaler(
-      autoscalerConversion.toStored(autoscaler).spec ?? noSpec,
+      autoscalerConversion.toStored(autoscaler).spec ?? emptySpec,
       old && autoscalerConversion.toStored(editable(old)).spec,
     ),
   validateStatus: (autoscaler) => validateAutoscalerStatus(autoscalerConversion.toStored(autoscaler).status),

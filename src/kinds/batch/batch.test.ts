@@ -9,15 +9,15 @@ import { jobKind } from "./job.ts";
 import { parseIndexes, sharedIndex } from "./job_indexes.ts";
 
 type Fields = Record<string, unknown>;
-const template = (more: Fields = {}) => ({
-  spec: { restartPolicy: "Never", containers: [{ name: "a", image: "busybox" }], ...more },
+const template = (overrides: Fields = {}) => ({
+  spec: { restartPolicy: "Never", containers: [{ name: "a", image: "busybox" }], ...overrides },
 });
 const metadata = { name: "web", uid: "u" };
 const job = (spec: Fields = {}) => ({ metadata, spec: { template: template(), ...spec } });
 
 describe("a Job", () => {
   test("gets a generated selector, and generated labels on itself and its template", () => {
-    const { spec, metadata: shown } = stored(jobKind, job());
+    const { spec, metadata: storedMetadata } = stored(jobKind, job());
     expect(spec.selector).toEqual({ matchLabels: { "batch.kubernetes.io/controller-uid": "u" } });
     const labels = {
       "batch.kubernetes.io/controller-uid": "u",
@@ -26,7 +26,7 @@ describe("a Job", () => {
       "job-name": "web",
     };
     expect(spec.template.metadata?.labels).toEqual(labels);
-    expect(shown.labels).toEqual(labels);
+    expect(storedMetadata.labels).toEqual(labels);
     expect(spec).toMatchObject({
       completions: 1,
       parallelism: 1,
@@ -118,23 +118,26 @@ describe("a Job", () => {
       completionTime: "2026-11-23T21:01:00Z",
       conditions: ["SuccessCriteriaMet", "Complete"].map((type) => ({ type, status: "True" })),
     };
-    const to = (before: Fields, status: Fields) => statusProblems(jobKind, job(), before, { status });
-    expect(to({ startTime }, complete)).toEqual([]);
-    expect(to({ startTime }, { ...complete, active: 1 })).toEqual([
+    const statusUpdateProblems = (before: Fields, status: Fields) => statusProblems(jobKind, job(), before, { status });
+    expect(statusUpdateProblems({ startTime }, complete)).toEqual([]);
+    expect(statusUpdateProblems({ startTime }, { ...complete, active: 1 })).toEqual([
       "status.active: Invalid value: 1: active>0 is invalid for finished job",
     ]);
-    expect(to(complete, { startTime })).toEqual([
+    expect(statusUpdateProblems(complete, { startTime })).toEqual([
       "status.conditions: Invalid value: cannot disable the terminal Complete=True condition",
       "status.conditions: Invalid value: cannot disable the SuccessCriteriaMet=True condition",
     ]);
     // A violation that the old status already had is not reported.
-    expect(to({ ready: 2 }, { ready: 2, startTime })).toEqual([]);
+    expect(statusUpdateProblems({ ready: 2 }, { ready: 2, startTime })).toEqual([]);
     const suspended = (status: string) => [{ type: "Suspended", status }];
     const later = "2026-11-23T22:00:00Z";
     expect(
-      to({ startTime, conditions: suspended("True") }, { startTime: later, conditions: suspended("False") }),
+      statusUpdateProblems(
+        { startTime, conditions: suspended("True") },
+        { startTime: later, conditions: suspended("False") },
+      ),
     ).toEqual([]);
-    expect(to({ startTime }, { startTime: later })).toEqual([
+    expect(statusUpdateProblems({ startTime }, { startTime: later })).toEqual([
       `status.startTime: Invalid value: "${later}": field is immutable for unsuspended job once set`,
     ]);
   });
@@ -159,7 +162,7 @@ describe("a list of indexes", () => {
 describe("a cron schedule", () => {
   for (const schedule of ["*/5 * * * *", "0 2 1,15 jan-mar mon", "? ? ? ? ?", "10/5 * * * *", "@daily", "@every 1h30m"])
     test(`may be ${schedule}`, () => expect(scheduleProblem(schedule)).toBeUndefined());
-  const wrong: [string, string][] = [
+  const invalidSchedules: [string, string][] = [
     ["* * * *", "expected exactly 5 fields, found 4: [* * * *]"],
     // A property of Object.prototype must not be mistaken for a descriptor.
     ["toString", "expected exactly 5 fields, found 1: [toString]"],
@@ -175,7 +178,7 @@ describe("a cron schedule", () => {
     ],
     ["@fortnightly", "unrecognized descriptor: @fortnightly"],
   ];
-  for (const [schedule, problem] of wrong)
+  for (const [schedule, problem] of invalidSchedules)
     test(`cannot be ${schedule}`, () => expect(scheduleProblem(schedule)).toBe(problem));
 });
 

@@ -107,7 +107,7 @@ function parseRange(
   range: string,
   { low, high, names }: Field,
 ): { readonly start: number; readonly end: number; readonly step: number } | string {
-  const [span = "", step, ...more] = range.split("/");
+  const [span = "", step, ...extraParts] = range.split("/");
   const limits = span.split("-");
   const numbers: number[] = [];
   if (limits[0] === "*" || limits[0] === "?") numbers.push(low, high);
@@ -120,7 +120,7 @@ function parseRange(
       numbers.push(number);
     }
   }
-  if (more.length > 0) return `too many slashes: ${range}`;
+  if (extraParts.length > 0) return `too many slashes: ${range}`;
   const every = step === undefined ? 1 : numberOf(step);
   if (typeof every === "string") return every;
   const [start = low, end = step === undefined ? start : high] = numbers;
@@ -132,8 +132,8 @@ function parseRange(
 
 /** Parses a non-negative integer. Returns an error message on failure. */
 function numberOf(text: string): number | string {
-  const failed = (why: string) =>
-    `failed to parse int from ${text}: strconv.Atoi: parsing ${JSON.stringify(text)}: ${why}`;
+  const failed = (reason: string) =>
+    `failed to parse int from ${text}: strconv.Atoi: parsing ${JSON.stringify(text)}: ${reason}`;
   if (!/^[+-]?\d+$/.test(text)) return failed("invalid syntax");
   if (Math.abs(Number(text)) >= 2 ** 63) return failed("value out of range");
   return Number(text) < 0 ? `negative number (${Number(text)}) not allowed: ${text}` : Number(text);

@@ -65,20 +65,22 @@ function generateSelector(job: Job): void {
   spec.selector = { ...spec.selector, matchLabels: { [controllerUidLabel]: uid, ...spec.selector?.matchLabels } };
 }
 
-function has(conditions: readonly DeepReadonly<JobCondition>[] | undefined, type: string): boolean {
+function isConditionTrue(conditions: readonly DeepReadonly<JobCondition>[] | undefined, type: string): boolean {
   return (conditions ?? []).some((condition) => condition.type === type && condition.status === "True");
 }
 
 /** Whether the Job is suspended, and the controller has stopped its pods or has never started any. */
 function isIdle({ spec, status: { startTime, conditions, active = 0 } }: Observed<Job>): boolean {
-  return spec.suspend === true && active === 0 && (startTime === undefined || has(conditions, "Suspended"));
+  return spec.suspend === true && active === 0 && (startTime === undefined || isConditionTrue(conditions, "Suspended"));
 }
 
 function stateOf({ metadata, status: { conditions } }: Observed<Job>): string {
-  if (has(conditions, "Complete")) return "Complete";
-  if (has(conditions, "Failed")) return "Failed";
+  if (isConditionTrue(conditions, "Complete")) return "Complete";
+  if (isConditionTrue(conditions, "Failed")) return "Failed";
   if (metadata.deletionTimestamp !== undefined) return "Terminating";
-  return ["Suspended", "FailureTarget", "SuccessCriteriaMet"].find((type) => has(conditions, type)) ?? "Running";
+  return (
+    ["Suspended", "FailureTarget", "SuccessCriteriaMet"].find((type) => isConditionTrue(conditions, type)) ?? "Running"
+  );
 }
 
 function completionsOf({ spec: { completions, parallelism = 0 }, status: { succeeded = 0 } }: Observed<Job>): string {

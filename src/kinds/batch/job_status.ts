@@ -60,19 +60,19 @@ function problemsOf({ spec, status }: JobLike): Errors {
     checkNotNegative(status[field], `status.${field}`),
   );
   const { startTime, completionTime, active = 0, ready = 0, terminating = 0, uncountedTerminatedPods } = status;
-  const seen = new Set<string>();
+  const uncountedUids = new Set<string>();
   for (const part of ["succeeded", "failed"] as const)
     for (const [index, uid] of (uncountedTerminatedPods?.[part] ?? []).entries()) {
       const at = `status.uncountedTerminatedPods.${part}[${index}]`;
       if (uid === "") errors.push(invalidValue(at, uid, "must not be empty"));
-      else if (seen.has(uid)) errors.push(duplicateValue(at, uid));
-      seen.add(uid);
+      else if (uncountedUids.has(uid)) errors.push(duplicateValue(at, uid));
+      uncountedUids.add(uid);
     }
 
   const complete = isConditionTrue(status, "Complete");
   const failed = isConditionTrue(status, "Failed");
-  const target = isConditionTrue(status, "FailureTarget");
-  const met = isConditionTrue(status, "SuccessCriteriaMet");
+  const hasFailureTarget = isConditionTrue(status, "FailureTarget");
+  const hasMetSuccessCriteria = isConditionTrue(status, "SuccessCriteriaMet");
   const finished = complete || failed;
   const rejectIf = (when: boolean, field: keyof JobStatus, detail: string) => {
     if (when) errors.push(invalidValue(`status.${field}`, status[field], detail));
@@ -81,7 +81,7 @@ function problemsOf({ spec, status }: JobLike): Errors {
     if (when) errors.push(invalidField("status.conditions", detail));
   };
   conflict(complete && failed, "cannot set Complete=True and Failed=true conditions");
-  conflict(complete && target, "cannot set Complete=True and FailureTarget=true conditions");
+  conflict(complete && hasFailureTarget, "cannot set Complete=True and FailureTarget=true conditions");
   rejectIf(
     completionTime !== undefined && !complete,
     "completionTime",
@@ -94,18 +94,24 @@ function problemsOf({ spec, status }: JobLike): Errors {
     "completionTime",
     "must be equal to or after `startTime`",
   );
-  conflict(failed && !target, "cannot set Failed=True condition without the FailureTarget=true condition");
-  conflict(complete && !met, "cannot set Complete=True condition without the SuccessCriteriaMet=true condition");
+  conflict(failed && !hasFailureTarget, "cannot set Failed=True condition without the FailureTarget=true condition");
+  conflict(
+    complete && !hasMetSuccessCriteria,
+    "cannot set Complete=True condition without the SuccessCriteriaMet=true condition",
+  );
   rejectIf(active > 0 && finished, "active", "active>0 is invalid for finished job");
   // A suspended Job with zero completions finishes without starting.
   if (startTime === undefined && finished && !(spec.suspend === true && spec.completions === 0))
     errors.push(requiredValue("status.startTime", "startTime is required for finished job"));
-  rejectIf(finished && seen.size > 0, "uncountedTerminatedPods", "must be empty for finished job");
+  rejectIf(finished && uncountedUids.size > 0, "uncountedTerminatedPods", "must be empty for finished job");
   errors.push(...validateIndexes(spec, status));
   rejectIf(terminating > 0 && finished, "terminating", "terminating>0 is invalid for finished job");
   rejectIf(ready > active, "ready", "cannot set more ready pods than active");
-  conflict(met && failed, "cannot set SuccessCriteriaMet=True and Failed=true conditions");
-  conflict(met && target, "cannot set SuccessCriteriaMet=True and FailureTarget=true conditions");
+  conflict(hasMetSuccessCriteria && failed, "cannot set SuccessCriteriaMet=True and Failed=true conditions");
+  conflict(
+    hasMetSuccessCriteria && hasFailureTarget,
+    "cannot set SuccessCriteriaMet=True and FailureTarget=true conditions",
+  );
   return errors;
 }
 
@@ -157,16 +163,16 @@ function validateTransition({ spec, status }: JobLike, { status: old }: JobLike)
   if ((status.failed ?? 0) < (old.failed ?? 0))
     errors.push(invalidValue("status.failed", status.failed ?? 0, "cannot decrease the failed counter"));
   // An elastic indexed Job can be scaled down, which may lower the succeeded count.
-  const shrinks = spec.completionMode === "Indexed" && spec.completions === spec.parallelism;
-  if (!shrinks && (status.succeeded ?? 0) < (old.succeeded ?? 0))
+  const isElastic = spec.completionMode === "Indexed" && spec.completions === spec.parallelism;
+  if (!isElastic && (status.succeeded ?? 0) < (old.succeeded ?? 0))
     errors.push(invalidValue("status.succeeded", status.succeeded ?? 0, "cannot decrease the succeeded counter"));
   if (status.completionTime && old.completionTime && status.completionTime !== old.completionTime)
     errors.push(invalidValue("status.completionTime", status.completionTime, "field is immutable"));
   // Resuming a Job resets its start time.
-  const resumes =
+  const isResuming =
     isConditionTrue(old, "Suspended") &&
-    status.conditions?.some((each) => each.type === "Suspended" && each.status === "False");
-  if (old.startTime !== undefined && status.startTime !== old.startTime && spec.suspend !== true && !resumes)
+    status.conditions?.some((condition) => condition.type === "Suspended" && condition.status === "False");
+  if (old.startTime !== undefined && status.startTime !== old.startTime && spec.suspend !== true && !isResuming)
     errors.push(
       invalidValue("status.startTime", status.startTime ?? null, "field is immutable for unsuspended job once set"),
     );

@@ -73,9 +73,9 @@ export function validateJobTemplate(spec: DeepReadonly<JobSpec>, path: string): 
 }
 
 function checkManager(manager: string, path: string): Errors {
-  const [domain = "", ...rest] = manager.split("/");
+  const [domain = "", ...pathSegments] = manager.split("/");
   const errors: Errors = [];
-  if (rest.length === 0 || domain === "" || rest.join("/") === "")
+  if (pathSegments.length === 0 || domain === "" || pathSegments.join("/") === "")
     errors.push(invalidValue(path, manager, 'must be a domain-prefixed path (such as "acme.io/foo")'));
   else errors.push(...checkDnsSubdomain(domain, path));
   return manager.length > 63 ? [...errors, tooLongValue(path, 63)] : errors;
@@ -94,13 +94,13 @@ function validateIndexed(spec: DeepReadonly<JobSpec>, path: string): Errors {
   if ((maxFailedIndexes ?? 0) > indexedLimit)
     reject("maxFailedIndexes", `must be less than or equal to ${indexedLimit}`);
   if ((completions ?? 0) > highCompletions && backoffLimitPerIndex !== undefined) {
-    const many = `must be less than or equal to ${limitForHighCompletions} when completions are above ${highCompletions} and used with backoff limit per index`;
+    const limitMessage = `must be less than or equal to ${limitForHighCompletions} when completions are above ${highCompletions} and used with backoff limit per index`;
     if (maxFailedIndexes === undefined)
       errors.push(
         requiredValue(`${path}.maxFailedIndexes`, `must be specified when completions is above ${highCompletions}`),
       );
-    if (parallelism > limitForHighCompletions) reject("parallelism", many);
-    if ((maxFailedIndexes ?? 0) > limitForHighCompletions) reject("maxFailedIndexes", many);
+    if (parallelism > limitForHighCompletions) reject("parallelism", limitMessage);
+    if ((maxFailedIndexes ?? 0) > limitForHighCompletions) reject("maxFailedIndexes", limitMessage);
   }
   if (successPolicy === undefined) return errors;
   const rules = `${path}.successPolicy.rules`;
@@ -159,12 +159,12 @@ function validateSuccessRule(
   return errors;
 }
 
-function quoted(values: readonly string[]): string {
+function validValuesMessage(values: readonly string[]): string {
   return `valid values: [${values.map((value) => JSON.stringify(value)).join(" ")}]`;
 }
 
 function checkChoice(value: string | undefined, values: readonly string[], path: string): Errors {
-  if (value === undefined || value === "") return [requiredValue(path, quoted(values))];
+  if (value === undefined || value === "") return [requiredValue(path, validValuesMessage(values))];
   return values.includes(value) ? [] : [notSupportedValue(path, value, values)];
 }
 
@@ -278,7 +278,10 @@ function withMutableFieldsOf(
   const { labels, annotations } = template.metadata ?? {};
   const { nodeSelector, tolerations, schedulingGates, affinity } = template.spec ?? {};
   const resized = (list: "containers" | "initContainers") =>
-    (old.spec?.[list] ?? []).map((one, index) => ({ ...one, resources: template.spec?.[list]?.[index]?.resources }));
+    (old.spec?.[list] ?? []).map((container, index) => ({
+      ...container,
+      resources: template.spec?.[list]?.[index]?.resources,
+    }));
   return {
     metadata: { ...old.metadata, labels, annotations },
     spec: {

@@ -103,7 +103,7 @@ const usageNames: readonly string[] = [
 
 function validateSpec({ request, signerName, usages = [], expirationSeconds }: CertificateSigningRequestSpec): Errors {
   const errors: Errors = [];
-  if (!/^\s*-----BEGIN (NEW )?CERTIFICATE REQUEST-----/.test(textOf(request)))
+  if (!/^\s*-----BEGIN (NEW )?CERTIFICATE REQUEST-----/.test(decodeBase64(request)))
     errors.push(invalidValue("spec.request", request, "PEM block type must be CERTIFICATE REQUEST"));
   if (usages.length === 0) errors.push(requiredValue("spec.usages"));
   for (const [at, usage] of usages.entries()) {
@@ -127,15 +127,15 @@ function validateSignerName(name: string): Errors {
   if (name === "") return [requiredValue(path)];
   if (name === "kubernetes.io/legacy-unknown")
     return [invalidValue(path, name, "the legacy signerName is not allowed via this API version")];
-  const [domain = "", ...rest] = name.split("/");
-  if (rest.length !== 1 || rest[0] === "" || !domain.includes("."))
+  const [domain = "", ...pathSegments] = name.split("/");
+  if (pathSegments.length !== 1 || pathSegments[0] === "" || !domain.includes("."))
     return [
       invalidValue(path, name, "must be a fully qualified domain and path of the form 'example.com/signer-name'"),
     ];
   return checkName(dnsSubdomainProblems, domain, path);
 }
 
-function textOf(base64: string): string {
+function decodeBase64(base64: string): string {
   try {
     return atob(base64);
   } catch {
@@ -152,7 +152,7 @@ type Status = DeepReadonly<CertificateSigningRequestStatus>;
 function validateStatusChange({ conditions = [], certificate }: Status, old: Status): Errors {
   const errors: Errors = [];
   const path = "status.conditions";
-  const has = (type: string) => conditions.some((condition) => condition.type === type);
+  const hasCondition = (type: string) => conditions.some((condition) => condition.type === type);
   for (const [at, { type, status }] of conditions.entries()) {
     if (type === "") errors.push(requiredValue(`${path}[${at}].type`));
     if ((approvalTypes.includes(type) || type === "Failed") && status !== "True")
@@ -160,14 +160,14 @@ function validateStatusChange({ conditions = [], certificate }: Status, old: Sta
     if (conditions.findIndex((other) => other.type === type) !== at)
       errors.push(duplicateValue(`${path}[${at}].type`, type));
   }
-  if (has("Approved") && has("Denied"))
+  if (hasCondition("Approved") && hasCondition("Denied"))
     errors.push(invalidValue(path, "Denied", "Approved and Denied conditions are mutually exclusive"));
   for (const { type } of old.conditions ?? [])
-    if ((approvalTypes.includes(type) || type === "Failed") && !has(type))
+    if ((approvalTypes.includes(type) || type === "Failed") && !hasCondition(type))
       errors.push(forbiddenValue(path, `updates may not remove a condition of type "${type}"`));
   if (old.certificate && certificate !== old.certificate)
     errors.push(forbiddenValue("status.certificate", "updates may not modify existing certificate content"));
-  if (certificate && !textOf(certificate).includes("-----BEGIN CERTIFICATE-----"))
+  if (certificate && !decodeBase64(certificate).includes("-----BEGIN CERTIFICATE-----"))
     errors.push(
       invalidValue("status.certificate", "<certificate data>", "must contain at least one CERTIFICATE PEM block"),
     );
@@ -175,26 +175,26 @@ function validateStatusChange({ conditions = [], certificate }: Status, old: Sta
 }
 
 function conditionText({ conditions = [], certificate }: Status): string {
-  const has = (type: string) => conditions.some((condition) => condition.type === type);
+  const hasCondition = (type: string) => conditions.some((condition) => condition.type === type);
   const states = [
-    has("Approved") ? "Approved" : has("Denied") ? "Denied" : "Pending",
-    ...(has("Failed") ? ["Failed"] : []),
+    hasCondition("Approved") ? "Approved" : hasCondition("Denied") ? "Denied" : "Pending",
+    ...(hasCondition("Failed") ? ["Failed"] : []),
     ...(certificate ? ["Issued"] : []),
   ];
   return states.join(",");
 }
 
-const self = { group: "certificates.k8s.io", version: "v1", kind: "CertificateSigningRequest" };
+const groupVersionKind = { group: "certificates.k8s.io", version: "v1", kind: "CertificateSigningRequest" };
 
 export const certificateSigningRequestKind = defineKind<typeof CertificateSigningRequest>({
-  ...self,
+  ...groupVersionKind,
   plural: "certificatesigningrequests",
   singular: "certificatesigningrequest",
   shortNames: ["csr"],
   namespaced: false,
   schema: CertificateSigningRequest,
   status: true,
-  subresources: [{ name: "approval", ...self, verbs: ["get", "patch", "update"] }],
+  subresources: [{ name: "approval", ...groupVersionKind, verbs: ["get", "patch", "update"] }],
   columns: [
     nameColumn,
     ageColumn,

@@ -13,7 +13,7 @@ import {
   type PodCertificateRequestStatus,
 } from "./pod_certificate_messages.ts";
 import { certificateLifetimes, checkSignerName, checkUserAnnotations } from "./signer_name.ts";
-import { certifies, readCertificate, readSigningRequest } from "./x509.ts";
+import { isIssuedForKey, readCertificate, readSigningRequest } from "./x509.ts";
 
 type Spec = DeepReadonly<PodCertificateRequestSpec>;
 type Status = DeepReadonly<PodCertificateRequestStatus>;
@@ -70,7 +70,8 @@ function validateKey({ asymmetricKeyType: type, asymmetricKeyDetails: details }:
 export function validateStatusChange(spec: Spec, status: Status, old: Status, nowMs: number): Errors {
   const errors = validateOutcome(status);
   if (errors.length > 0) return errors;
-  const mustEqual = (other: Status, why: string) => (sameValue(status, other) ? [] : [invalidField("status", why)]);
+  const mustEqual = (other: Status, detail: string) =>
+    sameValue(status, other) ? [] : [invalidField("status", detail)];
   if (outcomeOf(old) !== undefined)
     return mustEqual(old, "immutable after PodCertificateRequest is issued, denied, or failed");
   const outcome = outcomeOf(status);
@@ -88,9 +89,9 @@ function validateOutcome({ conditions = [] }: Status): Errors {
   const errors = conditions.flatMap(({ type, status }, index) => {
     const at = `status.conditions.[${index}]`;
     if (!outcomeTypes.includes(type)) return [notSupportedValue(`${at}.type`, type, outcomeTypes)];
-    const once = 'There may be at most one condition with type "Issued", "Denied", or "Failed"';
+    const duplicateMessage = 'There may be at most one condition with type "Issued", "Denied", or "Failed"';
     return [
-      ...(index === first ? [] : [invalidValue(`${at}.type`, type, once)]),
+      ...(index === first ? [] : [invalidValue(`${at}.type`, type, duplicateMessage)]),
       ...(status === "True" ? [] : [notSupportedValue(`${at}.status`, status, ["True"])]),
     ];
   });
@@ -109,7 +110,7 @@ function validateIssued(spec: Spec, status: Status, nowMs: number): Errors {
   if (leaf === undefined) return problem("leaf certificate does not parse as valid X.509");
   if (intermediates.includes(undefined)) return problem("intermediate certificate does not parse as valid X.509");
   const request = readSigningRequest(Buffer.from(spec.stubPKCS10Request, "base64"));
-  if (request === undefined || !certifies(leaf, request.publicKey))
+  if (request === undefined || !isIssuedForKey(leaf, request.publicKey))
     return problem("leaf certificate was not issued to the requested public key");
   return [...validateNames(leaf), ...validateTimes(spec, status, leaf, nowMs)];
 }

@@ -16,21 +16,23 @@ const maxAnnotationBytes = 256 * 1024;
 
 export function checkSignerName(name: string, path: string): Errors {
   if (name === "") return [requiredValue(path)];
-  const [domain = "", rest, ...more] = name.split("/");
-  if (rest === undefined || more.length > 0)
+  const [domain = "", signerPath, ...extraSegments] = name.split("/");
+  if (signerPath === undefined || extraSegments.length > 0)
     return [
       invalidValue(path, name, "must be a fully qualified domain and path of the form 'example.com/signer-name'"),
     ];
   const firstBadLabel = (segment: string, check: (label: string) => string[]): Errors => {
-    const label = segment.split(".").find((each) => check(each).length > 0);
+    const label = segment.split(".").find((candidate) => check(candidate).length > 0);
     if (label === undefined) return [];
-    return check(label).map((why) => invalidValue(path, segment, `validating label ${JSON.stringify(label)}: ${why}`));
+    return check(label).map((problem) =>
+      invalidValue(path, segment, `validating label ${JSON.stringify(label)}: ${problem}`),
+    );
   };
   const errors = domain.length > maxDomainLength ? [tooLongValue(path, maxDomainLength)] : [];
   errors.push(...firstBadLabel(domain, dnsLabelProblems));
   if (!domain.includes("."))
     errors.push(invalidValue(path, domain, "should be a domain with at least two segments separated by dots"));
-  errors.push(...firstBadLabel(rest, dnsSubdomainProblems));
+  errors.push(...firstBadLabel(signerPath, dnsSubdomainProblems));
   if (name.length > maxSignerLength) errors.push(tooLongValue(path, maxSignerLength));
   return errors;
 }

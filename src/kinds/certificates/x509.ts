@@ -15,7 +15,7 @@ export function readCertificate({ base64 }: PemBlock): X509Certificate | undefin
   }
 }
 
-const rsaPss = "2a864886f70d01010a";
+const rsaPssOid = "2a864886f70d01010a";
 
 export interface SigningRequest {
   readonly publicKey: KeyObject;
@@ -25,8 +25,8 @@ export interface SigningRequest {
 
 /** Reads a DER-encoded PKCS#10 request (RFC 2986). */
 export function readSigningRequest(der: Uint8Array): SigningRequest | undefined {
-  const [info, algorithm, signature, ...more] = readDerSequence(der) ?? [];
-  if (!info || !algorithm || signature?.tag !== derTags.bitString || more.length > 0) return undefined;
+  const [info, algorithm, signature, ...extraElements] = readDerSequence(der) ?? [];
+  if (!info || !algorithm || signature?.tag !== derTags.bitString || extraElements.length > 0) return undefined;
   const keyInfo = readDerSequence(info.encoded)?.[2];
   const oid = readDer(algorithm.content)?.[0];
   if (keyInfo === undefined || oid?.tag !== derTags.oid) return undefined;
@@ -42,11 +42,11 @@ export function readSigningRequest(der: Uint8Array): SigningRequest | undefined 
 
 function isSigned(data: Uint8Array, signature: Uint8Array, oid: string, key: KeyObject): boolean {
   try {
-    if (oid === rsaPss) {
+    if (oid === rsaPssOid) {
       const options = { key, padding: constants.RSA_PKCS1_PSS_PADDING, saltLength: constants.RSA_PSS_SALTLEN_DIGEST };
       return ["sha256", "sha384", "sha512"].some((hash) => verify(hash, data, options, signature));
     }
-    const algorithm = Object.values(signatureAlgorithms).find((each) => each.oid === oid);
+    const algorithm = Object.values(signatureAlgorithms).find((candidate) => candidate.oid === oid);
     if (algorithm === undefined || algorithm.keyType !== key.asymmetricKeyType) return false;
     return verify(algorithm.hash, data, key, signature);
   } catch {
@@ -55,7 +55,7 @@ function isSigned(data: Uint8Array, signature: Uint8Array, oid: string, key: Key
 }
 
 /** Whether the certificate was issued for this public key. */
-export function certifies(certificate: X509Certificate, publicKey: KeyObject): boolean {
+export function isIssuedForKey(certificate: X509Certificate, publicKey: KeyObject): boolean {
   const encoded = (key: KeyObject) => key.export({ type: "spki", format: "der" });
   try {
     return encoded(certificate.publicKey).equals(encoded(publicKey));

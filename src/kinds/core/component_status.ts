@@ -24,7 +24,8 @@ export const ComponentStatus = message("io.k8s.api.core.v1.ComponentStatus", {
 });
 export type ComponentStatus = Infer<typeof ComponentStatus>;
 
-const healthy = ({ conditions = [] }: Observed<ComponentStatus>) => conditions.find(({ type }) => type === "Healthy");
+const healthyCondition = ({ conditions = [] }: Observed<ComponentStatus>) =>
+  conditions.find(({ type }) => type === "Healthy");
 
 /** The health of control plane components, checked on request. Deprecated, but `kubectl get cs` still shows it. */
 export const componentStatusKind = defineKind<typeof ComponentStatus>({
@@ -45,7 +46,7 @@ export const componentStatusKind = defineKind<typeof ComponentStatus>({
       type: "string",
       description: "Healthy, Unhealthy or Unknown.",
       cell(component) {
-        const condition = healthy(component);
+        const condition = healthyCondition(component);
         if (condition === undefined) return "Unknown";
         return condition.status === "True" ? "Healthy" : "Unhealthy";
       },
@@ -54,13 +55,13 @@ export const componentStatusKind = defineKind<typeof ComponentStatus>({
       name: "Message",
       type: "string",
       description: "The component's health message.",
-      cell: (component) => healthy(component)?.message ?? "",
+      cell: (component) => healthyCondition(component)?.message ?? "",
     },
     {
       name: "Error",
       type: "string",
       description: "The component's error, if any.",
-      cell: (component) => healthy(component)?.error ?? "",
+      cell: (component) => healthyCondition(component)?.error ?? "",
     },
   ],
 });

@@ -4,15 +4,15 @@ import { checkName, type Errors } from "../machinery/validation.ts";
 import { forbiddenValue, invalidValue, tooLongValue } from "../meta/status_error.ts";
 
 /** The maximum size of a ConfigMap or Secret, in bytes. */
-const limit = 1024 * 1024;
+const maxDataBytes = 1024 * 1024;
 
-type Texts = Readonly<Record<string, string>>;
+type StringMap = Readonly<Record<string, string>>;
 
 export function base64Length(text: string): number {
   return (text.length / 4) * 3 - (text.endsWith("==") ? 2 : text.endsWith("=") ? 1 : 0);
 }
 
-export function checkKeys(data: Texts, field: string): Errors {
+export function checkKeys(data: StringMap, field: string): Errors {
   return Object.keys(data).flatMap((key) => checkName(configKeyProblems, key, `${field}[${key}]`));
 }
 
@@ -20,11 +20,11 @@ export function checkKeys(data: Texts, field: string): Errors {
  * Checks the total size of the data. Values in `texts` are measured as UTF-8, and values in `bytes` after base64
  * decoding. The error path "[]" matches Kubernetes.
  */
-export function checkSize(texts: Texts, bytes: Texts): Errors {
+export function checkSize(texts: StringMap, bytes: StringMap): Errors {
   let size = 0;
   for (const value of Object.values(texts)) size += byteLength(value);
   for (const value of Object.values(bytes)) size += base64Length(value);
-  return size > limit ? [tooLongValue("[]", limit)] : [];
+  return size > maxDataBytes ? [tooLongValue("[]", maxDataBytes)] : [];
 }
 
 interface MaybeImmutable {
@@ -44,7 +44,7 @@ export function checkImmutableData<T extends MaybeImmutable>(
   return errors;
 }
 
-export function checkDuplicateKeys(data: Texts, binaryData: Texts): Errors {
+export function checkDuplicateKeys(data: StringMap, binaryData: StringMap): Errors {
   return Object.keys(data)
     .filter((key) => Object.hasOwn(binaryData, key))
     .map((key) => invalidValue(`data[${key}]`, key, "duplicate of key present in binaryData"));

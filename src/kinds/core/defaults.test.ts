@@ -92,8 +92,8 @@ describe("a new pod", () => {
     const { spec } = defaulted(podKind, {
       spec: { containers: [{ ...container, resources }], initContainers: [{ ...container, resources }] },
     });
-    for (const each of [...(spec?.containers ?? []), ...(spec?.initContainers ?? [])])
-      expect(each.resources?.requests).toEqual({ cpu: "100m", memory: "1Gi" });
+    for (const entry of [...(spec?.containers ?? []), ...(spec?.initContainers ?? [])])
+      expect(entry.resources?.requests).toEqual({ cpu: "100m", memory: "1Gi" });
   });
 
   test("defaults hostPort to containerPort with hostNetwork", () => {
@@ -172,7 +172,7 @@ describe("a new pod", () => {
   ];
   for (const [qosClass, containers, what] of classes)
     test(`is ${qosClass} when it ${what}`, () => {
-      const named = containers.map((each, at) => ({ name: `c${at}`, image: "x", ...Object(each) }));
+      const named = containers.map((entry, at) => ({ name: `c${at}`, image: "x", ...Object(entry) }));
       expect(defaulted(podKind, { spec: { containers: named } }).status?.qosClass).toBe(qosClass);
     });
 

@@ -68,8 +68,8 @@ function validateSubset({ addresses = [], notReadyAddresses = [], ports = [] }: 
   for (const [field, list] of Object.entries({ addresses, notReadyAddresses }))
     for (const [index, { ip, hostname }] of list.entries()) {
       const at = `${path}.${field}[${index}]`;
-      const wrong = checkIp(ip, `${at}.ip`);
-      errors.push(...(wrong.length > 0 ? wrong : checkNonSpecialIp(ip, `${at}.ip`)));
+      const ipErrors = checkIp(ip, `${at}.ip`);
+      errors.push(...(ipErrors.length > 0 ? ipErrors : checkNonSpecialIp(ip, `${at}.ip`)));
       if (hostname) errors.push(...checkDnsLabel(hostname, `${at}.hostname`));
     }
   const names = new Set<string>();

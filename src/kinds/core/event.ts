@@ -23,14 +23,16 @@ function lastSeen(event: EventTimes): string | undefined {
 export function validateEvent(event: DeepReadonly<Event>, reporter: string): Errors {
   const errors: Errors = [];
   const namespace = event.metadata.namespace ?? "";
-  const involved = event.involvedObject.namespace ?? "";
-  const newer = event.eventTime !== undefined;
+  const involvedNamespace = event.involvedObject.namespace ?? "";
+  const isNewFormat = event.eventTime !== undefined;
   // An Event about a cluster-scoped object must be in the `default` namespace. The newer format also allows
   // `kube-system`.
-  const allowedNamespaces = newer ? ["default", "kube-system"] : ["", "default"];
-  if (involved === "" ? !allowedNamespaces.includes(namespace) : !newer && involved !== namespace)
-    errors.push(invalidValue("involvedObject.namespace", involved, "does not match event.namespace"));
-  if (!newer) return errors;
+  const allowedNamespaces = isNewFormat ? ["default", "kube-system"] : ["", "default"];
+  if (
+    involvedNamespace === "" ? !allowedNamespaces.includes(namespace) : !isNewFormat && involvedNamespace !== namespace
+  )
+    errors.push(invalidValue("involvedObject.namespace", involvedNamespace, "does not match event.namespace"));
+  if (!isNewFormat) return errors;
   const { reportingComponent = "", message: text = "" } = event;
   if (reportingComponent === "") errors.push(requiredValue(reporter));
   errors.push(...checkQualifiedName(reportingComponent, reporter));

@@ -66,10 +66,11 @@ export type EventsEvent = Infer<typeof EventsEvent>;
 
 export const eventConversion: Conversion<EventsEvent, Event> = {
   toStored(object) {
-    const { note, regarding, reportingController, ...same } = object;
-    const { deprecatedCount, deprecatedFirstTimestamp, deprecatedLastTimestamp, deprecatedSource, ...rest } = same;
+    const { note, regarding, reportingController, ...commonFields } = object;
+    const { deprecatedCount, deprecatedFirstTimestamp, deprecatedLastTimestamp, deprecatedSource, ...unchangedFields } =
+      commonFields;
     return {
-      ...rest,
+      ...unchangedFields,
       apiVersion: "v1",
       metadata: object.metadata ?? {},
       involvedObject: regarding ?? {},
@@ -91,10 +92,10 @@ export const eventConversion: Conversion<EventsEvent, Event> = {
       lastTimestamp,
       source,
       series,
-      ...same
+      ...commonFields
     } = object;
     return {
-      ...same,
+      ...commonFields,
       apiVersion: "events.k8s.io/v1",
       // The schema requires these timestamps, but Events in the older format lack them. They are then left unset, which
       // corresponds to Go's zero time.

@@ -14,12 +14,12 @@ const deprecated: Readonly<Record<string, string>> = {
 };
 
 /**
- * Returns a warning if `key` is a deprecated node label. Set `named` to include the key in the warning when `path` does
+ * Returns a warning if `key` is a deprecated node label. Set `includeKey` to include the key in the warning when `path` does
  * not contain it.
  */
-export function nodeLabelWarnings(key: string, path: string, named = false): string[] {
+export function nodeLabelWarnings(key: string, path: string, includeKey = false): string[] {
   const text = Object.hasOwn(deprecated, key) ? deprecated[key] : undefined;
-  return text === undefined ? [] : [named ? `${path}: ${key} is ${text}` : `${path}: ${text}`];
+  return text === undefined ? [] : [includeKey ? `${path}: ${key} is ${text}` : `${path}: ${text}`];
 }
 
 export function nodeSelectorTermWarnings(

@@ -21,8 +21,9 @@ const kubeletLabels: readonly string[] = [
  */
 export function isRestrictedLabel(label: string): boolean {
   const domain = label.includes("/") ? label.slice(0, label.indexOf("/")) : "";
-  const isIn = (...domains: string[]) => domains.some((each) => domain === each || domain.endsWith(`.${each}`));
-  if (isIn("node-restriction.kubernetes.io")) return true;
-  if (!isIn("kubernetes.io", "k8s.io")) return false;
-  return !kubeletLabels.includes(label) && !isIn("kubelet.kubernetes.io", "node.kubernetes.io");
+  const isUnderDomain = (...domains: string[]) =>
+    domains.some((parent) => domain === parent || domain.endsWith(`.${parent}`));
+  if (isUnderDomain("node-restriction.kubernetes.io")) return true;
+  if (!isUnderDomain("kubernetes.io", "k8s.io")) return false;
+  return !kubeletLabels.includes(label) && !isUnderDomain("kubelet.kubernetes.io", "node.kubernetes.io");
 }

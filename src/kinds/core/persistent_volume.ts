@@ -31,9 +31,9 @@ export type PersistentVolume = Infer<typeof PersistentVolume>;
 function validateVolumeUpdate(spec: PersistentVolumeSpec, old: Observed<PersistentVolume>["spec"]): Errors {
   const errors: Errors = [];
   // controllerExpandSecretRef may be set after creation, if it was unset.
-  const secret = old.csi !== undefined && old.csi.controllerExpandSecretRef === undefined;
+  const maySetExpandSecret = old.csi !== undefined && old.csi.controllerExpandSecretRef === undefined;
   const source = volumeSourceOf(
-    secret && spec.csi ? { ...spec, csi: { ...spec.csi, controllerExpandSecretRef: undefined } } : spec,
+    maySetExpandSecret && spec.csi ? { ...spec, csi: { ...spec.csi, controllerExpandSecretRef: undefined } } : spec,
   );
   const difference = firstDifference(source, volumeSourceOf(old), "spec");
   if (difference !== undefined)

@@ -90,8 +90,8 @@ export function checkAccessModes(modes: readonly string[] | undefined, path: str
   const errors: Errors = [];
   for (const mode of modes ?? [])
     if (!accessModes.includes(mode)) errors.push(notSupportedValue(path, mode, accessModes));
-  const known = (modes ?? []).filter((mode) => accessModes.includes(mode));
-  if (known.includes("ReadWriteOncePod") && known.some((mode) => mode !== "ReadWriteOncePod"))
+  const validModes = (modes ?? []).filter((mode) => accessModes.includes(mode));
+  if (validModes.includes("ReadWriteOncePod") && validModes.some((mode) => mode !== "ReadWriteOncePod"))
     errors.push(forbiddenValue(path, "may not use ReadWriteOncePod with other access modes"));
   return errors;
 }
@@ -158,17 +158,20 @@ export function validateClaimSpec(spec: DeepReadonly<PersistentVolumeClaimSpec>,
 function validateClaimUpdate(claim: PersistentVolumeClaim, old: Observed<PersistentVolumeClaim>): Errors {
   const spec = claim.spec ?? {};
   const bound = claim.status?.phase === "Bound";
-  const fixed = (of: DeepReadonly<PersistentVolumeClaimSpec>) => ({
-    ...of,
+  const immutableFields = (claimSpec: DeepReadonly<PersistentVolumeClaimSpec>) => ({
+    ...claimSpec,
     // The volume name may be set once, when the claim is bound.
-    volumeName: old.spec.volumeName ? of.volumeName : undefined,
+    volumeName: old.spec.volumeName ? claimSpec.volumeName : undefined,
     // The class may also be set once, when a default class is assigned retroactively.
-    storageClassName: old.spec.storageClassName === undefined ? undefined : of.storageClassName,
-    volumeAttributesClassName: bound ? undefined : of.volumeAttributesClassName,
-    resources: { ...of.resources, requests: { ...of.resources?.requests, ...(bound ? { storage: undefined } : {}) } },
+    storageClassName: old.spec.storageClassName === undefined ? undefined : claimSpec.storageClassName,
+    volumeAttributesClassName: bound ? undefined : claimSpec.volumeAttributesClassName,
+    resources: {
+      ...claimSpec.resources,
+      requests: { ...claimSpec.resources?.requests, ...(bound ? { storage: undefined } : {}) },
+    },
   });
   const errors: Errors = [];
-  const difference = firstDifference(fixed(spec), fixed(old.spec), "spec");
+  const difference = firstDifference(immutableFields(spec), immutableFields(old.spec), "spec");
   if (difference !== undefined)
     errors.push(
       forbiddenValue(

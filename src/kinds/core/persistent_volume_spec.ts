@@ -187,7 +187,7 @@ export const PersistentVolumeSpec = message("io.k8s.api.core.v1.PersistentVolume
 });
 export type PersistentVolumeSpec = Infer<typeof PersistentVolumeSpec>;
 
-const settings = new Set([
+const nonSourceFields = new Set([
   "accessModes",
   "capacity",
   "claimRef",
@@ -202,7 +202,7 @@ const settings = new Set([
 /** The volume's immutable source, such as `{ hostPath: ... }`. */
 export function volumeSourceOf(spec: DeepReadonly<PersistentVolumeSpec>): Record<string, unknown> {
   return Object.fromEntries(
-    Object.entries(spec).filter(([field, value]) => value !== undefined && !settings.has(field)),
+    Object.entries(spec).filter(([field, value]) => value !== undefined && !nonSourceFields.has(field)),
   );
 }
 

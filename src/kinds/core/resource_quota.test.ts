@@ -48,8 +48,8 @@ describe("a quota", () => {
   test("is printed with its usage", () => {
     const object = stored(resourceQuotaKind, {});
     const hard = { pods: "4", "limits.cpu": "2", "requests.cpu": "1" };
-    const shown = { ...object, status: { hard, used: { pods: "1" } } };
-    const cells = resourceQuotaKind.columns.map((column) => column.cell(shown, 0));
+    const withStatus = { ...object, status: { hard, used: { pods: "1" } } };
+    const cells = resourceQuotaKind.columns.map((column) => column.cell(withStatus, 0));
     expect(cells.slice(1, 3)).toEqual(["pods: 1/4, requests.cpu: 0/1", "limits.cpu: 0/2"]);
   });
 });

@@ -18,7 +18,7 @@ export const Secret = message("io.k8s.api.core.v1.Secret", {
 export type Secret = Infer<typeof Secret>;
 
 /** Merges stringData into data. stringData takes precedence, and is never stored or returned. */
-function foldStringData(secret: Secret): void {
+function mergeStringData(secret: Secret): void {
   if (secret.stringData === undefined) return;
   const { stringData } = secret;
   delete secret.stringData;
@@ -36,7 +36,7 @@ type Content = DeepReadonly<Pick<Secret, "immutable" | "data">>;
 
 /** Validates the keys that each built-in Secret type requires. */
 function validateType({ type, data = {}, metadata }: Secret): Errors {
-  const need = (...keys: string[]) =>
+  const requireKeys = (...keys: string[]) =>
     keys.filter((key) => !Object.hasOwn(data, key)).map((key) => requiredValue(`data[${key}]`));
   switch (type) {
     case "kubernetes.io/service-account-token": {
@@ -44,15 +44,17 @@ function validateType({ type, data = {}, metadata }: Secret): Errors {
       return metadata?.annotations?.[account] ? [] : [requiredValue(`metadata.annotations[${account}]`)];
     }
     case "kubernetes.io/dockercfg":
-      return [...need(".dockercfg"), ...validateJson(data, ".dockercfg")];
+      return [...requireKeys(".dockercfg"), ...validateJson(data, ".dockercfg")];
     case "kubernetes.io/dockerconfigjson":
-      return [...need(".dockerconfigjson"), ...validateJson(data, ".dockerconfigjson")];
+      return [...requireKeys(".dockerconfigjson"), ...validateJson(data, ".dockerconfigjson")];
     case "kubernetes.io/basic-auth":
-      return Object.hasOwn(data, "username") || Object.hasOwn(data, "password") ? [] : need("username", "password");
+      return Object.hasOwn(data, "username") || Object.hasOwn(data, "password")
+        ? []
+        : requireKeys("username", "password");
     case "kubernetes.io/ssh-auth":
       return data["ssh-privatekey"] ? [] : [requiredValue("data[ssh-privatekey]")];
     case "kubernetes.io/tls":
-      return need("tls.crt", "tls.key");
+      return requireKeys("tls.crt", "tls.key");
     default:
       return [];
   }
@@ -93,7 +95,7 @@ export const secretKind = defineKind<typeof Secret>({
   selectableFields: { type: (secret) => secret.type ?? "" },
   defaults(secret) {
     secret.type ||= "Opaque";
-    foldStringData(secret);
+    mergeStringData(secret);
   },
   validate(secret, { old }) {
     const data = secret.data ?? {};

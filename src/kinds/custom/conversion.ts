@@ -4,10 +4,10 @@ import type { DeepReadonly } from "../schema.ts";
 import { hasDefaults, setDefaults } from "./defaulting.ts";
 import { prune } from "./prune.ts";
 
-type Shared = DeepReadonly<KubeObject>;
+type SharedObject = DeepReadonly<KubeObject>;
 
 /** Converts objects between versions (strategy Webhook). Returns them in the same order. */
-export type Converter = (objects: readonly Shared[], apiVersion: string) => Promise<Converted>;
+export type Converter = (objects: readonly SharedObject[], apiVersion: string) => Promise<Converted>;
 
 export interface VersionsOptions {
   readonly group: string;
@@ -29,16 +29,18 @@ export function customVersions({ schemas, converter, ...resource }: VersionsOpti
   return {
     ...resource,
     convert(objects, apiVersion) {
-      const ready = objects.map((object) => withDefaults(schemas.get(object.apiVersion ?? ""), object));
+      const defaulted = objects.map((object) => withDefaults(schemas.get(object.apiVersion ?? ""), object));
       const finish = (converted: Converted) => converted.map((object) => pruned(schemas.get(apiVersion), object));
-      const others = ready.filter((object) => object.apiVersion !== apiVersion);
-      if (others.length === 0) return finish(ready);
+      const toConvert = defaulted.filter((object) => object.apiVersion !== apiVersion);
+      if (toConvert.length === 0) return finish(defaulted);
       if (converter === undefined)
-        return finish(ready.map((object) => (object.apiVersion === apiVersion ? object : { ...object, apiVersion })));
-      return converter(others, apiVersion).then((converted) => {
+        return finish(
+          defaulted.map((object) => (object.apiVersion === apiVersion ? object : { ...object, apiVersion })),
+        );
+      return converter(toConvert, apiVersion).then((converted) => {
         const next = converted[Symbol.iterator]();
         return finish(
-          ready.map((object) => (object.apiVersion === apiVersion ? object : (next.next().value ?? object))),
+          defaulted.map((object) => (object.apiVersion === apiVersion ? object : (next.next().value ?? object))),
         );
       });
     },
@@ -46,13 +48,13 @@ export function customVersions({ schemas, converter, ...resource }: VersionsOpti
 }
 
 /** Returns a copy of the object with the schema's defaults applied, or the object itself if no default applies. */
-function withDefaults(schema: JsonSchema | undefined, object: Shared): Shared {
+function withDefaults(schema: JsonSchema | undefined, object: SharedObject): SharedObject {
   if (!hasDefaults(schema)) return object;
   const copy = structuredClone(object);
   return setDefaults(schema, copy) ? copy : object;
 }
 
-function pruned(schema: JsonSchema | undefined, object: Shared): Shared {
+function pruned(schema: JsonSchema | undefined, object: SharedObject): SharedObject {
   // Safe cast: pruning only removes fields, and the metadata was checked on write.
-  return schema === undefined ? object : (prune(schema, object, { fillRequired: false }).object as Shared);
+  return schema === undefined ? object : (prune(schema, object, { fillRequired: false }).object as SharedObject);
 }

@@ -31,10 +31,10 @@ type Version = Definition["spec"]["versions"][number];
  */
 export function customKinds(definition: Definition, serving: ServingOptions = {}): readonly AnyKind[] {
   if (!isConditionTrue(definition, "NamesAccepted") && !isConditionTrue(definition, "Established")) return [];
-  const { group, versions: all } = definition.spec;
+  const { group, versions: allVersions } = definition.spec;
   const { plural } = definition.status.acceptedNames ?? definition.spec.names;
   const apiVersion = ({ name }: Version) => apiVersionOf(group, name);
-  const storage = all.find((version) => version.storage) ?? all[0];
+  const storage = allVersions.find((version) => version.storage) ?? allVersions[0];
   if (storage === undefined) return [];
   const isTerminating = definition.metadata.deletionTimestamp !== undefined;
   const versions = customVersions({
@@ -43,11 +43,11 @@ export function customKinds(definition: Definition, serving: ServingOptions = {}
     storedVersion: apiVersion(storage),
     ...(storage.served || isTerminating
       ? {}
-      : { controllerVersion: apiVersion(all.find(({ served }) => served) ?? storage) }),
-    schemas: new Map(all.map((version) => [apiVersion(version), schemaOf(version) ?? openSchema])),
+      : { controllerVersion: apiVersion(allVersions.find(({ served }) => served) ?? storage) }),
+    schemas: new Map(allVersions.map((version) => [apiVersion(version), schemaOf(version) ?? openSchema])),
     converter: serving.converter,
   });
-  return all
+  return allVersions
     .filter((version) => version.served || (isTerminating && version === storage))
     .map((version) => kindOf(definition, version, versions, serving));
 }

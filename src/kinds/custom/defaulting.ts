@@ -35,13 +35,13 @@ export function setDefaults(schema: JsonSchema | undefined, value: unknown): boo
 }
 
 function defaultField(object: JsonObject, name: string, schema: JsonSchema): boolean {
-  const present = own(object, name);
-  const missing = present === undefined || (present === null && mayNotBeNull(schema));
-  const fills = missing && schema.default !== undefined;
-  if (fills) put(object, name, structuredClone(schema.default));
+  const current = own(object, name);
+  const missing = current === undefined || (current === null && mayNotBeNull(schema));
+  const usesDefault = missing && schema.default !== undefined;
+  if (usesDefault) put(object, name, structuredClone(schema.default));
   else if (missing) delete object[name];
-  const inner = Object.hasOwn(object, name) && setDefaults(schema, object[name]);
-  return fills || (present === null) !== (own(object, name) === null) || inner;
+  const hasNestedChange = Object.hasOwn(object, name) && setDefaults(schema, object[name]);
+  return usesDefault || (current === null) !== (own(object, name) === null) || hasNestedChange;
 }
 
 function mayNotBeNull(schema: JsonSchema): boolean {

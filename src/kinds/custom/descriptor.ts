@@ -37,11 +37,11 @@ function fieldsOf(name: string, schema: JsonSchema): Record<string, Field> {
   return Object.fromEntries(
     Object.entries(schema.properties ?? {}).map(([field, property]) => {
       let type: Type | undefined;
-      const of = () => {
+      const lazyType = () => {
         type ??= typeOf(`${name}.${field}`, property);
         return type;
       };
-      return [field, optional([], of, optionsOf(property))];
+      return [field, optional([], lazyType, optionsOf(property))];
     }),
   );
 }

@@ -11,7 +11,7 @@ import { itemsOf, valuesOf } from "./prune.ts";
 import { validateListTypes, validateValue } from "./value_validation.ts";
 
 /** The error reasons that prevent CEL rules from being evaluated, because the results would be unreliable. */
-const blocking: readonly FieldError["reason"][] = [
+const blockingReasons: readonly FieldError["reason"][] = [
   "FieldValueNotSupported",
   "FieldValueRequired",
   "FieldValueTooLong",
@@ -49,7 +49,7 @@ export function validateStatusPart(check: ObjectCheck, object: JsonObject, old: 
 
 function withRules({ rules }: ObjectCheck, object: unknown, old: unknown, errors: FieldError[]): FieldError[] {
   if (rules === undefined) return errors;
-  if (!errors.some(({ reason }) => blocking.includes(reason)))
+  if (!errors.some(({ reason }) => blockingReasons.includes(reason)))
     return [...errors, ...rules.validate(object, old).errors];
   const unchecked =
     "some validation rules were not checked because the object was invalid; correct the existing errors to complete validation";

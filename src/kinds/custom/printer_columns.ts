@@ -57,8 +57,8 @@ function cellOf(type: string, value: unknown, nowMs: number): ReturnType<Column<
       return typeof value === "boolean" ? value : null;
     case "date": {
       if (typeof value !== "string") return null;
-      const then = Date.parse(value);
-      return Number.isNaN(then) ? "<invalid>" : humanDuration(nowMs - then);
+      const timestampMs = Date.parse(value);
+      return Number.isNaN(timestampMs) ? "<invalid>" : humanDuration(nowMs - timestampMs);
     }
     default:
       return typeof value === "object" ? (value === null ? null : goJson(value)) : String(value);

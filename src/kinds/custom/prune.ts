@@ -20,11 +20,11 @@ export function prune(
   options: CheckOptions = {},
   isResource = true,
 ): Checked<unknown> {
-  const run = new Pruning(options);
+  const run = new Pruner(options);
   return { object: run.value(value, schema, isResource), problems: run.problems };
 }
 
-class Pruning {
+class Pruner {
   readonly problems: string[] = [];
   readonly #options: CheckOptions;
   readonly #path: (string | number)[] = [];
@@ -42,7 +42,7 @@ class Pruning {
       const item = itemsOf(schema);
       let copy: unknown[] | undefined;
       for (const [index, before] of value.entries()) {
-        const after = this.#at(index, () =>
+        const after = this.#withPathStep(index, () =>
           this.value(before, item, item?.["x-kubernetes-embedded-resource"] === true),
         );
         if (after === before) continue;
@@ -55,7 +55,7 @@ class Pruning {
   }
 
   #object(object: JsonObject, schema: JsonSchema | undefined, resource: boolean): JsonObject {
-    const keepsAll = schema?.["x-kubernetes-preserve-unknown-fields"] === true;
+    const preservesUnknownFields = schema?.["x-kubernetes-preserve-unknown-fields"] === true;
     let copy: JsonObject | undefined;
     for (const [name, before] of Object.entries(object)) {
       if (resource && typeFields.includes(name)) continue;
@@ -64,8 +64,10 @@ class Pruning {
       else {
         const inner = own(schema?.properties, name) ?? valuesOf(schema);
         if (inner !== undefined)
-          after = this.#at(name, () => this.value(before, inner, inner["x-kubernetes-embedded-resource"] === true));
-        else if (!keepsAll) after = this.#unknown(name);
+          after = this.#withPathStep(name, () =>
+            this.value(before, inner, inner["x-kubernetes-embedded-resource"] === true),
+          );
+        else if (!preservesUnknownFields) after = this.#reportUnknownField(name);
       }
       if (after === before) continue;
       copy ??= { ...object };
@@ -80,12 +82,12 @@ class Pruning {
     const { object, problems } = checkMessage(ObjectMeta, metadata, this.#options);
     for (const problem of problems) {
       const name: unknown = JSON.parse(problem.slice("unknown field ".length));
-      this.#at("metadata", () => this.#unknown(String(name)));
+      this.#withPathStep("metadata", () => this.#reportUnknownField(String(name)));
     }
     return object;
   }
 
-  #unknown(name: string): undefined {
+  #reportUnknownField(name: string): undefined {
     let text = "";
     for (const step of [...this.#path, name])
       text += typeof step === "number" ? `[${step}]` : `${text === "" ? "" : "."}${step}`;
@@ -93,7 +95,7 @@ class Pruning {
     return undefined;
   }
 
-  #at<T>(step: string | number, work: () => T): T {
+  #withPathStep<T>(step: string | number, work: () => T): T {
     this.#path.push(step);
     const result = work();
     this.#path.pop();

@@ -17,12 +17,12 @@ export function publishedSchema(
   const selectable = fields.length > 0 ? { "x-kubernetes-selectable-fields": fields } : {};
   // OpenAPI v2 clients reject unlisted fields, so a schema that preserves unknown fields is published without
   // properties.
-  if (version === 2 && isOpen(schema)) return { type: "object", ...selectable };
+  if (version === 2 && preservesUnknownFields(schema)) return { type: "object", ...selectable };
   const { properties, ...rest } = withEmbedded(version === 2 ? toOpenApiV2(schema) : schema, objectFields, version);
   return { ...rest, type: "object", ...selectable, properties: { ...properties, ...objectFields } };
 }
 
-const isOpen = (schema: JsonSchema) => schema["x-kubernetes-preserve-unknown-fields"] === true;
+const preservesUnknownFields = (schema: JsonSchema) => schema["x-kubernetes-preserve-unknown-fields"] === true;
 
 /** Adds `objectFields` to every embedded resource. Returns the schema unchanged if it has no embedded resources. */
 function withEmbedded(schema: JsonSchema, objectFields: Json, version: 2 | 3): JsonSchema {
@@ -36,7 +36,7 @@ function withEmbedded(schema: JsonSchema, objectFields: Json, version: 2 | 3): J
   if (newItem !== item) changed.items = newItem;
   const newValues = typeof values === "object" ? inner(values) : values;
   if (newValues !== values) changed.additionalProperties = newValues;
-  if (schema["x-kubernetes-embedded-resource"] === true && !(version === 2 && isOpen(schema))) {
+  if (schema["x-kubernetes-embedded-resource"] === true && !(version === 2 && preservesUnknownFields(schema))) {
     changed.properties = { ...properties, ...Object(changed.properties), ...objectFields };
     changed.required = [...new Set([...(schema.required ?? []), "kind", "apiVersion"])];
   }
@@ -51,13 +51,13 @@ function toOpenApiV2(schema: JsonSchema): JsonSchema {
   const { allOf: _all, anyOf: _any, oneOf: _one, not: _not, nullable, ...rest } = schema;
   const { properties, items: _items, additionalProperties, type, required, ...plain } = rest;
   const item = itemsOf(schema);
-  if (nullable === true || isOpen(schema)) return plain;
+  if (nullable === true || preservesUnknownFields(schema)) return plain;
   // Clients treat null as absent, so a nullable field cannot be required.
-  const needed = required?.filter((name) => properties?.[name]?.nullable !== true) ?? [];
+  const requiredFields = required?.filter((name) => properties?.[name]?.nullable !== true) ?? [];
   return {
     ...plain,
     ...(type === undefined ? {} : { type }),
-    ...(needed.length > 0 ? { required: needed } : {}),
+    ...(requiredFields.length > 0 ? { required: requiredFields } : {}),
     ...(properties === undefined
       ? {}
       : {

@@ -113,22 +113,26 @@ function keywordProblems(schema: JsonSchema, path: string, context: SchemaContex
   };
   const values = additionalProperties === true ? undefined : valuesOf(schema);
   if (values !== undefined) {
-    const within = context.inMetadata ? { noDefault: "inside additionalProperties applying to object metadata" } : {};
-    errors.push(...keywordProblems(values, `${path}.additionalProperties`, { ...inner, ...within }));
+    const contextOverrides = context.inMetadata
+      ? { noDefault: "inside additionalProperties applying to object metadata" }
+      : {};
+    errors.push(...keywordProblems(values, `${path}.additionalProperties`, { ...inner, ...contextOverrides }));
   }
   const isResource = context.root || schema["x-kubernetes-embedded-resource"] === true;
   for (const [name, property] of Object.entries(properties)) {
     const meta = isResource && resourceFields.includes(name);
-    const within = meta ? { inMetadata: true, ...(context.root ? { noDefault: `in top-level ${name}` } : {}) } : {};
-    errors.push(...keywordProblems(property, `${path}.properties[${name}]`, { ...inner, ...within }));
+    const contextOverrides = meta
+      ? { inMetadata: true, ...(context.root ? { noDefault: `in top-level ${name}` } : {}) }
+      : {};
+    errors.push(...keywordProblems(property, `${path}.properties[${name}]`, { ...inner, ...contextOverrides }));
   }
   const items = itemsOf(schema);
   if (items !== undefined) errors.push(...keywordProblems(items, `${path}.items`, inner));
-  for (const [part, step] of junctors(schema)) errors.push(...keywordProblems(part, `${path}.${step}`, inner));
+  for (const [part, step] of logicalSubschemas(schema)) errors.push(...keywordProblems(part, `${path}.${step}`, inner));
   return errors;
 }
 
-function junctors({ allOf = [], anyOf = [], oneOf = [], not }: JsonSchema): [JsonSchema, string][] {
+function logicalSubschemas({ allOf = [], anyOf = [], oneOf = [], not }: JsonSchema): [JsonSchema, string][] {
   const named = (schemas: readonly JsonSchema[], name: string) =>
     schemas.map((schema, at): [JsonSchema, string] => [schema, `${name}[${at}]`]);
   return [
@@ -147,14 +151,14 @@ function mergeProblems(schema: JsonSchema, path: string): FieldError[] {
   const listType = schema["x-kubernetes-list-type"];
   const keys = schema["x-kubernetes-list-map-keys"] ?? [];
   const items = itemsOf(schema);
-  const wantsType = (wanted: string, keyword: string) => {
-    const detail = `must be ${wanted} if ${keyword} is specified`;
+  const reportWrongType = (expectedType: string, keyword: string) => {
+    const detail = `must be ${expectedType} if ${keyword} is specified`;
     errors.push(type === "" ? requiredValue(`${path}.type`, detail) : invalidValue(`${path}.type`, type, detail));
   };
-  if (mapType !== undefined && type !== "object") wantsType("object", "x-kubernetes-map-type");
+  if (mapType !== undefined && type !== "object") reportWrongType("object", "x-kubernetes-map-type");
   if (mapType !== undefined && mapType !== "atomic" && mapType !== "granular")
     errors.push(notSupportedValue(`${path}.x-kubernetes-map-type`, mapType, ["atomic", "granular"]));
-  if (listType !== undefined && type !== "array") wantsType("array", "x-kubernetes-list-type");
+  if (listType !== undefined && type !== "array") reportWrongType("array", "x-kubernetes-list-type");
   else if (listType === "set" && items !== undefined) {
     const detail = "must be atomic as item of a list with x-kubernetes-list-type=set";
     const inner = items["x-kubernetes-list-type"];
@@ -235,15 +239,15 @@ function defaultProblems(schema: JsonSchema, path: string, context: DefaultConte
   const errors: FieldError[] = [];
   const { compiler } = context;
   const embedded = schema["x-kubernetes-embedded-resource"] === true;
-  const preset = schema.default;
-  if (preset !== undefined) {
+  const defaultValue = schema.default;
+  if (defaultValue !== undefined) {
     const at = `${path}.default`;
-    if (!context.inMetadata && !sameValue(prune(schema, preset, {}, embedded).object, preset))
-      errors.push(invalidValue(at, preset, "must not have unknown fields"));
+    if (!context.inMetadata && !sameValue(prune(schema, defaultValue, {}, embedded).object, defaultValue))
+      errors.push(invalidValue(at, defaultValue, "must not have unknown fields"));
     const found = [
-      ...validateEmbedded(schema, preset, ""),
-      ...validateValue(schema, preset, { compiler }),
-      ...validateListTypes(schema, preset),
+      ...validateEmbedded(schema, defaultValue, ""),
+      ...validateValue(schema, defaultValue, { compiler }),
+      ...validateListTypes(schema, defaultValue),
     ];
     for (const error of found)
       errors.push({ ...error, field: error.field === "<nil>" || error.field === "" ? at : `${at}.${error.field}` });
@@ -275,7 +279,7 @@ function patternProblems(schema: JsonSchema, path: string, compiler: SchemaCompi
       property,
       `properties[${name}]`,
     ]),
-    ...junctors(schema),
+    ...logicalSubschemas(schema),
   ];
   for (const [part, step] of parts)
     if (part !== undefined) errors.push(...patternProblems(part, `${path}.${step}`, compiler));

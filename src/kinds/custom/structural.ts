@@ -15,11 +15,11 @@ const metadataFields: readonly string[] = ["name", "generateName"];
  * Schema").
  */
 export function structuralProblems(schema: JsonSchema, path: string): FieldError[] {
-  const errors = [...invariants(schema, "root", path), ...completeness(schema, schema, path, path)];
+  const errors = [...invariantErrors(schema, "root", path), ...completenessErrors(schema, schema, path, path)];
   return errors.sort((a, b) => (a.field + a.message < b.field + b.message ? -1 : 1));
 }
 
-function invariants(schema: JsonSchema, level: Level, path: string): FieldError[] {
+function invariantErrors(schema: JsonSchema, level: Level, path: string): FieldError[] {
   const errors: FieldError[] = [];
   const { type = "", properties = {} } = schema;
   const embedded = schema["x-kubernetes-embedded-resource"] === true;
@@ -27,15 +27,15 @@ function invariants(schema: JsonSchema, level: Level, path: string): FieldError[
   const isIntOrString = schema["x-kubernetes-int-or-string"] === true;
   const items = itemsOf(schema);
   if (type === "array" && items === undefined) errors.push(requiredValue(`${path}.items`, "must be specified"));
-  if (items !== undefined) errors.push(...invariants(items, "item", `${path}.items`));
+  if (items !== undefined) errors.push(...invariantErrors(items, "item", `${path}.items`));
   for (const [name, property] of Object.entries(properties))
-    errors.push(...invariants(property, "field", `${path}.properties[${name}]`));
+    errors.push(...invariantErrors(property, "field", `${path}.properties[${name}]`));
   if (schema.additionalProperties !== undefined) {
     const at = `${path}.additionalProperties`;
     if (level === "root") errors.push(forbiddenValue(at, "must not be used at the root"));
     if (embedded) errors.push(forbiddenValue(at, "must not be used if x-kubernetes-embedded-resource is set"));
     if (typeof schema.additionalProperties === "object")
-      errors.push(...invariants(schema.additionalProperties, "field", at));
+      errors.push(...invariantErrors(schema.additionalProperties, "field", at));
   }
   const preserve = `${path}.x-kubernetes-preserve-unknown-fields`;
   if (isIntOrString && preservesUnknown)
@@ -119,15 +119,15 @@ function junctorErrors(schema: JsonSchema, level: Level, path: string): FieldErr
   return [
     ...(isIntOrStringPattern
       ? []
-      : anyOf.flatMap((one, at) => nestedValidationErrors(one, level, `${path}.anyOf[${at}]`))),
-    ...allOf.flatMap((one, at) =>
+      : anyOf.flatMap((subschema, at) => nestedValidationErrors(subschema, level, `${path}.anyOf[${at}]`))),
+    ...allOf.flatMap((subschema, at) =>
       nestedValidationErrors(
-        at === 0 && sameValue(one.anyOf, intOrString) ? { ...one, anyOf: [] } : one,
+        at === 0 && sameValue(subschema.anyOf, intOrString) ? { ...subschema, anyOf: [] } : subschema,
         level,
         `${path}.allOf[${at}]`,
       ),
     ),
-    ...oneOf.flatMap((one, at) => nestedValidationErrors(one, level, `${path}.oneOf[${at}]`)),
+    ...oneOf.flatMap((subschema, at) => nestedValidationErrors(subschema, level, `${path}.oneOf[${at}]`)),
     ...(not === undefined ? [] : nestedValidationErrors(not, level, `${path}.not`)),
   ];
 }
@@ -168,13 +168,19 @@ function nestedValidationErrors(schema: JsonSchema, level: Level, path: string):
  * Checks that every field used in allOf, anyOf, oneOf or not is also declared outside them. As in Kubernetes, the check
  * starts only from these keywords in the root schema.
  */
-function completeness(nested: JsonSchema, schema: JsonSchema, at: string, nestedPath: string): FieldError[] {
+function completenessErrors(nested: JsonSchema, schema: JsonSchema, at: string, nestedPath: string): FieldError[] {
   const { allOf = [], anyOf = [], oneOf = [], not } = nested;
   return [
     ...(not === undefined ? [] : undeclaredFieldErrors(not, schema, at, `${nestedPath}.not`)),
-    ...allOf.flatMap((one, index) => undeclaredFieldErrors(one, schema, at, `${nestedPath}.allOf[${index}]`)),
-    ...anyOf.flatMap((one, index) => undeclaredFieldErrors(one, schema, at, `${nestedPath}.anyOf[${index}]`)),
-    ...oneOf.flatMap((one, index) => undeclaredFieldErrors(one, schema, at, `${nestedPath}.oneOf[${index}]`)),
+    ...allOf.flatMap((subschema, index) =>
+      undeclaredFieldErrors(subschema, schema, at, `${nestedPath}.allOf[${index}]`),
+    ),
+    ...anyOf.flatMap((subschema, index) =>
+      undeclaredFieldErrors(subschema, schema, at, `${nestedPath}.anyOf[${index}]`),
+    ),
+    ...oneOf.flatMap((subschema, index) =>
+      undeclaredFieldErrors(subschema, schema, at, `${nestedPath}.oneOf[${index}]`),
+    ),
   ];
 }
 
@@ -185,7 +191,7 @@ function undeclaredFieldErrors(
   nestedPath: string,
 ): FieldError[] {
   if (schema === undefined) return [requiredValue(at, `because it is defined in ${nestedPath}`)];
-  const errors = completeness(nested, schema, at, nestedPath);
+  const errors = completenessErrors(nested, schema, at, nestedPath);
   const items = itemsOf(nested);
   if (items !== undefined)
     errors.push(...undeclaredFieldErrors(items, itemsOf(schema), `${at}.items`, `${nestedPath}.items`));

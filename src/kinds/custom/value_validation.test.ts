@@ -3,10 +3,10 @@ import type { JsonSchema } from "../apiextensions/json_schema.ts";
 import { fieldErrors } from "../meta/status_error.ts";
 import { validateListTypes, validateValue } from "./value_validation.ts";
 
-const objectOf = (properties: Readonly<Record<string, JsonSchema>>, more: JsonSchema = {}): JsonSchema => ({
+const objectOf = (properties: Readonly<Record<string, JsonSchema>>, overrides: JsonSchema = {}): JsonSchema => ({
   type: "object",
   properties,
-  ...more,
+  ...overrides,
 });
 const problems = (schema: JsonSchema, value: unknown, old?: unknown) =>
   validateValue(schema, value, { old }).map(({ field, message }) => `${field}: ${message}`);

@@ -77,7 +77,7 @@ class ValueRun {
       if (value === null) this.#enum(schema, value, path);
       return;
     }
-    this.#junctors(schema, value, path);
+    this.#logicalKeywords(schema, value, path);
     if (typeof value === "string") this.#string(schema, value, path);
     else if (typeof value === "number" || typeof value === "bigint") this.#number(schema, value, path);
     else if (Array.isArray(value)) this.#list(schema, value, old, path);
@@ -87,15 +87,15 @@ class ValueRun {
 
   /** Returns false if the value has the wrong type, in which case no other keyword applies. */
   #type(schema: JsonSchema, value: unknown, path: string): boolean {
-    const wanted = schema.type ?? (schema["x-kubernetes-int-or-string"] === true ? "integer,string" : undefined);
-    if (wanted === undefined || (value === null && schema.nullable === true)) return true;
+    const expectedType = schema.type ?? (schema["x-kubernetes-int-or-string"] === true ? "integer,string" : undefined);
+    if (expectedType === undefined || (value === null && schema.nullable === true)) return true;
     const found = typeName(value);
     const fits =
-      wanted === found ||
-      (found === "integer" && (wanted === "number" || wanted === "integer,string")) ||
-      (found === "string" && wanted === "integer,string");
+      expectedType === found ||
+      (found === "integer" && (expectedType === "number" || expectedType === "integer,string")) ||
+      (found === "string" && expectedType === "integer,string");
     if (fits) return true;
-    const text = `${path} in body must be of type ${wanted}: ${JSON.stringify(found)}`;
+    const text = `${path} in body must be of type ${expectedType}: ${JSON.stringify(found)}`;
     this.#add({ ...invalidValue(path, found, text), reason: "FieldValueTypeInvalid" });
     return false;
   }
@@ -103,8 +103,12 @@ class ValueRun {
   #enum({ enum: allowed }: JsonSchema, value: unknown, path: string): void {
     if (allowed === undefined || allowed.length === 0) return;
     this.#spend(allowed.length);
-    if (allowed.some((one) => sameValue(one, value))) return;
-    const names = allowed.map((one) => stringifyJson(typeof one === "string" ? one : stringifyJson(one))).join(", ");
+    if (allowed.some((allowedValue) => sameValue(allowedValue, value))) return;
+    const names = allowed
+      .map((allowedValue) =>
+        stringifyJson(typeof allowedValue === "string" ? allowedValue : stringifyJson(allowedValue)),
+      )
+      .join(", ");
     this.#add({
       reason: "FieldValueNotSupported",
       field: path,
@@ -155,7 +159,8 @@ class ValueRun {
     const { minItems = 0, maxItems, uniqueItems } = schema;
     if (value.length < minItems) this.#invalid(path, value.length, `should have at least ${minItems} items`);
     if (maxItems !== undefined && value.length > maxItems) this.#add(tooMany(path, value.length, maxItems));
-    if (uniqueItems === true && repeated(value).length > 0) this.#invalid(path, "", "shouldn't contain duplicates");
+    if (uniqueItems === true && duplicateIndexes(value).length > 0)
+      this.#invalid(path, "", "shouldn't contain duplicates");
     const items = itemsOf(schema);
     if (items === undefined) return;
     const keys = schema["x-kubernetes-list-type"] === "map" ? schema["x-kubernetes-list-map-keys"] : undefined;
@@ -184,22 +189,22 @@ class ValueRun {
     }
   }
 
-  #junctors(schema: JsonSchema, value: unknown, path: string): void {
+  #logicalKeywords(schema: JsonSchema, value: unknown, path: string): void {
     const { allOf = [], anyOf = [], oneOf = [], not } = schema;
     const quoted = JSON.stringify(path);
     if (anyOf.length > 0) {
       const failures = this.#alternatives(anyOf, value, path);
       if (failures.length === anyOf.length)
-        this.#composite(`${quoted} must validate at least one schema (anyOf)`, fewest(failures));
+        this.#addCompositeError(`${quoted} must validate at least one schema (anyOf)`, shortestErrorList(failures));
     }
     if (oneOf.length > 0) {
       const failures = this.#alternatives(oneOf, value, path);
       const valid = oneOf.length - failures.length;
       const found = valid === 0 ? "Found none valid" : `Found ${valid} valid alternatives`;
       if (valid !== 1)
-        this.#composite(
+        this.#addCompositeError(
           `${quoted} must validate one and only one schema (oneOf). ${found}`,
-          valid === 0 ? fewest(failures) : [],
+          valid === 0 ? shortestErrorList(failures) : [],
         );
     }
     if (allOf.length > 0) {
@@ -207,11 +212,11 @@ class ValueRun {
       const none = failures.length === allOf.length ? ". None validated" : "";
       if (failures.length > 0) {
         for (const error of failures.flat()) this.#add(error);
-        this.#composite(`${quoted} must validate all the schemas (allOf)${none}`, []);
+        this.#addCompositeError(`${quoted} must validate all the schemas (allOf)${none}`, []);
       }
     }
     if (not !== undefined && this.#alternatives([not], value, path).length === 0)
-      this.#composite(`${quoted} must not validate the schema (not)`, []);
+      this.#addCompositeError(`${quoted} must not validate the schema (not)`, []);
   }
 
   /** Returns the errors for each schema that the value does not match. */
@@ -227,7 +232,7 @@ class ValueRun {
     return failures;
   }
 
-  #composite(text: string, details: readonly FieldError[]): void {
+  #addCompositeError(text: string, details: readonly FieldError[]): void {
     this.#add(invalidValue("<nil>", "", text));
     for (const error of details) this.#add(error);
   }
@@ -252,7 +257,7 @@ function typeName(value: unknown): string {
   return typeof value === "bigint" || Number.isInteger(value) ? "integer" : typeof value;
 }
 
-function fewest(failures: readonly FieldError[][]): readonly FieldError[] {
+function shortestErrorList(failures: readonly FieldError[][]): readonly FieldError[] {
   return failures.reduce((best, errors) => (errors.length < best.length ? errors : best), failures[0] ?? []);
 }
 
@@ -268,12 +273,12 @@ function keyOf(item: unknown, keys: readonly string[]): string {
 }
 
 /** Returns the index of the second occurrence of each duplicated value. Later occurrences are not reported. */
-function repeated(values: readonly unknown[]): number[] {
-  const seen = new Map<string, number>();
+function duplicateIndexes(values: readonly unknown[]): number[] {
+  const occurrences = new Map<string, number>();
   return values.flatMap((value, index) => {
     const text = `${typeof value} ${stringifyJson(value)}`;
-    const times = (seen.get(text) ?? 0) + 1;
-    seen.set(text, times);
+    const times = (occurrences.get(text) ?? 0) + 1;
+    occurrences.set(text, times);
     return times === 2 ? [index] : [];
   });
 }
@@ -298,7 +303,7 @@ export function validateListTypes(schema: JsonSchema | undefined, value: unknown
 
 function listErrors(schema: JsonSchema, value: readonly unknown[], path: string): FieldError[] {
   if (schema["x-kubernetes-list-type"] === "set")
-    return repeated(value).map((at) => duplicateValue(`${path}[${at}]`, value[at]));
+    return duplicateIndexes(value).map((at) => duplicateValue(`${path}[${at}]`, value[at]));
   if (schema["x-kubernetes-list-type"] !== "map") return [];
   const keys = schema["x-kubernetes-list-map-keys"] ?? [];
   const nonObject = value.findIndex((item) => item !== null && !isRecord(item));
@@ -309,5 +314,5 @@ function listErrors(schema: JsonSchema, value: readonly unknown[], path: string)
       keys.flatMap((key) => (isRecord(item) && own(item, key) !== undefined ? [[key, own(item, key)]] : [])),
     ),
   );
-  return repeated(keysOf).map((at) => duplicateValue(`${path}[${at}]`, keysOf[at]));
+  return duplicateIndexes(keysOf).map((at) => duplicateValue(`${path}[${at}]`, keysOf[at]));
 }

@@ -117,8 +117,8 @@ function checkHints(hints: readonly ForZone[] | undefined, check: NameCheck, pat
   if (hints.length > maxHints) return [tooMany(path, hints.length, maxHints)];
   return hints.flatMap(({ name }, index) => {
     const at = `${path}[${index}].name`;
-    const twice = hints.findIndex((other) => other.name === name) < index;
-    return [...(twice ? [duplicateValue(at, name)] : []), ...checkName(check, name, at)];
+    const isDuplicate = hints.findIndex((other) => other.name === name) < index;
+    return [...(isDuplicate ? [duplicateValue(at, name)] : []), ...checkName(check, name, at)];
   });
 }
 
@@ -127,11 +127,11 @@ function validateEndpoint(endpoint: Endpoint, addressType: string, path: string)
   const errors: Errors = [];
   if (addresses.length === 0) errors.push(requiredValue(`${path}.addresses`, "must contain at least 1 address"));
   if (addresses.length > maxAddresses) errors.push(tooMany(`${path}.addresses`, addresses.length, maxAddresses));
-  const seen = new Set<string>();
+  const seenAddresses = new Set<string>();
   for (const [index, address] of addresses.entries()) {
     const at = `${path}.addresses[${index}]`;
-    if (seen.has(address)) errors.push(duplicateValue(at, address));
-    seen.add(address);
+    if (seenAddresses.has(address)) errors.push(duplicateValue(at, address));
+    seenAddresses.add(address);
     if (addressType === "FQDN") errors.push(...checkDomainName(address, at));
     else if (addressType === "IPv4" || addressType === "IPv6")
       errors.push(

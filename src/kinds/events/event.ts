@@ -16,7 +16,7 @@ function validateStrictly(event: DeepReadonly<EventsEvent>, old: Observed<Events
   if (old !== undefined) {
     const before = eventConversion.toStored(old);
     if (checkImmutable(stored.series, before.series, "series").length > 0) errors.push(...validateSeries(event));
-    for (const field of immutable) errors.push(...checkImmutable(stored[field], before[field], field));
+    for (const field of immutableFields) errors.push(...checkImmutable(stored[field], before[field], field));
     return [
       ...errors,
       ...checkImmutable(event.reportingController, old.reportingController, "reportingController"),
@@ -34,7 +34,7 @@ function validateStrictly(event: DeepReadonly<EventsEvent>, old: Observed<Events
   return errors;
 }
 
-const immutable = [
+const immutableFields = [
   "involvedObject",
   "reason",
   "message",

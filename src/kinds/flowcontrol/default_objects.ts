@@ -50,8 +50,8 @@ const systemAccount = (name: string): Subject => ({
 });
 const allUsers = [group("system:unauthenticated"), group("system:authenticated")];
 
-function resources(verbs: string[], apiGroups: string[], names: string[], more: Partial<ResourcePolicyRule> = {}) {
-  return { verbs, apiGroups, resources: names, namespaces: ["*"], ...more };
+function resources(verbs: string[], apiGroups: string[], names: string[], overrides: Partial<ResourcePolicyRule> = {}) {
+  return { verbs, apiGroups, resources: names, namespaces: ["*"], ...overrides };
 }
 const everything = {
   resourceRules: [resources(["*"], ["*"], ["*"], { clusterScope: true })],
@@ -63,10 +63,10 @@ function schema(
   name: string,
   matchingPrecedence: number,
   level: string,
-  by: "ByUser" | "ByNamespace" | undefined,
+  distinguisher: "ByUser" | "ByNamespace" | undefined,
   ...rules: PolicyRulesWithSubjects[]
 ): FlowSchema {
-  const distinguisherMethod = by === undefined ? {} : { distinguisherMethod: { type: by } };
+  const distinguisherMethod = distinguisher === undefined ? {} : { distinguisherMethod: { type: distinguisher } };
   const spec = { matchingPrecedence, priorityLevelConfiguration: { name: level }, ...distinguisherMethod, rules };
   return { metadata: { name, annotations }, spec };
 }

@@ -171,13 +171,14 @@ function validateRule(rule: PolicyRulesWithSubjects, at: string): FieldError[] {
     errors.push(...validateSubject(subject, `${at}.subjects[${index}]`));
   if (resourceRules.length === 0 && nonResourceRules.length === 0)
     errors.push(requiredValue(at, "at least one of resourceRules and nonResourceRules has to be non-empty"));
-  const filled = (values: readonly string[], path: string) => (values.length === 0 ? [requiredValue(path)] : []);
+  const requireNonEmpty = (values: readonly string[], path: string) =>
+    values.length === 0 ? [requiredValue(path)] : [];
   for (const [index, { verbs, apiGroups, resources, namespaces = [], clusterScope }] of resourceRules.entries()) {
     const path = `${at}.resourceRules[${index}]`;
     errors.push(
-      ...filled(verbs, `${path}.verbs`),
-      ...filled(apiGroups, `${path}.apiGroups`),
-      ...filled(resources, `${path}.resources`),
+      ...requireNonEmpty(verbs, `${path}.verbs`),
+      ...requireNonEmpty(apiGroups, `${path}.apiGroups`),
+      ...requireNonEmpty(resources, `${path}.resources`),
     );
     if (namespaces.length === 0 && !clusterScope)
       errors.push(
@@ -189,7 +190,10 @@ function validateRule(rule: PolicyRulesWithSubjects, at: string): FieldError[] {
   }
   for (const [index, { verbs, nonResourceURLs }] of nonResourceRules.entries()) {
     const path = `${at}.nonResourceRules[${index}]`;
-    errors.push(...filled(verbs, `${path}.verbs`), ...filled(nonResourceURLs, `${path}.nonResourceURLs`));
+    errors.push(
+      ...requireNonEmpty(verbs, `${path}.verbs`),
+      ...requireNonEmpty(nonResourceURLs, `${path}.nonResourceURLs`),
+    );
   }
   return errors;
 }

@@ -66,8 +66,8 @@ const messages = new Map<string, fc.Arbitrary<unknown>>();
  */
 function messagesOf(message: Message, depth: number): fc.Arbitrary<unknown> {
   const key = `${message.name} ${depth}`;
-  const known = messages.get(key);
-  if (known !== undefined) return known;
+  const cached = messages.get(key);
+  if (cached !== undefined) return cached;
   const fields = Object.entries(message.fields).filter(([, field]) => {
     const { type } = fieldType(field);
     // At the depth limit, generate only scalars, so that the recursion ends.

@@ -28,7 +28,7 @@ export class TypeMismatch extends Error {
  * Throws TypeMismatch.
  */
 export function checkMessage<M extends Message>(schema: M, value: unknown, options?: CheckOptions): Checked<Infer<M>> {
-  const run = new Run(options?.fillRequired ?? true, options?.onlyCanonicalQuantities ?? false);
+  const run = new CheckState(options?.fillRequired ?? true, options?.onlyCanonicalQuantities ?? false);
   run.keepDisabled = options?.keepDisabled ?? false;
   const object = planOf(schema).check(value, run, goType(schema));
   // Safe cast: each field was checked against the descriptor from which Infer derives the type, and absent required
@@ -41,7 +41,7 @@ export function checkMessage<M extends Message>(schema: M, value: unknown, optio
  * mismatch.
  */
 export function checkObject<T extends KubeObject>(kind: Kind<T>, value: unknown, options?: CheckOptions): Checked<T> {
-  const cannot = (detail: string) => {
+  const cannotHandleError = (detail: string) => {
     const givenKind = isRecord(value) && typeof value.kind === "string" && value.kind !== "" ? value.kind : kind.kind;
     return badRequest(`${givenKind} in version "${kind.version}" cannot be handled as a ${kind.kind}: ${detail}`);
   };
@@ -50,7 +50,7 @@ export function checkObject<T extends KubeObject>(kind: Kind<T>, value: unknown,
   try {
     checked = kind.check ? kind.check(input, options) : checkMessage(kind.schema, input, options);
   } catch (error) {
-    if (error instanceof TypeMismatch) throw cannot(error.message);
+    if (error instanceof TypeMismatch) throw cannotHandleError(error.message);
     throw error;
   }
   // Safe cast: as in checkMessage, because defineKind ensures that `T` is inferred from `kind.schema`.
@@ -61,7 +61,7 @@ export function checkObject<T extends KubeObject>(kind: Kind<T>, value: unknown,
       `the API version in the data (${apiVersion}) does not match the expected API version (${kind.apiVersion})`,
     );
   if (givenKind !== undefined && givenKind !== "" && givenKind !== kind.kind)
-    throw cannot(`the kind in the data is ${givenKind}, but the request is for ${kind.plural}`);
+    throw cannotHandleError(`the kind in the data is ${givenKind}, but the request is for ${kind.plural}`);
   if (apiVersion !== kind.apiVersion || givenKind !== kind.kind)
     object = { ...object, apiVersion: kind.apiVersion, kind: kind.kind };
   return { ...checked, object };
@@ -83,7 +83,7 @@ export const maxPathLength = 2048;
 /**
  * The state of one check. Map keys in `path` are wrapped as `{ key }`, so that type errors can omit them as Go does.
  */
-class Run {
+class CheckState {
   readonly problems: string[] = [];
   readonly path: (string | number | { readonly key: string })[] = [];
   readonly fillRequired: boolean;
@@ -120,10 +120,10 @@ class Run {
     return truncated(text === "" ? name : `${text}.${name}`, maxPathLength);
   }
 
-  mismatch(value: unknown, goType: string, shown = jsonTypeOf(value)): TypeMismatch {
+  mismatch(value: unknown, goType: string, description = jsonTypeOf(value)): TypeMismatch {
     const fields = this.path.filter((step) => typeof step === "string").join(".");
-    const where = fields === "" ? "Go value" : `Go struct field ${this.struct}.${fields}`;
-    return new TypeMismatch(`json: cannot unmarshal ${shown} into ${where} of type ${goType}`);
+    const target = fields === "" ? "Go value" : `Go struct field ${this.struct}.${fields}`;
+    return new TypeMismatch(`json: cannot unmarshal ${description} into ${target} of type ${goType}`);
   }
 }
 
@@ -140,7 +140,7 @@ function jsonTypeOf(value: unknown): string {
 }
 
 /** Checks a value, and returns it or a normalized copy. `goType` names the expected type in errors. */
-type Check = (value: unknown, run: Run, goType: string) => unknown;
+type Check = (value: unknown, run: CheckState, goType: string) => unknown;
 
 interface FieldPlan {
   readonly check: Check;
@@ -156,8 +156,8 @@ interface Plan {
 const plans = new WeakMap<Message, Plan>();
 
 function planOf(message: Message): Plan {
-  const known = plans.get(message);
-  if (known !== undefined) return known;
+  const cached = plans.get(message);
+  if (cached !== undefined) return cached;
   const fields = new Map<string, FieldPlan>();
   const required: { readonly name: string; readonly zero: () => unknown; readonly plan: FieldPlan }[] = [];
   const struct = shortName(message);
@@ -181,7 +181,7 @@ function planOf(message: Message): Plan {
 
 function checkFields(
   value: unknown,
-  run: Run,
+  run: CheckState,
   goType: string,
   struct: string,
   fields: ReadonlyMap<string, FieldPlan>,
@@ -402,6 +402,8 @@ const base64 = /^[A-Za-z0-9+/]*={0,2}$/;
 function canonicalBase64(value: string): string {
   const text = value.includes("\n") || value.includes("\r") ? value.replace(/[\r\n]/g, "") : value;
   if (text.length % 4 === 0 && base64.test(text)) return text;
-  const stray = /[^A-Za-z0-9+/]/.exec(text.replace(/={1,2}$/, ""));
-  throw new TypeMismatch(`illegal base64 data at input byte ${stray?.index ?? text.length - (text.length % 4)}`);
+  const illegalCharacter = /[^A-Za-z0-9+/]/.exec(text.replace(/={1,2}$/, ""));
+  throw new TypeMismatch(
+    `illegal base64 data at input byte ${illegalCharacter?.index ?? text.length - (text.length % 4)}`,
+  );
 }

@@ -18,8 +18,8 @@ const metadata = {
 function rowOf(name: string, body: Record<string, unknown>): unknown[] {
   const kind = registry.byName(name);
   if (kind === undefined) throw new Error(`Cannot find a kind called ${name}`);
-  const own = typeof body.metadata === "object" ? body.metadata : {};
-  const checked = checkObject(kind, { status: {}, ...body, metadata: { ...metadata, ...own } }).object;
+  const metadataOverrides = typeof body.metadata === "object" ? body.metadata : {};
+  const checked = checkObject(kind, { status: {}, ...body, metadata: { ...metadata, ...metadataOverrides } }).object;
   // Safe cast: `metadata` above has the fields that Observed requires.
   const object = checked as Observed<KubeObject>;
   return kind.columns.map((column) => column.cell(object, now));

@@ -4,7 +4,7 @@ import type { Field, Message, Type } from "../schema.ts";
  * The Go type names of fields that have a named type. Kubernetes' error messages include these names, and users search
  * for them. The type names of all other fields are derived from the descriptor.
  */
-const named: Readonly<Record<string, string>> = {
+const namedTypes: Readonly<Record<string, string>> = {
   "ObjectMeta.uid": "types.UID",
   "OwnerReference.uid": "types.UID",
   "ObjectReference.uid": "types.UID",
@@ -113,7 +113,7 @@ export function goType(type: Type): string {
 }
 
 export function goFieldType(owner: Message, name: string, type: Type): string {
-  return named[`${shortName(owner)}.${name}`] ?? goType(type);
+  return namedTypes[`${shortName(owner)}.${name}`] ?? goType(type);
 }
 
 /**

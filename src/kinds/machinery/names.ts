@@ -22,22 +22,22 @@ export function outsideRange(low: number, high: number): string {
   return `must be between ${low} and ${high}, inclusive`;
 }
 
-function explained(what: string, pattern: string, ...examples: string[]): string {
-  if (examples.length === 0) return `${what} (regex used for validation is '${pattern}')`;
-  const shown = examples.map((example) => `'${example}', `).join(" or ");
-  return `${what} (e.g. ${shown}regex used for validation is '${pattern}')`;
+function regexErrorMessage(description: string, pattern: string, ...examples: string[]): string {
+  if (examples.length === 0) return `${description} (regex used for validation is '${pattern}')`;
+  const exampleList = examples.map((example) => `'${example}', `).join(" or ");
+  return `${description} (e.g. ${exampleList}regex used for validation is '${pattern}')`;
 }
 
-function matching(pattern: string): RegExp {
+function anchoredRegExp(pattern: string): RegExp {
   return new RegExp(`^${pattern}$`);
 }
 
 const label = "[a-z0-9]([-a-z0-9]*[a-z0-9])?";
-const labelRegExp = matching(label);
+const labelRegExp = anchoredRegExp(label);
 const subdomain = `${label}(\\.${label})*`;
-const subdomainRegExp = matching(subdomain);
+const subdomainRegExp = anchoredRegExp(subdomain);
 const label1035 = "[a-z]([-a-z0-9]*[a-z0-9])?";
-const label1035RegExp = matching(label1035);
+const label1035RegExp = anchoredRegExp(label1035);
 
 /** RFC 1123 label: at most 63 characters. */
 export const dnsLabelProblems: NameCheck = (value) => {
@@ -47,7 +47,7 @@ export const dnsLabelProblems: NameCheck = (value) => {
   if (subdomainRegExp.test(value)) problems.push("must not contain dots");
   else
     problems.push(
-      explained(
+      regexErrorMessage(
         "a lowercase RFC 1123 label must consist of lower case alphanumeric characters or '-', and must start and end with an alphanumeric character",
         label,
         "my-name",
@@ -63,7 +63,7 @@ export const dnsSubdomainProblems: NameCheck = (value) => {
   if (byteLength(value) > 253) problems.push(tooManyCharacters(253));
   if (!subdomainRegExp.test(value))
     problems.push(
-      explained(
+      regexErrorMessage(
         "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '-' or '.', and must start and end with an alphanumeric character",
         subdomain,
         "example.com",
@@ -78,7 +78,7 @@ export const wildcardSubdomainProblems: NameCheck = (value) => {
   if (byteLength(value) > 253) problems.push(tooManyCharacters(253));
   if (!value.startsWith("*.") || !subdomainRegExp.test(value.slice(2)))
     problems.push(
-      explained(
+      regexErrorMessage(
         "a wildcard DNS-1123 subdomain must start with '*.', followed by a valid DNS subdomain, which must consist of lower case alphanumeric characters, '-' or '.' and end with an alphanumeric character",
         `\\*\\.${subdomain}`,
         "*.example.com",
@@ -93,7 +93,7 @@ export const dns1035LabelProblems: NameCheck = (value) => {
   if (byteLength(value) > 63) problems.push(tooManyCharacters(63));
   if (!label1035RegExp.test(value))
     problems.push(
-      explained(
+      regexErrorMessage(
         "a DNS-1035 label must consist of lower case alphanumeric characters or '-', start with an alphabetic character, and end with an alphanumeric character",
         label1035,
         "my-name",
@@ -112,8 +112,8 @@ export const pathSegmentProblems: NameCheck = (value) => {
 };
 
 const qualifiedName = "([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]";
-const qualifiedNameRegExp = matching(qualifiedName);
-const qualifiedNameText = explained(
+const qualifiedNameRegExp = anchoredRegExp(qualifiedName);
+const qualifiedNameText = regexErrorMessage(
   "must consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character",
   qualifiedName,
   "MyName",
@@ -145,14 +145,14 @@ export const qualifiedNameProblems: NameCheck = (value) => {
 };
 
 const labelValue = `(${qualifiedName})?`;
-const labelValueRegExp = matching(labelValue);
+const labelValueRegExp = anchoredRegExp(labelValue);
 
 export const labelValueProblems: NameCheck = (value) => {
   const problems: string[] = [];
   if (byteLength(value) > 63) problems.push(tooManyCharacters(63));
   if (!labelValueRegExp.test(value))
     problems.push(
-      explained(
+      regexErrorMessage(
         "a valid label must be an empty string or consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character",
         labelValue,
         "MyValue",
@@ -192,7 +192,7 @@ export const configKeyProblems: NameCheck = (value) => {
   if (byteLength(value) > 253) problems.push(tooManyCharacters(253));
   if (!/^[-._a-zA-Z0-9]+$/.test(value))
     problems.push(
-      explained(
+      regexErrorMessage(
         "a valid config key must consist of alphanumeric characters, '-', '_' or '.'",
         "[-._a-zA-Z0-9]+",
         "key.name",
@@ -208,13 +208,20 @@ export const configKeyProblems: NameCheck = (value) => {
 export const percentProblems: NameCheck = (value) =>
   /^[0-9]+%$/.test(value)
     ? []
-    : [explained("a valid percent string must be a numeric string followed by an ending '%'", "[0-9]+%", "1%", "93%")];
+    : [
+        regexErrorMessage(
+          "a valid percent string must be a numeric string followed by an ending '%'",
+          "[0-9]+%",
+          "1%",
+          "93%",
+        ),
+      ];
 
 export const httpHeaderNameProblems: NameCheck = (value) =>
   /^[-A-Za-z0-9]+$/.test(value)
     ? []
     : [
-        explained(
+        regexErrorMessage(
           "a valid HTTP header must consist of alphanumeric characters or '-'",
           "[-A-Za-z0-9]+",
           "X-Header-Name",
@@ -225,7 +232,7 @@ export const cIdentifierProblems: NameCheck = (value) =>
   /^[A-Za-z_][A-Za-z0-9_]*$/.test(value)
     ? []
     : [
-        explained(
+        regexErrorMessage(
           "a valid C identifier must start with alphabetic character or '_', followed by a string of alphanumeric characters or '_'",
           "[A-Za-z_][A-Za-z0-9_]*",
           "my_name",

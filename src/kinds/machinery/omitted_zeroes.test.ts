@@ -11,7 +11,7 @@ import { omitsZero } from "./omitted_zeroes.ts";
 const zeroes = { string: "", bytes: "", boolean: false, int32: 0, int64: 0, double: 0, list: [], map: {} };
 
 /** Recursively sets every absent field whose zero value is omitted. Returns the number of fields set. */
-function pad(schema: Message, object: Record<string, unknown>): number {
+function addZeroValues(schema: Message, object: Record<string, unknown>): number {
   let written = 0;
   for (const [name, field] of Object.entries(schema.fields)) {
     const type = fieldType(field);
@@ -22,7 +22,7 @@ function pad(schema: Message, object: Record<string, unknown>): number {
     }
     const inner = type.type === "list" ? type.item : type;
     if (inner.type !== "message" || typeof value !== "object" || value === null) continue;
-    for (const each of Array.isArray(value) ? value : [value]) written += pad(inner, each);
+    for (const item of Array.isArray(value) ? value : [value]) written += addZeroValues(inner, item);
   }
   return written;
 }
@@ -39,7 +39,7 @@ for (const name of readdirSync(directory, { recursive: true, encoding: "utf8" })
   test(`${name}: zero values of omitempty fields are dropped`, () => {
     const { object } = checkObject(kind, { metadata: { name: "a" }, ...document?.toJS() });
     const padded = structuredClone(object) as Record<string, unknown>;
-    expect(pad(kind.schema, padded)).toBeGreaterThan(0);
+    expect(addZeroValues(kind.schema, padded)).toBeGreaterThan(0);
     expect(checkObject(kind, padded).object).toEqual(object);
   });
 }

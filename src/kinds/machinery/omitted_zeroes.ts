@@ -5,7 +5,7 @@
  */
 
 /** Optional numbers and booleans that are not pointers. */
-const plain: Readonly<Record<string, string>> = {
+const nonPointerScalars: Readonly<Record<string, string>> = {
   "io.k8s.api.admissionregistration.v1.ValidatingAdmissionPolicyStatus": "observedGeneration",
   "io.k8s.api.admissionregistration.v1beta1.ValidatingAdmissionPolicyStatus": "observedGeneration",
   "io.k8s.api.apps.v1.DaemonSetSpec": "minReadySeconds",
@@ -218,20 +218,20 @@ const keptLists: Readonly<Record<string, string>> = {
  * never omitted, because it is meaningful: `emptyDir: {}`.
  */
 export function omitsZero(message: string, field: string, type: string): boolean {
-  const names = (table: Readonly<Record<string, string>>) => table[message]?.split(" ").includes(field) === true;
+  const isListedIn = (table: Readonly<Record<string, string>>) => table[message]?.split(" ").includes(field) === true;
   switch (type) {
     case "string":
-      return !names(pointers);
+      return !isListedIn(pointers);
     case "list":
     case "map":
-      return !names(keptLists);
+      return !isListedIn(keptLists);
     case "bytes":
       return true;
     case "boolean":
     case "int32":
     case "int64":
     case "double":
-      return names(plain);
+      return isListedIn(nonPointerScalars);
     default:
       return false;
   }

@@ -21,9 +21,9 @@ export function addAll(a: Quantities, b: Quantities): Map<string, Quantity> {
 
 /** Subtracts `b` from `a` for each resource. A resource that is missing from either map counts as zero. */
 export function subtractAll(a: Quantities, b: Quantities): Map<string, Quantity> {
-  const rest = new Map(a);
-  for (const [name, quantity] of b) rest.set(name, subtractQuantities(rest.get(name) ?? zero, quantity));
-  return rest;
+  const difference = new Map(a);
+  for (const [name, quantity] of b) difference.set(name, subtractQuantities(difference.get(name) ?? zero, quantity));
+  return difference;
 }
 
 /** The maximum of each resource. */

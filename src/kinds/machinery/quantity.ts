@@ -69,15 +69,15 @@ const parsedLimit = 2048;
 
 /** Parses a quantity such as "100m" or "1Gi". Throws QuantityError if it is invalid. */
 export function parseQuantity(text: string): Quantity {
-  const known = parsed.get(text);
-  if (known !== undefined) return known;
-  const quantity = parseFresh(text);
+  const cached = parsed.get(text);
+  if (cached !== undefined) return cached;
+  const quantity = parseUncached(text);
   if (parsed.size >= parsedLimit) parsed.clear();
   parsed.set(text, quantity);
   return quantity;
 }
 
-function parseFresh(text: string): Quantity {
+function parseUncached(text: string): Quantity {
   // Reject overlong input, because parsing a huge number takes superlinear time and the result would stay in the cache.
   if (text.length > maxTextLength) throw new QuantityError(wrongNumber);
   // Suffix digits must follow a letter or a sign. This keeps the pattern unambiguous, so it does not backtrack.
@@ -141,23 +141,23 @@ export function formatQuantity({ nanos, format }: Quantity): string {
   return exponent === 0 ? `${sign}${value}` : `${sign}${value}e${exponent}`;
 }
 
-const surelyCanonical = /^(0|[1-9]\d{0,2}(n|u|m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi)?)$/;
+const canonicalPattern = /^(0|[1-9]\d{0,2}(n|u|m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi)?)$/;
 
 /**
  * Returns the canonical form of a quantity, or the same string if Kubernetes would keep its spelling. Throws
  * QuantityError if it is invalid.
  */
 export function canonicalQuantity(text: string): string {
-  if (surelyCanonical.test(text)) return text;
+  if (canonicalPattern.test(text)) return text;
   const quantity = parseQuantity(text);
-  return staysAsWritten(text) ? text : formatQuantity(quantity);
+  return keepsOriginalSpelling(text) ? text : formatQuantity(quantity);
 }
 
 /**
  * Whether Kubernetes keeps this spelling, which it does if the digits match the canonical form: "+1", "5.", "1E3",
  * "0100m". This matters because clients compare what they sent with what they read back.
  */
-function staysAsWritten(text: string): boolean {
+function keepsOriginalSpelling(text: string): boolean {
   const [, whole = "", fraction = "", suffix = ""] = /^[+-]?0*(\d*)\.?(\d*)(.*)$/.exec(text) ?? [];
   const digits = `${whole || "0"}${fraction}`;
   const binary = binarySuffixes.indexOf(suffix);

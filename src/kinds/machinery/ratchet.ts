@@ -5,12 +5,12 @@
 import type { AnyKind, KubeObject } from "../kind.ts";
 import type { FieldError } from "../meta/status_error.ts";
 
-const marked = new WeakSet<FieldError>();
+const ratchetedErrors = new WeakSet<FieldError>();
 const rejectsEveryCreate = new WeakSet<FieldError>();
 
 /** Marks errors as coming from a ratcheted rule, and returns them. */
 export function ratcheted(errors: FieldError[]): FieldError[] {
-  for (const error of errors) marked.add(error);
+  for (const error of errors) ratchetedErrors.add(error);
   return errors;
 }
 
@@ -25,11 +25,11 @@ export function ratchetedOnUpdate(errors: FieldError[]): FieldError[] {
 
 /** Removes the errors of ratcheted rules, except for those marked with `ratchetedOnUpdate`. */
 export function withoutRatcheted(errors: readonly FieldError[]): readonly FieldError[] {
-  return errors.filter((error) => !marked.has(error) || rejectsEveryCreate.has(error));
+  return errors.filter((error) => !ratchetedErrors.has(error) || rejectsEveryCreate.has(error));
 }
 
 /** Kinds that controllers create from the template of a stored object. */
-const templated: readonly string[] = ["/pods", "apps/replicasets", "batch/jobs"];
+const templatedResources: readonly string[] = ["/pods", "apps/replicasets", "batch/jobs"];
 
 /**
  * Returns the errors that should reject a create. Ratcheted rules are skipped for an object that is restored from a
@@ -43,7 +43,9 @@ export function errorsOfCreate(
 ): readonly FieldError[] {
   if (errors.length === 0) return errors;
   const isControlled = metadata?.ownerReferences?.some(({ controller }) => controller);
-  return isRestored || (isControlled && templated.includes(`${group}/${plural}`)) ? withoutRatcheted(errors) : errors;
+  return isRestored || (isControlled && templatedResources.includes(`${group}/${plural}`))
+    ? withoutRatcheted(errors)
+    : errors;
 }
 
 /**
@@ -54,8 +56,8 @@ export function errorsOfUpdate(
   errors: readonly FieldError[],
   validateStored: () => readonly FieldError[],
 ): readonly FieldError[] {
-  if (!errors.some((error) => marked.has(error))) return errors;
+  if (!errors.some((error) => ratchetedErrors.has(error))) return errors;
   const identity = ({ field, message }: FieldError) => `${field.replace(/\[\d+\]/g, "")}: ${message}`;
-  const known = new Set(validateStored().map(identity));
-  return errors.filter((error) => !marked.has(error) || !known.has(identity(error)));
+  const storedErrors = new Set(validateStored().map(identity));
+  return errors.filter((error) => !ratchetedErrors.has(error) || !storedErrors.has(identity(error)));
 }

@@ -10,7 +10,7 @@ const formatErrors = (errors: readonly FieldError[]) => errors.map(({ field, mes
 
 type Body = Readonly<Record<string, unknown>>;
 
-function named<T extends KubeObject>(kind: Kind<T>, body: Body): T {
+function buildObject<T extends KubeObject>(kind: Kind<T>, body: Body): T {
   const metadata = { name: "web", ...(kind.namespaced ? { namespace: "default" } : {}), ...Object(body.metadata) };
   const object = structuredClone(checkObject(kind, { ...body, metadata }).object);
   kind.defaults?.(object);
@@ -19,7 +19,7 @@ function named<T extends KubeObject>(kind: Kind<T>, body: Body): T {
 
 /** The object as it would be stored after a create. */
 export function stored<T extends KubeObject>(kind: Kind<T>, body: Body): Observed<T> {
-  const object = named(kind, body);
+  const object = buildObject(kind, body);
   kind.prepareForCreate?.(object);
   Object.assign(object, { metadata: { ...object.metadata, ...identity } });
   // Safe cast: the object now has the metadata that Observed requires.
@@ -28,7 +28,7 @@ export function stored<T extends KubeObject>(kind: Kind<T>, body: Body): Observe
 
 /** The validation errors of a create, each as "FIELD: MESSAGE". */
 export function createProblems(kind: AnyKind, body: Body): string[] {
-  const object = named(kind, body);
+  const object = buildObject(kind, body);
   kind.prepareForCreate?.(object);
   return formatErrors([
     ...validateMetadata(kind, object.metadata ?? {}),
@@ -50,8 +50,8 @@ export function updated<T extends KubeObject>(
   after: Body,
 ): { object: T; old: Observed<T> } {
   const old = stored(kind, before);
-  const object = named(kind, after);
-  const created = named(kind, before);
+  const object = buildObject(kind, after);
+  const created = buildObject(kind, before);
   kind.prepareForCreate?.(created);
   const generation = created.metadata?.generation;
   Object.assign(object, { metadata: { ...object.metadata, ...identity, ...(generation ? { generation } : {}) } });
@@ -62,7 +62,7 @@ export function updated<T extends KubeObject>(
 /** The validation errors of a status update. */
 export function statusProblems(kind: AnyKind, before: Body, status: Body, after: Body): string[] {
   const old: Observed<KubeObject> = Object.assign(structuredClone(stored(kind, before)), { status });
-  const object = Object.assign(named(kind, before), after);
+  const object = Object.assign(buildObject(kind, before), after);
   Object.assign(object, { metadata: { ...object.metadata, ...identity } });
   return formatErrors(kind.validateStatus?.(object, { old, nowMs }) ?? []);
 }

@@ -89,12 +89,12 @@ const pathCharacters = "[A-Za-z0-9/\\-._~%!$&'()*+,;=:]+";
 export function checkDomainPrefixedPath(value: string, path: string): Errors {
   if (value === "") return [requiredValue(path)];
   const slash = value.indexOf("/");
-  const [host, rest] = [value.slice(0, Math.max(0, slash)), value.slice(slash + 1)];
-  if (slash < 1 || rest === "")
+  const [host, pathPart] = [value.slice(0, Math.max(0, slash)), value.slice(slash + 1)];
+  if (slash < 1 || pathPart === "")
     return [invalidValue(path, value, 'must be a domain-prefixed path (such as "acme.io/foo")')];
   const errors = checkDnsSubdomain(host, path);
-  if (!new RegExp(`^${pathCharacters}$`).test(rest))
-    errors.push(invalidValue(path, rest, `Invalid path (regex used for validation is '${pathCharacters}')`));
+  if (!new RegExp(`^${pathCharacters}$`).test(pathPart))
+    errors.push(invalidValue(path, pathPart, `Invalid path (regex used for validation is '${pathCharacters}')`));
   return errors;
 }
 
@@ -130,8 +130,8 @@ export function validateLabelSelector(selector: DeepReadonly<LabelSelector>, pat
         );
     } else errors.push(invalidValue(`${at}.operator`, operator, "not a valid selector operator"));
     errors.push(...checkQualifiedName(key, `${at}.key`));
-    for (const [at2, value] of values.entries())
-      errors.push(...checkName(labelValueProblems, value, `${at}.values[${at2}]`));
+    for (const [valueIndex, value] of values.entries())
+      errors.push(...checkName(labelValueProblems, value, `${at}.values[${valueIndex}]`));
   }
   return errors;
 }

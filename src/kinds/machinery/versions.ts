@@ -15,14 +15,14 @@ export function versionsOf(
   resource: Pick<Versions, "group" | "plural" | "storedVersion">,
   others: Readonly<Record<string, Conversion<KubeObject, KubeObject>>>,
 ): Versions {
-  const of = (apiVersion: string) => (Object.hasOwn(others, apiVersion) ? others[apiVersion] : undefined);
+  const conversionFor = (apiVersion: string) => (Object.hasOwn(others, apiVersion) ? others[apiVersion] : undefined);
   return {
     ...resource,
     convert: (objects, apiVersion): Converted =>
       objects.map((object) => {
         if (object.apiVersion === apiVersion) return object;
-        const stored = of(object.apiVersion ?? "")?.toStored(object) ?? object;
-        return of(apiVersion)?.fromStored(stored) ?? stored;
+        const stored = conversionFor(object.apiVersion ?? "")?.toStored(object) ?? object;
+        return conversionFor(apiVersion)?.fromStored(stored) ?? stored;
       }),
   };
 }
@@ -57,7 +57,7 @@ export function changeAsStored<T extends KubeObject, Stored extends KubeObject>(
   object.metadata = metadata;
 }
 
-function replaceContents(object: object, wanted: object): void {
-  for (const field of Object.keys(object)) if (!Object.hasOwn(wanted, field)) Reflect.deleteProperty(object, field);
-  Object.assign(object, wanted);
+function replaceContents(object: object, source: object): void {
+  for (const field of Object.keys(object)) if (!Object.hasOwn(source, field)) Reflect.deleteProperty(object, field);
+  Object.assign(object, source);
 }

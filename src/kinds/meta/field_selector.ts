@@ -9,7 +9,7 @@ export interface FieldRequirement {
 
 /** Parses a field selector: comma-separated terms that use =, == or !=. A backslash escapes `\`, `,` and `=`. */
 export function parseFieldSelector(text: string): readonly FieldRequirement[] {
-  const found = terms(text);
+  const found = splitTerms(text);
   if (found.length > maxRequirements) throw tooManyRequirements();
   return found.map((term) => {
     const match = /^((?:\\.|[^\\=!])*?)(!=|==|=)(.*)$/s.exec(term);
@@ -19,7 +19,7 @@ export function parseFieldSelector(text: string): readonly FieldRequirement[] {
   });
 }
 
-function terms(text: string): string[] {
+function splitTerms(text: string): string[] {
   const found: string[] = [];
   let term = "";
   for (let at = 0; at < text.length; at++) {
@@ -33,7 +33,7 @@ function terms(text: string): string[] {
     } else term += char;
   }
   found.push(term);
-  return found.filter((each) => each !== "");
+  return found.filter((candidate) => candidate !== "");
 }
 
 function unescaped(value: string): string {
@@ -54,7 +54,7 @@ function unescaped(value: string): string {
   return text;
 }
 
-const everyKind: Readonly<Record<string, FieldGetter<KubeObject>>> = {
+const metadataGetters: Readonly<Record<string, FieldGetter<KubeObject>>> = {
   "metadata.name": (object) => object.metadata.name,
   "metadata.namespace": (object) => object.metadata.namespace ?? "",
 };
@@ -67,7 +67,7 @@ export function fieldMatcher(
   kind: AnyKind,
   requirements: readonly FieldRequirement[],
 ): (object: Observed<KubeObject>) => boolean {
-  const getters = { ...everyKind, ...kind.selectableFields };
+  const getters = { ...metadataGetters, ...kind.selectableFields };
   const compiled = requirements.map(({ field, operator, value }) => {
     const get = Object.hasOwn(getters, field) ? getters[field] : undefined;
     if (get === undefined) throw new SelectorError(unknownField(kind, field));

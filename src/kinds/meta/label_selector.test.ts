@@ -52,7 +52,7 @@ describe("a label selector", () => {
       expect(matchesLabels(parseLabelSelector(requirementsString(requirements)), labels)).toBe(matches);
     });
 
-  const wrong: [string, string][] = [
+  const invalidSelectors: [string, string][] = [
     ["a=b=c", "unable to parse requirement: found '=', expected: ',' or 'end of string'"],
     ["a=b,", "unable to parse requirement: found '', expected: identifier after ','"],
     ["=a", "unable to parse requirement: found '=', expected: !, identifier, or 'end of string'"],
@@ -61,7 +61,7 @@ describe("a label selector", () => {
     ["a b", "unable to parse requirement: found 'b', expected: in, notin, =, ==, !=, gt, lt"],
     ["!", "unable to parse requirement: found '', expected: identifier"],
   ];
-  for (const [text, message] of wrong)
+  for (const [text, message] of invalidSelectors)
     test(`${JSON.stringify(text)} is rejected`, () =>
       expect(() => parseLabelSelector(text)).toThrow(new SelectorError(message)));
 
@@ -82,11 +82,11 @@ describe("a label selector", () => {
       word.map((key) => `!${key}`),
     );
     fc.assert(
-      fc.property(fc.array(term, { maxLength: 4 }), fc.dictionary(word, word), (terms, some) => {
+      fc.property(fc.array(term, { maxLength: 4 }), fc.dictionary(word, word), (terms, sampleLabels) => {
         const once = parseLabelSelector(terms.join(","));
         const twice = parseLabelSelector(requirementsString(once));
         expect(requirementsString(twice)).toBe(requirementsString(once));
-        expect(matchesLabels(twice, some)).toBe(matchesLabels(once, some));
+        expect(matchesLabels(twice, sampleLabels)).toBe(matchesLabels(once, sampleLabels));
       }),
     );
   });

@@ -29,7 +29,8 @@ export function labelMatcher(requirements: LabelRequirements): (labels: Labels) 
   const compiled = requirements.map((requirement) => ({ requirement, listed: new Set(requirement.values) }));
   // Use a plain loop for speed, because this runs twice per watcher for every change.
   return (labels) => {
-    for (const { requirement, listed } of compiled) if (!matchesRequirement(requirement, labels, listed)) return false;
+    for (const { requirement, listed: valueSet } of compiled)
+      if (!matchesRequirement(requirement, labels, valueSet)) return false;
     return true;
   };
 }
@@ -37,10 +38,10 @@ export function labelMatcher(requirements: LabelRequirements): (labels: Labels) 
 function matchesRequirement(
   { key, operator, values }: LabelRequirement,
   labels: Labels,
-  listed?: ReadonlySet<string>,
+  valueSet?: ReadonlySet<string>,
 ): boolean {
   const value = labels !== undefined && Object.hasOwn(labels, key) ? labels[key] : undefined;
-  const isListed = value !== undefined && (listed ? listed.has(value) : values.includes(value));
+  const isListed = value !== undefined && (valueSet ? valueSet.has(value) : values.includes(value));
   switch (operator) {
     case "=":
     case "==":
@@ -55,9 +56,9 @@ function matchesRequirement(
       return value === undefined;
     case ">":
     case "<": {
-      const wanted = values[0] ?? "";
-      if (value === undefined || !/^[+-]?\d+$/.test(value) || !/^[+-]?\d+$/.test(wanted)) return false;
-      const difference = BigInt(value.replace("+", "")) - BigInt(wanted.replace("+", ""));
+      const bound = values[0] ?? "";
+      if (value === undefined || !/^[+-]?\d+$/.test(value) || !/^[+-]?\d+$/.test(bound)) return false;
+      const difference = BigInt(value.replace("+", "")) - BigInt(bound.replace("+", ""));
       return operator === ">" ? difference > 0n : difference < 0n;
     }
   }
@@ -87,12 +88,12 @@ export function requirementsOf(selector: DeepReadonly<LabelSelector> | undefined
   for (const [key, value] of Object.entries(selector.matchLabels ?? {}))
     requirements.push({ key, operator: "=", values: [value] });
   for (const { key, operator, values = [] } of selector.matchExpressions ?? []) {
-    const known = Object.entries(operators).find(([name]) => name === operator)?.[1];
-    if (known === undefined)
+    const labelOperator = Object.entries(operators).find(([name]) => name === operator)?.[1];
+    if (labelOperator === undefined)
       throw new SelectorError(`${JSON.stringify(operator)} is not a valid label selector operator`);
-    requirements.push({ key, operator: known, values });
+    requirements.push({ key, operator: labelOperator, values });
   }
-  return byKey(requirements);
+  return sortByKey(requirements);
 }
 
 /** Whether labels match a LabelSelector object. An absent selector matches nothing. */
@@ -103,7 +104,7 @@ export function matchesSelector(selector: DeepReadonly<LabelSelector> | undefine
   return requirements !== undefined && matchesLabels(requirements, labels);
 }
 
-function byKey(requirements: readonly LabelRequirement[]): LabelRequirement[] {
+function sortByKey(requirements: readonly LabelRequirement[]): LabelRequirement[] {
   return [...requirements].sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0));
 }
 
@@ -144,7 +145,7 @@ export function labelsText(labels: Labels): string {
 
 /** Parses the query language of `-l` and `labelSelector=`. Throws SelectorError. */
 export function parseLabelSelector(text: string): LabelRequirements {
-  return byKey(new Parser(text).parse());
+  return sortByKey(new Parser(text).parse());
 }
 
 /**
@@ -210,7 +211,7 @@ class Parser {
       case "=":
       case "==":
       case "!=":
-        return checked({ key, operator, values: [this.#exactValue()] });
+        return validateValues({ key, operator, values: [this.#exactValue()] });
       case ">":
       case "<": {
         const value = this.#exactValue();
@@ -222,7 +223,7 @@ class Parser {
       }
       case "in":
       case "notin":
-        return checked({ key, operator, values: this.#valueSet() });
+        return validateValues({ key, operator, values: this.#valueSet() });
       default:
         throw unparsable(`found '${operator}', expected: in, notin, =, ==, !=, gt, lt`);
     }
@@ -251,7 +252,7 @@ class Parser {
   }
 }
 
-function checked(requirement: LabelRequirement): LabelRequirement {
+function validateValues(requirement: LabelRequirement): LabelRequirement {
   for (const [index, value] of requirement.values.entries()) {
     const problem = labelValueProblems(value)[0];
     if (problem !== undefined)

@@ -32,7 +32,7 @@ describe("metadata of a new object", () => {
     );
   });
 
-  const wrong: [string, ObjectMeta, string][] = [
+  const invalidCases: [string, ObjectMeta, string][] = [
     [
       "an invalid label key",
       { labels: { "a b": "c" } },
@@ -71,7 +71,7 @@ describe("metadata of a new object", () => {
       'metadata.managedFields[0].manager: Invalid value: "a\\u0000"',
     ],
   ];
-  for (const [what, part, text] of wrong)
+  for (const [what, part, text] of invalidCases)
     test(`is rejected for ${what}`, () =>
       expect(texts(validateMetadata(podKind, { ...valid, ...part }))[0]).toStartWith(text));
 

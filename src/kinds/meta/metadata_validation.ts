@@ -166,9 +166,9 @@ export function validateFieldManager(manager: string, path: string): FieldError[
 
 /** Warning headers for metadata that is valid but discouraged. */
 export function metadataWarnings(metadata: DeepReadonly<ObjectMeta>): string[] {
-  const known = ["orphan", "foregroundDeletion", "kubernetes"];
+  const standardFinalizers = ["orphan", "foregroundDeletion", "kubernetes"];
   return (metadata.finalizers ?? [])
-    .filter((finalizer) => !finalizer.includes("/") && !known.includes(finalizer))
+    .filter((finalizer) => !finalizer.includes("/") && !standardFinalizers.includes(finalizer))
     .map(
       (finalizer) =>
         `metadata.finalizers: ${JSON.stringify(finalizer)}: prefer a domain-qualified finalizer name including a path (/) to avoid accidental conflicts with other finalizer writers`,

@@ -19,7 +19,7 @@ const StatusBody = z.object({
  * HTTP code and the body text.
  */
 export function readStatus(code: number, body: string): StatusError {
-  const status = StatusBody.safeParse(parsed(body)).data;
+  const status = StatusBody.safeParse(tryParseJson(body)).data;
   // The Status at the end of an exec stream has no `kind`.
   if (status !== undefined && (status.kind === "Status" || status.status === "Failure"))
     return new StatusError(status.code ?? code, status.reason ?? "", status.message ?? "", detailsOf(status.details));
@@ -31,16 +31,16 @@ function detailsOf(details: Readonly<Record<string, unknown>> | undefined): Stat
   if (details === undefined) return undefined;
   const { retryAfterSeconds, causes } = details;
   return {
-    ...texts(details, "name", "group", "kind", "uid"),
+    ...pickStrings(details, "name", "group", "kind", "uid"),
     ...(typeof retryAfterSeconds === "number" ? { retryAfterSeconds } : {}),
     ...(Array.isArray(causes)
-      ? { causes: causes.map((cause: unknown) => texts(cause, "reason", "message", "field")) }
+      ? { causes: causes.map((cause: unknown) => pickStrings(cause, "reason", "message", "field")) }
       : {}),
   };
 }
 
 /** Picks the given fields whose values are strings. */
-function texts<K extends string>(value: unknown, ...keys: readonly K[]): { readonly [key in K]?: string } {
+function pickStrings<K extends string>(value: unknown, ...keys: readonly K[]): { readonly [key in K]?: string } {
   const found: { [key in K]?: string } = {};
   if (typeof value !== "object" || value === null) return found;
   for (const key of keys) {
@@ -50,7 +50,7 @@ function texts<K extends string>(value: unknown, ...keys: readonly K[]): { reado
   return found;
 }
 
-function parsed(body: string): unknown {
+function tryParseJson(body: string): unknown {
   try {
     return JSON.parse(body);
   } catch {

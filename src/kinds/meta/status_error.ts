@@ -26,7 +26,7 @@ export interface FieldError {
 const maxShownLength = 4096;
 
 /** Formats a value as JSON, truncated to the limit. */
-function shown(value: unknown): string {
+function formatValue(value: unknown): string {
   return formatWithin(value, { left: maxShownLength });
 }
 
@@ -57,29 +57,29 @@ function formatWithin(value: unknown, budget: { left: number }): string {
  */
 const maxErrors = 1000;
 /** The errors of the validation that is currently running. */
-let found: FieldError[] | undefined;
+let currentErrors: FieldError[] | undefined;
 
 class ErrorLimitReached extends Error {}
 
-function counted(error: FieldError): FieldError {
-  if (found === undefined) return error;
-  found.push(error);
-  if (found.length >= maxErrors) throw new ErrorLimitReached();
+function recordError(error: FieldError): FieldError {
+  if (currentErrors === undefined) return error;
+  currentErrors.push(error);
+  if (currentErrors.length >= maxErrors) throw new ErrorLimitReached();
   return error;
 }
 
 /** Runs `validate`, which must be synchronous, and returns its errors. Validation is aborted after 1000 errors. */
 export function fieldErrors(validate: () => readonly FieldError[]): readonly FieldError[] {
-  const outer = found;
-  const own: FieldError[] = [];
-  found = own;
+  const outer = currentErrors;
+  const collected: FieldError[] = [];
+  currentErrors = collected;
   try {
     return validate();
   } catch (error) {
-    if (error instanceof ErrorLimitReached) return own;
+    if (error instanceof ErrorLimitReached) return collected;
     throw error;
   } finally {
-    found = outer;
+    currentErrors = outer;
   }
 }
 
@@ -88,12 +88,12 @@ export function fieldErrors(validate: () => readonly FieldError[]): readonly Fie
  * must limit its own errors.
  */
 export function withoutCounting<T>(search: () => T): T {
-  const outer = found;
-  found = undefined;
+  const outer = currentErrors;
+  currentErrors = undefined;
   try {
     return search();
   } finally {
-    found = outer;
+    currentErrors = outer;
   }
 }
 
@@ -103,20 +103,24 @@ function withDetail(head: string, detail: string): string {
 }
 
 export function requiredValue(field: string, detail = ""): FieldError {
-  return counted({ reason: "FieldValueRequired", field, message: withDetail("Required value", detail) });
+  return recordError({ reason: "FieldValueRequired", field, message: withDetail("Required value", detail) });
 }
 export function invalidValue(field: string, value: unknown, detail: string): FieldError {
-  return counted({ reason: "FieldValueInvalid", field, message: withDetail(`Invalid value: ${shown(value)}`, detail) });
+  return recordError({
+    reason: "FieldValueInvalid",
+    field,
+    message: withDetail(`Invalid value: ${formatValue(value)}`, detail),
+  });
 }
 /** Like `invalidValue`, but without the value, for cases where it adds nothing to `detail`. */
 export function invalidField(field: string, detail: string): FieldError {
-  return counted({ reason: "FieldValueInvalid", field, message: `Invalid value: ${detail}` });
+  return recordError({ reason: "FieldValueInvalid", field, message: `Invalid value: ${detail}` });
 }
 export function duplicateValue(field: string, value: unknown): FieldError {
-  return counted({ reason: "FieldValueDuplicate", field, message: `Duplicate value: ${shown(value)}` });
+  return recordError({ reason: "FieldValueDuplicate", field, message: `Duplicate value: ${formatValue(value)}` });
 }
 export function forbiddenValue(field: string, detail: string): FieldError {
-  return counted({ reason: "FieldValueForbidden", field, message: withDetail("Forbidden", detail) });
+  return recordError({ reason: "FieldValueForbidden", field, message: withDetail("Forbidden", detail) });
 }
 /**
  * Creates an "Unsupported value" error. The supported values are sorted unless `inOrder` is true, because a few of
@@ -128,18 +132,22 @@ export function notSupportedValue(
   supported: readonly string[],
   inOrder = false,
 ): FieldError {
-  const list = (inOrder ? supported : [...supported].sort()).map(shown).join(", ");
-  return counted({
+  const list = (inOrder ? supported : [...supported].sort()).map(formatValue).join(", ");
+  return recordError({
     reason: "FieldValueNotSupported",
     field,
-    message: `Unsupported value: ${shown(value)}: supported values: ${list}`,
+    message: `Unsupported value: ${formatValue(value)}: supported values: ${list}`,
   });
 }
 export function tooLongValue(field: string, maxLength: number): FieldError {
-  return counted({ reason: "FieldValueTooLong", field, message: `Too long: may not be more than ${maxLength} bytes` });
+  return recordError({
+    reason: "FieldValueTooLong",
+    field,
+    message: `Too long: may not be more than ${maxLength} bytes`,
+  });
 }
 export function notFoundValue(field: string, value: unknown): FieldError {
-  return counted({ reason: "FieldValueNotFound", field, message: `Not found: ${shown(value)}` });
+  return recordError({ reason: "FieldValueNotFound", field, message: `Not found: ${formatValue(value)}` });
 }
 
 /** The object that an error is about. As in Kubernetes, `kind` is the plural resource name in most errors. */
@@ -221,7 +229,7 @@ export function notFound(resource: ResourceName, name: string): StatusError {
   return new StatusError(
     404,
     "NotFound",
-    `${qualifiedResource(resource)} ${shown(name)} not found`,
+    `${qualifiedResource(resource)} ${formatValue(name)} not found`,
     detailsOf(resource, name),
   );
 }
@@ -229,7 +237,7 @@ export function alreadyExists(resource: ResourceName, name: string): StatusError
   return new StatusError(
     409,
     "AlreadyExists",
-    `${qualifiedResource(resource)} ${shown(name)} already exists`,
+    `${qualifiedResource(resource)} ${formatValue(name)} already exists`,
     detailsOf(resource, name),
   );
 }
@@ -237,7 +245,7 @@ export function conflict(resource: ResourceName, name: string, detail: string): 
   return new StatusError(
     409,
     "Conflict",
-    `Operation cannot be fulfilled on ${qualifiedResource(resource)} ${shown(name)}: ${detail}`,
+    `Operation cannot be fulfilled on ${qualifiedResource(resource)} ${formatValue(name)}: ${detail}`,
     detailsOf(resource, name),
   );
 }
@@ -251,7 +259,7 @@ export function invalid(
 ): StatusError {
   const texts = errors.map((error) => `${error.field}: ${error.message}`);
   const qualified = kind.group === "" ? kind.kind : `${kind.kind}.${kind.group}`;
-  const message = `${qualified} ${shown(name)} is invalid: ${texts.length === 1 ? texts[0] : `[${texts.join(", ")}]`}`;
+  const message = `${qualified} ${formatValue(name)} is invalid: ${texts.length === 1 ? texts[0] : `[${texts.join(", ")}]`}`;
   return new StatusError(422, "Invalid", message, { name, group: kind.group, kind: kind.kind, causes: errors });
 }
 export function isNotFound(error: unknown): boolean {

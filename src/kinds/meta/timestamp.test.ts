@@ -38,7 +38,7 @@ describe("a time", () => {
   });
 
   const layout = '"2006-01-02T15:04:05Z07:00"';
-  const wrong: [string, string][] = [
+  const invalidTimes: [string, string][] = [
     ["foo", `parsing time "foo" as ${layout}: cannot parse "foo" as "2006"`],
     ["", `parsing time "" as ${layout}: cannot parse "" as "2006"`],
     ["2026-11-23", `parsing time "2026-11-23" as ${layout}: cannot parse "" as "T"`],
@@ -48,7 +48,7 @@ describe("a time", () => {
     ["2026-01-01T24:00:00Z", 'parsing time "2026-01-01T24:00:00Z": hour out of range'],
     ["2026-01-01T00:00:00Zzz", 'parsing time "2026-01-01T00:00:00Zzz": extra text: "zz"'],
   ];
-  for (const [text, message] of wrong)
+  for (const [text, message] of invalidTimes)
     test(`${JSON.stringify(text)} is rejected with Go's message`, () => {
       try {
         canonicalTime(text);

@@ -51,8 +51,8 @@ type Usage = Readonly<Record<string, string>>;
 
 /** Sums one resource over the containers' usages. */
 function sumOf(usages: readonly Usage[], resource: string): string {
-  const each = usages.map((usage) => tryParseQuantity(usage[resource] ?? "") ?? zero);
-  return formatQuantity(each.reduce(addQuantities, zero));
+  const quantities = usages.map((usage) => tryParseQuantity(usage[resource] ?? "") ?? zero);
+  return formatQuantity(quantities.reduce(addQuantities, zero));
 }
 
 interface Sampled {

@@ -115,7 +115,7 @@ function checkHost(host: string, path: string): Errors {
   return checkName(host.includes("*") ? wildcardSubdomainProblems : dnsSubdomainProblems, host, path);
 }
 
-const notAnAddress = (value: string, path: string): Errors =>
+const checkNotIpAddress = (value: string, path: string): Errors =>
   ipFamily(value) === undefined ? [] : [invalidValue(path, value, "must be a DNS name, not an IP address")];
 
 /** Validates a reference to any object in the namespace. The rules for its name depend on its kind. */
@@ -148,14 +148,14 @@ function validateBackend({ resource, service }: DeepReadonly<IngressBackend>, pa
 function validatePath({ path = "", pathType, backend }: DeepReadonly<HTTPIngressPath>, at: string): Errors {
   if (pathType === "") return [requiredValue(`${at}.pathType`, "pathType must be specified")];
   const errors: Errors = [];
-  const wrong = (detail: string) => errors.push(invalidValue(`${at}.path`, path, detail));
+  const reportInvalidPath = (detail: string) => errors.push(invalidValue(`${at}.path`, path, detail));
   const literal = pathType === "Exact" || pathType === "Prefix";
   if (!pathTypes.includes(pathType)) errors.push(notSupportedValue(`${at}.pathType`, pathType, pathTypes));
-  else if (!path.startsWith("/") && (literal || path !== "")) wrong("must be an absolute path");
+  else if (!path.startsWith("/") && (literal || path !== "")) reportInvalidPath("must be an absolute path");
   if (literal) {
     for (const part of ["//", "/./", "/../", "%2f", "%2F"])
-      if (path.includes(part)) wrong(`must not contain '${part}'`);
-    for (const end of ["/..", "/."]) if (path.endsWith(end)) wrong(`cannot end with '${end}'`);
+      if (path.includes(part)) reportInvalidPath(`must not contain '${part}'`);
+    for (const end of ["/..", "/."]) if (path.endsWith(end)) reportInvalidPath(`cannot end with '${end}'`);
   }
   return [...errors, ...validateBackend(backend, `${at}.backend`)];
 }
@@ -167,14 +167,15 @@ function validateSpec({ defaultBackend, ingressClassName, rules = [], tls = [] }
   if (defaultBackend !== undefined) errors.push(...validateBackend(defaultBackend, "spec.defaultBackend"));
   for (const [index, { host = "", http }] of rules.entries()) {
     const at = `spec.rules[${index}]`;
-    if (host !== "") errors.push(...notAnAddress(host, `${at}.host`), ...checkHost(host, `${at}.host`));
+    if (host !== "") errors.push(...checkNotIpAddress(host, `${at}.host`), ...checkHost(host, `${at}.host`));
     if (http === undefined) continue;
     if (http.paths.length === 0) errors.push(requiredValue(`${at}.http.paths`));
-    for (const [of, path] of http.paths.entries()) errors.push(...validatePath(path, `${at}.http.paths[${of}]`));
+    for (const [itemIndex, path] of http.paths.entries())
+      errors.push(...validatePath(path, `${at}.http.paths[${itemIndex}]`));
   }
   for (const [index, { hosts = [], secretName = "" }] of tls.entries()) {
     const at = `spec.tls[${index}]`;
-    for (const [of, host] of hosts.entries()) errors.push(...checkHost(host, `${at}.hosts[${of}]`));
+    for (const [itemIndex, host] of hosts.entries()) errors.push(...checkHost(host, `${at}.hosts[${itemIndex}]`));
     if (secretName !== "") errors.push(...checkDnsSubdomain(secretName, `${at}.secretName`));
   }
   if (ingressClassName !== undefined) errors.push(...checkDnsSubdomain(ingressClassName, "spec.ingressClassName"));
@@ -187,7 +188,7 @@ function validateStatus({ status }: Ingress): Errors {
     return [
       ...(ip === "" ? [] : checkIp(ip, `${at}.ip`)),
       ...(hostname === "" ? [] : checkDnsSubdomain(hostname, `${at}.hostname`)),
-      ...notAnAddress(hostname, `${at}.hostname`),
+      ...checkNotIpAddress(hostname, `${at}.hostname`),
     ];
   });
 }
@@ -251,13 +252,13 @@ export const ingressKind = defineKind<typeof Ingress>({
   },
   validate(ingress, { old }) {
     const errors = validateSpec(ingress.spec ?? {});
-    const annotated = ingress.metadata?.annotations?.[classAnnotation];
-    const named = ingress.spec?.ingressClassName;
-    if (old === undefined && annotated !== undefined && named !== undefined && annotated !== named)
+    const annotationClass = ingress.metadata?.annotations?.[classAnnotation];
+    const specClass = ingress.spec?.ingressClassName;
+    if (old === undefined && annotationClass !== undefined && specClass !== undefined && annotationClass !== specClass)
       errors.push(
         invalidValue(
           `annotations.${classAnnotation}`,
-          annotated,
+          annotationClass,
           "must match `ingressClassName` when both are specified",
         ),
       );

@@ -71,13 +71,13 @@ const policyProtocols: readonly string[] = ["TCP", "UDP", "SCTP"];
 
 function validatePort({ protocol, port, endPort }: DeepReadonly<NetworkPolicyPort>, path: string): Errors {
   const errors: Errors = [];
-  const wrong = (detail: string) => errors.push(invalidValue(`${path}.endPort`, endPort, detail));
+  const reportInvalidEndPort = (detail: string) => errors.push(invalidValue(`${path}.endPort`, endPort, detail));
   if (protocol !== undefined && !policyProtocols.includes(protocol))
     errors.push(notSupportedValue(`${path}.protocol`, protocol, policyProtocols, true));
   if (port !== undefined) errors.push(...checkPort(port, `${path}.port`));
   if (endPort === undefined) return errors;
-  if (port === undefined) wrong("may not be specified when `port` is not specified");
-  else if (typeof port === "string") wrong("may not be specified when `port` is non-numeric");
+  if (port === undefined) reportInvalidEndPort("may not be specified when `port` is not specified");
+  else if (typeof port === "string") reportInvalidEndPort("may not be specified when `port` is non-numeric");
   else {
     // Kubernetes reports the value of `port` here, not `endPort`.
     if (endPort < port) errors.push(invalidValue(`${path}.endPort`, port, "must be greater than or equal to `port`"));
@@ -106,9 +106,9 @@ function validatePeer(peer: DeepReadonly<NetworkPolicyPeer>, path: string): Erro
   for (const [field, selector] of Object.entries({ podSelector, namespaceSelector }))
     if (selector !== undefined) errors.push(...validateLabelSelector(selector, `${path}.${field}`));
   if (ipBlock !== undefined) errors.push(...validateBlock(ipBlock, `${path}.ipBlock`));
-  const selects = podSelector !== undefined || namespaceSelector !== undefined;
-  if (!selects && ipBlock === undefined) errors.push(requiredValue(path, "must specify a peer"));
-  if (selects && ipBlock !== undefined)
+  const hasSelector = podSelector !== undefined || namespaceSelector !== undefined;
+  if (!hasSelector && ipBlock === undefined) errors.push(requiredValue(path, "must specify a peer"));
+  if (hasSelector && ipBlock !== undefined)
     errors.push(forbiddenValue(path, "may not specify both ipBlock and another peer"));
   return errors;
 }

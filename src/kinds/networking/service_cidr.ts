@@ -30,7 +30,7 @@ export const ServiceCIDR = message("io.k8s.api.networking.v1.ServiceCIDR", {
 });
 export type ServiceCIDR = Infer<typeof ServiceCIDR>;
 
-const immutable = "field is immutable";
+const immutableMessage = "field is immutable";
 
 function validateRanges(cidrs: readonly string[], spec: unknown): Errors {
   const at = "spec.cidrs";
@@ -51,12 +51,12 @@ function validateRanges(cidrs: readonly string[], spec: unknown): Errors {
 
 /** Validates a change to `spec.cidrs`. The only allowed change is adding a second CIDR of the other IP family. */
 function validateChange(cidrs: readonly string[], old: readonly string[]): Errors {
-  const grows = old.length === 1 && cidrs.length === 2;
-  if (!grows && old.length !== cidrs.length) return [invalidValue("spec.cidrs", cidrs, immutable)];
+  const addsSecondCidr = old.length === 1 && cidrs.length === 2;
+  if (!addsSecondCidr && old.length !== cidrs.length) return [invalidValue("spec.cidrs", cidrs, immutableMessage)];
   const changed = old.flatMap((before, index) =>
-    before === cidrs[index] ? [] : [invalidValue(`spec.cidrs[${index}]`, cidrs[index], immutable)],
+    before === cidrs[index] ? [] : [invalidValue(`spec.cidrs[${index}]`, cidrs[index], immutableMessage)],
   );
-  return grows ? [...changed, ...validateRanges(cidrs, cidrs)] : changed;
+  return addsSecondCidr ? [...changed, ...validateRanges(cidrs, cidrs)] : changed;
 }
 
 export const serviceCidrKind = defineKind<typeof ServiceCIDR>({

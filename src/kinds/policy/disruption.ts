@@ -50,5 +50,5 @@ export function withDisruptionAllowed(
   };
   if (status.observedGeneration !== undefined) condition.observedGeneration = status.observedGeneration;
   if (before?.status === condition.status) condition.lastTransitionTime = before.lastTransitionTime;
-  return { ...status, conditions: [...(status.conditions ?? []).filter((each) => each !== before), condition] };
+  return { ...status, conditions: [...(status.conditions ?? []).filter((existing) => existing !== before), condition] };
 }

@@ -9,8 +9,8 @@ export type Rule = DeepReadonly<PolicyRule>;
 
 const none: readonly string[] = [];
 
-export function has(list: readonly string[], wanted: string): boolean {
-  return list.includes(wanted) || list.includes("*");
+export function includesOrWildcard(list: readonly string[], requested: string): boolean {
+  return list.includes(requested) || list.includes("*");
 }
 
 /**
@@ -18,13 +18,15 @@ export function has(list: readonly string[], wanted: string): boolean {
  * subresource. "*" followed by "/scale" covers that subresource of every resource.
  */
 export function coversResource(list: readonly string[], full: string): boolean {
-  if (has(list, full)) return true;
+  if (includesOrWildcard(list, full)) return true;
   const slash = full.indexOf("/");
   return slash > 0 && list.includes(`*${full.slice(slash)}`);
 }
 
 export function coversPath(list: readonly string[], path: string): boolean {
-  return list.some((own) => own === path || (own.endsWith("*") && path.startsWith(withoutStars(own))));
+  return list.some(
+    (heldEntry) => heldEntry === path || (heldEntry.endsWith("*") && path.startsWith(withoutStars(heldEntry))),
+  );
 }
 
 /** Removes trailing stars with a loop, because a regular expression would take quadratic time. */
@@ -53,14 +55,14 @@ export class TooManyGrants extends Error {
  * Returns the grants in the `requested` rules that no rule in `held` covers. Throws TooManyGrants if there are too many
  * to check.
  */
-export function missingGrants(held: readonly Rule[], wanted: readonly Rule[]): Grant[] {
+export function missingGrants(held: readonly Rule[], requested: readonly Rule[]): Grant[] {
   const missing: Grant[] = [];
   let count = 0;
-  for (const rule of wanted)
+  for (const rule of requested)
     for (const grant of grantsOf(rule)) {
       if (++count > maxGrants)
         throw new TooManyGrants(`more than ${maxGrants} combinations of verb, group and resource`);
-      if (!held.some((own) => covers(own, grant))) missing.push(grant);
+      if (!held.some((heldEntry) => covers(heldEntry, grant))) missing.push(grant);
     }
   return missing;
 }
@@ -73,13 +75,13 @@ function* grantsOf(rule: Rule): Generator<Grant> {
       for (const verb of rule.verbs) for (const name of names) yield { verb, group, resource, name };
 }
 
-function covers(own: Rule, grant: Grant): boolean {
-  if (!has(own.verbs, grant.verb)) return false;
-  if ("path" in grant) return coversPath(own.nonResourceURLs ?? none, grant.path);
+function covers(heldEntry: Rule, grant: Grant): boolean {
+  if (!includesOrWildcard(heldEntry.verbs, grant.verb)) return false;
+  if ("path" in grant) return coversPath(heldEntry.nonResourceURLs ?? none, grant.path);
   return (
-    has(own.apiGroups ?? none, grant.group) &&
-    coversResource(own.resources ?? none, grant.resource) &&
-    (!own.resourceNames?.length || (grant.name !== undefined && own.resourceNames.includes(grant.name)))
+    includesOrWildcard(heldEntry.apiGroups ?? none, grant.group) &&
+    coversResource(heldEntry.resources ?? none, grant.resource) &&
+    (!heldEntry.resourceNames?.length || (grant.name !== undefined && heldEntry.resourceNames.includes(grant.name)))
   );
 }
 
@@ -89,9 +91,9 @@ export function rulesOfGrants(grants: readonly Grant[]): Rule[] {
   for (const grant of grants) {
     const { verb, ...target } = grant;
     const key = JSON.stringify(target);
-    const known = rules.get(key);
-    if (known) {
-      if (!known.verbs.includes(verb)) known.verbs.push(verb);
+    const existing = rules.get(key);
+    if (existing) {
+      if (!existing.verbs.includes(verb)) existing.verbs.push(verb);
     } else rules.set(key, { verbs: [verb], rule: targetOf(grant) });
   }
   return [...rules.values()].map(({ verbs, rule }) => ({ ...rule, verbs }));

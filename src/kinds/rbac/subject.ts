@@ -64,14 +64,14 @@ export function validateBinding(
 function validateSubject(subject: DeepReadonly<Subject>, namespaced: boolean, path: string): Errors {
   const { kind, name, apiGroup = "", namespace = "" } = subject;
   const errors: Errors = name === "" ? [requiredValue(`${path}.name`)] : [];
-  const wantGroup = (group: string) => {
+  const requireApiGroup = (group: string) => {
     if (apiGroup !== group) errors.push(notSupportedValue(`${path}.apiGroup`, apiGroup, [group]));
   };
   if (kind === "ServiceAccount") {
     if (name !== "") errors.push(...checkName(dnsSubdomainProblems, name, `${path}.name`));
-    wantGroup("");
+    requireApiGroup("");
     if (!namespaced && namespace === "") errors.push(requiredValue(`${path}.namespace`));
-  } else if (kind === "User" || kind === "Group") wantGroup(rbacGroup);
+  } else if (kind === "User" || kind === "Group") requireApiGroup(rbacGroup);
   else errors.push(notSupportedValue(`${path}.kind`, kind, ["ServiceAccount", "User", "Group"]));
   return errors;
 }

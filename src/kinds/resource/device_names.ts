@@ -31,15 +31,18 @@ interface BindingConditions {
 
 /** Checks that bindingConditions and bindingFailureConditions are set together and do not overlap. */
 export function checkBindingConditions(device: BindingConditions, path: string): Errors {
-  const { bindingConditions: waits = [], bindingFailureConditions: fails = [] } = device;
+  const { bindingConditions: readyConditions = [], bindingFailureConditions: failureConditions = [] } = device;
   const errors: Errors = [];
-  for (const [field, conditions] of Object.entries({ bindingConditions: waits, bindingFailureConditions: fails }))
+  for (const [field, conditions] of Object.entries({
+    bindingConditions: readyConditions,
+    bindingFailureConditions: failureConditions,
+  }))
     errors.push(
       ...checkList(conditions, maxBindingConditions, `${path}.${field}`, checkQualifiedName),
       ...checkUnique(conditions, `${path}.${field}`, (condition) => condition),
     );
-  for (const [index, condition] of fails.entries())
-    if (waits.includes(condition))
+  for (const [index, condition] of failureConditions.entries())
+    if (readyConditions.includes(condition))
       errors.push(
         invalidValue(
           `${path}.bindingFailureConditions[${index}]`,
@@ -47,19 +50,19 @@ export function checkBindingConditions(device: BindingConditions, path: string):
           "bindingFailureConditions must not overlap with bindingConditions",
         ),
       );
-  if (waits.length === 0 && fails.length > 0)
+  if (readyConditions.length === 0 && failureConditions.length > 0)
     errors.push(
       invalidValue(
         `${path}.bindingConditions`,
-        waits,
+        readyConditions,
         "bindingConditions are required to use bindingFailureConditions",
       ),
     );
-  if (fails.length === 0 && waits.length > 0)
+  if (failureConditions.length === 0 && readyConditions.length > 0)
     errors.push(
       invalidValue(
         `${path}.bindingFailureConditions`,
-        fails,
+        failureConditions,
         "bindingFailureConditions are required to use bindingConditions",
       ),
     );

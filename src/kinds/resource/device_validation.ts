@@ -47,11 +47,11 @@ export function checkUnique<Item>(
   path: string,
   keyOf: (item: Item) => unknown,
 ): Errors {
-  const seen = new Set<unknown>();
+  const seenKeys = new Set<unknown>();
   return (items ?? []).flatMap((item, index) => {
     const key = keyOf(item);
-    if (seen.has(key)) return [duplicateValue(`${path}[${index}]`, key)];
-    seen.add(key);
+    if (seenKeys.has(key)) return [duplicateValue(`${path}[${index}]`, key)];
+    seenKeys.add(key);
     return [];
   });
 }
@@ -61,14 +61,14 @@ export function checkUnique<Item>(
  * required.
  */
 export function checkDeviceProperty(name: string, path: string, full = false): Errors {
-  const [first = "", second, ...more] = name.split("/");
+  const [first = "", second, ...extraSegments] = name.split("/");
   const errors: Errors = [];
   const identifier = (id: string) => [
     ...(byteLength(id) > maxIdentifierBytes ? [tooLongValue(path, maxIdentifierBytes)] : []),
     ...checkName(cIdentifierProblems, id, path),
   ];
   if (second === undefined) errors.push(...identifier(first));
-  else if (more.length === 0) {
+  else if (extraSegments.length === 0) {
     errors.push(
       ...(first === "" ? [invalidValue(path, "", "the domain must not be empty")] : checkDriverName(first, path)),
       ...(second === "" ? [invalidValue(path, "", "the name must not be empty")] : identifier(second)),
@@ -136,11 +136,11 @@ function validateExact(request: DeepReadonly<ExactDeviceRequest>, path: string):
 
 function validateRequest({ name, exactly, firstAvailable = [] }: DeepReadonly<DeviceRequest>, path: string): Errors {
   const errors = checkDnsLabel(name, `${path}.name`);
-  const one = "exactly one of `exactly` or `firstAvailable` is required";
+  const exactlyOneMessage = "exactly one of `exactly` or `firstAvailable` is required";
   const alternatives = firstAvailable.length > 0;
-  if (exactly === undefined && !alternatives) errors.push(requiredValue(path, one));
+  if (exactly === undefined && !alternatives) errors.push(requiredValue(path, exactlyOneMessage));
   else if (exactly !== undefined && alternatives)
-    errors.push(invalidValue(path, null, `${one}, but multiple fields are set`));
+    errors.push(invalidValue(path, null, `${exactlyOneMessage}, but multiple fields are set`));
   else if (exactly !== undefined) errors.push(...validateExact(exactly, `${path}.exactly`));
   else {
     const at = `${path}.firstAvailable`;
@@ -162,27 +162,38 @@ export function requestNamesOf({ requests = [] }: DeepReadonly<DeviceClaim>): Re
   );
 }
 
-export function checkRequestNames(names: readonly string[] | undefined, known: ReadonlySet<string>, path: string) {
+export function checkRequestNames(
+  names: readonly string[] | undefined,
+  requestNames: ReadonlySet<string>,
+  path: string,
+) {
   return [
-    ...checkList(names, maxDeviceItems, path, (name, at) => checkRequestName(name, known, at)),
+    ...checkList(names, maxDeviceItems, path, (name, at) => checkRequestName(name, requestNames, at)),
     ...checkUnique(names, path, (name) => name),
   ];
 }
 
-export function checkRequestName(name: string, known: ReadonlySet<string>, path: string): Errors {
-  const unknown = invalidValue(
+export function checkRequestName(name: string, requestNames: ReadonlySet<string>, path: string): Errors {
+  const unknownRequestError = invalidValue(
     path,
     name,
     "must be the name of a request in the claim or the name of a request and a subrequest separated by '/'",
   );
   const parts = name.split("/");
-  if (parts.length > 2) return [unknown];
-  return [...parts.flatMap((part) => checkDnsLabel(part, path)), ...(known.has(name) ? [] : [unknown])];
+  if (parts.length > 2) return [unknownRequestError];
+  return [
+    ...parts.flatMap((part) => checkDnsLabel(part, path)),
+    ...(requestNames.has(name) ? [] : [unknownRequestError]),
+  ];
 }
 
-function validateConstraint(constraint: DeepReadonly<DeviceConstraint>, known: ReadonlySet<string>, path: string) {
+function validateConstraint(
+  constraint: DeepReadonly<DeviceConstraint>,
+  requestNames: ReadonlySet<string>,
+  path: string,
+) {
   const { requests, matchAttribute, distinctAttribute } = constraint;
-  const errors = checkRequestNames(requests, known, `${path}.requests`);
+  const errors = checkRequestNames(requests, requestNames, `${path}.requests`);
   for (const [field, attribute] of Object.entries({ matchAttribute, distinctAttribute }))
     if (attribute !== undefined) errors.push(...checkDeviceProperty(attribute, `${path}.${field}`, true));
   if (matchAttribute === undefined && distinctAttribute === undefined)
@@ -192,15 +203,15 @@ function validateConstraint(constraint: DeepReadonly<DeviceConstraint>, known: R
 
 export function validateDeviceClaim(claim: DeepReadonly<DeviceClaim>, path: string): Errors {
   const { requests, constraints, config } = claim;
-  const known = requestNamesOf(claim);
+  const requestNames = requestNamesOf(claim);
   return [
     ...checkList(requests, maxDeviceItems, `${path}.requests`, validateRequest),
     ...checkUnique(requests, `${path}.requests`, ({ name }) => name),
     ...checkList(constraints, maxDeviceItems, `${path}.constraints`, (constraint, at) =>
-      validateConstraint(constraint, known, at),
+      validateConstraint(constraint, requestNames, at),
     ),
     ...checkList(config, maxDeviceItems, `${path}.config`, ({ requests, opaque }, at) => [
-      ...checkRequestNames(requests, known, `${at}.requests`),
+      ...checkRequestNames(requests, requestNames, `${at}.requests`),
       ...validateConfiguration(opaque, at),
     ]),
   ];

@@ -132,10 +132,10 @@ const deviceText = ({ driver, pool, device, shareID }: DeviceId) =>
 
 function validateAllocation(allocation: AllocationResult, claim: ResourceClaim, path: string): Errors {
   const { devices = {}, nodeSelector } = allocation;
-  const known = requestNamesOf(claim.spec.devices ?? {});
+  const validKeys = requestNamesOf(claim.spec.devices ?? {});
   return [
     ...checkList(devices.results, maxDeviceItems, `${path}.devices.results`, (result, at) => [
-      ...checkRequestName(result.request, known, `${at}.request`),
+      ...checkRequestName(result.request, validKeys, `${at}.request`),
       ...checkDriverName(result.driver, `${at}.driver`),
       ...checkPoolName(result.pool, `${at}.pool`),
       ...checkDnsLabel(result.device, `${at}.device`),
@@ -145,7 +145,7 @@ function validateAllocation(allocation: AllocationResult, claim: ResourceClaim, 
     // The limit is doubled, because this list has the configurations of both the class and the claim.
     ...checkList(devices.config, 2 * maxDeviceItems, `${path}.devices.config`, ({ source, requests, opaque }, at) => [
       ...checkOneOf(source, ["FromClaim", "FromClass"], `${at}.source`, "required"),
-      ...checkRequestNames(requests, known, `${at}.requests`),
+      ...checkRequestNames(requests, validKeys, `${at}.requests`),
       ...validateConfiguration(opaque, at),
     ]),
     ...(nodeSelector === undefined ? [] : validateNodeSelector(nodeSelector, `${path}.nodeSelector`)),
@@ -196,8 +196,8 @@ function validateStatus(claim: ResourceClaim, old: Observed<ResourceClaim> | und
   if (reservedFor.length > 0 && allocation === undefined)
     errors.push(forbiddenValue("status.reservedFor", "may not be specified when `allocated` is not set"));
   else if (claim.metadata?.deletionTimestamp !== undefined) {
-    const known = new Set(before?.reservedFor?.map(({ uid }) => uid));
-    if (reservedFor.some(({ uid }) => !known.has(uid)))
+    const validKeys = new Set(before?.reservedFor?.map(({ uid }) => uid));
+    if (reservedFor.some(({ uid }) => !validKeys.has(uid)))
       errors.push(
         forbiddenValue(
           "status.reservedFor",

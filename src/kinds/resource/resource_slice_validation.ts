@@ -106,17 +106,18 @@ function validateNodeSelection(spec: Spec): Errors {
     if (spec[field] === true) setFields.push(`\`${field}\``);
     if (spec[field] === false) errors.push(invalidValue(`spec.${field}`, false, "must be either unset or set to true"));
   }
-  const one = "exactly one of `nodeName`, `nodeSelector`, `allNodes`, `perDeviceNodeSelection` is required";
-  if (setFields.length === 0) errors.push(requiredValue("spec", one));
+  const exactlyOneMessage =
+    "exactly one of `nodeName`, `nodeSelector`, `allNodes`, `perDeviceNodeSelection` is required";
+  if (setFields.length === 0) errors.push(requiredValue("spec", exactlyOneMessage));
   if (setFields.length > 1)
-    errors.push(invalidValue("spec", `{${setFields.join(", ")}}`, `${one}, but multiple fields are set`));
+    errors.push(invalidValue("spec", `{${setFields.join(", ")}}`, `${exactlyOneMessage}, but multiple fields are set`));
   return errors;
 }
 
 function validateDevice(
   device: DeepReadonly<Device>,
   old: DeepReadonly<Device> | undefined,
-  choosesNodes: boolean,
+  isPerDeviceNodeSelection: boolean,
   path: string,
 ): Errors {
   const { attributes = {}, capacity = {}, taints = [], consumesCounters } = device;
@@ -146,7 +147,7 @@ function validateDevice(
       ...validateCounters(counters, `${at}.counters`),
     ]),
     ...checkUnique(consumesCounters, `${path}.consumesCounters`, ({ counterSet }) => counterSet),
-    ...(choosesNodes ? validateNodesOfDevice(device, path) : forbidNodesOfDevice(device, path)),
+    ...(isPerDeviceNodeSelection ? validateNodesOfDevice(device, path) : forbidNodesOfDevice(device, path)),
     ...checkBindingConditions(device, path),
   );
   return errors;
@@ -166,10 +167,10 @@ function validateNodesOfDevice({ nodeName, nodeSelector, allNodes }: DeepReadonl
   }
   if (allNodes === true) setFields.push("`allNodes`");
   if (allNodes === false) errors.push(invalidValue(`${path}.allNodes`, false, "must be either unset or set to true"));
-  const one =
+  const exactlyOneMessage =
     "exactly one of `nodeName`, `nodeSelector`, or `allNodes` is required when `perDeviceNodeSelection` is set to true in the ResourceSlice spec";
-  if (setFields.length === 0) errors.push(requiredValue(path, one));
-  if (setFields.length > 1) errors.push(invalidValue(path, `{${setFields.join(", ")}}`, one));
+  if (setFields.length === 0) errors.push(requiredValue(path, exactlyOneMessage));
+  if (setFields.length > 1) errors.push(invalidValue(path, `{${setFields.join(", ")}}`, exactlyOneMessage));
   return errors;
 }
 
@@ -221,7 +222,7 @@ function validateCapacity({ value, requestPolicy }: DeepReadonly<DeviceCapacity>
     : [forbiddenValue(at, "allowMultipleAllocations must be true")];
 }
 
-const less = (a: string, b: string) => compareQuantities(parseQuantity(a), parseQuantity(b)) < 0;
+const isLessThan = (a: string, b: string) => compareQuantities(parseQuantity(a), parseQuantity(b)) < 0;
 
 /** Validates the amounts of a shared device's capacity that may be requested, and the default amount. */
 function validatePolicy(capacity: string, policy: DeepReadonly<CapacityRequestPolicy>, path: string): Errors {
@@ -247,16 +248,16 @@ function validateValues(defaultValue: string, capacity: string, values: readonly
   const errors: Errors = [];
   for (const [index, value] of values.entries()) {
     const before = values[index - 1];
-    if (before !== undefined && less(value, before))
+    if (before !== undefined && isLessThan(value, before))
       errors.push(invalidValue(`${path}[${index}]`, value, "values must be sorted in ascending order"));
   }
   errors.push(
     ...checkList(values, maxPolicyValues, path, (value, at) =>
-      less(capacity, value) ? [invalidValue(at, value, `option is larger than capacity value: ${capacity}`)] : [],
+      isLessThan(capacity, value) ? [invalidValue(at, value, `option is larger than capacity value: ${capacity}`)] : [],
     ),
     ...checkUnique(values, path, (value) => value),
   );
-  if (!values.some((value) => !less(value, defaultValue) && !less(defaultValue, value)))
+  if (!values.some((value) => !isLessThan(value, defaultValue) && !isLessThan(defaultValue, value)))
     errors.push(invalidValue(path, defaultValue, "default value is not valid according to the requestPolicy"));
   return errors;
 }
@@ -268,21 +269,21 @@ function validateRange(
   path: string,
 ): Errors {
   const errors: Errors = [];
-  const wrong = (field: string, value: string, detail: string) =>
+  const reportInvalid = (field: string, value: string, detail: string) =>
     errors.push(invalidValue(`${path}.${field}`, value, detail));
-  if (less(capacity, min)) wrong("min", min, `min is larger than capacity value: ${capacity}`);
-  if (less(defaultValue, min)) wrong("min", defaultValue, `default is less than min: ${min}`);
+  if (isLessThan(capacity, min)) reportInvalid("min", min, `min is larger than capacity value: ${capacity}`);
+  if (isLessThan(defaultValue, min)) reportInvalid("min", defaultValue, `default is less than min: ${min}`);
   if (max !== undefined) {
-    if (less(max, min)) wrong("max", min, `min is larger than max: ${max}`);
-    if (less(capacity, max)) wrong("max", max, `max is larger than capacity value: ${capacity}`);
-    if (less(max, defaultValue)) wrong("max", defaultValue, `default is more than max: ${max}`);
+    if (isLessThan(max, min)) reportInvalid("max", min, `min is larger than max: ${max}`);
+    if (isLessThan(capacity, max)) reportInvalid("max", max, `max is larger than capacity value: ${capacity}`);
+    if (isLessThan(max, defaultValue)) reportInvalid("max", defaultValue, `default is more than max: ${max}`);
   }
   if (step === undefined) return errors;
   const [first, size] = [parseQuantity(min), parseQuantity(step)];
   if (compareQuantities(addQuantities(first, size), parseQuantity(capacity)) > 0)
-    wrong("step", step, `one step ${step} is larger than capacity value: ${capacity}`);
+    reportInvalid("step", step, `one step ${step} is larger than capacity value: ${capacity}`);
   for (const value of max === undefined ? [defaultValue] : [defaultValue, max])
     if (size.nanos <= 0n || (parseQuantity(value).nanos - first.nanos) % size.nanos !== 0n)
-      wrong("step", value, `value is not a multiple of a given step (${step}) from (${min})`);
+      reportInvalid("step", value, `value is not a multiple of a given step (${step}) from (${min})`);
   return errors;
 }

@@ -109,13 +109,13 @@ describe("validation rejects, with Kubernetes' message,", () => {
 });
 
 test("a claim requests one device by default, and its spec is immutable", () => {
-  const one = claim({ requests: [{ name: "gpu", exactly }] });
-  expect(stored(resourceClaimKind, one).spec.devices?.requests?.[0]?.exactly).toEqual({
+  const singleRequestClaim = claim({ requests: [{ name: "gpu", exactly }] });
+  expect(stored(resourceClaimKind, singleRequestClaim).spec.devices?.requests?.[0]?.exactly).toEqual({
     deviceClassName: "gpu",
     allocationMode: "ExactCount",
     count: 1,
   });
-  expect(updateProblems(resourceClaimKind, one, claim({}))).toEqual([
+  expect(updateProblems(resourceClaimKind, singleRequestClaim, claim({}))).toEqual([
     'spec: Invalid value: {"devices":{}}: field is immutable',
   ]);
 });
@@ -128,11 +128,12 @@ test("opaque parameters may contain integers beyond 2^53", () => {
 });
 
 describe("the status of a claim", () => {
-  const one = claim({ requests: [{ name: "gpu", exactly }] });
+  const singleRequestClaim = claim({ requests: [{ name: "gpu", exactly }] });
   const result = { request: "gpu", driver: "gpu.example.com", pool: "boat", device: "gpu-0" };
   const allocation = { devices: { results: [result] } };
   const reservedFor = [{ resource: "pods", name: "web", uid: "1" }];
-  const problems = (before: Fields, status: Fields) => statusProblems(resourceClaimKind, one, before, { status });
+  const problems = (before: Fields, status: Fields) =>
+    statusProblems(resourceClaimKind, singleRequestClaim, before, { status });
 
   test("may allocate and reserve", () => expect(problems({}, { allocation, reservedFor })).toEqual([]));
   test("cannot reserve without an allocation", () =>

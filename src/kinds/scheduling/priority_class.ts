@@ -34,9 +34,9 @@ export const systemPriorityClasses: Readonly<Record<string, { readonly value: nu
   };
 
 function systemProblem(name: string, { value, globalDefault = false }: PriorityClass): string | undefined {
-  const known = systemPriorityClasses[name];
-  if (known === undefined) return `${name} is not a known system priority class`;
-  if (value !== known.value) return `value of ${name} PriorityClass must be ${known.value}`;
+  const systemClass = systemPriorityClasses[name];
+  if (systemClass === undefined) return `${name} is not a known system priority class`;
+  if (value !== systemClass.value) return `value of ${name} PriorityClass must be ${systemClass.value}`;
   return globalDefault ? `globalDefault of ${name} PriorityClass must be false` : undefined;
 }
 

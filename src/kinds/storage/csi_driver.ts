@@ -50,10 +50,11 @@ function validateTokens(requests: readonly TokenRequest[]): Errors {
       continue;
     }
     audiences.add(audience);
-    const wrong = (detail: string) => errors.push(invalidValue(`${at}.expirationSeconds`, seconds, detail));
+    const reportInvalidExpiration = (detail: string) =>
+      errors.push(invalidValue(`${at}.expirationSeconds`, seconds, detail));
     if (seconds === undefined) continue;
-    if (seconds < minTokenSeconds) wrong("may not specify a duration less than 10 minutes");
-    if (seconds > maxTokenSeconds) wrong("may not specify a duration larger than 2^32 seconds");
+    if (seconds < minTokenSeconds) reportInvalidExpiration("may not specify a duration less than 10 minutes");
+    if (seconds > maxTokenSeconds) reportInvalidExpiration("may not specify a duration larger than 2^32 seconds");
   }
   return errors;
 }

@@ -95,8 +95,8 @@ export const csiNodeKind = defineKind<typeof CSINode>({
       errors.push(...validateDriver(driver, at));
       if (names.has(driver.name)) errors.push(duplicateValue(`${at}.name`, driver.name));
       names.add(driver.name);
-      const known = before.get(driver.name);
-      if (known !== undefined && !sameValue(driver, known))
+      const oldDriver = before.get(driver.name);
+      if (oldDriver !== undefined && !sameValue(driver, oldDriver))
         errors.push(invalidValue("CSINodeDriver", driver, "field is immutable"));
     }
     return errors;

@@ -37,7 +37,7 @@ export const fencingMs = 30_000;
 const defaultMaxLossMs = 60_000;
 const minMaxLossMs = 2 * copyIntervalMs;
 
-type Texts = Readonly<Record<string, string>>;
+type StringMap = Readonly<Record<string, string>>;
 
 export interface ReplicationParameters {
   /** How long after the holder fails the standby takes over. Undefined if promotion is manual. */
@@ -55,7 +55,7 @@ const minDurationsMs = new Map([
 ]);
 
 /** Validates the `parameters` of a StorageClass whose provisioner is `replicatedDriver`. */
-export function checkReplicationParameters(parameters: Texts, path: string): Errors {
+export function checkReplicationParameters(parameters: StringMap, path: string): Errors {
   return Object.entries(parameters).flatMap(([key, value]) => {
     const minMs = minDurationsMs.get(key);
     if (minMs === undefined) return [notSupportedValue(path, key, [...minDurationsMs.keys()])];
@@ -232,7 +232,7 @@ export function copyAgeMs({ state, copiedAt }: ReplicaRecord, nowMs: number): nu
 
 interface VolumeClass {
   readonly metadata?: { readonly name?: string | undefined } | undefined;
-  readonly parameters?: Texts | undefined;
+  readonly parameters?: StringMap | undefined;
   readonly reclaimPolicy?: string | undefined;
 }
 

@@ -53,8 +53,8 @@ function validateTopology({ matchLabelExpressions = [] }: DeepReadonly<TopologyS
   for (const [index, { key, values }] of matchLabelExpressions.entries()) {
     const at = `${path}.matchLabelExpressions[${index}]`;
     if (values.length === 0) errors.push(requiredValue(`${at}.values`));
-    for (const [of, value] of values.entries())
-      if (values.indexOf(value) < of) errors.push(duplicateValue(`${at}.values[${of}]`, value));
+    for (const [valueIndex, value] of values.entries())
+      if (values.indexOf(value) < valueIndex) errors.push(duplicateValue(`${at}.values[${valueIndex}]`, value));
     errors.push(...checkQualifiedName(key, `${at}.key`));
     if (keys.has(key)) errors.push(duplicateValue(`${at}.key`, key));
     keys.add(key);
@@ -64,14 +64,14 @@ function validateTopology({ matchLabelExpressions = [] }: DeepReadonly<TopologyS
 
 function validateTopologies(terms: readonly DeepReadonly<TopologySelectorTerm>[]): Errors {
   const errors: Errors = [];
-  const seen = new Set<string>();
+  const seenTerms = new Set<string>();
   for (const [index, term] of terms.entries()) {
     const at = `allowedTopologies[${index}]`;
     errors.push(...validateTopology(term, at));
-    const same = (term.matchLabelExpressions ?? []).map(({ key, values }) => [key, [...values].sort()]).sort();
-    const text = JSON.stringify(same);
-    if (seen.has(text)) errors.push(duplicateValue(`${at}.matchLabelExpressions`, ""));
-    seen.add(text);
+    const normalized = (term.matchLabelExpressions ?? []).map(({ key, values }) => [key, [...values].sort()]).sort();
+    const text = JSON.stringify(normalized);
+    if (seenTerms.has(text)) errors.push(duplicateValue(`${at}.matchLabelExpressions`, ""));
+    seenTerms.add(text);
   }
   return errors;
 }

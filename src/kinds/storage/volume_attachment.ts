@@ -49,9 +49,9 @@ const maxMetadataBytes = 256 * 1024;
 
 function validateSource({ inlineVolumeSpec, persistentVolumeName: name }: VolumeAttachmentSource): Errors {
   const at = "spec.source";
-  const one = "must specify exactly one of inlineVolumeSpec and persistentVolumeName";
-  if (inlineVolumeSpec === undefined && name === undefined) return [requiredValue(at, one)];
-  if (inlineVolumeSpec !== undefined && name !== undefined) return [forbiddenValue(at, one)];
+  const exactlyOneMessage = "must specify exactly one of inlineVolumeSpec and persistentVolumeName";
+  if (inlineVolumeSpec === undefined && name === undefined) return [requiredValue(at, exactlyOneMessage)];
+  if (inlineVolumeSpec !== undefined && name !== undefined) return [forbiddenValue(at, exactlyOneMessage)];
   if (name === "") return [requiredValue(`${at}.persistentVolumeName`, "must specify non empty persistentVolumeName")];
   return name === undefined ? [] : checkDnsSubdomain(name, `${at}.persistentVolumeName`);
 }

@@ -132,12 +132,12 @@ function documentAt<T>({ documents, links }: ArchiveContents, path: string, sche
  * An image as the archive describes it, with one variant per platform. A variant is omitted if its manifest or
  * configuration is missing.
  */
-interface Described {
+interface DescribedImage {
   readonly names: readonly string[];
   readonly variants: readonly Omit<ArchivedImage, "names">[];
 }
 
-function variantAt(contents: ArchiveContents, config: string, layers: readonly string[]): Described["variants"] {
+function variantAt(contents: ArchiveContents, config: string, layers: readonly string[]): DescribedImage["variants"] {
   const found = documentAt(contents, config, Config);
   // BuildKit's attestations are manifests for the platform unknown/unknown.
   if (found === undefined || found.architecture === "unknown") return [];
@@ -145,14 +145,14 @@ function variantAt(contents: ArchiveContents, config: string, layers: readonly s
   return [{ platform: { os, architecture }, config, layers, diffIds: rootfs.diff_ids ?? [] }];
 }
 
-function variantsBelow(contents: ArchiveContents, path: string, depth = 0): Described["variants"] {
+function variantsBelow(contents: ArchiveContents, path: string, depth = 0): DescribedImage["variants"] {
   const manifest = documentAt(contents, path, Manifest);
   if (manifest) return variantAt(contents, blobPath(manifest.config), (manifest.layers ?? []).map(blobPath));
   const children = depth < maxIndexDepth ? (documentAt(contents, path, Index)?.manifests ?? []) : [];
   return children.flatMap((child) => variantsBelow(contents, blobPath(child), depth + 1));
 }
 
-function ociImages(contents: ArchiveContents): Described[] {
+function ociImages(contents: ArchiveContents): DescribedImage[] {
   const listed = contents.sizes.has("oci-layout") ? documentAt(contents, "index.json", Index)?.manifests : undefined;
   // Docker 29 also lists signatures and other referrers, which are not images.
   const images = (listed ?? []).filter(({ annotations }) => !annotations?.["io.containerd.manifest.subject"]);
@@ -162,14 +162,14 @@ function ociImages(contents: ArchiveContents): Described[] {
   }));
 }
 
-function classicImages(contents: ArchiveContents): Described[] {
+function classicImages(contents: ArchiveContents): DescribedImage[] {
   return (documentAt(contents, "manifest.json", DockerManifest) ?? []).map(({ Config, RepoTags, Layers }) => ({
     names: RepoTags ?? [],
     variants: variantAt(contents, cleanPath(Config), (Layers ?? []).map(cleanPath)),
   }));
 }
 
-function selectVariant({ sizes, links }: ArchiveContents, image: Described, architecture?: string): ArchivedImage {
+function selectVariant({ sizes, links }: ArchiveContents, image: DescribedImage, architecture?: string): ArchivedImage {
   const { names, variants } = image;
   const name = names[0]?.replace(/^docker\.io\/(library\/)?/, "") ?? "without a name";
   const isNative = ({ platform }: (typeof variants)[number]) =>
@@ -182,13 +182,15 @@ function selectVariant({ sizes, links }: ArchiveContents, image: Described, arch
     const problem = platformProblem(name, platforms, architecture);
     if (problem !== undefined) throw new ArchiveError("platform", problem);
   }
-  const missingOf = ({ layers, diffIds }: (typeof variants)[number]) =>
+  const missingLayerCount = ({ layers, diffIds }: (typeof variants)[number]) =>
     diffIds.filter((_, at) => !sizes.has(links.get(layers[at] ?? "") ?? layers[at] ?? "")).length;
   // Docker runs the native variant even if only a compatible one is complete.
-  const complete = (architecture === undefined ? usable : usable.slice(0, 1)).find((one) => missingOf(one) === 0);
+  const complete = (architecture === undefined ? usable : usable.slice(0, 1)).find(
+    (entry) => missingLayerCount(entry) === 0,
+  );
   if (complete !== undefined) return { names, ...complete };
   const [first] = usable;
-  const missing = first ? `${missingOf(first)} of its ${first.diffIds.length} layers` : "its configuration";
+  const missing = first ? `${missingLayerCount(first)} of its ${first.diffIds.length} layers` : "its configuration";
   throw new ArchiveError(
     "incomplete",
     `the archive of the image ${name} is incomplete: it lacks ${missing}. The archive is damaged, or the Docker that wrote it does not have all of the image's blobs. Remove the image there, then pull or build it again`,
@@ -265,7 +267,8 @@ export async function* verifiedArchive(
 
 /** Returns the repositories that the images were pulled from, as recorded in the archive by the containerd store. */
 export function archivedSources(contents: ArchiveContents): string[] {
-  const annotations = documentAt(contents, "index.json", Index)?.manifests.map((one) => one.annotations ?? {}) ?? [];
+  const annotations =
+    documentAt(contents, "index.json", Index)?.manifests.map((entry) => entry.annotations ?? {}) ?? [];
   return annotations.flatMap(Object.entries<string>).flatMap(([key, paths]) => {
     const registry = /^containerd\.io\/distribution\.source\.(.+)$/.exec(key)?.[1];
     return registry === undefined ? [] : paths.split(",").map((path) => `${registry}/${path}`);

@@ -47,7 +47,7 @@ function canonical(value: unknown): unknown {
  * Returns a digest of the image's platform, layers and settings. Unlike the image ID, it does not depend on the image
  * store or on attestations.
  */
-export function contentOf({ Os, Architecture, RootFS, Config }: ImageInspection): string | undefined {
+export function contentDigestOf({ Os, Architecture, RootFS, Config }: ImageInspection): string | undefined {
   if (!RootFS?.Layers.length) return undefined;
   const content = [Os, Architecture, RootFS.Layers, settings.map((name) => canonical(Config?.[name]))];
   return createHash("sha256").update(JSON.stringify(content)).digest("hex");

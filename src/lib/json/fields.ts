@@ -11,16 +11,16 @@ export type Fields = { [field: string]: unknown };
 
 /** A deep copy of JSON, leaving out undefined members. */
 export function copyJson<T>(value: T): T {
-  return copied(value) as T; // Safe cast: the copy has the same shape, without undefined members.
+  return copyValue(value) as T; // Safe cast: the copy has the same shape, without undefined members.
 }
 
-function copied(value: unknown): unknown {
-  if (Array.isArray(value)) return value.map(copied);
+function copyValue(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(copyValue);
   if (!isRecord(value)) return value;
   const copy: Fields = {};
   for (const key of Object.keys(value)) {
     const member = value[key];
-    if (member !== undefined) setField(copy, key, copied(member));
+    if (member !== undefined) setField(copy, key, copyValue(member));
   }
   return copy;
 }

@@ -94,7 +94,7 @@ describe("goYaml", () => {
       "disk10",
       '"true"',
     ]);
-    const far = "k".repeat(129);
-    expect(goYaml({ [far]: "x" })).toBe(`? ${far}\n: x\n`);
+    const longKey = "k".repeat(129);
+    expect(goYaml({ [longKey]: "x" })).toBe(`? ${longKey}\n: x\n`);
   });
 });

@@ -97,11 +97,11 @@ class Writer {
   }
 
   #string(text: string, indent: number, isKey: boolean): void {
-    const traits = traitsOf(text);
+    const traits = allowedStylesOf(text);
     const style = isKey && text.includes("\n") ? "double" : styleOf(text, traits, isKey);
     if (style === "literal") this.#literal(text, indent);
     else if (style === "double") this.#double([...text], indent, !isKey);
-    else this.#flowing([...text], indent, !isKey, style === "single" ? "'" : "");
+    else this.#plainOrSingleQuoted([...text], indent, !isKey, style === "single" ? "'" : "");
   }
 
   #literal(text: string, indent: number): void {
@@ -113,7 +113,7 @@ class Writer {
   }
 
   /** Writes a plain or single-quoted string. */
-  #flowing(chars: readonly string[], indent: number, mayFold: boolean, quote: "" | "'"): void {
+  #plainOrSingleQuoted(chars: readonly string[], indent: number, mayFold: boolean, quote: "" | "'"): void {
     this.#put(quote);
     let wasSpace = false;
     let wasBreak = false;
@@ -155,27 +155,27 @@ class Writer {
 const breaks: ReadonlySet<string> = new Set(["\r", "\n", "\u0085", "\u2028", "\u2029"]);
 
 /** The scalar styles that can represent a string unambiguously. */
-interface Traits {
+interface AllowedStyles {
   readonly plain: boolean;
   readonly single: boolean;
   readonly literal: boolean;
 }
 
-function traitsOf(text: string): Traits {
-  const isOdd = / [\r\n\u0085\u2028\u2029]/.test(text) || !isPrintable(text);
+function allowedStylesOf(text: string): AllowedStyles {
+  const needsEscapes = / [\r\n\u0085\u2028\u2029]/.test(text) || !isPrintable(text);
   const spaceAfterBreak = /[\r\n\u0085\u2028\u2029] /.test(text);
-  const looksLikeMore =
+  const hasYamlSyntax =
     /^(?:---|\.\.\.|[#,[\]{}&*!|>'"%@`]|[?:-](?:[ \t\r\n\u0085\u2028\u2029]|$))|:(?:[ \t\r\n\u0085\u2028\u2029]|$)|[ \t\r\n\u0085\u2028\u2029]#/.test(
       text,
     );
   return {
-    plain: !isOdd && !looksLikeMore && !/^ | $|[\r\n\u0085\u2028\u2029]/.test(text),
-    single: !isOdd && !spaceAfterBreak,
-    literal: !isOdd && text !== "" && !text.endsWith(" "),
+    plain: !needsEscapes && !hasYamlSyntax && !/^ | $|[\r\n\u0085\u2028\u2029]/.test(text),
+    single: !needsEscapes && !spaceAfterBreak,
+    literal: !needsEscapes && text !== "" && !text.endsWith(" "),
   };
 }
 
-function styleOf(text: string, traits: Traits, isKey: boolean): "plain" | "single" | "double" | "literal" {
+function styleOf(text: string, traits: AllowedStyles, isKey: boolean): "plain" | "single" | "double" | "literal" {
   if (text.includes("\n")) return traits.literal && !isKey ? "literal" : "double";
   if (isOtherType(text)) return "double";
   if (traits.plain && text !== "") return "plain";

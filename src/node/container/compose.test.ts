@@ -9,7 +9,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { withComposeSettings } from "./compose.ts";
 import { containerConfig } from "./config.ts";
 
-function configured(
+function buildConfig(
   settings: ContainerSettings,
   volumes: PodSpec["volumes"] = [],
   { imageUser = "", runAsNonRoot = false, readOnly = false } = {},
@@ -25,7 +25,7 @@ function configured(
     spec: { containers: [container], volumes },
     status: {},
   };
-  const plain = containerConfig({
+  const baseConfig = containerConfig({
     ...{ pod, container, attempt: 0, env: [], mounts, devices: [], nodeMemoryBytes: 1, profileRoot: "" },
     ...{
       seccompDefault: true,
@@ -36,12 +36,12 @@ function configured(
     },
   });
   const image = { id: "1", tags: [], sizeBytes: 1, user: "" };
-  return withComposeSettings(plain, { pod, container, image, isEmpty: () => true });
+  return withComposeSettings(baseConfig, { pod, container, image, isEmpty: () => true });
 }
 
 test("raised ulimits, GPUs and device rules require a hostPath volume in the pod", () => {
   const ulimits = [{ name: "nofile", soft: 65_536, hard: 65_536 }];
-  expect(configured({ ulimits })).toMatchObject({ ulimits });
+  expect(buildConfig({ ulimits })).toMatchObject({ ulimits });
   const privileged: ContainerSettings[] = [
     { ulimits: [{ name: "memlock", soft: -1, hard: -1 }] },
     { ulimits: [{ name: "rtprio", soft: 0, hard: 99 }] },
@@ -49,25 +49,25 @@ test("raised ulimits, GPUs and device rules require a hostPath volume in the pod
     { deviceCgroupRules: ["b 8:* rwm"] },
   ];
   for (const settings of privileged) {
-    expect(() => configured(settings)).toThrow("hostPath");
-    expect(configured(settings, [{ name: "v", hostPath: { path: "/dev/null" } }])).toMatchObject(settings);
+    expect(() => buildConfig(settings)).toThrow("hostPath");
+    expect(buildConfig(settings, [{ name: "v", hostPath: { path: "/dev/null" } }])).toMatchObject(settings);
   }
 });
 
 test("runAsNonRoot rejects any annotation user or image user that could be root", () => {
   const runAsNonRoot = true;
   for (const user of ["0", "00", "00:5", "root", "+0", "-0", "0x0", " 0", "4294967296", `1${"0".repeat(21)}`]) {
-    expect(() => configured({ user }, [], { runAsNonRoot })).toThrow("runAsNonRoot");
-    expect(() => configured({}, [], { runAsNonRoot, imageUser: user })).toThrow("runAsNonRoot");
+    expect(() => buildConfig({ user }, [], { runAsNonRoot })).toThrow("runAsNonRoot");
+    expect(() => buildConfig({}, [], { runAsNonRoot, imageUser: user })).toThrow("runAsNonRoot");
   }
-  expect(configured({}, [], { runAsNonRoot, imageUser: "01000" }).security.runAsUser).toBe(1000);
+  expect(buildConfig({}, [], { runAsNonRoot, imageUser: "01000" }).security.runAsUser).toBe(1000);
 });
 
 test("the annotation cannot exceed a volume's sizeLimit, or write to a read-only mount", () => {
   const memory = [{ name: "v", emptyDir: { medium: "Memory", sizeLimit: "1Mi" } }];
   const tmpfs = { "/v": ["rw", "size=100%", "exec"] };
-  expect(configured({ tmpfs }, memory, { readOnly: true }).mounts[0]?.tmpfs).toEqual(["exec", "ro", "size=1048576"]);
+  expect(buildConfig({ tmpfs }, memory, { readOnly: true }).mounts[0]?.tmpfs).toEqual(["exec", "ro", "size=1048576"]);
   const host = [{ name: "v", hostPath: { path: "/host" } }];
-  const isFilled = (readOnly: boolean) => configured({ fill: ["/v"] }, host, { readOnly }).mounts[0]?.fillFromImage;
+  const isFilled = (readOnly: boolean) => buildConfig({ fill: ["/v"] }, host, { readOnly }).mounts[0]?.fillFromImage;
   expect([isFilled(false), isFilled(true)]).toEqual([true, undefined]);
 });

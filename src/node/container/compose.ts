@@ -64,7 +64,7 @@ export function withComposeSettings(config: ContainerConfig, input: ComposeInput
     }
     const tmpfs = settings.tmpfs?.[containerPath];
     if (tmpfs !== undefined && volume.emptyDir?.medium === "Memory")
-      return [{ ...mount, tmpfs: withinSpec(tmpfs, mount, volume.emptyDir.sizeLimit) }];
+      return [{ ...mount, tmpfs: tmpfsOptionsWithinSpec(tmpfs, mount, volume.emptyDir.sizeLimit) }];
     const isData = (volume.persistentVolumeClaim ?? volume.hostPath ?? volume.nfs) !== undefined;
     // Never copy image files into a read-only hostPath. An admission policy may have allowed it only because it is
     // read-only.
@@ -102,7 +102,11 @@ export function withComposeSettings(config: ContainerConfig, input: ComposeInput
  * Returns the tmpfs options with the pod spec's `readOnly` and `sizeLimit` applied. The spec takes precedence, because
  * admission control sees only the spec.
  */
-function withinSpec(options: readonly string[], { readOnly }: Mount, sizeLimit: string | undefined): string[] {
+function tmpfsOptionsWithinSpec(
+  options: readonly string[],
+  { readOnly }: Mount,
+  sizeLimit: string | undefined,
+): string[] {
   const bytes = sizeLimit === undefined ? 0 : integerValue(parseQuantity(sizeLimit));
   const isReplaced = (option: string) => (readOnly && /^r[ow]$/.test(option)) || (bytes > 0 && /^size=/.test(option));
   return [

@@ -139,21 +139,21 @@ function appArmorOf(profile: DeepReadonly<AppArmorProfile> | undefined): Pick<Co
 
 function securityOf(input: ContainerConfigInput, user: ResolvedUser["request"]): ContainerSecurity {
   const { pod, container, profileRoot, seccompDefault } = input;
-  const own = container.securityContext ?? {};
-  const shared = pod.spec.securityContext ?? {};
-  const profile = own.seccompProfile ??
-    shared.seccompProfile ?? { type: seccompDefault ? "RuntimeDefault" : "Unconfined" };
-  const label = { ...shared.seLinuxOptions, ...own.seLinuxOptions };
+  const containerContext = container.securityContext ?? {};
+  const podContext = pod.spec.securityContext ?? {};
+  const profile = containerContext.seccompProfile ??
+    podContext.seccompProfile ?? { type: seccompDefault ? "RuntimeDefault" : "Unconfined" };
+  const label = { ...podContext.seLinuxOptions, ...containerContext.seLinuxOptions };
   const capability = (name: string) => name.replace(/^CAP_/, "");
   return {
-    privileged: own.privileged ?? false,
+    privileged: containerContext.privileged ?? false,
     ...user,
-    readOnlyRootFilesystem: own.readOnlyRootFilesystem ?? false,
-    addCapabilities: (own.capabilities?.add ?? []).map(capability),
-    dropCapabilities: (own.capabilities?.drop ?? []).map(capability),
-    noNewPrivileges: own.allowPrivilegeEscalation === false,
+    readOnlyRootFilesystem: containerContext.readOnlyRootFilesystem ?? false,
+    addCapabilities: (containerContext.capabilities?.add ?? []).map(capability),
+    dropCapabilities: (containerContext.capabilities?.drop ?? []).map(capability),
+    noNewPrivileges: containerContext.allowPrivilegeEscalation === false,
     seccompProfile: seccompOf(profile, profileRoot),
-    ...appArmorOf(own.appArmorProfile ?? shared.appArmorProfile),
+    ...appArmorOf(containerContext.appArmorProfile ?? podContext.appArmorProfile),
     seLinuxLabel: Object.entries(label).flatMap(([part, value]) => (value ? [`${part}:${value}`] : [])),
   };
 }
@@ -245,19 +245,22 @@ function rejectUnenforceable({ container, hasAppArmor }: ContainerConfigInput): 
 function nonRootUser(pod: Observed<Pod>, container: AnyContainer, imageUser: string): { runAsUser?: number } {
   if (!(container.securityContext?.runAsNonRoot ?? pod.spec.securityContext?.runAsNonRoot)) return {};
   const user = container.securityContext?.runAsUser ?? pod.spec.securityContext?.runAsUser;
-  const where = `(pod: "${pod.metadata.name}_${pod.metadata.namespace}(${pod.metadata.uid})", container: ${container.name})`;
-  if (user === 0) throw new ConfigError(`container's runAsUser breaks non-root policy ${where}`);
+  const messageSuffix = `(pod: "${pod.metadata.name}_${pod.metadata.namespace}(${pod.metadata.uid})", container: ${container.name})`;
+  if (user === 0) throw new ConfigError(`container's runAsUser breaks non-root policy ${messageSuffix}`);
   if (user !== undefined) return {};
-  const named = imageUser.split(":")[0] ?? "";
-  if (isRootUser(imageUser)) throw new ConfigError(`container has runAsNonRoot and image will run as root ${where}`);
-  if (!/^\d+$/.test(named))
+  const userName = imageUser.split(":")[0] ?? "";
+  if (isRootUser(imageUser))
+    throw new ConfigError(`container has runAsNonRoot and image will run as root ${messageSuffix}`);
+  if (!/^\d+$/.test(userName))
     throw new ConfigError(
-      `container has runAsNonRoot and image has non-numeric user (${named}), cannot verify user is non-root ${where}`,
+      `container has runAsNonRoot and image has non-numeric user (${userName}), cannot verify user is non-root ${messageSuffix}`,
     );
   // Docker treats a larger number as a user name, and some runtimes truncate it to 32 bits. Both can result in root.
-  if (Number(named) > maxUserId)
-    throw new ConfigError(`container has runAsNonRoot and its user ID ${named} is above ${maxUserId} ${where}`);
-  return { runAsUser: Number(named) };
+  if (Number(userName) > maxUserId)
+    throw new ConfigError(
+      `container has runAsNonRoot and its user ID ${userName} is above ${maxUserId} ${messageSuffix}`,
+    );
+  return { runAsUser: Number(userName) };
 }
 
 function isStorage(volume: NonNullable<Observed<Pod>["spec"]["volumes"]>[number]): boolean {

@@ -219,11 +219,11 @@ describe("a pod's DNS configuration", () => {
     expect(resolver({ hostNetwork: true, dnsPolicy: "ClusterFirstWithHostNet" }).text).toStartWith(clusterConf);
     expect(resolver({ hostNetwork: true }).text).toBe(nodeConf);
     expect(resolver({ dnsPolicy: "Default" }).text).toBe(nodeConf);
-    const own = { nameservers: ["192.0.2.1"], searches: ["own"], options: [{ name: "ndots", value: "2" }] };
-    expect(resolver({ dnsPolicy: "None", dnsConfig: own }).text).toBe(
+    const dnsConfig = { nameservers: ["192.0.2.1"], searches: ["own"], options: [{ name: "ndots", value: "2" }] };
+    expect(resolver({ dnsPolicy: "None", dnsConfig: dnsConfig }).text).toBe(
       "search own\nnameserver 192.0.2.1\noptions ndots:2\n",
     );
-    expect(resolver({ dnsConfig: own }).text).toBe(
+    expect(resolver({ dnsConfig: dnsConfig }).text).toBe(
       `${clusterConf.replace("example.com", "example.com own")}nameserver 192.0.2.1\noptions ndots:2\n`,
     );
   });
@@ -236,13 +236,13 @@ describe("a pod's DNS configuration", () => {
   });
 
   test("is truncated to the resolver's limits for nameservers and search domains, with a warning", () => {
-    const four = resolver({ dnsConfig: { nameservers: ["192.0.2.1", "192.0.2.2", "192.0.2.3"] } });
-    expect(four.text.match(/nameserver .*/g)).toEqual([
+    const withFourServers = resolver({ dnsConfig: { nameservers: ["192.0.2.1", "192.0.2.2", "192.0.2.3"] } });
+    expect(withFourServers.text.match(/nameserver .*/g)).toEqual([
       "nameserver 10.43.0.10",
       "nameserver 192.0.2.1",
       "nameserver 192.0.2.2",
     ]);
-    expect(four.warnings).toEqual([
+    expect(withFourServers.warnings).toEqual([
       "Nameserver limits were exceeded, some nameservers have been omitted, the applied nameserver line is: 10.43.0.10 192.0.2.1 192.0.2.2",
     ]);
     const searches = (length: number) => Array.from({ length: 32 }, (_, n) => `${"s".repeat(length)}${n}.example`);

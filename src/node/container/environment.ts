@@ -116,8 +116,10 @@ function valueFrom(container: AnyContainer, from: ValueFrom, sources: Environmen
   if (from.fieldRef) return fieldOf(pod, from.fieldRef.fieldPath, sources);
   if (from.resourceFieldRef) {
     const { containerName, resource, divisor } = from.resourceFieldRef;
-    const named = [...pod.spec.containers, ...(pod.spec.initContainers ?? [])].find((c) => c.name === containerName);
-    return resourceOf(named ?? container, resource, divisor, sources.allocatable);
+    const namedContainer = [...pod.spec.containers, ...(pod.spec.initContainers ?? [])].find(
+      (c) => c.name === containerName,
+    );
+    return resourceOf(namedContainer ?? container, resource, divisor, sources.allocatable);
   }
   if (from.configMapKeyRef) {
     const { name = "", key, optional } = from.configMapKeyRef;
@@ -206,34 +208,34 @@ export function resourceOf(
     memory: quantityOf(allocatable.memoryBytes),
     "ephemeral-storage": quantityOf(allocatable.storageBytes),
   };
-  const unset = kind === "limits" && !name.startsWith("hugepages-") ? nodeAllocatable[name] : quantityOf(0);
-  const quantity = set === undefined ? unset : parseQuantity(set);
+  const defaultQuantity = kind === "limits" && !name.startsWith("hugepages-") ? nodeAllocatable[name] : quantityOf(0);
+  const quantity = set === undefined ? defaultQuantity : parseQuantity(set);
   if (quantity === undefined || (kind !== "limits" && kind !== "requests"))
     throw new ConfigError(`unsupported container resource: ${resource}`);
   const unit = divisor === undefined || divisor === "0" ? quantityOf(1) : parseQuantity(divisor);
   const useMillis = name === "cpu";
   const amount = useMillis ? milliValue(quantity) : integerValue(quantity);
-  const per = useMillis ? milliValue(unit) : integerValue(unit);
-  return String(Math.ceil(amount / Math.max(per, 1)));
+  const unitAmount = useMillis ? milliValue(unit) : integerValue(unit);
+  return String(Math.ceil(amount / Math.max(unitAmount, 1)));
 }
 
 /** Adds a Service's Docker-link style variables, as Kubernetes does. */
-function addService(service: Observed<Service>, into: Map<string, string>): void {
+function addService(service: Observed<Service>, variables: Map<string, string>): void {
   const { clusterIP: ip, ports = [] } = service.spec;
   const first = ports[0];
   if (!ip || ip === "None" || first === undefined) return;
   const prefix = service.metadata.name.toUpperCase().replaceAll("-", "_");
   const url = (port: (typeof ports)[number]) => `${(port.protocol ?? "TCP").toLowerCase()}://${ip}:${port.port}`;
-  into.set(`${prefix}_SERVICE_HOST`, ip);
-  into.set(`${prefix}_SERVICE_PORT`, String(first.port));
+  variables.set(`${prefix}_SERVICE_HOST`, ip);
+  variables.set(`${prefix}_SERVICE_PORT`, String(first.port));
   for (const { name, port } of ports)
-    if (name) into.set(`${prefix}_SERVICE_PORT_${name.toUpperCase().replaceAll("-", "_")}`, String(port));
-  into.set(`${prefix}_PORT`, url(first));
+    if (name) variables.set(`${prefix}_SERVICE_PORT_${name.toUpperCase().replaceAll("-", "_")}`, String(port));
+  variables.set(`${prefix}_PORT`, url(first));
   for (const port of ports) {
     const base = `${prefix}_PORT_${port.port}_${port.protocol ?? "TCP"}`;
-    into.set(base, url(port));
-    into.set(`${base}_PROTO`, (port.protocol ?? "TCP").toLowerCase());
-    into.set(`${base}_PORT`, String(port.port));
-    into.set(`${base}_ADDR`, ip);
+    variables.set(base, url(port));
+    variables.set(`${base}_PROTO`, (port.protocol ?? "TCP").toLowerCase());
+    variables.set(`${base}_PORT`, String(port.port));
+    variables.set(`${base}_ADDR`, ip);
   }
 }

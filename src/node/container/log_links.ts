@@ -32,7 +32,7 @@ export class LogLinks {
   readonly #dockerRootDir: () => Promise<string | undefined>;
   /** The symlinks that were created, by pod UID. */
   readonly #created = new Map<string, ReadonlyMap<string, string>>();
-  #last: Promise<void> = Promise.resolve();
+  #queue: Promise<void> = Promise.resolve();
 
   constructor(files: LinkFiles, dockerRootDir: () => Promise<string | undefined>, log: Log) {
     this.#files = files;
@@ -42,12 +42,12 @@ export class LogLinks {
 
   /** Updates the pod's symlinks. Calls run in order. Never throws, because a failure must not block the pod. */
   update(podUid: string, containers: readonly ObservedContainer[]): Promise<void> {
-    this.#last = this.#last
+    this.#queue = this.#queue
       .then(() => this.#sync(podUid, containers))
       .catch((error: unknown) =>
         this.#log.warn("cannot create the symlinks to a pod's logs", { podUid, error: describeError(error) }),
       );
-    return this.#last;
+    return this.#queue;
   }
 
   async #sync(podUid: string, containers: readonly ObservedContainer[]): Promise<void> {
@@ -60,8 +60,9 @@ export class LogLinks {
     if (wanted.size > 0) this.#created.set(podUid, wanted);
     else {
       this.#created.delete(podUid);
-      const [any] = before.keys();
-      if (any?.startsWith(`${podsDir}/`)) await this.#files.removeTree(any.split("/").slice(0, 5).join("/"));
+      const [firstPath] = before.keys();
+      if (firstPath?.startsWith(`${podsDir}/`))
+        await this.#files.removeTree(firstPath.split("/").slice(0, 5).join("/"));
     }
   }
 }
@@ -75,13 +76,13 @@ export async function removeBrokenLogLinks(files: LinkFiles): Promise<void> {
   for (const name of await files.list(containersDir))
     if (await isBroken(`${containersDir}/${name}`)) await files.removeTree(`${containersDir}/${name}`);
   for (const pod of await files.list(podsDir)) {
-    let left = 0;
+    let validLinks = 0;
     for (const container of await files.list(`${podsDir}/${pod}`))
       for (const name of await files.list(`${podsDir}/${pod}/${container}`)) {
         const path = `${podsDir}/${pod}/${container}/${name}`;
         if (await isBroken(path)) await files.removeTree(path);
-        else left++;
+        else validLinks++;
       }
-    if (left === 0) await files.removeTree(`${podsDir}/${pod}`);
+    if (validLinks === 0) await files.removeTree(`${podsDir}/${pod}`);
   }
 }

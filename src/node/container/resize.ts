@@ -2,7 +2,7 @@
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { ContainerResize } from "../pod/actions.ts";
-import { createdWith, type Resources } from "../pod/resize.ts";
+import { type Resources, resourcesAtCreation } from "../pod/resize.ts";
 import type { PodContext } from "../pod/worker_context.ts";
 import { resourcesOf } from "./config.ts";
 import { type ObservedContainer, RuntimeError } from "./runtime.ts";
@@ -29,7 +29,7 @@ export class ContainerResizes {
   }
 
   applied(container: ObservedContainer): Resources {
-    return this.#applied.get(container.id) ?? createdWith(container);
+    return this.#applied.get(container.id) ?? resourcesAtCreation(container);
   }
 
   /** Docker's error message, if it rejected the last resize. */

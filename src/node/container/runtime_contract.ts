@@ -188,14 +188,14 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
 
     test("create replaces a container with the same name if its IP or sandbox differs", async () => {
       const before = await subject.runtime.createPodSandbox(sandboxConfig());
-      const joined = await subject.runtime.createContainer(before, containerConfig());
+      const oldContainer = await subject.runtime.createContainer(before, containerConfig());
       const after = await subject.runtime.createPodSandbox(sandboxConfig({ podAddress: "10.42.0.8/24" }));
       expect(after).not.toBe(before);
-      const moved = await subject.runtime.createContainer(after, containerConfig());
-      expect(moved).not.toBe(joined);
+      const newContainer = await subject.runtime.createContainer(after, containerConfig());
+      expect(newContainer).not.toBe(oldContainer);
       const { sandboxes, containers } = await subject.runtime.list();
       expect(sandboxes).toMatchObject([{ id: after, podAddress: "10.42.0.8/24" }]);
-      expect(containers).toMatchObject([{ id: moved, sandboxId: after }]);
+      expect(containers).toMatchObject([{ id: newContainer, sandboxId: after }]);
     });
 
     test("an exited container retains its exit code, stdout and stderr", async () => {
@@ -217,13 +217,13 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
     test("a followed log stream ends when the container exits or the reader aborts", async () => {
       const options = { follow: true, timestamps: false, stdout: true, stderr: true };
       const { sandboxId, id } = await startPod();
-      const ends = collect(await subject.runtime.logs(id, options, new AbortController().signal));
+      const untilExit = collect(await subject.runtime.logs(id, options, new AbortController().signal));
       const reader = new AbortController();
-      const cut = collect(await subject.runtime.logs(id, options, reader.signal));
+      const untilAbort = collect(await subject.runtime.logs(id, options, reader.signal));
       reader.abort();
-      expect(await cut).toEqual([]);
+      expect(await untilAbort).toEqual([]);
       await subject.runtime.stopContainer(id, 5);
-      expect(await ends).toEqual([]);
+      expect(await untilExit).toEqual([]);
       await subject.runtime.stopPodSandbox(sandboxId);
     });
 
@@ -328,14 +328,14 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
       expect(decode(await collect(copied.output), "stdout")).toBe("through");
       expect(await copied.exitCode).toBe(0);
 
-      const late = await subject.runtime.exec(id, {
+      const timedOut = await subject.runtime.exec(id, {
         command: subject.programs.ignoresSigterm,
         stdin: false,
         tty: false,
         timeoutMs: 200,
       });
-      const outcome = codeOf(late.exitCode);
-      await collect(late.output);
+      const outcome = codeOf(timedOut.exitCode);
+      await collect(timedOut.output);
       expect(await outcome).toBe("Timeout");
     });
 

@@ -32,7 +32,7 @@ async function createSources(): Promise<void> {
 }
 
 /** Waits until the container is created, then returns its environment values and the contents of its volume files. */
-async function seenBy(attempt: number) {
+async function valuesSeenByAttempt(attempt: number) {
   const find = () =>
     [...node.docker.containers.values()].find(({ config }) => config.name === "web" && config.attempt === attempt);
   await node.until(() => find() !== undefined, "the container");
@@ -48,7 +48,7 @@ test("a restarted container sees current Secrets and ConfigMaps", async () => {
   await node.until(() => node.isReady("p"), "a ready pod");
   await createSources();
   node.docker.kill(node.containerOf("web"));
-  expect(await seenBy(1)).toEqual(current);
+  expect(await valuesSeenByAttempt(1)).toEqual(current);
 });
 
 test("a container sees Secrets and ConfigMaps created while its init container ran", async () => {
@@ -56,7 +56,7 @@ test("a container sees Secrets and ConfigMaps created while its init container r
   await node.createPod("p", spec);
   await node.until(() => node.containers().includes("main/0 running"), "the init container");
   await createSources();
-  expect(await seenBy(0)).toEqual(current);
+  expect(await valuesSeenByAttempt(0)).toEqual(current);
 });
 
 test("a restarted container keeps the files of a deleted Secret", async () => {
@@ -66,5 +66,5 @@ test("a restarted container keeps the files of a deleted Secret", async () => {
   await node.until(() => node.isReady("p"), "a ready pod");
   await node.clock.complete(node.client.delete(secretKind, metadata), 1000);
   node.docker.kill(node.containerOf("web"));
-  expect(await seenBy(1)).toEqual(["new", "new", undefined]);
+  expect(await valuesSeenByAttempt(1)).toEqual(["new", "new", undefined]);
 });

@@ -75,19 +75,23 @@ export class ContainerStarts {
       }
       if (error instanceof ConfigError) {
         this.#podContext.event("Warning", "Failed", `Error: ${error.message}`, name);
-        return this.#waitFor(name, { reason: "CreateContainerConfigError", message: error.message }, configRetryMs);
+        return this.#setWaiting(name, { reason: "CreateContainerConfigError", message: error.message }, configRetryMs);
       }
       if (error instanceof RuntimeError && error.code !== "Unavailable" && error.code !== "NotFound") {
         const message = `Error response from daemon: ${dockerMessage(error)}`;
         this.#podContext.event("Warning", "Failed", `Error: ${message}`, name);
-        return this.#waitFor(name, { reason: "CreateContainerError", message }, configRetryMs);
+        return this.#setWaiting(name, { reason: "CreateContainerError", message }, configRetryMs);
       }
       if (this.#podContext.starting.aborted) return undefined;
       throw error;
     }
   }
 
-  #waitFor(container: string, waiting: Waiting, retryMs: number | undefined): { readonly retryMs: number } | undefined {
+  #setWaiting(
+    container: string,
+    waiting: Waiting,
+    retryMs: number | undefined,
+  ): { readonly retryMs: number } | undefined {
     this.#waiting.set(container, waiting);
     return retryMs === undefined ? undefined : { retryMs };
   }
@@ -112,9 +116,9 @@ export class ContainerStarts {
       puller.ensure(identity.uid, container, event, starting, (image) => readPullCredentials(client, pod, image)),
       volumes,
     ]);
-    if (!("image" in outcome)) return this.#waitFor(name, outcome.waiting, outcome.retryMs);
+    if (!("image" in outcome)) return this.#setWaiting(name, outcome.waiting, outcome.retryMs);
     if (pod.metadata.labels?.[imagePullLabel] !== undefined)
-      return this.#waitFor(name, { reason: imagePulledReason, message: "this pod only pulls images" }, undefined);
+      return this.#setWaiting(name, { reason: imagePulledReason, message: "this pod only pulls images" }, undefined);
     // The container is still started, because the host may emulate the architecture through binfmt_misc.
     const platform = { os: "linux", architecture: outcome.image.architecture ?? "" };
     const mismatch = platformProblem(container.image ?? "", [platform], hostInfo.architecture);
@@ -123,11 +127,11 @@ export class ContainerStarts {
     const volumeStorage = new Map(storage);
     for (const volume of imageVolumesOf(pod, container)) {
       const path = await this.#imageVolume(pod, volume, event);
-      if (typeof path !== "string") return this.#waitFor(name, path.waiting, path.retryMs);
+      if (typeof path !== "string") return this.#setWaiting(name, path.waiting, path.retryMs);
       volumeStorage.set(volume.name, { path, readOnly: true });
     }
     const devices = await context.devices.prepare(pod, container);
-    const accounts = await this.#accounts(outcome.image.id, name);
+    const accounts = await this.#readAccounts(outcome.image.id, name);
     const runtimeHandler = await runtimeHandlerOf(this.#podContext, pod);
     if (runtimeHandler !== undefined) {
       await sandbox;
@@ -143,7 +147,7 @@ export class ContainerStarts {
     const env = environmentOf(container, sources, await readFileKeys(context.files, container, volumeStorage));
     const mounts = await this.#directory.mounts(pod, container, attempt, volumeStorage, env, canRecurse);
     const compose = containerSettings(pod, container);
-    const plain = containerConfig({
+    const baseConfig = containerConfig({
       pod,
       container,
       attempt,
@@ -161,7 +165,7 @@ export class ContainerStarts {
       accounts,
       runtimeHandler,
       hasAppArmor: hostInfo.hasAppArmor,
-      pidNamespaceOf: this.#target(start),
+      pidNamespaceOf: this.#targetContainerId(start),
     });
     const empty = new Set<string>();
     for (const { name: volume, mountPath } of container.volumeMounts ?? []) {
@@ -169,7 +173,7 @@ export class ContainerStarts {
       if (storage?.readOnly === false && (await context.files.list(storage.path)).length === 0) empty.add(volume);
     }
     const isEmpty = (volume: string) => empty.has(volume);
-    const config = withComposeSettings(plain, { pod, container, image: outcome.image, isEmpty });
+    const config = withComposeSettings(baseConfig, { pod, container, image: outcome.image, isEmpty });
     if (start.previousExitMs !== undefined) this.#backOff.recordRetry(name, start.previousExitMs, clock.now());
     const id = await this.#podContext.queueStart(() =>
       runtime.createContainer(sandboxId, withDevices(config, devices)),
@@ -182,8 +186,8 @@ export class ContainerStarts {
   /** Sets up an image volume. Returns its path, or the reason why the container must wait for the image. */
   async #imageVolume(pod: Observed<Pod>, { name, image: source }: AnyVolume, event: ImageEvent) {
     const { context, identity, starting } = this.#podContext;
-    const known = await context.unpackedImages.find(identity.uid, name);
-    if (known !== undefined) return known;
+    const existingPath = await context.unpackedImages.find(identity.uid, name);
+    if (existingPath !== undefined) return existingPath;
     const wanted = { name, image: source?.reference, imagePullPolicy: source?.pullPolicy };
     const credentials = (image: string) => readPullCredentials(context.client, pod, image);
     const outcome = await context.puller.ensure(identity.uid, wanted, event, starting, credentials);
@@ -194,7 +198,7 @@ export class ContainerStarts {
    * Reads the image's /etc/passwd and /etc/group. Returns undefined on failure, because most containers can start
    * without them.
    */
-  async #accounts(imageId: string, container: string): Promise<ImageAccounts | undefined> {
+  async #readAccounts(imageId: string, container: string): Promise<ImageAccounts | undefined> {
     try {
       return await this.#podContext.context.runtime.imageAccounts(imageId);
     } catch (error) {
@@ -205,7 +209,7 @@ export class ContainerStarts {
   }
 
   /** Returns the ID of the container that an ephemeral container targets, so that it can join that PID namespace. */
-  #target({ ephemeral }: ContainerStart): string | undefined {
+  #targetContainerId({ ephemeral }: ContainerStart): string | undefined {
     if (!ephemeral?.target) return undefined;
     const [latest] = instancesOf(this.#podContext.observation(), ephemeral.target);
     if (latest?.state !== "running") throw new ConfigError(`unable to find target container ${ephemeral.target}`);
@@ -232,8 +236,8 @@ export class ContainerStarts {
         return this.#podContext.log.debug("container not started", { why: error.message });
       // A failed start counts as an exit: Docker records the reason, and the restart back-off applies.
       if (error instanceof RuntimeError && error.code === "StartFailed") {
-        const why = `failed to start container "${container.name}": Error response from daemon: ${dockerMessage(error)}`;
-        event("Warning", "Failed", `Error: ${why}`);
+        const failureMessage = `failed to start container "${container.name}": Error response from daemon: ${dockerMessage(error)}`;
+        event("Warning", "Failed", `Error: ${failureMessage}`);
         return;
       }
       throw error;

@@ -49,9 +49,12 @@ export async function stopContainers(
     await Promise.all(
       group.map(({ id, name, labels }) => {
         podContext.event("Normal", "Killing", `Stopping container ${name}`, name);
-        const total = Number(graceSeconds ?? labels[graceLabel] ?? 30);
-        const left = Math.max(total - (clock.monotonicMs() - startedMs) / 1000, Math.min(total, minGraceSeconds));
-        return stopContainer(podContext, pod, pod && containerSpec(pod, name), id, left);
+        const totalSeconds = Number(graceSeconds ?? labels[graceLabel] ?? 30);
+        const remainingSeconds = Math.max(
+          totalSeconds - (clock.monotonicMs() - startedMs) / 1000,
+          Math.min(totalSeconds, minGraceSeconds),
+        );
+        return stopContainer(podContext, pod, pod && containerSpec(pod, name), id, remainingSeconds);
       }),
     );
 }

@@ -51,11 +51,14 @@ function entriesOf(text: string) {
  * Therefore, if a group is set or the policy is Strict, the IDs are resolved here and passed as numbers.
  */
 export function resolveUser({ pod, container, imageUser, accounts, overrides }: UserInput): ResolvedUser {
-  const shared = pod.spec.securityContext ?? {};
-  const runAsUser = container.securityContext?.runAsUser ?? shared.runAsUser;
-  const runAsGroup = container.securityContext?.runAsGroup ?? shared.runAsGroup;
-  const podGroups = [...(shared.supplementalGroups ?? []), ...(shared.fsGroup === undefined ? [] : [shared.fsGroup])];
-  const isStrict = shared.supplementalGroupsPolicy === "Strict";
+  const podContext = pod.spec.securityContext ?? {};
+  const runAsUser = container.securityContext?.runAsUser ?? podContext.runAsUser;
+  const runAsGroup = container.securityContext?.runAsGroup ?? podContext.runAsGroup;
+  const podGroups = [
+    ...(podContext.supplementalGroups ?? []),
+    ...(podContext.fsGroup === undefined ? [] : [podContext.fsGroup]),
+  ];
+  const isStrict = podContext.supplementalGroupsPolicy === "Strict";
   const [userName = "", imageGroup = ""] = (runAsUser === undefined ? imageUser : String(runAsUser)).split(":");
   const wantedUser = userName || "0";
   const wantedGroup = runAsGroup === undefined ? imageGroup : String(runAsGroup);
@@ -74,27 +77,29 @@ export function resolveUser({ pod, container, imageUser, accounts, overrides }: 
   const namedGid = isNumber(wantedGroup) ? Number(wantedGroup) : groups.find(({ name }) => name === wantedGroup)?.id;
   const gid = wantedGroup === "" ? defaultGid : namedGid;
 
-  const leftToDocker = {
+  const unresolvedRequest = {
     ...(runAsUser === undefined ? {} : { runAsUser: Number(runAsUser) }),
     supplementalGroups: podGroups.map(Number),
   };
   if (uid === undefined || gid === undefined) {
     if (overrides?.user !== undefined)
       throw new ConfigError(`cannot find the user "${overrides.user}" in the image's /etc/passwd and /etc/group`);
-    if (!isStrict && runAsGroup === undefined) return { request: leftToDocker };
-    const what = uid === undefined ? `user "${wantedUser}"` : `the group of user "${wantedUser}"`;
+    if (!isStrict && runAsGroup === undefined) return { request: unresolvedRequest };
+    const missingEntry = uid === undefined ? `user "${wantedUser}"` : `the group of user "${wantedUser}"`;
     throw new ConfigError(
-      `cannot find ${what} in the image's /etc/passwd and /etc/group, which ` +
+      `cannot find ${missingEntry} in the image's /etc/passwd and /etc/group, which ` +
         `${isStrict ? "supplementalGroupsPolicy: Strict" : "runAsGroup"} needs. Set both runAsUser and runAsGroup`,
     );
   }
   const memberships = groups.filter(({ fourth }) => account !== undefined && fourth.split(",").includes(account.name));
   // Compose services behave as in Docker: an explicit group turns off the user's memberships from /etc/group.
   const skipsMemberships = isStrict || (overrides !== undefined && wantedGroup !== "");
-  const added = [...new Set([...(skipsMemberships ? [] : memberships.map(({ id }) => id)), ...podGroups.map(Number)])];
+  const additionalGroups = [
+    ...new Set([...(skipsMemberships ? [] : memberships.map(({ id }) => id)), ...podGroups.map(Number)]),
+  ];
   const isExplicit = isStrict || wantedGroup !== "" || overrides?.user !== undefined;
   return {
-    request: isExplicit ? { runAsUser: uid, runAsGroup: gid, supplementalGroups: added } : leftToDocker,
-    user: { uid, gid, supplementalGroups: [...new Set([gid, ...added])] },
+    request: isExplicit ? { runAsUser: uid, runAsGroup: gid, supplementalGroups: additionalGroups } : unresolvedRequest,
+    user: { uid, gid, supplementalGroups: [...new Set([gid, ...additionalGroups])] },
   };
 }

@@ -50,7 +50,7 @@ export class Attachments {
   async wait({ driver, handle }: AttachableVolume, name: string, signal: AbortSignal): Promise<StringMap> {
     const { client, clock, nodeName } = this.#options;
     const attachedName = attachedVolumeName(driver, handle);
-    (await this.#known()).add(attachedName);
+    (await this.#namesInUse()).add(attachedName);
     await this.report();
     const deadlineMs = clock.monotonicMs() + attachTimeoutMs;
     for (let delayMs = firstDelayMs; ; delayMs = nextBackoffMs(delayMs, maxDelayMs)) {
@@ -67,7 +67,7 @@ export class Attachments {
 
   /** Removes the volume from `status.volumesInUse`. Throws if the Node cannot be updated. */
   async release({ driver, handle }: AttachableVolume): Promise<void> {
-    (await this.#known()).delete(attachedVolumeName(driver, handle));
+    (await this.#namesInUse()).delete(attachedVolumeName(driver, handle));
     await this.report();
   }
 
@@ -75,7 +75,7 @@ export class Attachments {
   report(): Promise<void> {
     const { client, nodeName } = this.#options;
     const reported = this.#reporting.then(async () => {
-      const volumesInUse = [...(await this.#known())].sort();
+      const volumesInUse = [...(await this.#namesInUse())].sort();
       const { status } = await client.get(nodeKind, { name: nodeName });
       if (sameValue(status.volumesInUse ?? [], volumesInUse)) return;
       const patch = { status: { volumesInUse } };
@@ -87,13 +87,13 @@ export class Attachments {
     return reported;
   }
 
-  #known(): Promise<Set<string>> {
-    const known = this.#names ?? this.#options.inUse().then((names) => new Set(names));
-    this.#names = known;
-    known.catch(() => {
+  #namesInUse(): Promise<Set<string>> {
+    const loading = this.#names ?? this.#options.inUse().then((names) => new Set(names));
+    this.#names = loading;
+    loading.catch(() => {
       this.#names = undefined;
     });
-    return known;
+    return loading;
   }
 
   async #attachment(name: string) {

@@ -25,14 +25,14 @@ export interface DriverOptions {
   readonly clock: Clock;
 }
 
-type Name = keyof typeof csiNode;
+type MethodName = keyof typeof csiNode;
 
 export class TestDriver {
   readonly name: string;
   /** The requests to the Node service in order, except getInfo and getCapabilities. */
-  readonly calls: { readonly method: Name; readonly request: Readonly<Record<string, unknown>> }[] = [];
+  readonly calls: { readonly method: MethodName; readonly request: Readonly<Record<string, unknown>> }[] = [];
   /** The methods that fail, with their error messages. The message "notFound" results in the gRPC code NotFound. */
-  readonly failing = new Map<Name, string>();
+  readonly failing = new Map<MethodName, string>();
   /** The duration of every call. */
   delayMs = 0;
   /** The registration statuses that the kubelet sent to the registrar. */
@@ -50,7 +50,7 @@ export class TestDriver {
     return `/var/lib/kubelet/plugins/${this.name}/csi.sock`;
   }
 
-  countOf(method: Name): number {
+  countOf(method: MethodName): number {
     return this.calls.filter((call) => call.method === method).length;
   }
 
@@ -85,7 +85,7 @@ export class TestDriver {
   #nodeService(): GrpcMethods {
     const methods = new Map<string, UnaryMethod>();
     const on = <Request extends object, Result>(
-      method: Name,
+      method: MethodName,
       {
         path,
         request,

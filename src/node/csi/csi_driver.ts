@@ -77,8 +77,8 @@ export class CsiDriver {
   async stats(volumeId: string, volumePath: string, stagingTargetPath: string): Promise<FileSystemStats | undefined> {
     const request = { volumeId, volumePath, stagingTargetPath };
     const { usage } = await this.#call(csiNode.getVolumeStats, request, statsTimeoutMs);
-    const of = (unit: number) => usage.find((each) => each.unit === unit);
-    const [bytes, inodes] = [of(usageUnits.bytes), of(usageUnits.inodes)];
+    const usageIn = (unit: number) => usage.find((each) => each.unit === unit);
+    const [bytes, inodes] = [usageIn(usageUnits.bytes), usageIn(usageUnits.inodes)];
     if (bytes === undefined) return undefined;
     return {
       sizeBytes: bytes.total,

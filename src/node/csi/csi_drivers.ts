@@ -111,12 +111,12 @@ export class CsiDrivers {
     for (const [path, { socket, driver, isInProgress }] of this.#registrations) {
       if (found.get(path)?.id === socket.id || isInProgress) continue;
       this.#registrations.delete(path);
-      if (driver !== undefined) this.#forget(driver, !found.has(path));
+      if (driver !== undefined) this.#deregister(driver, !found.has(path));
     }
     let delayMs = syncIntervalMs;
     for (const socket of found.values()) {
-      const known = this.#registrations.get(socket.path);
-      const registration = known ?? {
+      const existing = this.#registrations.get(socket.path);
+      const registration = existing ?? {
         socket,
         driver: undefined,
         info: undefined,
@@ -139,7 +139,7 @@ export class CsiDrivers {
     return delayMs;
   }
 
-  #forget(driver: CsiDriver, isGone: boolean): void {
+  #deregister(driver: CsiDriver, isGone: boolean): void {
     driver.close();
     this.#log.info("CSI driver deregistered", { driver: driver.name });
     // If the socket was replaced, the driver is about to register again and update its entry.

@@ -44,10 +44,10 @@ export class CsiNodeRecord {
     // Update the Node first, because clients that find the driver in CSINode expect its topology labels.
     await this.#changeNode((ids, labels) => {
       for (const [key, value] of Object.entries(info.topology)) {
-        const known = labels[key];
-        if (known !== undefined && known !== value)
+        const existing = labels[key];
+        if (existing !== undefined && existing !== value)
           throw new Error(
-            `detected topology value collision: driver reported "${key}":"${value}" but existing label is "${key}":"${known}"`,
+            `detected topology value collision: driver reported "${key}":"${value}" but existing label is "${key}":"${existing}"`,
           );
       }
       return { ids: { ...ids, [driver]: info.nodeId }, labels: info.topology };
@@ -61,8 +61,8 @@ export class CsiNodeRecord {
       ...(count > 0 ? { allocatable: { count } } : {}),
     };
     await this.#changeDrivers((drivers) => {
-      const known = drivers.find(({ name }) => name === driver);
-      return sameValue(known, entry) ? drivers : [...drivers.filter((one) => one !== known), entry];
+      const existing = drivers.find(({ name }) => name === driver);
+      return sameValue(existing, entry) ? drivers : [...drivers.filter((one) => one !== existing), entry];
     });
   }
 
@@ -117,12 +117,12 @@ export class CsiNodeRecord {
   }
 
   async #retryOnConflict(write: () => Promise<void>): Promise<void> {
-    for (let left = maxAttempts; ; left--)
+    for (let attemptsLeft = maxAttempts; ; attemptsLeft--)
       try {
         await write();
         return;
       } catch (error) {
-        if (!isConflict(error) || left === 1) throw error;
+        if (!isConflict(error) || attemptsLeft === 1) throw error;
       }
   }
 }

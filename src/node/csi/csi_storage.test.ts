@@ -36,20 +36,24 @@ async function start(
 type VolumeSpec = NonNullable<PersistentVolume["spec"]>;
 
 /** Creates a claim that is bound to a volume with the same name. */
-async function bind(name: string, source: Partial<VolumeSpec["csi"]> = {}, more: Partial<VolumeSpec> = {}) {
+async function createBoundClaim(
+  name: string,
+  source: Partial<VolumeSpec["csi"]> = {},
+  specOverrides: Partial<VolumeSpec> = {},
+) {
   const csi = { driver: "boats.example.com", volumeHandle: `handle-${name}`, ...source };
   const claimName = { namespace: "default", name };
   const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } }, volumeName: name };
   const claim = await complete(node.client.create(persistentVolumeClaimKind, { metadata: claimName, spec }));
   const claimRef = { ...claimName, uid: claim.metadata.uid };
-  const volume = { accessModes: ["ReadWriteOnce"], ...more, csi, claimRef };
+  const volume = { accessModes: ["ReadWriteOnce"], ...specOverrides, csi, claimRef };
   await complete(node.client.create(persistentVolumeKind, { metadata: { name }, spec: volume }));
   await complete(
     node.client.updateStatus(persistentVolumeClaimKind, { ...editable(claim), status: { phase: "Bound" } }),
   );
 }
 
-const claimed = (name: string): Volume => ({ name: "v", persistentVolumeClaim: { claimName: name } });
+const claimVolume = (name: string): Volume => ({ name: "v", persistentVolumeClaim: { claimName: name } });
 
 async function createPod(name: string, volume: Volume, spec: Partial<PodSpec> = {}): Promise<string> {
   const containers = [{ name: "main", image: "nginx", volumeMounts: [{ name: volume.name, mountPath: "/v" }] }];
@@ -62,8 +66,12 @@ const methods = (driver: DriverOnNode) => driver.calls.map(({ method }) => metho
 
 test("a volume is staged once per node, and published for each pod that uses it", async () => {
   const driver = await start();
-  await bind("data", { fsType: "ext4", volumeAttributes: { deck: "lower" } }, { mountOptions: ["noatime"] });
-  const uid = await createPod("one", claimed("data"));
+  await createBoundClaim(
+    "data",
+    { fsType: "ext4", volumeAttributes: { deck: "lower" } },
+    { mountOptions: ["noatime"] },
+  );
+  const uid = await createPod("one", claimVolume("data"));
   await node.until(() => node.isReady("one"), "a ready pod");
   // The directory's name is the SHA-256 of the volume handle.
   const hash = "85f0971b5a2a1eca4229d46364a426fa1ab6f54a174e6f3b654e0a45a3bb1a58";
@@ -90,7 +98,7 @@ test("a volume is staged once per node, and published for each pod that uses it"
     `/data/kubelet/pods/${uid}/volumes/kubernetes.io~csi/data/mount`,
   );
 
-  await createPod("two", claimed("data"));
+  await createPod("two", claimVolume("data"));
   await node.until(() => node.isReady("two"), "another ready pod");
   await node.deletePod("one");
   expect(methods(driver)).toEqual(["stageVolume", "publishVolume", "publishVolume", "unpublishVolume"]);
@@ -112,7 +120,7 @@ test("a driver receives the access mode, pod info, secrets and tokens", async ()
     await complete(node.client.create(secretKind, { metadata: { namespace: "default", name }, data }));
   }
   const secret = (name: string) => ({ namespace: "default", name });
-  await bind(
+  await createBoundClaim(
     "data",
     { nodeStageSecretRef: secret("staging"), nodePublishSecretRef: secret("publishing") },
     { accessModes: ["ReadWriteOncePod"] },
@@ -150,8 +158,8 @@ test.each([
   "with fsGroupPolicy %s, fsType '%s' and access modes %p, applying the fsGroup is %p",
   async (policy, type, modes, isApplied) => {
     await start({ attachRequired: false, fsGroupPolicy: policy }, { capabilities: [] });
-    await bind("data", { fsType: type }, { accessModes: modes });
-    const uid = await createPod("one", claimed("data"), { securityContext: { fsGroup: 70 } });
+    await createBoundClaim("data", { fsType: type }, { accessModes: modes });
+    const uid = await createPod("one", claimVolume("data"), { securityContext: { fsGroup: 70 } });
     await node.until(() => node.isReady("one"), "a ready pod");
     const path = `/data/kubelet/pods/${uid}/volumes/kubernetes.io~csi/data/mount`;
     expect([...node.files.groups]).toEqual(isApplied ? [[path, 70]] : []);
@@ -178,8 +186,8 @@ test("a pod with an unregistered driver reports an event and can be deleted imme
   const driver = await start({ attachRequired: false, volumeLifecycleModes: ["Persistent"] });
   driver.stop();
   await node.until(() => node.api.stored(csiNodeKind)[0]?.spec.drivers?.length === 0, "the driver's deregistration");
-  await bind("data");
-  await createPod("one", claimed("data"));
+  await createBoundClaim("data");
+  await createPod("one", claimVolume("data"));
   const problem = "driver name boats.example.com not found in the list of registered CSI drivers";
   const mounting = "kubernetes.io/csi: attacher.MountDevice failed to create newCsiDriverClient";
   await waitForEvent(
@@ -202,8 +210,8 @@ test("a pod with an unregistered driver reports an event and can be deleted imme
 test("a driver's error is reported verbatim and retried, and a slow driver does not time out", async () => {
   const driver = await start();
   driver.failing.set("stageVolume", "the hold is full");
-  await bind("data");
-  await createPod("one", claimed("data"));
+  await createBoundClaim("data");
+  await createPod("one", claimVolume("data"));
   const problem = "rpc error: code = Internal desc = the hold is full";
   await waitForEvent("one", `Warning FailedMount: MountVolume.MountDevice failed for volume "data" : ${problem}`);
   driver.failing.clear();
@@ -216,8 +224,8 @@ test("a driver's error is reported verbatim and retried, and a slow driver does 
 
 test("after a kubelet restart, a deleted pod's volume is released when its driver registers again", async () => {
   const driver = await start();
-  await bind("data");
-  const uid = await createPod("one", claimed("data"));
+  await createBoundClaim("data");
+  const uid = await createPod("one", claimVolume("data"));
   await node.until(() => node.isReady("one"), "a ready pod");
   await node.stop();
   driver.stop();
@@ -237,8 +245,8 @@ test("after a kubelet restart, a deleted pod's volume is released when its drive
 
 test("a pod's directory is removed even if the driver returns NotFound for its volume", async () => {
   const driver = await start();
-  await bind("data");
-  await createPod("one", claimed("data"));
+  await createBoundClaim("data");
+  await createPod("one", claimVolume("data"));
   await node.until(() => node.isReady("one"), "a ready pod");
   for (const method of ["unpublishVolume", "unstageVolume"] as const) driver.failing.set(method, "notFound");
   await node.deletePod("one");
@@ -248,8 +256,8 @@ test("a pod's directory is removed even if the driver returns NotFound for its v
 
 test("an expanded volume is resized on the node while its pod runs", async () => {
   const driver = await start({ attachRequired: false }, { capabilities: ["stageUnstageVolume", "expandVolume"] });
-  await bind("data", {}, { capacity: { storage: "1Gi" } });
-  await createPod("one", claimed("data"));
+  await createBoundClaim("data", {}, { capacity: { storage: "1Gi" } });
+  await createPod("one", claimVolume("data"));
   await node.until(() => node.isReady("one"), "a ready pod");
   const volume = editable(await complete(node.client.get(persistentVolumeKind, { name: "data" })));
   const capacity = { storage: "2Gi" };
@@ -270,8 +278,8 @@ test("an expanded volume is resized on the node while its pod runs", async () =>
   const succeeded = 'Normal FileSystemResizeSuccessful: MountVolume.NodeExpandVolume succeeded for volume "data" boat';
   await node.until(() => node.events("one").includes(succeeded), "the new size", 120_000);
   expect(driver.calls.at(-1)?.request).toMatchObject({ capacityRange: { requiredBytes: 2 ** 31 } });
-  const grown = node.api.stored(persistentVolumeClaimKind)[0]?.status;
-  expect(grown).toEqual({ phase: "Bound", capacity });
+  const claimStatus = node.api.stored(persistentVolumeClaimKind)[0]?.status;
+  expect(claimStatus).toEqual({ phase: "Bound", capacity });
   const calls = driver.countOf("expandVolume");
   await node.clock.advance(300_000);
   expect(driver.countOf("expandVolume")).toBe(calls);
@@ -283,8 +291,8 @@ test("a mounted volume is republished periodically if the driver sets requiresRe
     requiresRepublish: true,
     tokenRequests: [{ audience: "harbour" }],
   });
-  await bind("data");
-  await createPod("one", claimed("data"));
+  await createBoundClaim("data");
+  await createPod("one", claimVolume("data"));
   await node.until(() => node.isReady("one"), "a ready pod");
   await node.until(() => driver.countOf("publishVolume") >= 3, "two more calls", 180_000);
   expect(driver.countOf("stageVolume")).toBe(1);
@@ -292,9 +300,9 @@ test("a mounted volume is republished periodically if the driver sets requiresRe
 
 test("a Block volume appears as a device in the container", async () => {
   const driver = await start();
-  await bind("disk", {}, { volumeMode: "Block" });
+  await createBoundClaim("disk", {}, { volumeMode: "Block" });
   const containers = [{ name: "main", image: "nginx", volumeDevices: [{ name: "v", devicePath: "/dev/xvda" }] }];
-  const uid = await node.createPod("one", { containers, volumes: [claimed("disk")] });
+  const uid = await node.createPod("one", { containers, volumes: [claimVolume("disk")] });
   await node.until(() => node.isReady("one"), "a ready pod");
   const base = "/kubelet/plugins/kubernetes.io/csi/volumeDevices";
   expect(driver.calls.map(({ request }) => request)).toMatchObject([
@@ -309,8 +317,8 @@ test("a Block volume appears as a device in the container", async () => {
 
 test("the stats summary has the volume usage that the driver reports", async () => {
   await start({ attachRequired: false }, { capabilities: ["getVolumeStats"] });
-  await bind("data");
-  await createPod("one", claimed("data"));
+  await createBoundClaim("data");
+  await createPod("one", claimVolume("data"));
   await node.until(() => node.isReady("one"), "a ready pod");
   const response = await complete((async () => node.kubelet?.link.serve("GET", "/stats/summary"))());
   const summary = JSON.parse(await new Response(response?.body).text());

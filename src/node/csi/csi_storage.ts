@@ -102,8 +102,8 @@ export class CsiStorage implements StoragePlugin {
       isAttachable: isAttachable(volume, driverSpec),
     };
     await dataFiles.write(root, data);
-    const publishContext = await this.#attached(request, volume, driverSpec);
-    const mounting = { request, volume, driverSpec, publishContext };
+    const publishContext = await this.#waitForAttachment(request, volume, driverSpec);
+    const mountContext = { request, volume, driverSpec, publishContext };
 
     const driver = this.#driverFor(volume);
     const staging = await runStep("MountVolume.MountDevice failed", volume, async () => {
@@ -111,15 +111,15 @@ export class CsiStorage implements StoragePlugin {
       const path = stagingPath(directory, volume);
       data = { ...data, stagingPath: path };
       await dataFiles.write(root, data);
-      if (!(await files.isMounted(path))) await this.#stage(driver, mounting, path);
+      if (!(await files.isMounted(path))) await this.#stage(driver, mountContext, path);
       return path;
     });
     await runStep("MountVolume.SetUp failed", volume, async () => {
       await dataFiles.write(root, { ...data, targetPath: target });
-      await this.#publish(driver, mounting, staging, target);
-      await this.#applyFsGroup(driver, mounting, target);
+      await this.#publish(driver, mountContext, staging, target);
+      await this.#applyFsGroup(driver, mountContext, target);
     });
-    await this.#expand(driver, mounting, staging, target);
+    await this.#expand(driver, mountContext, staging, target);
     return target;
   }
 
@@ -137,15 +137,15 @@ export class CsiStorage implements StoragePlugin {
       const driver = this.#driverFor(volume);
       const staging =
         !volume.isInline && (await driver.supports("stageUnstageVolume")) ? stagingPath(directory, volume) : "";
-      const mounting = {
+      const mountContext = {
         request,
         volume,
         driverSpec,
-        publishContext: await this.#attached(request, volume, driverSpec),
+        publishContext: await this.#waitForAttachment(request, volume, driverSpec),
       };
       if (driverSpec?.requiresRepublish && (await files.isMounted(target)))
-        await runStep("MountVolume.SetUp failed", volume, () => this.#publish(driver, mounting, staging, target));
-      await this.#expand(driver, mounting, staging, target);
+        await runStep("MountVolume.SetUp failed", volume, () => this.#publish(driver, mountContext, staging, target));
+      await this.#expand(driver, mountContext, staging, target);
     });
   }
 
@@ -174,14 +174,14 @@ export class CsiStorage implements StoragePlugin {
         volumePath: directory.inContainers(target),
         stagingTargetPath: staging === "" ? "" : directory.inContainers(staging),
         capacityRange: { requiredBytes },
-        volumeCapability: await capability(driver, volume, request.pod),
+        volumeCapability: await volumeCapabilityOf(driver, volume, request.pod),
         secrets: toEntries(await readSecret(client, volume.expandSecret)),
       }),
     );
   }
 
   /** Waits until the volume is attached, and returns its publish context. */
-  async #attached(request: VolumeRequest, volume: CsiVolume, driverSpec: DriverSpec): Promise<StringMap> {
+  async #waitForAttachment(request: VolumeRequest, volume: CsiVolume, driverSpec: DriverSpec): Promise<StringMap> {
     if (!isAttachable(volume, driverSpec)) return {};
     return this.#options.attachments.wait(volume, request.volume.name, request.signal);
   }
@@ -213,15 +213,15 @@ export class CsiStorage implements StoragePlugin {
       volumeId: volume.handle,
       publishContext: toEntries(publishContext),
       stagingTargetPath: directory.inContainers(path),
-      volumeCapability: await capability(driver, volume, request.pod),
+      volumeCapability: await volumeCapabilityOf(driver, volume, request.pod),
       secrets: toEntries(await readSecret(client, volume.stageSecret)),
       volumeContext: toEntries(volume.attributes),
     });
   }
 
-  async #publish(driver: CsiDriver, mounting: MountContext, staging: string, target: string): Promise<void> {
+  async #publish(driver: CsiDriver, mountContext: MountContext, staging: string, target: string): Promise<void> {
     const { client, files, directory } = this.#options;
-    const { request, volume, driverSpec, publishContext } = mounting;
+    const { request, volume, driverSpec, publishContext } = mountContext;
     // The driver creates the target itself: a directory, or a file for a block device.
     await files.makeDirectory(target.slice(0, target.lastIndexOf("/")), directoryMode);
     const { context, secrets } = await podContext(client, request.pod, volume, driverSpec);
@@ -230,7 +230,7 @@ export class CsiStorage implements StoragePlugin {
       publishContext: toEntries(publishContext),
       stagingTargetPath: staging === "" ? "" : directory.inContainers(staging),
       targetPath: directory.inContainers(target),
-      volumeCapability: await capability(driver, volume, request.pod),
+      volumeCapability: await volumeCapabilityOf(driver, volume, request.pod),
       readonly: request.readOnly,
       secrets: toEntries({ ...(await readSecret(client, volume.publishSecret)), ...secrets }),
       volumeContext: toEntries({ ...volume.attributes, ...context }),
@@ -248,17 +248,17 @@ export class CsiStorage implements StoragePlugin {
     )
       return;
     if (await driver.supports("volumeMountGroup")) return;
-    const isLazy = request.pod.spec.securityContext?.fsGroupChangePolicy === "OnRootMismatch";
-    await this.#options.files.applyFsGroup(target, group, isLazy);
+    const onRootMismatchOnly = request.pod.spec.securityContext?.fsGroupChangePolicy === "OnRootMismatch";
+    await this.#options.files.applyFsGroup(target, group, onRootMismatchOnly);
   }
 
   async #release(pod: PodLocation, data: VolumeData): Promise<void> {
     const { files, directory, attachments, dataFiles } = this.#options;
     const { driverName, volumeHandle: handle, stagingPath: staging, targetPath: target } = data;
-    const others = await this.#others(pod, data);
-    const isLast = staging !== undefined && !others.some((other) => other.stagingPath === staging);
+    const others = await this.#otherUsersOf(pod, data);
+    const isLastUser = staging !== undefined && !others.some((other) => other.stagingPath === staging);
     const mounted = await Promise.all(
-      [target, isLast ? staging : undefined].map((path) => path && files.isMounted(path)),
+      [target, isLastUser ? staging : undefined].map((path) => path && files.isMounted(path)),
     );
     const driver = this.#options.drivers.find(driverName);
     // An unregistered driver blocks the pod's deletion only if a path is still mounted. After a reboot, no path is.
@@ -270,12 +270,12 @@ export class CsiStorage implements StoragePlugin {
       this.#volumes.delete(target);
       await ignoreNotFound(driver?.unpublish(handle, directory.inContainers(target)));
       await files.unmount(target);
-      if (target.startsWith(directory.plugins)) await this.#removeEmpty(target);
+      if (target.startsWith(directory.plugins)) await this.#removeParentIfEmpty(target);
     }
-    if (isLast) {
+    if (isLastUser) {
       await ignoreNotFound(driver?.unstage(handle, directory.inContainers(staging)));
       await files.unmount(staging);
-      await this.#removeEmpty(staging);
+      await this.#removeParentIfEmpty(staging);
     }
     if (data.isAttachable && !others.some(({ isAttachable }) => isAttachable))
       await attachments.release({ driver: driverName, handle });
@@ -283,12 +283,12 @@ export class CsiStorage implements StoragePlugin {
   }
 
   /** Removes the parent directory of `path`, unless other pods still have entries in it. */
-  async #removeEmpty(path: string): Promise<void> {
+  async #removeParentIfEmpty(path: string): Promise<void> {
     await this.#options.files.unmount(path.slice(0, path.lastIndexOf("/"))).catch(() => undefined);
   }
 
   /** Returns the volume data of the other pods on this node that use the same volume. */
-  async #others(pod: PodLocation, { driverName, volumeHandle }: VolumeData): Promise<VolumeData[]> {
+  async #otherUsersOf(pod: PodLocation, { driverName, volumeHandle }: VolumeData): Promise<VolumeData[]> {
     const all = await this.#options.dataFiles.listAll(this.#options.directory.pods);
     return all.flatMap(({ root, data }) =>
       root !== pod.root && data.driverName === driverName && data.volumeHandle === volumeHandle ? [data] : [],
@@ -317,7 +317,7 @@ async function ignoreNotFound(call: Promise<void> | undefined): Promise<void> {
   }
 }
 
-async function capability(driver: CsiDriver, volume: CsiVolume, pod: Observed<Pod>) {
+async function volumeCapabilityOf(driver: CsiDriver, volume: CsiVolume, pod: Observed<Pod>) {
   const mode = driverAccessMode(volume.accessMode, await driver.supports("singleNodeMultiWriter"));
   const accessMode = { mode: csiAccessModes[mode] };
   if (volume.isBlock) return { block: {}, accessMode };

@@ -96,8 +96,8 @@ export function kubeletAppliesFsGroup(
   policy: string | undefined,
 ): boolean {
   if (policy === "None" || policy === "File") return policy === "File";
-  const hasOneUser = isInline || accessModes.some((mode) => mode === "ReadWriteOnce" || mode === "ReadWriteOncePod");
-  return fsType !== "" && hasOneUser;
+  const isSingleNode = isInline || accessModes.some((mode) => mode === "ReadWriteOnce" || mode === "ReadWriteOncePod");
+  return fsType !== "" && isSingleNode;
 }
 
 /** The path at which a volume is staged. All pods on the node share it. */

@@ -9,7 +9,7 @@ import type { StringMap } from "./csi_messages.ts";
 import type { CsiVolume, SecretName } from "./csi_volume.ts";
 
 const tokensKey = "csi.storage.k8s.io/serviceAccount.tokens";
-const defaultSeconds = 3600;
+const defaultTokenSeconds = 3600;
 
 /** Reads and decodes a Secret. Returns an empty map if `name` is undefined. Throws if the Secret does not exist. */
 export async function readSecret(client: Client, name: SecretName | undefined): Promise<StringMap> {
@@ -29,8 +29,8 @@ export async function podContext(
 ): Promise<{ readonly context: StringMap; readonly secrets: StringMap }> {
   const mode = isInline ? "Ephemeral" : "Persistent";
   if (isInline && spec?.volumeLifecycleModes?.includes(mode) !== true) {
-    const why = spec ? `only supports ${JSON.stringify(spec.volumeLifecycleModes ?? [])}` : "no CSIDriver object";
-    const problem = `volume mode "${mode}" not supported by driver ${driver} (${why})`;
+    const detail = spec ? `only supports ${JSON.stringify(spec.volumeLifecycleModes ?? [])}` : "no CSIDriver object";
+    const problem = `volume mode "${mode}" not supported by driver ${driver} (${detail})`;
     throw new Error(`kubernetes.io/csi: mounter.SetUpAt failed to check volume lifecycle mode: ${problem}`);
   }
   const tokens = spec?.tokenRequests?.length ? { [tokensKey]: await tokensOf(client, pod, spec.tokenRequests) } : {};
@@ -57,7 +57,7 @@ async function tokensOf(
   const account = { namespace, name: pod.spec.serviceAccountName || "default" };
   const boundObjectRef = { apiVersion: "v1", kind: "Pod", name, uid };
   const tokens = await Promise.all(
-    requests.map(async ({ audience, expirationSeconds = defaultSeconds }) => {
+    requests.map(async ({ audience, expirationSeconds = defaultTokenSeconds }) => {
       const audiences = audience === "" ? [] : [audience];
       const { token, expirationTimestamp } = await client.requestToken(account, {
         audiences,

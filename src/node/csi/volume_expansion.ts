@@ -16,7 +16,12 @@ export interface ExpansionOptions {
   readonly nodeName: string;
 }
 
-const resizing: readonly string[] = ["FileSystemResizePending", "Resizing", "NodeResizeError", "ControllerResizeError"];
+const resizeConditionTypes: readonly string[] = [
+  "FileSystemResizePending",
+  "Resizing",
+  "NodeResizeError",
+  "ControllerResizeError",
+];
 
 /** The size in bytes to which the node must expand the volume, or undefined if no expansion is pending. */
 export function pendingExpansion({ persistent }: VolumeRequest): number | undefined {
@@ -57,13 +62,13 @@ export async function finishExpansion(
 function withSize(claim: PersistentVolumeClaim, storage: string): PersistentVolumeClaim {
   const { allocatedResourceStatuses = {}, conditions = [], ...status } = claim.status ?? {};
   const { storage: _, ...statuses } = allocatedResourceStatuses;
-  const left = conditions.filter(({ type }) => !resizing.includes(type));
+  const otherConditions = conditions.filter(({ type }) => !resizeConditionTypes.includes(type));
   return {
     ...claim,
     status: {
       ...status,
       capacity: { ...status.capacity, storage },
-      ...(left.length > 0 ? { conditions: left } : {}),
+      ...(otherConditions.length > 0 ? { conditions: otherConditions } : {}),
       ...(Object.keys(statuses).length > 0 ? { allocatedResourceStatuses: statuses } : {}),
     },
   };

@@ -80,7 +80,7 @@ export class Allocator {
     if (plugin === undefined || healthyDevices(plugin).length === 0)
       throw new Error(`no healthy devices present; cannot allocate unhealthy devices ${resource}`);
     const candidates = this.#candidates(pod, container, resource, plugin, count);
-    const deviceIds = chooseDevices(candidates, await preferredBy(plugin, candidates, count), count);
+    const deviceIds = chooseDevices(candidates, await preferredDevices(plugin, candidates, count), count);
     const { containers } = await callPlugin(
       plugin.channel,
       devicePlugin.allocate,
@@ -110,21 +110,25 @@ export class Allocator {
   #candidates(pod: Observed<Pod>, container: string, resource: string, plugin: DevicePlugin, count: number) {
     const { checkpoint, isActive } = this.#options;
     const healthy = healthyDevices(plugin).map(({ id }) => id);
-    const among = (assignments: readonly Assignment[]) =>
+    const candidatesGiven = (assignments: readonly Assignment[]) =>
       candidatesFor({ uid: pod.metadata.uid, spec: pod.spec }, container, healthy, assignments);
     const assignments = checkpoint.state.assignments.filter((one) => one.resource === resource);
-    const now = among(assignments);
-    const needed = count - now.own.length;
-    if (now.free.length >= needed) return now;
-    if (among(assignments.filter(({ podUid }) => isActive(podUid))).free.length >= needed)
+    const current = candidatesGiven(assignments);
+    const needed = count - current.reusable.length;
+    if (current.free.length >= needed) return current;
+    if (candidatesGiven(assignments.filter(({ podUid }) => isActive(podUid))).free.length >= needed)
       throw new DevicesPending(`a terminating pod still holds ${resource}`);
     throw new Error(
-      `requested number of devices unavailable for ${resource}. Requested: ${needed}, Available: ${now.free.length}`,
+      `requested number of devices unavailable for ${resource}. Requested: ${needed}, Available: ${current.free.length}`,
     );
   }
 }
 
-async function preferredBy(plugin: DevicePlugin, { own, free }: Candidates, size: number): Promise<readonly string[]> {
+async function preferredDevices(
+  plugin: DevicePlugin,
+  { reusable: own, free }: Candidates,
+  size: number,
+): Promise<readonly string[]> {
   if (!plugin.hasPreferences || own.length >= size) return [];
   const request = { containers: [{ available: [...own, ...free], mustInclude: own, size }] };
   const { containers } = await callPlugin(

@@ -25,7 +25,7 @@ export interface Candidates {
    * The devices to reuse before any free device: first those that the container already has, then those of the pod's
    * init containers.
    */
-  readonly own: readonly string[];
+  readonly reusable: readonly string[];
   readonly free: readonly string[];
 }
 
@@ -43,11 +43,18 @@ export function candidatesFor(
     new Set(assignments.filter(matches).flatMap(({ deviceIds }) => deviceIds));
   const isOwn = (one: Assignment) => one.podUid === pod.uid && one.container === container;
   const isShared = (one: Assignment) => one.podUid === pod.uid && neverOverlap(pod.spec, container, one.container);
-  const [had, shared, taken] = [idsOf(isOwn), idsOf(isShared), idsOf((one) => !isOwn(one) && !isShared(one))];
+  const [alreadyAssigned, shared, taken] = [
+    idsOf(isOwn),
+    idsOf(isShared),
+    idsOf((one) => !isOwn(one) && !isShared(one)),
+  ];
   const usable = healthy.filter((id) => !taken.has(id));
   return {
-    own: [...usable.filter((id) => had.has(id)), ...usable.filter((id) => !had.has(id) && shared.has(id))],
-    free: usable.filter((id) => !had.has(id) && !shared.has(id)),
+    reusable: [
+      ...usable.filter((id) => alreadyAssigned.has(id)),
+      ...usable.filter((id) => !alreadyAssigned.has(id) && shared.has(id)),
+    ],
+    free: usable.filter((id) => !alreadyAssigned.has(id) && !shared.has(id)),
   };
 }
 
@@ -55,7 +62,11 @@ export function candidatesFor(
  * Picks `count` devices: reusable devices first, then the plugin's preferred devices if they are free, then other free
  * devices.
  */
-export function chooseDevices({ own, free }: Candidates, preferred: readonly string[], count: number): string[] {
+export function chooseDevices(
+  { reusable: own, free }: Candidates,
+  preferred: readonly string[],
+  count: number,
+): string[] {
   const isFree = new Set(free);
   return [...new Set([...own, ...preferred.filter((id) => isFree.has(id)), ...free])].slice(0, count);
 }

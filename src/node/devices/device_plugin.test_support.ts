@@ -35,11 +35,11 @@ export class TestPlugin {
       this.#streams.add(stream);
       return { message: () => this.list(this.#health), halfClosed() {}, cancelled: () => this.#streams.delete(stream) };
     };
-    const prefer = (bytes: Uint8Array) => {
+    const handlePreferredAllocation = (bytes: Uint8Array) => {
       const { available = [], size = 0 } = getPreferredAllocation.request.decode(bytes).containers[0] ?? {};
       return getPreferredAllocation.response.encode({ containers: [{ deviceIds: available.slice(-size) }] });
     };
-    const allocated = async (bytes: Uint8Array) => {
+    const handleAllocate = async (bytes: Uint8Array) => {
       const ids = allocate.request.decode(bytes).containers[0]?.deviceIds ?? [];
       this.calls.push(`Allocate ${ids}`);
       await this.beforeAllocate();
@@ -51,7 +51,7 @@ export class TestPlugin {
       };
       return allocate.response.encode({ containers: [response] });
     };
-    const prepare = (bytes: Uint8Array) => {
+    const handlePreStart = (bytes: Uint8Array) => {
       this.calls.push(`PreStartContainer ${preStart.request.decode(bytes).deviceIds}`);
       return new Uint8Array();
     };
@@ -59,9 +59,9 @@ export class TestPlugin {
     return new Map<string, UnaryMethod | StreamMethod>([
       [getOptions.path, unary(() => getOptions.response.encode(this.options))],
       [listAndWatch.path, { kind: "stream", open: watch }],
-      [getPreferredAllocation.path, unary(prefer)],
-      [allocate.path, unary(allocated)],
-      [preStart.path, unary(prepare)],
+      [getPreferredAllocation.path, unary(handlePreferredAllocation)],
+      [allocate.path, unary(handleAllocate)],
+      [preStart.path, unary(handlePreStart)],
       [getInfo.path, unary(() => getInfo.response.encode(info))],
       [notify.path, unary(() => new Uint8Array())],
     ]);

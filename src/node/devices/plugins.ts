@@ -167,10 +167,10 @@ export class DevicePlugins {
   #update(resource: string, plugin: DevicePlugin, devices: readonly Device[]): void {
     const { changed, report } = this.#options;
     const unhealthy = (list: readonly Device[]) => list.filter((one) => !one.isHealthy).map(({ id }) => id);
-    const [before, now] = [new Set(unhealthy(plugin.devices)), unhealthy(devices)];
-    const failed = now.filter((id) => !before.has(id));
+    const [unhealthyBefore, unhealthyNow] = [new Set(unhealthy(plugin.devices)), unhealthy(devices)];
+    const failed = unhealthyNow.filter((id) => !unhealthyBefore.has(id));
     const isNew = plugin.state !== "connected";
-    const hasSameCounts = devices.length === plugin.devices.length && now.length === before.size;
+    const hasSameCounts = devices.length === plugin.devices.length && unhealthyNow.length === unhealthyBefore.size;
     plugin.devices = devices;
     plugin.state = "connected";
     if (isNew) report("Normal", "DevicePluginRegistered", `The device plugin for ${resource} is registered`);

@@ -16,10 +16,10 @@ export interface PodResourcesSources {
 export function podResourcesMethods({ checkpoint, plugins, activePods }: PodResourcesSources): GrpcMethods {
   /** Builds the response entries for devices. As in Kubernetes, a device has one entry for each of its NUMA nodes. */
   const entries = (resourceName: string, ids: readonly string[]) => {
-    const known = new Map(plugins.find(resourceName)?.devices.map(({ id, numaNodes }) => [id, numaNodes]));
+    const numaNodesById = new Map(plugins.find(resourceName)?.devices.map(({ id, numaNodes }) => [id, numaNodes]));
     return ids.flatMap((id) => {
       const entry = { resourceName, deviceIds: [id] };
-      const nodes = known.get(id) ?? [];
+      const nodes = numaNodesById.get(id) ?? [];
       return nodes.length === 0 ? [entry] : nodes.map((node) => ({ ...entry, topology: { nodes: [{ id: node }] } }));
     });
   };

@@ -32,9 +32,9 @@ export function dockerError(action: string, error: unknown, phase: "start" | "ot
     if (statusCode === 503) return "Unavailable";
     return "Unknown";
   })();
-  const why = statusCode === undefined ? `Docker is not responding: ${message}` : message;
+  const reason = statusCode === undefined ? `Docker is not responding: ${message}` : message;
   // The message already includes Docker's error, so a cause would print it twice.
-  return new RuntimeError(code, `Cannot ${action}: ${why}`);
+  return new RuntimeError(code, `Cannot ${action}: ${reason}`);
 }
 
 export const isRateLimited = (text: string) => /toomanyrequests|too many requests|rate limit/i.test(text);

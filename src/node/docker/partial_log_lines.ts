@@ -6,7 +6,7 @@ const pieceBytes = 16_384;
 const stampBytes = 31;
 const newline = 10;
 
-interface Line {
+interface PieceState {
   /** The number of timestamp bytes that have not been read yet. */
   stampLeft: number;
   /** True if this piece continues a line, so its timestamp is dropped. */
@@ -17,7 +17,7 @@ interface Line {
 
 /** Removes the extra timestamps from long lines. Docker splits such a line into pieces and timestamps each piece. */
 export async function* withOneTimestampPerLine(chunks: AsyncIterable<LogChunk>): AsyncGenerator<LogChunk> {
-  const newPiece = (isContinuation: boolean): Line => ({ stampLeft: stampBytes, isContinuation, length: 0 });
+  const newPiece = (isContinuation: boolean): PieceState => ({ stampLeft: stampBytes, isContinuation, length: 0 });
   const lines = { stdout: newPiece(false), stderr: newPiece(false) };
   for await (const { stream, bytes } of chunks) {
     let line = lines[stream];

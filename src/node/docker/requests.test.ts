@@ -31,15 +31,15 @@ const config: ContainerConfig = {
   labels: {},
 };
 const namespaces = { hostPid: false, hostIpc: false, shareProcessNamespace: false };
-const host = (missingCapabilities: readonly string[]) => {
+const hostConfigWithout = (missingCapabilities: readonly string[]) => {
   const limits = { lowestOomScore: 0, missingCapabilities, devices: ["/dev/fuse"], hasIpv6: true };
   return containerBody("s", namespaces, config, "c", limits, "unconfined").HostConfig;
 };
 
 test("a privileged container gets all available capabilities, even if the host lacks some", () => {
-  expect(host([])).toMatchObject({ Privileged: true, CgroupnsMode: "host" });
-  expect(host(["SYS_RESOURCE"])).toMatchObject({ CgroupnsMode: "host" });
-  const lacking = host(["SYS_RESOURCE"]);
+  expect(hostConfigWithout([])).toMatchObject({ Privileged: true, CgroupnsMode: "host" });
+  expect(hostConfigWithout(["SYS_RESOURCE"])).toMatchObject({ CgroupnsMode: "host" });
+  const lacking = hostConfigWithout(["SYS_RESOURCE"]);
   expect(lacking).toMatchObject({ CapAdd: ["ALL"], CapDrop: ["SYS_RESOURCE"], DeviceCgroupRules: ["a *:* rwm"] });
   expect(lacking).toMatchObject({ Devices: [{ PathOnHost: "/dev/fuse", PathInContainer: "/dev/fuse" }] });
   expect(lacking).not.toHaveProperty("Privileged");

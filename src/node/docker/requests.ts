@@ -185,8 +185,8 @@ export function containerBody(
   seccomp: string | undefined,
 ): Record<string, unknown> {
   const { resources, security } = config;
-  const joined = `container:${sandboxId}`;
-  const processes = config.pidNamespaceOf === undefined ? "" : `container:${config.pidNamespaceOf}`;
+  const sandboxMode = `container:${sandboxId}`;
+  const targetPidMode = config.pidNamespaceOf === undefined ? "" : `container:${config.pidNamespaceOf}`;
   const user =
     security.runAsUser === undefined
       ? undefined
@@ -216,9 +216,9 @@ export function containerBody(
     },
     HostConfig: {
       ...(config.runtimeHandler ? { Runtime: config.runtimeHandler } : {}),
-      NetworkMode: config.noNetwork ? "none" : joined,
-      IpcMode: namespaces.hostIpc ? "host" : joined,
-      PidMode: namespaces.hostPid ? "host" : namespaces.shareProcessNamespace ? joined : processes,
+      NetworkMode: config.noNetwork ? "none" : sandboxMode,
+      IpcMode: namespaces.hostIpc ? "host" : sandboxMode,
+      PidMode: namespaces.hostPid ? "host" : namespaces.shareProcessNamespace ? sandboxMode : targetPidMode,
       LogConfig: { Type: "json-file", Config: { "max-size": "10m", "max-file": "5" } },
       RestartPolicy: { Name: "no" },
       Mounts: [

@@ -1,6 +1,6 @@
 /** Schemas for the parts of Docker's API responses that are read, and their conversion to the kubelet's types. */
 import { z } from "zod";
-import { contentOf, ImageInspection, sourcesOf } from "../../lib/images/inspection.ts";
+import { contentDigestOf, ImageInspection, sourcesOf } from "../../lib/images/inspection.ts";
 import { labels, sandboxName } from "../container/names.ts";
 import type { ObservedContainer, ObservedImage, ObservedSandbox } from "../container/runtime.ts";
 
@@ -74,12 +74,20 @@ export type Inspected = z.infer<typeof Inspected>;
  * failed start is missing.
  */
 export function inspectedFrom({ Id, State, Image, ImageID, Created: seconds, Labels }: Summary): Inspected {
-  const never = "0001-01-01T00:00:00Z";
+  const zeroTime = "0001-01-01T00:00:00Z";
   return {
     Id,
     Created: new Date(seconds * 1000).toISOString(),
     Image: ImageID,
-    State: { Status: State, Pid: 0, ExitCode: 0, OOMKilled: false, Error: "", StartedAt: never, FinishedAt: never },
+    State: {
+      Status: State,
+      Pid: 0,
+      ExitCode: 0,
+      OOMKilled: false,
+      Error: "",
+      StartedAt: zeroTime,
+      FinishedAt: zeroTime,
+    },
     Config: { Image, Tty: false, StdinOnce: false, Labels },
     HostConfig: { PidMode: "", IpcMode: "", CgroupParent: "" },
   };
@@ -143,23 +151,23 @@ export function isSandbox(inspected: Inspected): boolean {
 }
 
 export function observedSandbox(inspected: Inspected): ObservedSandbox {
-  const own = inspected.Config.Labels;
-  const address = own[labels.podAddress];
+  const containerLabels = inspected.Config.Labels;
+  const address = containerLabels[labels.podAddress];
   return {
     id: inspected.Id,
-    pod: podOf(own),
-    attempt: Number(own[labels.attempt] ?? 0),
+    pod: podOf(containerLabels),
+    attempt: Number(containerLabels[labels.attempt] ?? 0),
     state: stateOf(inspected.State.Status),
     ...(inspected.State.Pid > 0 ? { pid: inspected.State.Pid } : {}),
     ...(address === undefined ? {} : { podAddress: address }),
-    labels: own,
+    labels: containerLabels,
     createdAtMs: Date.parse(inspected.Created),
   };
 }
 
 export function observedContainer(inspected: Inspected): ObservedContainer {
   const { State: state } = inspected;
-  const own = inspected.Config.Labels;
+  const containerLabels = inspected.Config.Labels;
   const createdAtMs = Date.parse(inspected.Created);
   // Docker leaves a container that failed to start in "created", with an exit code and an error. The kubelet treats it
   // as exited.
@@ -172,19 +180,19 @@ export function observedContainer(inspected: Inspected): ObservedContainer {
   const finishedAtMs = hasExited ? Math.max(endMs, startedAtMs ?? endMs) : undefined;
   return {
     id: inspected.Id,
-    sandboxId: own[labels.sandbox] ?? "",
-    pod: podOf(own),
-    name: own[labels.containerName] ?? "",
-    attempt: Number(own[labels.attempt] ?? 0),
+    sandboxId: containerLabels[labels.sandbox] ?? "",
+    pod: podOf(containerLabels),
+    name: containerLabels[labels.containerName] ?? "",
+    attempt: Number(containerLabels[labels.attempt] ?? 0),
     state: hasExited ? "exited" : stateOf(state.Status),
-    image: own[labels.image] ?? inspected.Config.Image,
+    image: containerLabels[labels.image] ?? inspected.Config.Image,
     imageId: inspected.Image,
     ...(hasExited ? { exitCode: state.ExitCode, oomKilled: state.OOMKilled } : {}),
     ...(state.Error === "" ? {} : { error: state.Error }),
     createdAtMs,
     ...(startedAtMs === undefined ? {} : { startedAtMs }),
     ...(finishedAtMs === undefined ? {} : { finishedAtMs }),
-    labels: own,
+    labels: containerLabels,
   };
 }
 
@@ -199,7 +207,7 @@ export function listedImage({ Id, RepoTags, Size }: z.infer<typeof ImageSummarie
 }
 
 export function observedImage(inspected: z.infer<typeof InspectedImage>, reportsOrigins: boolean): ObservedImage {
-  const [content, sources] = [contentOf(inspected), sourcesOf(inspected, reportsOrigins)];
+  const [content, sources] = [contentDigestOf(inspected), sourcesOf(inspected, reportsOrigins)];
   const exposedPorts = Object.keys(inspected.Config?.ExposedPorts ?? {})
     .filter((port) => /^\d+(\/tcp)?$/i.test(port))
     .map((port) => Number.parseInt(port, 10))

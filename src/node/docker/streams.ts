@@ -6,27 +6,27 @@ import type { LogChunk } from "../container/runtime.ts";
  */
 export async function* demultiplex(source: AsyncIterable<Uint8Array>): AsyncGenerator<LogChunk> {
   let header = new Uint8Array(8);
-  let inHeader = 0;
-  let left = 0;
+  let headerLength = 0;
+  let payloadLeft = 0;
   let stream: LogChunk["stream"] = "stdout";
   for await (const chunk of source) {
     let at = 0;
     while (at < chunk.length) {
-      if (left === 0) {
-        const take = Math.min(8 - inHeader, chunk.length - at);
-        header.set(chunk.subarray(at, at + take), inHeader);
-        inHeader += take;
+      if (payloadLeft === 0) {
+        const take = Math.min(8 - headerLength, chunk.length - at);
+        header.set(chunk.subarray(at, at + take), headerLength);
+        headerLength += take;
         at += take;
-        if (inHeader < 8) break;
-        inHeader = 0;
+        if (headerLength < 8) break;
+        headerLength = 0;
         stream = header[0] === 2 ? "stderr" : "stdout";
-        left = new DataView(header.buffer).getUint32(4);
+        payloadLeft = new DataView(header.buffer).getUint32(4);
         header = new Uint8Array(8);
         continue;
       }
-      const take = Math.min(left, chunk.length - at);
+      const take = Math.min(payloadLeft, chunk.length - at);
       yield { stream, bytes: chunk.subarray(at, at + take) };
-      left -= take;
+      payloadLeft -= take;
       at += take;
     }
   }
@@ -40,12 +40,12 @@ export async function* asStdout(source: AsyncIterable<Uint8Array>): AsyncGenerat
 /** Parses a stream of JSON lines (events, pull progress). A truncated last line is dropped. */
 export async function* jsonLines(source: AsyncIterable<Uint8Array>): AsyncGenerator<unknown> {
   const decoder = new TextDecoder();
-  let rest = "";
+  let partialLine = "";
   for await (const chunk of source) {
-    rest += decoder.decode(chunk, { stream: true });
-    const lines = rest.split("\n");
-    rest = lines.pop() ?? "";
+    partialLine += decoder.decode(chunk, { stream: true });
+    const lines = partialLine.split("\n");
+    partialLine = lines.pop() ?? "";
     for (const line of lines) if (line.trim() !== "") yield JSON.parse(line);
   }
-  if (rest.trim().endsWith("}")) yield JSON.parse(rest);
+  if (partialLine.trim().endsWith("}")) yield JSON.parse(partialLine);
 }

@@ -8,18 +8,18 @@ let node: NodeInTest;
 afterEach(() => node.stop());
 
 /** Sets the host's free memory, regardless of what its containers use. */
-function freeMemory(mebibytes: number): void {
+function setFreeMemory(mebibytes: number): void {
   const text = `MemTotal: ${simHostInfo.memoryBytes / 1024} kB\nMemFree: ${mebibytes * 1024} kB\nInactive(file): 0 kB\n`;
   node.kernelFiles.texts.set("/proc/meminfo", text);
 }
 
-const started = (...pods: readonly PodRequest[]) => startedWith({}, ...pods);
+const startNode = (...pods: readonly PodRequest[]) => startNodeWith({}, ...pods);
 type PodRequest = readonly [name: string, request?: string];
 
-async function startedWith(settings: Partial<NodeSettings>, ...pods: readonly PodRequest[]): Promise<void> {
+async function startNodeWith(settings: Partial<NodeSettings>, ...pods: readonly PodRequest[]): Promise<void> {
   node = new NodeInTest();
   node.settings = { ...node.settings, ...settings };
-  freeMemory(2000);
+  setFreeMemory(2000);
   node.start();
   await node.until(() => node.nodeReady(), "a ready node");
   for (const [name, request] of pods) {
@@ -32,13 +32,13 @@ async function startedWith(settings: Partial<NodeSettings>, ...pods: readonly Po
 const nodeCondition = (type: string) => node.node()?.status.conditions?.find((each) => each.type === type);
 
 test("low memory evicts one pod and sets MemoryPressure for five minutes", async () => {
-  await started(["greedy", "10Mi"], ["modest", "1Gi"]);
+  await startNode(["greedy", "10Mi"], ["modest", "1Gi"]);
   node.kernelFiles.use("greedy", { cores: 0, memoryBytes: 500 * 2 ** 20 });
   node.kernelFiles.use("modest", { cores: 0, memoryBytes: 900 * 2 ** 20 });
-  freeMemory(50);
+  setFreeMemory(50);
   await node.until(() => node.pod("greedy")?.status.phase === "Failed", "the eviction of the greedy pod");
   // The evicted pod's memory is free again.
-  freeMemory(550);
+  setFreeMemory(550);
   const status = node.pod("greedy")?.status;
   expect(status?.reason).toBe("Evicted");
   expect(status?.message).toBe(
@@ -61,7 +61,7 @@ test("low memory evicts one pod and sets MemoryPressure for five minutes", async
 });
 
 test("disk pressure first removes exited containers and unused pulled images", async () => {
-  await started(["web"]);
+  await startNode(["web"]);
   await node.createPod("done", {
     containers: [{ name: "main", image: "busybox", command: ["sim", "exit", "3"] }],
     restartPolicy: "Never",
@@ -90,7 +90,7 @@ test("disk pressure first removes exited containers and unused pulled images", a
 });
 
 test("a pod is evicted if its emptyDir exceeds its sizeLimit, even if the disk has free space", async () => {
-  await started();
+  await startNode();
   const uid = await node.createPod("writer", {
     containers: [{ name: "main", image: "nginx", volumeMounts: [{ name: "cache", mountPath: "/cache" }] }],
     volumes: [{ name: "cache", emptyDir: { sizeLimit: "5Mi" } }],
@@ -109,7 +109,7 @@ test("a pod is evicted if its emptyDir exceeds its sizeLimit, even if the disk h
 
 test("with reserved memory, a pod is evicted when the pods' cgroup is nearly full", async () => {
   const reserved = { cpuMillis: 0, storageBytes: 0, memoryBytes: simHostInfo.memoryBytes - 500 * 2 ** 20 };
-  await startedWith({ reserved, maxPods: 1 }, ["greedy"]);
+  await startNodeWith({ reserved, maxPods: 1 }, ["greedy"]);
   expect(node.node()?.status.allocatable).toMatchObject({ memory: "400Mi", pods: "1" });
   await node.createPod("surplus", { containers: [{ name: "main", image: "nginx" }] });
   await node.until(() => node.pod("surplus")?.status.reason === "OutOfpods", "the rejection of the second pod");
@@ -123,7 +123,7 @@ const limitedPod = {
 };
 
 test("a pod is evicted if its writable layer exceeds its limit", async () => {
-  await started();
+  await startNode();
   await node.createPod("writer", limitedPod);
   await node.until(() => node.isReady("writer"), "a ready pod");
   const id = node.pod("writer")?.status.containerStatuses?.[0]?.containerID?.replace("docker://", "");
@@ -132,7 +132,7 @@ test("a pod is evicted if its writable layer exceeds its limit", async () => {
 });
 
 test("a pod gets a warning event if its storage usage cannot be measured", async () => {
-  await started();
+  await startNode();
   node.diskStats.usedBytes = async () => new Map();
   await node.createPod("writer", limitedPod);
   const warnings = () => node.events("writer").filter((event) => event.startsWith("Warning DiskUsageUnknown"));
@@ -144,7 +144,7 @@ test("a pod gets a warning event if its storage usage cannot be measured", async
 });
 
 test("the image file system is monitored for disk pressure, with a warning if it cannot be measured", async () => {
-  await started(["web"]);
+  await startNode(["web"]);
   const { stats } = node.diskStats;
   let images: typeof stats | undefined;
   node.diskStats.fileSystem = async (path?: string) =>

@@ -21,7 +21,7 @@ import type { RuntimeCache } from "../pod/runtime_cache.ts";
 import type { PodFailure } from "../pod/status.ts";
 import type { ImageGc } from "./image_gc.ts";
 import { assess, noPressure, type PressureCondition, type PressureState, resourceOf } from "./pressure.ts";
-import { type Candidate, evictionMessage, isCritical, ranked } from "./ranking.ts";
+import { type Candidate, evictionMessage, isCritical, rankForEviction } from "./ranking.ts";
 import type { EvictionSettings } from "./settings.ts";
 import { hasStorageLimit, storageExcess } from "./storage_limits.ts";
 import { amountOf, type Observations, type Threshold } from "./thresholds.ts";
@@ -70,7 +70,7 @@ export class Eviction {
   /** True if no pod could be evicted the last time that a threshold was met. */
   #hasNoCandidate = false;
   /** When each warning was last reported. */
-  readonly #warned = new Map<string, number>();
+  readonly #warnedAtMs = new Map<string, number>();
 
   constructor(options: EvictionOptions) {
     this.#options = options;
@@ -151,8 +151,8 @@ export class Eviction {
     return undefined;
   }
 
-  #reportUnmeasured(what: string, why: string): void {
-    const message = `Cannot measure ${what}, so the node does not notice if it fills up: ${why}`;
+  #reportUnmeasured(target: string, why: string): void {
+    const message = `Cannot measure ${target}, so the node does not notice if it fills up: ${why}`;
     this.#warn(this.#node, "InvalidDiskCapacity", message);
   }
 
@@ -163,10 +163,10 @@ export class Eviction {
   #warn(subject: EventSubject, reason: string, message: string): void {
     const { clock, events, log } = this.#options;
     const nowMs = clock.monotonicMs();
-    for (const [key, atMs] of this.#warned) if (nowMs - atMs >= repeatWarningMs) this.#warned.delete(key);
+    for (const [key, atMs] of this.#warnedAtMs) if (nowMs - atMs >= repeatWarningMs) this.#warnedAtMs.delete(key);
     const key = `${subject.metadata.uid} ${message}`;
-    if (this.#warned.has(key)) return;
-    this.#warned.set(key, nowMs);
+    if (this.#warnedAtMs.has(key)) return;
+    this.#warnedAtMs.set(key, nowMs);
     log.warn("cannot measure disk usage", { of: subject.metadata.name, why: message });
     events.report(subject, "Warning", reason, message);
   }
@@ -199,14 +199,14 @@ export class Eviction {
     if (resource === "ephemeral-storage" || resource === "inodes") {
       await this.#removeTerminatedContainers();
       await this.#options.images.removeUnused();
-      const still = evaluate(await this.#observe()).starved;
-      if (still === undefined) return [];
-      await this.#options.emptyTrash?.(still.threshold);
+      const stillStarved = evaluate(await this.#observe()).starved;
+      if (stillStarved === undefined) return [];
+      await this.#options.emptyTrash?.(stillStarved.threshold);
       // If a different threshold is now the most urgent, leave it to the next pass, which tries to reclaim before it
       // evicts.
-      if (evaluate(await this.#observe()).starved?.threshold !== still.threshold) return [];
+      if (evaluate(await this.#observe()).starved?.threshold !== stillStarved.threshold) return [];
     }
-    const candidates = ranked(await this.#candidates(), resource);
+    const candidates = rankForEviction(await this.#candidates(), resource);
     const [first] = candidates;
     if (first === undefined) {
       if (!this.#hasNoCandidate) log.warn("the node is low on a resource, but no pod can be evicted", { resource });
@@ -224,14 +224,14 @@ export class Eviction {
   async #removeTerminatedContainers(): Promise<void> {
     const { pods, observed, runtime } = this.#options;
     const terminated = pods().filter(({ status }) => status.phase === "Succeeded" || status.phase === "Failed");
-    const left = terminated.flatMap(({ metadata }) => observed.of(metadata.uid).containers);
-    for (const { id, state } of left) if (state === "exited") await runtime.removeContainer(id);
-    if (left.length > 0) await observed.refresh();
+    const leftovers = terminated.flatMap(({ metadata }) => observed.of(metadata.uid).containers);
+    for (const { id, state } of leftovers) if (state === "exited") await runtime.removeContainer(id);
+    if (leftovers.length > 0) await observed.refresh();
   }
 
   async #evictOverStorageLimits(): Promise<string[]> {
     const { podDisks } = this.#options;
-    const limited = this.#running().filter((pod) => hasStorageLimit(pod) && !isCritical(pod));
+    const limited = this.#runningPods().filter((pod) => hasStorageLimit(pod) && !isCritical(pod));
     if (limited.length === 0) return [];
     const usage = await podDisks.usage(maxDiskUsageAgeMs);
     return limited.flatMap((pod) => {
@@ -256,7 +256,7 @@ export class Eviction {
     finish(uid, { reason: "Evicted", ...failure });
   }
 
-  #running(): Observed<Pod>[] {
+  #runningPods(): Observed<Pod>[] {
     const { pods, observed } = this.#options;
     return pods().filter(({ metadata, status }) => {
       const isTerminated =
@@ -268,7 +268,7 @@ export class Eviction {
   async #candidates(): Promise<Candidate[]> {
     const { observed, cgroups, podDisks } = this.#options;
     const usage = await podDisks.usage(maxDiskUsageAgeMs);
-    return this.#running().map((pod) => {
+    return this.#runningPods().map((pod) => {
       const { uid } = pod.metadata;
       const containers = observed.of(uid).containers.filter(({ state }) => state === "running");
       const used = containers.map(({ id, name }) => [name, cgroups.cpuAndMemory(id)?.workingSetBytes ?? 0] as const);
@@ -288,8 +288,8 @@ export class Eviction {
   async #waitForCleanup(uids: readonly string[], signal: AbortSignal): Promise<void> {
     const { clock, observed } = this.#options;
     const deadlineMs = clock.monotonicMs() + cleanupTimeoutMs;
-    const runs = () => uids.some((uid) => observed.of(uid).containers.some(({ state }) => state === "running"));
-    while (runs() && clock.monotonicMs() < deadlineMs && !signal.aborted) await sleep(clock, 1000, signal);
+    const isAnyRunning = () => uids.some((uid) => observed.of(uid).containers.some(({ state }) => state === "running"));
+    while (isAnyRunning() && clock.monotonicMs() < deadlineMs && !signal.aborted) await sleep(clock, 1000, signal);
   }
 
   async #collectImages(signal: AbortSignal): Promise<void> {
@@ -298,8 +298,8 @@ export class Eviction {
       try {
         const { wanted, freed } = await images.collect(await this.#imageFileSystem());
         if (freed < wanted) {
-          const short = `Attempted to free ${wanted} bytes, but only found ${freed} bytes eligible to free.`;
-          const text = `Failed to garbage collect required amount of images. ${short}`;
+          const shortfall = `Attempted to free ${wanted} bytes, but only found ${freed} bytes eligible to free.`;
+          const text = `Failed to garbage collect required amount of images. ${shortfall}`;
           events.report(this.#node, "Warning", "FreeDiskSpaceFailed", text);
         }
       } catch (error) {

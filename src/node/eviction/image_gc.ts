@@ -60,7 +60,7 @@ export interface ImageGcOptions {
 
 export class ImageGc {
   readonly #options: ImageGcOptions;
-  readonly #seen = new Map<string, { readonly seenAtMs: number; usedAtMs: number }>();
+  readonly #timesById = new Map<string, { readonly seenAtMs: number; usedAtMs: number }>();
 
   constructor(options: ImageGcOptions) {
     this.#options = options;
@@ -73,34 +73,34 @@ export class ImageGc {
   async collect(disk: FileSystemStats | undefined): Promise<{ readonly wanted: number; readonly freed: number }> {
     const { settings, clock } = this.#options;
     const wanted = disk === undefined ? 0 : bytesToFree(settings, disk);
-    const selected = imagesToRemove(await this.#unused(), settings, wanted, clock.monotonicMs());
+    const selected = imagesToRemove(await this.#listUnused(), settings, wanted, clock.monotonicMs());
     return { wanted, freed: await this.#remove(selected) };
   }
 
   /** Removes all unused images regardless of age, to avoid evicting pods. Returns the number of bytes freed. */
   async removeUnused(): Promise<number> {
-    return this.#remove(await this.#unused());
+    return this.#remove(await this.#listUnused());
   }
 
-  async #unused(): Promise<KnownImage[]> {
+  async #listUnused(): Promise<KnownImage[]> {
     const { runtime, origins, clock } = this.#options;
     const nowMs = clock.monotonicMs();
     const [images, { containers }] = await Promise.all([runtime.listImages(), runtime.list()]);
     const used = new Set(containers.flatMap(({ image, imageId }) => [image, imageId]));
     const isUsed = ({ id, tags }: ObservedImage) => used.has(id) || tags.some((tag) => used.has(tag));
     const present = new Set(images.map(({ id }) => id));
-    for (const id of [...this.#seen.keys()].filter((id) => !present.has(id))) {
-      this.#seen.delete(id);
+    for (const id of [...this.#timesById.keys()].filter((id) => !present.has(id))) {
+      this.#timesById.delete(id);
       // Ignore a failed write, because this also runs while the disk is full.
       await origins.forget(id).catch(() => {});
     }
     const found: KnownImage[] = [];
     for (const image of images) {
-      const known = this.#seen.get(image.id) ?? { seenAtMs: nowMs, usedAtMs: nowMs };
-      this.#seen.set(image.id, known);
-      if (isUsed(image)) known.usedAtMs = nowMs;
+      const times = this.#timesById.get(image.id) ?? { seenAtMs: nowMs, usedAtMs: nowMs };
+      this.#timesById.set(image.id, times);
+      if (isUsed(image)) times.usedAtMs = nowMs;
       else if ((await origins.wasAdded(image.id)) && (await origins.policy(image)).isRemovable)
-        found.push({ id: image.id, sizeBytes: image.sizeBytes, ...known });
+        found.push({ id: image.id, sizeBytes: image.sizeBytes, ...times });
     }
     return found;
   }

@@ -48,8 +48,15 @@ test("collects only images that Wherry pulled and no user has tagged, even after
   const restarted = new ImageOrigins(files, "/data", runtime);
   const gc = new ImageGc({ runtime, origins: restarted, settings, clock, log });
   expect(await clock.complete(gc.removeUnused(), 10_000)).toBe(2_000_000);
-  const left = docker.images().map(({ tags }) => tags.join());
-  expect(left.sort()).toEqual(["built:1", "db:1,db:known-good", "moved:1", "present:1", "shop-known-good:1", "shop:1"]);
+  const remainingTags = docker.images().map(({ tags }) => tags.join());
+  expect(remainingTags.sort()).toEqual([
+    "built:1",
+    "db:1,db:known-good",
+    "moved:1",
+    "present:1",
+    "shop-known-good:1",
+    "shop:1",
+  ]);
   // A user reloads a collected image by hand. It must not be collected again, because its registry may have lost it.
   docker.addImage("tool:1");
   expect(await clock.complete(gc.removeUnused(), 10_000)).toBe(0);

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { assess, noPressure } from "./pressure.ts";
-import { type Candidate, evictionMessage, ranked } from "./ranking.ts";
+import { type Candidate, evictionMessage, rankForEviction } from "./ranking.ts";
 import { storageExcess } from "./storage_limits.ts";
 import { type Observations, parseThresholds } from "./thresholds.ts";
 
@@ -15,13 +15,13 @@ const memory = (available: number): Observations => ({
 describe("node pressure", () => {
   test("a hard threshold triggers eviction immediately, and its condition lasts for the transition period", () => {
     const thresholds = parseThresholds({ ...none, hard: "memory.available<100Mi" });
-    const short = assess(thresholds, memory(99), noPressure, 0, 300_000);
-    expect(short.conditions).toEqual(["MemoryPressure"]);
-    expect(short.starved?.threshold.signal).toBe("memory.available");
-    const over = assess(thresholds, memory(100), short.state, 10_000, 300_000);
-    expect(over.conditions).toEqual(["MemoryPressure"]);
-    expect(over.starved).toBeUndefined();
-    expect(assess(thresholds, memory(100), over.state, 300_001, 300_000).conditions).toEqual([]);
+    const belowThreshold = assess(thresholds, memory(99), noPressure, 0, 300_000);
+    expect(belowThreshold.conditions).toEqual(["MemoryPressure"]);
+    expect(belowThreshold.starved?.threshold.signal).toBe("memory.available");
+    const recovered = assess(thresholds, memory(100), belowThreshold.state, 10_000, 300_000);
+    expect(recovered.conditions).toEqual(["MemoryPressure"]);
+    expect(recovered.starved).toBeUndefined();
+    expect(assess(thresholds, memory(100), recovered.state, 300_001, 300_000).conditions).toEqual([]);
   });
 
   test("a soft threshold triggers eviction after its grace period, until the minimum reclaim is free", () => {
@@ -34,9 +34,9 @@ describe("node pressure", () => {
     expect(assess(thresholds, memory(150), interrupted.state, 90_000, 0).starved).toBeUndefined();
     const later = assess(thresholds, memory(150), first.state, 90_000, 0);
     expect(later.starved).toBeDefined();
-    const nearly = assess(thresholds, memory(250), later.state, 100_000, 0);
-    expect(nearly.starved).toBeDefined();
-    expect(assess(thresholds, memory(300), nearly.state, 110_000, 0).starved).toBeUndefined();
+    const partlyReclaimed = assess(thresholds, memory(250), later.state, 100_000, 0);
+    expect(partlyReclaimed.starved).toBeDefined();
+    expect(assess(thresholds, memory(300), partlyReclaimed.state, 110_000, 0).starved).toBeUndefined();
   });
 
   test("memory pressure is handled before disk pressure", () => {
@@ -85,10 +85,10 @@ test("pods are ranked by whether they exceed their request, then by priority, th
     candidate("small", 50),
     candidate("system", 900, undefined, 2_000_000_000),
   ];
-  expect(namesOf(ranked(candidates, "memory"))).toEqual(["greedy", "small", "vital", "modest"]);
-  expect(namesOf(ranked(candidates, "ephemeral-storage"))).toEqual(["greedy", "small", "vital", "modest"]);
+  expect(namesOf(rankForEviction(candidates, "memory"))).toEqual(["greedy", "small", "vital", "modest"]);
+  expect(namesOf(rankForEviction(candidates, "ephemeral-storage"))).toEqual(["greedy", "small", "vital", "modest"]);
   const forks = [candidate("one", 1, undefined, 0, 1), candidate("many", 1, undefined, 0, 900)];
-  expect(namesOf(ranked(forks, "pids"))).toEqual(["many", "one"]);
+  expect(namesOf(rankForEviction(forks, "pids"))).toEqual(["many", "one"]);
 });
 
 test("the eviction message names the resource, and the containers that exceeded their request", () => {

@@ -8,7 +8,7 @@ export type PressureCondition = "MemoryPressure" | "DiskPressure" | "PIDPressure
 /** The pod resource that an eviction signal corresponds to. */
 export type StarvedResource = "memory" | "ephemeral-storage" | "inodes" | "pids";
 
-const meanings: Readonly<Record<Signal, readonly [PressureCondition, StarvedResource]>> = {
+const signalEffects: Readonly<Record<Signal, readonly [PressureCondition, StarvedResource]>> = {
   "memory.available": ["MemoryPressure", "memory"],
   "nodefs.available": ["DiskPressure", "ephemeral-storage"],
   "nodefs.inodesFree": ["DiskPressure", "inodes"],
@@ -17,8 +17,8 @@ const meanings: Readonly<Record<Signal, readonly [PressureCondition, StarvedReso
   "pid.available": ["PIDPressure", "pids"],
 };
 
-export const conditionOf = (signal: Signal) => meanings[signal][0];
-export const resourceOf = (signal: Signal) => meanings[signal][1];
+export const conditionOf = (signal: Signal) => signalEffects[signal][0];
+export const resourceOf = (signal: Signal) => signalEffects[signal][1];
 
 export interface PressureState {
   /** The monotonic time since which each threshold has been met. */
@@ -44,32 +44,32 @@ export function isMet(
   { available, capacity }: Observation,
   isDue = false,
 ): boolean {
-  const above = isDue && reclaim !== undefined ? amountOf(reclaim, capacity) : 0;
-  return available < amountOf(minAvailable, capacity) + above;
+  const extraReclaim = isDue && reclaim !== undefined ? amountOf(reclaim, capacity) : 0;
+  return available < amountOf(minAvailable, capacity) + extraReclaim;
 }
 
 export function assess(
   thresholds: readonly Threshold[],
   observations: Observations,
-  before: PressureState,
+  previous: PressureState,
   nowMs: number,
   transitionMs: number,
 ): Assessment {
   const met = thresholds.filter((threshold) => {
     const observation = observations[threshold.signal];
-    return observation !== undefined && isMet(threshold, observation, before.due.has(threshold));
+    return observation !== undefined && isMet(threshold, observation, previous.due.has(threshold));
   });
-  const since = new Map(met.map((threshold) => [threshold, before.since.get(threshold) ?? nowMs]));
+  const since = new Map(met.map((threshold) => [threshold, previous.since.get(threshold) ?? nowMs]));
   const due = met.filter((threshold) => nowMs - (since.get(threshold) ?? nowMs) >= threshold.graceMs);
-  const seen = new Map(before.seen);
-  for (const { signal } of met) seen.set(conditionOf(signal), nowMs);
-  for (const [condition, seenMs] of seen) if (nowMs - seenMs > transitionMs) seen.delete(condition);
+  const lastTrueMs = new Map(previous.seen);
+  for (const { signal } of met) lastTrueMs.set(conditionOf(signal), nowMs);
+  for (const [condition, seenMs] of lastTrueMs) if (nowMs - seenMs > transitionMs) lastTrueMs.delete(condition);
   // Memory comes first, because reclaiming anything else needs memory.
   const [first] = [...due].sort((a, b) => rankOf(a) - rankOf(b));
   const observation = first && observations[first.signal];
   return {
-    state: { since, due: new Set(due), seen },
-    conditions: [...seen.keys()],
+    state: { since, due: new Set(due), seen: lastTrueMs },
+    conditions: [...lastTrueMs.keys()],
     starved: first && observation && { threshold: first, observation },
   };
 }

@@ -19,12 +19,12 @@ export interface Candidate {
 }
 
 /** Pods with this priority or higher are never evicted. */
-const systemCritical = 2_000_000_000;
+const systemCriticalPriority = 2_000_000_000;
 
 export function isCritical({ metadata, spec }: Observed<Pod>): boolean {
   const source = metadata.annotations?.["kubernetes.io/config.source"];
   const isStatic = source !== undefined && source !== "api";
-  return isStatic || (spec.priority ?? 0) >= systemCritical;
+  return isStatic || (spec.priority ?? 0) >= systemCriticalPriority;
 }
 
 const sum = (stats: ReadonlyMap<string, number>) => [...stats.values()].reduce((total, one) => total + one, 0);
@@ -43,7 +43,7 @@ function excessOf(candidate: Candidate, resource: StarvedResource): number {
  * Orders the pods for eviction: first those that exceed their request, then by ascending priority, then by the size of
  * the excess.
  */
-export function ranked(candidates: readonly Candidate[], resource: StarvedResource): Candidate[] {
+export function rankForEviction(candidates: readonly Candidate[], resource: StarvedResource): Candidate[] {
   const priorityOf = ({ pod }: Candidate) => pod.spec.priority ?? 0;
   return candidates
     .filter(({ pod }) => !isCritical(pod))
@@ -55,7 +55,7 @@ export function ranked(candidates: readonly Candidate[], resource: StarvedResour
     .map(({ candidate }) => candidate);
 }
 
-const binary = (bytes: number) => formatQuantity(quantityOf(Math.floor(bytes), "BinarySI"));
+const formatBytes = (bytes: number) => formatQuantity(quantityOf(Math.floor(bytes), "BinarySI"));
 
 export function evictionMessage(
   { pod, memory, disk }: Candidate,
@@ -63,8 +63,8 @@ export function evictionMessage(
   { available, capacity }: Observation,
 ): string {
   const resource = resourceOf(signal);
-  const quantity = binary(amountOf(minAvailable, capacity));
-  const start = `The node was low on resource: ${resource}. Threshold quantity: ${quantity}, available: ${binary(available)}. `;
+  const quantity = formatBytes(amountOf(minAvailable, capacity));
+  const start = `The node was low on resource: ${resource}. Threshold quantity: ${quantity}, available: ${formatBytes(available)}. `;
   const used = resource === "memory" ? memory : resource === "ephemeral-storage" ? disk : new Map<string, number>();
   const containers = [...pod.spec.containers, ...(pod.spec.initContainers ?? [])];
   const texts = containers.flatMap(({ name, resources }) => {
@@ -73,7 +73,7 @@ export function evictionMessage(
     const requested = tryParseQuantity(request);
     if (bytes === undefined || bytes <= (requested === undefined ? 0 : integerValue(requested))) return [];
     return [
-      `Container ${name} was using ${binary(bytes)}, request is ${request}, has larger consumption of ${resource}. `,
+      `Container ${name} was using ${formatBytes(bytes)}, request is ${request}, has larger consumption of ${resource}. `,
     ];
   });
   return start + texts.join("");

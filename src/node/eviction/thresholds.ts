@@ -86,12 +86,12 @@ function pairsOf(text: string, separator: "<" | "="): Map<Signal, string> {
   return pairs;
 }
 
-function parseAmount(what: string, text: string): Amount {
+function parseAmount(description: string, text: string): Amount {
   const percent = /^(\d+(?:\.\d+)?)%$/.exec(text)?.[1];
   const quantity = tryParseQuantity(text);
   const amount =
     percent === undefined ? quantity && { quantity: integerValue(quantity) } : { percent: Number(percent) };
   const value = amount === undefined ? 0 : "percent" in amount ? amount.percent : amount.quantity;
-  if (amount === undefined || value <= 0) throw new Error(`${what} must be positive: ${text}`);
+  if (amount === undefined || value <= 0) throw new Error(`${description} must be positive: ${text}`);
   return amount;
 }

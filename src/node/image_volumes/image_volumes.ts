@@ -30,7 +30,7 @@ import {
   ensureClaim,
   ensureRecreateStrategy,
   markUsed,
-  type Recorded,
+  type RecordedVolume,
   recordsOf,
   unavailableSlots,
 } from "./records.ts";
@@ -45,7 +45,7 @@ export interface ImageVolumesOptions extends Pick<Env, "clock" | "random" | "log
   discard(volume: Observed<PersistentVolume>): Promise<void>;
 }
 
-interface Existing {
+interface ExistingVolumes {
   readonly pod: Observed<Pod>;
   readonly service: ComposeService;
   readonly volumes: readonly MountedVolume[];
@@ -55,7 +55,7 @@ const retryMs = 5000;
 /** How long a pod waits before retrying a rejected claim, because each attempt writes a PersistentVolume. */
 const rejectionMs = 15_000;
 /** Slots that were released within this interval of each other are treated as equally recent. */
-const togetherMs = 5000;
+const releasedTogetherMs = 5000;
 
 /** Normalises a path as Docker does when it compares mount points. */
 const cleanPath = (path: string) =>
@@ -72,7 +72,7 @@ export class ImageVolumes {
   /** One lock per service, so that two replicas never choose the same volumes. */
   readonly #locks = new Map<string, Promise<unknown>>();
   /** The UIDs of the pods that have a slot. */
-  readonly #users = new Set<string>();
+  readonly #podsWithSlot = new Set<string>();
   /** Recent claim rejections, by pod UID. */
   readonly #rejections = new Map<string, { readonly error: RuntimeError; readonly untilMs: number }>();
   readonly #firstPass = Promise.withResolvers<void>();
@@ -94,8 +94,8 @@ export class ImageVolumes {
     const { uid } = pod.metadata;
     this.#rejections.delete(uid);
     const service = composeServiceOf(pod);
-    if (service === undefined || !this.#users.delete(uid)) return;
-    this.#locked(service, async () => {
+    if (service === undefined || !this.#podsWithSlot.delete(uid)) return;
+    this.#withServiceLock(service, async () => {
       for (const record of await recordsOf(client, service, nodeName))
         if (record.lastPod === uid) await markUsed(client, record, uid, clock.now());
     }).catch((error: unknown) =>
@@ -134,7 +134,7 @@ export class ImageVolumes {
     const { pods, clock, log } = this.#options;
     await syncedOrAborted([pods.synced], signal);
     const candidates = pods.list();
-    let pending: Existing[] = [];
+    let pending: ExistingVolumes[] = [];
     while (!signal.aborted) {
       const errors: unknown[] = [];
       try {
@@ -144,7 +144,7 @@ export class ImageVolumes {
         errors.push(error);
       }
       for (const existing of pending.splice(0))
-        await this.#locked(existing.service, () => this.#adopt(existing)).catch((error: unknown) => {
+        await this.#withServiceLock(existing.service, () => this.#adopt(existing)).catch((error: unknown) => {
           errors.push(error);
           pending.push(existing);
         });
@@ -161,9 +161,9 @@ export class ImageVolumes {
    * volumes or an already recorded volume. Docker removes an anonymous volume with the container that created it, which
    * may not be the newest.
    */
-  async #scan(pods: readonly Observed<Pod>[]): Promise<Existing[]> {
+  async #scan(pods: readonly Observed<Pod>[]): Promise<ExistingVolumes[]> {
     const { client, docker, nodeName } = this.#options;
-    const found: Existing[] = [];
+    const found: ExistingVolumes[] = [];
     for (const pod of pods) {
       const service = composeServiceOf(pod);
       if (service === undefined) continue;
@@ -176,18 +176,18 @@ export class ImageVolumes {
     return found;
   }
 
-  async #adopt({ pod, service, volumes }: Existing): Promise<void> {
+  async #adopt({ pod, service, volumes }: ExistingVolumes): Promise<void> {
     const { client, clock, nodeName } = this.#options;
     const records = await recordsOf(client, service, nodeName);
-    this.#users.add(pod.metadata.uid);
-    const known = records.filter(({ dockerVolume }) => volumes.some(({ name }) => name === dockerVolume));
-    for (const record of known)
+    this.#podsWithSlot.add(pod.metadata.uid);
+    const recorded = records.filter(({ dockerVolume }) => volumes.some(({ name }) => name === dockerVolume));
+    for (const record of recorded)
       if (record.lastUsedMs === 0 && record.lastPod === pod.metadata.uid)
         await markUsed(client, record, record.lastPod, clock.now());
-    const slot = known[0]?.slot ?? this.#newSlot();
+    const slot = recorded[0]?.slot ?? this.#newSlot();
     await ensureRecreateStrategy(client, service);
     for (const { name, containerPath } of volumes)
-      if (!known.some(({ dockerVolume }) => dockerVolume === name)) {
+      if (!recorded.some(({ dockerVolume }) => dockerVolume === name)) {
         const { volume, record } = await this.#record(pod, service, slot, containerPath, name);
         // Do not fail if the claim is rejected, because the volume already holds data. The next pod waits until the
         // claim exists.
@@ -203,8 +203,8 @@ export class ImageVolumes {
     const pod = pods.get(config.pod.namespace, config.pod.name);
     const service = pod?.metadata.uid === config.pod.uid ? composeServiceOf(pod) : undefined;
     if (pod === undefined || service === undefined) return [];
-    const isGuest = service.service !== config.name;
-    if (isGuest && composeSettingsOf(pod)?.containers[config.name] === undefined) return [];
+    const sharesPod = service.service !== config.name;
+    if (sharesPod && composeSettingsOf(pod)?.containers[config.name] === undefined) return [];
     const declared = await docker.declaredBy(config.image);
     const mounted = new Set(config.mounts.map(({ containerPath }) => cleanPath(containerPath)));
     const paths = [...new Set(declared.map(cleanPath))].filter((path) => !mounted.has(path));
@@ -218,9 +218,9 @@ export class ImageVolumes {
     try {
       // A service that shares another service's network runs in that service's pod. Its volumes go in the same slot,
       // with the key "NAME:/PATH".
-      const prefix = isGuest ? `${config.name}:` : "";
+      const prefix = sharesPod ? `${config.name}:` : "";
       const keys = paths.map((path) => prefix + path);
-      const assigned = await this.#locked(service, () => this.#assign(pod, service, keys));
+      const assigned = await this.#withServiceLock(service, () => this.#assign(pod, service, keys));
       return assigned.map(({ name, containerPath }) => ({ name, containerPath: containerPath.slice(prefix.length) }));
     } catch (error) {
       if (error instanceof RuntimeError) throw error;
@@ -240,13 +240,14 @@ export class ImageVolumes {
     const unavailable = await unavailableSlots(client, service);
     const records = (await recordsOf(client, service, nodeName)).filter(({ isLive }) => isLive);
     const chosen = await this.#chooseSlot(records, uid);
-    const [obstacle] = chosen === undefined ? unavailable.values() : [unavailable.get(chosen)];
-    if (obstacle !== undefined) throw new RuntimeError("Unknown", `waiting for the image's volume at ${obstacle}`);
+    const [blockedReason] = chosen === undefined ? unavailable.values() : [unavailable.get(chosen)];
+    if (blockedReason !== undefined)
+      throw new RuntimeError("Unknown", `waiting for the image's volume at ${blockedReason}`);
     const slot = chosen ?? this.#newSlot();
     const own = records.filter((record) => record.slot === slot);
     await ensureRecreateStrategy(client, service);
     for (const record of own) if (record.lastPod !== uid) await markUsed(client, record, uid, clock.now());
-    this.#users.add(uid);
+    this.#podsWithSlot.add(uid);
     const volumes: MountedVolume[] = [];
     for (const path of paths) {
       const record = own.find((each) => each.path === path);
@@ -267,7 +268,7 @@ export class ImageVolumes {
    * Returns the pod's own slot, or else the most recently used free slot. Throws while a terminating pod still uses
    * that slot.
    */
-  async #chooseSlot(records: readonly Recorded[], podUid: string): Promise<string | undefined> {
+  async #chooseSlot(records: readonly RecordedVolume[], podUid: string): Promise<string | undefined> {
     const { pods, docker } = this.#options;
     const own = records.find(({ lastPod }) => lastPod === podUid);
     if (own !== undefined) return own.slot;
@@ -284,7 +285,9 @@ export class ImageVolumes {
     const lastUsedMs = Math.max(...unused.map((record) => record.lastUsedMs));
     // If several replicas stopped together and fewer start again, prefer the oldest slot. Slot names sort by creation
     // time.
-    const [slot] = unused.flatMap((record) => (lastUsedMs - record.lastUsedMs <= togetherMs ? record.slot : [])).sort();
+    const [slot] = unused
+      .flatMap((record) => (lastUsedMs - record.lastUsedMs <= releasedTogetherMs ? record.slot : []))
+      .sort();
     if (slot === undefined) return undefined;
     const volumes = unused.filter((record) => record.slot === slot);
     const users = await Promise.all(volumes.map(({ dockerVolume }) => docker.usersOf(dockerVolume)));
@@ -351,7 +354,7 @@ export class ImageVolumes {
     }
   }
 
-  async #locked<T>({ namespace, project, service }: ComposeService, work: () => Promise<T>): Promise<T> {
+  async #withServiceLock<T>({ namespace, project, service }: ComposeService, work: () => Promise<T>): Promise<T> {
     const key = `${namespace}/${project}/${service}`;
     const running = (this.#locks.get(key) ?? Promise.resolve()).then(work, work);
     this.#locks.set(key, running);

@@ -25,7 +25,7 @@ import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { describeHold, holdOf } from "../../kinds/storage/volume_hold.ts";
 
-export interface Recorded extends ImageVolume {
+export interface RecordedVolume extends ImageVolume {
   readonly volume: Observed<PersistentVolume>;
   readonly lastPod: string | undefined;
   /** When a pod last used the volume, or 0 if unknown. */
@@ -42,7 +42,7 @@ const mergePatch = "application/merge-patch+json";
  * Lists a service's volumes on a node. Reads directly from the API, because a stale cache could give a pod deleted data
  * or an empty volume.
  */
-export async function recordsOf(client: Client, service: ComposeService, node: string): Promise<Recorded[]> {
+export async function recordsOf(client: Client, service: ComposeService, node: string): Promise<RecordedVolume[]> {
   const labelSelector = `${imageVolumeKey},${composeProjectLabel}=${service.project}`;
   const { items } = await client.list(persistentVolumeKind, { labelSelector });
   const claims = await client.list(persistentVolumeClaimKind, { namespace: service.namespace, labelSelector });
@@ -164,7 +164,12 @@ export async function ensureClaim(
     });
 }
 
-export async function markUsed(client: Client, { volume }: Recorded, podUid: string, nowMs: number): Promise<void> {
+export async function markUsed(
+  client: Client,
+  { volume }: RecordedVolume,
+  podUid: string,
+  nowMs: number,
+): Promise<void> {
   const annotations = { [lastPodAnnotation]: podUid, [lastUsedAnnotation]: String(Math.floor(nowMs)) };
   const patch = { metadata: { annotations } };
   await client.patch(persistentVolumeKind, volume.metadata, mergePatch, patch);

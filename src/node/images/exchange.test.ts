@@ -32,8 +32,8 @@ function node(
   const offers = async (image: string) =>
     (await Promise.all(others.map((other) => other.offers(image)))).flat().map(change ?? ((offer) => offer));
   let origins = new ImageOrigins(files, "data", runtime);
-  const started = () => new ImageExchange({ runtime, clock, architecture, origins, peers: { offers } });
-  let exchange = started();
+  const createExchange = () => new ImageExchange({ runtime, clock, architecture, origins, peers: { offers } });
+  let exchange = createExchange();
   const ensure = (image: string, imagePullPolicy = "IfNotPresent", logins: readonly RegistryCredentials[] = []) =>
     new ImagePuller(runtime, clock, exchange, origins).ensure(
       "pod",
@@ -49,7 +49,7 @@ function node(
     has: async (...args: Parameters<typeof ensure>) => "image" in (await clock.complete(ensure(...args), 600_000)),
     restart() {
       origins = new ImageOrigins(files, "data", runtime);
-      exchange = started();
+      exchange = createExchange();
     },
     async offers(image: string): Promise<PeerOffer[]> {
       const offer = await exchange.offer(image);
@@ -118,15 +118,15 @@ const brokenOffers: Readonly<Record<string, Change>> = {
       new Promise((_, reject) => signal.addEventListener("abort", () => reject(new Error("silent")))),
   }),
 };
-for (const [why, change] of Object.entries(brokenOffers))
-  test(`falls back to the registry: ${why}`, async () => {
+for (const [reason, change] of Object.entries(brokenOffers))
+  test(`falls back to the registry: ${reason}`, async () => {
     const others = [node("n1"), node("n2")];
     for (const { docker } of others) docker.addImage("shop:1");
     const third = node("n3", others, change);
     third.docker.addRegistryImage("shop:1");
     expect(await third.has("shop:1")).toBe(true);
     expect(third.docker.image("shop:1")?.sources).toEqual(["shop"]);
-    expect(third.events).toContainEqual(expect.stringContaining(why));
+    expect(third.events).toContainEqual(expect.stringContaining(reason));
   });
 
 test.each([
@@ -137,14 +137,19 @@ test.each([
   ["arm64", "arm64", true],
   [undefined, "amd64", true],
   ["386", "amd64", true],
-])("offering an image for %p to an %s node results in a transfer: %p", async (architecture, own, isSent) => {
-  const first = node("n1");
-  first.docker.addImage("built:1");
-  const second = node("n2", [first], (offer) => ({ ...offer, architecture }), own);
-  expect(await second.has("built:1")).toBe(isSent);
-  expect(first.served).toEqual(isSent ? ["built:1"] : []);
-  expect(second.events.some((event) => event.includes(`Build it with --platform linux/${own}`))).toBe(!isSent);
-});
+])(
+  "offering an image for %p to an %s node results in a transfer: %p",
+  async (architecture, nodeArchitecture, isSent) => {
+    const first = node("n1");
+    first.docker.addImage("built:1");
+    const second = node("n2", [first], (offer) => ({ ...offer, architecture }), nodeArchitecture);
+    expect(await second.has("built:1")).toBe(isSent);
+    expect(first.served).toEqual(isSent ? ["built:1"] : []);
+    expect(second.events.some((event) => event.includes(`Build it with --platform linux/${nodeArchitecture}`))).toBe(
+      !isSent,
+    );
+  },
+);
 
 test("in a mixed cluster, an image is fetched only from a node with the same architecture", async () => {
   const [amd64, arm64] = [node("n1"), node("n2", [], undefined, "arm64")];

@@ -65,10 +65,14 @@ export class ImageExchange {
   }
 
   /**
-   * Fetches the image from another node. Returns undefined if no node served it. `failed` is called with the reason if
+   * Fetches the image from another node. Returns undefined if no node served it. `onFailure` is called with the reason if
    * a node had the image but it could not be used.
    */
-  async fetch(image: string, signal: AbortSignal, failed: (why: string) => void): Promise<FetchedImage | undefined> {
+  async fetch(
+    image: string,
+    signal: AbortSignal,
+    onFailure: (reason: string) => void,
+  ): Promise<FetchedImage | undefined> {
     const name = normalizedTag(image);
     if (name === undefined) return undefined;
     for (let other = this.#inFlight.get(name); other !== undefined; other = this.#inFlight.get(name)) {
@@ -76,24 +80,24 @@ export class ImageExchange {
       const fetched = await other;
       if (fetched !== undefined) return fetched;
     }
-    const transfer = this.#fetchFromAny(image, name, signal, failed).finally(() => this.#inFlight.delete(name));
+    const transfer = this.#fetchFromAny(image, name, signal, onFailure).finally(() => this.#inFlight.delete(name));
     this.#inFlight.set(name, transfer);
     return transfer;
   }
 
-  async #fetchFromAny(image: string, name: string, signal: AbortSignal, failed: (why: string) => void) {
+  async #fetchFromAny(image: string, name: string, signal: AbortSignal, onFailure: (reason: string) => void) {
     const { peers, architecture } = this.#options;
     const all = await peers.offers(image);
     const offers = all.filter((offer) => canRun(architecture, platformOf(offer)));
     // Warn about a wrong architecture only for a non-public image. A public image is usually in its registry for every
     // architecture.
-    const foreign = offers.length === 0 ? all.find(({ isPublic }) => !isPublic) : undefined;
-    if (foreign !== undefined)
-      failed(
-        `the node ${foreign.node} has it only for ${platformOf(foreign).architecture}, but this node is ${architecture}. Build it with --platform linux/${architecture}, or select nodes by the label kubernetes.io/arch`,
+    const wrongArchitecture = offers.length === 0 ? all.find(({ isPublic }) => !isPublic) : undefined;
+    if (wrongArchitecture !== undefined)
+      onFailure(
+        `the node ${wrongArchitecture.node} has it only for ${platformOf(wrongArchitecture).architecture}, but this node is ${architecture}. Build it with --platform linux/${architecture}, or select nodes by the label kubernetes.io/arch`,
       );
     if (offers.some((one) => offers.some((other) => !isSameImage(one, other)))) {
-      failed(`the nodes ${offers.map(({ node }) => node).join(" and ")} have different images with that name`);
+      onFailure(`the nodes ${offers.map(({ node }) => node).join(" and ")} have different images with that name`);
       return undefined;
     }
     const isPublic = offers.some((offer) => offer.isPublic);
@@ -103,7 +107,7 @@ export class ImageExchange {
       try {
         return { image: await this.#fetchFrom({ ...offer, isPublic, digest }, image, name, signal), node: offer.node };
       } catch (error) {
-        failed(`the transfer from the node ${offer.node} failed: ${describeError(error)}`);
+        onFailure(`the transfer from the node ${offer.node} failed: ${describeError(error)}`);
       }
     }
     return undefined;
@@ -119,7 +123,7 @@ export class ImageExchange {
     const abort = () => stop.abort();
     let idleTimer = clock.schedule(idleTimeoutMs, abort);
     signal.addEventListener("abort", abort);
-    async function* watched(): AsyncGenerator<Uint8Array> {
+    async function* withIdleTimeout(): AsyncGenerator<Uint8Array> {
       for await (const chunk of archive) {
         idleTimer.cancel();
         idleTimer = clock.schedule(idleTimeoutMs, abort);
@@ -131,7 +135,7 @@ export class ImageExchange {
     let archive: AsyncIterable<Uint8Array>;
     try {
       archive = await offer.archive(stop.signal);
-      await runtime.loadImage(watched(), stop.signal);
+      await runtime.loadImage(withIdleTimeout(), stop.signal);
     } finally {
       idleTimer.cancel();
       signal.removeEventListener("abort", abort);

@@ -57,21 +57,21 @@ function isSourceOf(source: string, name: string): boolean {
 
 /** Computes the policy for an image. `name` is the reference by which a pod uses the image. */
 export function imagePolicy(pulls: readonly Pull[], image: PolicyImage, name: string = image.id): ImagePolicy {
-  const own = pulls.filter((pull) => isSameImage(pull, image));
+  const imagePulls = pulls.filter((pull) => isSameImage(pull, image));
   const pullOf = (reference: string) => {
     const normalized = normalizedName(reference);
-    return own.find((pull) => pull.name === normalized || pull.digest === normalized);
+    return imagePulls.find((pull) => pull.name === normalized || pull.digest === normalized);
   };
   const pull = pullOf(name);
   const { sources, tags } = image;
   // Docker records repositories but not tags, so `sources` proves nothing about a tag.
   const isFromRepository = sources?.some((source) => isSourceOf(source, name)) === true;
-  const isInRegistry = own.length > 0 || (sources ?? []).length > 0;
+  const isInRegistry = imagePulls.length > 0 || (sources ?? []).length > 0;
   return {
     isPullable: pull !== undefined || (isFromRepository && name.includes("@")),
     isRemovable: isInRegistry && tags.every((tag) => pullOf(tag) !== undefined),
     followsRegistry: pull !== undefined || isFromRepository,
-    isShareable: own.length > 0 ? own.some(({ isPublic }) => isPublic) : sources?.length === 0,
+    isShareable: imagePulls.length > 0 ? imagePulls.some(({ isPublic }) => isPublic) : sources?.length === 0,
     isPublic: pull?.isPublic === true,
     digest: pull?.digest ?? (pull !== undefined || isFromRepository ? digestsIn(name, image)[0] : undefined),
   };

@@ -1,20 +1,20 @@
 import { expect, test } from "bun:test";
-import { contentOf, ImageInspection, sourcesOf } from "../../lib/images/inspection.ts";
+import { contentDigestOf, ImageInspection, sourcesOf } from "../../lib/images/inspection.ts";
 import { SimPodFiles } from "../../sim/devices/host.ts";
 import type { ObservedImage } from "../container/runtime.ts";
 import { handleImagesRequest } from "./images_route.ts";
 import { ImageOrigins } from "./origins.ts";
 
-const image = (tags: readonly string[], more: Partial<ObservedImage> = {}): ObservedImage => ({
+const image = (tags: readonly string[], overrides: Partial<ObservedImage> = {}): ObservedImage => ({
   ...{ id: "sha256:1", tags, sizeBytes: 1, user: "" },
-  ...more,
+  ...overrides,
 });
-const open = (files = new SimPodFiles(), sources?: readonly string[]) =>
+const openOrigins = (files = new SimPodFiles(), sources?: readonly string[]) =>
   new ImageOrigins(files, "/data", { imageSources: async () => sources });
 const pull = (isPublic: boolean) => ({ isPublic, digest: undefined, isAdded: true });
 
 /** The names of the policy's flags that are set. */
-async function allowed(origins: ImageOrigins, one: ObservedImage, name = one.tags[0] ?? one.id): Promise<string> {
+async function policyFlags(origins: ImageOrigins, one: ObservedImage, name = one.tags[0] ?? one.id): Promise<string> {
   const policy = await origins.fullPolicy(one, name);
   return Object.entries(policy)
     .flatMap(([flag, value]) => (value === true ? [flag] : []))
@@ -27,37 +27,37 @@ test.each([
   ["pulled by hand from another repository", ["registry.example/shop"], ""],
   ["of unknown origin", undefined, ""],
 ])("an image that is %s is kept and backed up", async (_, sources, expected) => {
-  expect(await allowed(open(), image(["shop:1"], sources && { sources }))).toBe(expected);
-  expect(await allowed(open(undefined, sources), image(["shop:1"]))).toBe(expected);
+  expect(await policyFlags(openOrigins(), image(["shop:1"], sources && { sources }))).toBe(expected);
+  expect(await policyFlags(openOrigins(undefined, sources), image(["shop:1"]))).toBe(expected);
 });
 
 test.each(["registry.example", "registry.example:5000"])(
   "imagePullPolicy: Always applies to an image that was pulled manually from %s",
   async (host) => {
     const pulled = image(["registry.example:5000/shop:1"], { sources: [`${host}/shop`] });
-    expect(await allowed(open(), pulled)).toBe("followsRegistry");
+    expect(await policyFlags(openOrigins(), pulled)).toBe("followsRegistry");
   },
 );
 
 test("a recorded pull applies only to the same name and content", async () => {
-  const origins = open();
+  const origins = openOrigins();
   await origins.record("shop:1", { id: "sha256:1", content: "c" }, pull(true));
   const all = "isPullable isRemovable followsRegistry isShareable isPublic";
-  expect(await allowed(origins, image(["shop:1"]), "docker.io/library/shop:1")).toBe(all);
-  expect(await allowed(origins, image(["shop:1"], { id: "sha256:other-store", content: "c" }))).toBe(all);
-  expect(await allowed(origins, image(["good:1", "shop:1"]))).toBe("isShareable");
-  expect(await allowed(origins, image(["shop:1"], { id: "sha256:built", sources: [] }))).toBe("isShareable");
+  expect(await policyFlags(origins, image(["shop:1"]), "docker.io/library/shop:1")).toBe(all);
+  expect(await policyFlags(origins, image(["shop:1"], { id: "sha256:other-store", content: "c" }))).toBe(all);
+  expect(await policyFlags(origins, image(["good:1", "shop:1"]))).toBe("isShareable");
+  expect(await policyFlags(origins, image(["shop:1"], { id: "sha256:built", sources: [] }))).toBe("isShareable");
   // The registry's tag has moved, and a user has put the name back on the earlier image.
   await origins.record("shop:1", { id: "sha256:2" }, pull(true));
-  expect(await allowed(origins, image(["shop:1"]))).toBe("isShareable");
-  expect(await allowed(origins, image([]))).toBe("isRemovable isShareable");
+  expect(await policyFlags(origins, image(["shop:1"]))).toBe("isShareable");
+  expect(await policyFlags(origins, image([]))).toBe("isRemovable isShareable");
 });
 
 test("an image that needed credentials is not shared under any name", async () => {
-  const origins = open();
+  const origins = openOrigins();
   await origins.record("shop:1", { id: "sha256:1" }, pull(false));
-  expect(await allowed(origins, image(["shop:1"]))).toBe("isPullable isRemovable followsRegistry");
-  expect(await allowed(origins, image(["mine:1"], { sources: [] }))).toBe("");
+  expect(await policyFlags(origins, image(["shop:1"]))).toBe("isPullable isRemovable followsRegistry");
+  expect(await policyFlags(origins, image(["mine:1"], { sources: [] }))).toBe("");
 });
 
 test("records from earlier releases are migrated to a backward-compatible format", async () => {
@@ -66,11 +66,11 @@ test("records from earlier releases are migrated to a backward-compatible format
     files.writeFile(`/data/${name}.json`, Buffer.from(JSON.stringify({ version: 1, images })), 0o600);
   await write("pulled-images", ["sha256:1", "sha256:2"]);
   await write("public-images", { "docker.io/library/open:1": "sha256:1" });
-  await open(files).record("new:1", { id: "sha256:3" }, pull(true));
-  const origins = open(files);
-  expect(await allowed(origins, image(["open:1"]))).toContain("isPullable isRemovable");
-  expect(await allowed(origins, image(["private:1"], { id: "sha256:2", sources: [] }))).toBe("");
-  expect(await allowed(origins, image([], { id: "sha256:2" }))).toBe("isRemovable");
+  await openOrigins(files).record("new:1", { id: "sha256:3" }, pull(true));
+  const origins = openOrigins(files);
+  expect(await policyFlags(origins, image(["open:1"]))).toContain("isPullable isRemovable");
+  expect(await policyFlags(origins, image(["private:1"], { id: "sha256:2", sources: [] }))).toBe("");
+  expect(await policyFlags(origins, image([], { id: "sha256:2" }))).toBe("isRemovable");
   const stored = JSON.parse(new TextDecoder().decode(await files.readFile("/data/pulled-images.json", 1 << 20)));
   expect(stored).toMatchObject({ version: 1, images: ["sha256:1", "sha256:2", "sha256:3"] });
 });
@@ -78,12 +78,12 @@ test("records from earlier releases are migrated to a backward-compatible format
 test("an image is not treated as pullable if the record is corrupt", async () => {
   const files = new SimPodFiles();
   await files.writeFile("/data/pulled-images.json", Buffer.from('{"version":1,"ima'), 0o600);
-  expect(await allowed(open(files), image(["shop:1"]))).toBe("");
+  expect(await policyFlags(openOrigins(files), image(["shop:1"]))).toBe("");
 });
 
 test("the containerd store's digests do not prove that an image came from a registry", () => {
-  const sources = (more: object) =>
-    sourcesOf(ImageInspection.parse({ Id: "sha256:1", RepoDigests: ["shop@sha256:1"], ...more }), false);
+  const sources = (overrides: object) =>
+    sourcesOf(ImageInspection.parse({ Id: "sha256:1", RepoDigests: ["shop@sha256:1"], ...overrides }), false);
   expect(sources({})).toBeUndefined();
   expect(sources({ Parent: "sha256:0" })).toEqual([]);
   expect(sources({ Descriptor: { annotations: { "io.containerd.image.name": "shop:1" } } })).toEqual([]);
@@ -91,7 +91,7 @@ test("the containerd store's digests do not prove that an image came from a regi
 
 test("an image's content digest depends only on its layers and config", () => {
   const content = (Id: string, Config: object, Layers = ["a"]) =>
-    contentOf(ImageInspection.parse({ Id, Architecture: "amd64", Config, RootFS: { Layers } }));
+    contentDigestOf(ImageInspection.parse({ Id, Architecture: "amd64", Config, RootFS: { Layers } }));
   const expected = content("1", { Cmd: ["sh"], Labels: { a: "1", b: "2" } });
   const older = { Hostname: "x", User: "", Env: null, Volumes: {}, Cmd: ["sh"], Labels: { b: "2", a: "1" } };
   expect(content("2", older)).toBe(expected);
@@ -100,7 +100,7 @@ test("an image's content digest depends only on its layers and config", () => {
 });
 
 test("the images route reports a pulled image's digest even after the image has lost its tag", async () => {
-  const origins = open();
+  const origins = openOrigins();
   await origins.record("shop:1", { id: "sha256:1" }, { ...pull(true), digest: "shop@sha256:a" });
   await origins.record("shop:1", { id: "sha256:2" }, { ...pull(true), digest: "shop@sha256:b" });
   const runtime = { imageStatus: async () => image([]), listImages: async () => [] };

@@ -34,11 +34,11 @@ function locationOf(text: string): RegistryLocation {
   const [authority = "", ...path] = text.replace(/^https?:\/\//, "").split("/");
   const [host = "", port = ""] = authority.split(":");
   // Older Docker configs append "/v1/" or "/v2/" to a key that applies to the entire registry.
-  const below = path
+  const subPath = path
     .join("/")
     .replace(/^v[12](\/|$)/, "")
     .replace(/\/$/, "");
-  return { host: host === "index.docker.io" || host === "registry-1.docker.io" ? hub : host, port, path: below };
+  return { host: host === "index.docker.io" || host === "registry-1.docker.io" ? hub : host, port, path: subPath };
 }
 
 /** Matches one label of a hostname against a pattern in which "*" is a wildcard. */
@@ -81,20 +81,20 @@ function credentialsOf(key: string, entry: z.infer<typeof Entry>): RegistryCrede
   return { username, password, serverAddress: key, ...(identityToken ? { identityToken } : {}) };
 }
 
-const bare = (key: string) => key.replace(/^https?:\/\//, "");
+const withoutScheme = (key: string) => key.replace(/^https?:\/\//, "");
 const descending = (a: string, b: string) => (a === b ? 0 : a < b ? 1 : -1);
 
 /** All matching credentials in the order to try them, with the most specific key first. */
 export function credentialsFor(image: string, secrets: readonly Observed<Secret>[]): RegistryCredentials[] {
   const repository = repositoryOf(image);
   const found = secrets.flatMap(({ data = {} }) => {
-    const modern = data[".dockerconfigjson"];
-    const content = parse(Buffer.from(modern ?? data[".dockercfg"] ?? "", "base64").toString("utf8"));
-    const config = DockerConfig.safeParse(modern === undefined ? { auths: content } : content);
+    const configJson = data[".dockerconfigjson"];
+    const content = parse(Buffer.from(configJson ?? data[".dockercfg"] ?? "", "base64").toString("utf8"));
+    const config = DockerConfig.safeParse(configJson === undefined ? { auths: content } : content);
     return config.success ? Object.entries(config.data.auths) : [];
   });
   return found
     .filter(([key]) => keyMatches(key, repository))
-    .sort(([a], [b]) => descending(bare(a), bare(b)))
+    .sort(([a], [b]) => descending(withoutScheme(a), withoutScheme(b)))
     .flatMap(([key, entry]) => credentialsOf(key, entry) ?? []);
 }

@@ -81,8 +81,8 @@ export class ImagePuller {
     if (waitMs > 0) {
       event("Normal", "BackOff", `Back-off pulling image "${image}"`);
       event("Warning", "Failed", "Error: ImagePullBackOff");
-      const why = this.#lastError.get(key) ?? "";
-      const message = `Back-off pulling image "${image}"${why === "" ? "" : `: ErrImagePull: ${why}`}`;
+      const reason = this.#lastError.get(key) ?? "";
+      const message = `Back-off pulling image "${image}"${reason === "" ? "" : `: ErrImagePull: ${reason}`}`;
       return { waiting: { reason: "ImagePullBackOff", message }, retryMs: waitMs };
     }
     event("Normal", "Pulling", `Pulling image "${image}"`);
@@ -103,17 +103,27 @@ export class ImagePuller {
     signal: AbortSignal,
   ): Promise<ImageOutcome | undefined> {
     const startedMs = this.#clock.monotonicMs();
-    const failed = (why: string) =>
-      event("Warning", "NotFromNodes", `Pulling image "${image}" from the registry instead of another node: ${why}`);
+    const failed = (reason: string) =>
+      event("Warning", "NotFromNodes", `Pulling image "${image}" from the registry instead of another node: ${reason}`);
     const fetched = await this.#exchange.fetch(image, signal, failed);
     if (fetched === undefined) return undefined;
-    return this.#pulled(key, `"${image}" from the node ${fetched.node}`, fetched.image, startedMs, event);
+    return this.#reportPulled(key, `"${image}" from the node ${fetched.node}`, fetched.image, startedMs, event);
   }
 
-  #pulled(key: string, what: string, image: ObservedImage, startedMs: number, event: ImageEvent): ImageOutcome {
+  #reportPulled(
+    key: string,
+    description: string,
+    image: ObservedImage,
+    startedMs: number,
+    event: ImageEvent,
+  ): ImageOutcome {
     const took = `${Math.round(this.#clock.monotonicMs() - startedMs) / 1000}s`;
     const size = `Image size: ${image.sizeBytes} bytes.`;
-    event("Normal", "Pulled", `Successfully pulled image ${what} in ${took} (${took} including waiting). ${size}`);
+    event(
+      "Normal",
+      "Pulled",
+      `Successfully pulled image ${description} in ${took} (${took} including waiting). ${size}`,
+    );
     this.#backOff.forget(key);
     return { image };
   }
@@ -128,9 +138,9 @@ export class ImagePuller {
   ): Promise<ImageOutcome> {
     const startedMs = this.#clock.monotonicMs();
     try {
-      const known = await credentials(image);
+      const logins = await credentials(image);
       const before = await this.#runtime.listImages();
-      await this.#pullWithCredentials(image, signal, known);
+      await this.#pullWithCredentials(image, signal, logins);
       const pulled = await this.#runtime.imageStatus(image);
       if (pulled === undefined)
         throw new RuntimeError("ImageNotFound", `the image "${image}" was removed right after it was pulled`);
@@ -142,16 +152,16 @@ export class ImagePuller {
       const isAdded = !before.some(({ id }) => id === pulled.id);
       // Ignore a failed write, so that a full disk does not fail the pull. An unrecorded image is simply never
       // garbage-collected.
-      await this.#origins.record(image, pulled, { isPublic: known.length === 0, digest, isAdded }).catch(() => {});
-      return this.#pulled(key, `"${image}"`, pulled, startedMs, event);
+      await this.#origins.record(image, pulled, { isPublic: logins.length === 0, digest, isAdded }).catch(() => {});
+      return this.#reportPulled(key, `"${image}"`, pulled, startedMs, event);
     } catch (error) {
       const code = error instanceof RuntimeError ? error.code : "Unknown";
       if (code === "Unavailable") throw error;
-      const why =
+      const reason =
         error instanceof RuntimeError
           ? `Error response from daemon: ${error.message.replace(/^Cannot pull the image "[^"]*": /, "")}`
           : describeError(error);
-      event("Warning", "Failed", `Failed to pull image "${image}": ${why}`);
+      event("Warning", "Failed", `Failed to pull image "${image}": ${reason}`);
       if (present && code === "RegistryUnavailable") {
         event(
           "Normal",
@@ -164,8 +174,8 @@ export class ImagePuller {
       const nowMs = this.#clock.monotonicMs();
       this.#backOff.recordRetry(key, this.#failedAtMs.get(key) ?? nowMs, nowMs);
       this.#failedAtMs.set(key, nowMs);
-      this.#lastError.set(key, why);
-      return { waiting: { reason: "ErrImagePull", message: why }, retryMs: errorRetryMs };
+      this.#lastError.set(key, reason);
+      return { waiting: { reason: "ErrImagePull", message: reason }, retryMs: errorRetryMs };
     }
   }
 

@@ -39,7 +39,7 @@ test("mayHold depends on the node's role, quorum and ARP replies", () => {
  * Runs an announcer for each host on one network. Hosts in `connected` reach a quorum, and hosts in `unplugged` are off
  * the network.
  */
-function fleet(sim: Simulation, names: readonly string[]) {
+function startAnnouncers(sim: Simulation, names: readonly string[]) {
   const { clock, log } = sim;
   const client = new Client(new FakeApi(clock, sim.random.fork()));
   const unplugged = new Set<string>();
@@ -83,7 +83,7 @@ function fleet(sim: Simulation, names: readonly string[]) {
 
 test("the standby takes over about a second after the holder fails, even without a Raft leader", () =>
   simulate(1, async (sim) => {
-    const { unplugged, connected, writeLease, holders, waitForHolders } = fleet(sim, ["a", "b", "c"]);
+    const { unplugged, connected, writeLease, holders, waitForHolders } = startAnnouncers(sim, ["a", "b", "c"]);
     await writeLease({ holder: "a", standby: "b" });
     await waitForHolders("a", 500);
     await sim.clock.advance(10_000);
@@ -103,7 +103,7 @@ test("the standby takes over about a second after the holder fails, even without
 
 test("the holder does not change without a Raft leader while all hosts are reachable", () =>
   simulate(2, async (sim) => {
-    const { connected, writeLease, holders, waitForHolders } = fleet(sim, ["a", "b", "c"]);
+    const { connected, writeLease, holders, waitForHolders } = startAnnouncers(sim, ["a", "b", "c"]);
     await writeLease({ holder: "a", standby: "b" });
     await waitForHolders("a", 500);
     connected.clear();
@@ -115,7 +115,7 @@ test("the holder does not change without a Raft leader while all hosts are reach
 
 test("with two servers, the standby takes over without a quorum", () =>
   simulate(3, async (sim) => {
-    const { unplugged, connected, writeLease, waitForHolders } = fleet(sim, ["a", "b", "outside"]);
+    const { unplugged, connected, writeLease, waitForHolders } = startAnnouncers(sim, ["a", "b", "outside"]);
     await writeLease({ holder: "a", standby: "b" });
     await waitForHolders("a", 500);
     connected.clear();
@@ -129,7 +129,7 @@ test("with two servers, the standby takes over without a quorum", () =>
 
 test("a planned handover leaves no gap, and a shutdown releases only IPs with a standby", () =>
   simulate(4, async (sim) => {
-    const { hosts, writeLease, waitForHolders } = fleet(sim, ["a", "b"]);
+    const { hosts, writeLease, waitForHolders } = startAnnouncers(sim, ["a", "b"]);
     await writeLease({ holder: "a", standby: "b" });
     await waitForHolders("a", 500);
     await writeLease({ holder: "b", standby: "a" });

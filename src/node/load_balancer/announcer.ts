@@ -100,8 +100,8 @@ export async function runAddressAnnouncer(options: AddressAnnouncerOptions, sign
       .filter(({ holder, standby }) => holder === nodeName || standby === nodeName);
     await watch.sync(assigned);
     // Without a standby there is no other node to monitor, so wait for a Lease to change.
-    const isAlone = assigned.every(({ standby }) => standby === undefined);
-    await Promise.race([woken, ...(isAlone && watch.isSettled ? [] : [sleep(clock, tickMs, signal)])]);
+    const hasNoStandby = assigned.every(({ standby }) => standby === undefined);
+    await Promise.race([woken, ...(hasNoStandby && watch.isSettled ? [] : [sleep(clock, tickMs, signal)])]);
   }
   await watch.hold(assigned.filter(({ standby }) => standby === undefined));
   link.close();
@@ -114,9 +114,9 @@ class AddressWatch {
   readonly #lastReplyMs = new Map<string, number>();
   /** For each IP that this host holds, the number of ticks since it took the IP. */
   readonly #held = new Map<string, number>();
-  #isShared = false;
-  #clusterMs = Number.NEGATIVE_INFINITY;
-  #networkMs = Number.NEGATIVE_INFINITY;
+  #hasSharedAddress = false;
+  #lastQuorumMs = Number.NEGATIVE_INFINITY;
+  #lastArpReplyMs = Number.NEGATIVE_INFINITY;
   #quorumCheckMs = Number.NEGATIVE_INFINITY;
   #applied: string | undefined;
   #lastError = "";
@@ -135,12 +135,12 @@ class AddressWatch {
     const shared = assigned.filter(({ standby }) => standby !== undefined);
     // Quorum checks start only with the first IP that has a standby. Count the arrival of its Lease as proof of a
     // quorum.
-    if (shared.length > 0 && !this.#isShared) this.#clusterMs = clock.monotonicMs();
-    this.#isShared = shared.length > 0;
-    if (this.#isShared) this.#checkQuorum();
-    const isConnected = clock.monotonicMs() - this.#clusterMs < cutOffMs.cluster;
+    if (shared.length > 0 && !this.#hasSharedAddress) this.#lastQuorumMs = clock.monotonicMs();
+    this.#hasSharedAddress = shared.length > 0;
+    if (this.#hasSharedAddress) this.#checkQuorum();
+    const isConnected = clock.monotonicMs() - this.#lastQuorumMs < cutOffMs.cluster;
     const nowMs = await this.#pollArp(shared, isConnected);
-    const isOnNetwork = nowMs - this.#networkMs < cutOffMs.network;
+    const isOnNetwork = nowMs - this.#lastArpReplyMs < cutOffMs.network;
     const wanted = assigned.filter(({ address, holder, standby }) => {
       if (standby === undefined) return true;
       const role = holder === nodeName ? "holder" : "standby";
@@ -160,15 +160,16 @@ class AddressWatch {
    */
   async #pollArp(shared: readonly AddressLease[], isConnected: boolean): Promise<number> {
     const { clock, link, neighbours, nodeName } = this.#options;
-    const known = new Set(shared.map(({ address }) => address));
-    for (const address of this.#lastReplyMs.keys()) if (!known.has(address)) this.#lastReplyMs.delete(address);
+    const sharedAddresses = new Set(shared.map(({ address }) => address));
+    for (const address of this.#lastReplyMs.keys())
+      if (!sharedAddresses.has(address)) this.#lastReplyMs.delete(address);
     if (shared.length === 0) return clock.monotonicMs();
     const probed = shared.filter(({ holder }) => !isConnected || holder !== nodeName).map(({ address }) => address);
-    const probesNeighbours = clock.monotonicMs() - this.#clusterMs >= probeNeighboursAfterMs;
+    const probesNeighbours = clock.monotonicMs() - this.#lastQuorumMs >= probeNeighboursAfterMs;
     const observed = await link.poll(probed, probesNeighbours ? neighbours() : undefined);
     const nowMs = clock.monotonicMs();
-    if (observed.addresses.size > 0) this.#networkMs = nowMs;
-    for (const address of known) {
+    if (observed.addresses.size > 0) this.#lastArpReplyMs = nowMs;
+    for (const address of sharedAddresses) {
       const hasReply = observed.addresses.has(address);
       // Reset the timer for an IP that could not be probed too, because a missing reply then proves nothing.
       if (hasReply || !observed.probed.has(address) || !this.#lastReplyMs.has(address))
@@ -186,12 +187,12 @@ class AddressWatch {
   #checkQuorum(): void {
     const { clock, checkQuorum } = this.#options;
     const nowMs = clock.monotonicMs();
-    const hasReply = this.#clusterMs >= this.#quorumCheckMs;
+    const hasReply = this.#lastQuorumMs >= this.#quorumCheckMs;
     if (nowMs - this.#quorumCheckMs < (hasReply ? quorumCheckIntervalMs : retryMs)) return;
     this.#quorumCheckMs = nowMs;
     const confirmed = () => {
       // A success proves the quorum only for the time at which the check began.
-      this.#clusterMs = Math.max(this.#clusterMs, nowMs);
+      this.#lastQuorumMs = Math.max(this.#lastQuorumMs, nowMs);
     };
     checkQuorum().then(confirmed, () => undefined);
   }
@@ -206,9 +207,9 @@ class AddressWatch {
       this.#applied = text;
       this.#lastError = "";
     } catch (error) {
-      const why = describeError(error);
-      if (why !== this.#lastError) log.warn("cannot configure load balancer IPs; retrying", { error: why });
-      this.#lastError = why;
+      const reason = describeError(error);
+      if (reason !== this.#lastError) log.warn("cannot configure load balancer IPs; retrying", { error: reason });
+      this.#lastError = reason;
       return;
     }
     const addresses = wanted.map(({ address }) => address);

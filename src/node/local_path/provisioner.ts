@@ -87,7 +87,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
   volumes.on({ add: enqueueVolume, update: enqueueVolume });
   classes.on({
     add: (storageClass) => {
-      if (isOurs(storageClass)) queue.add(capacityKey);
+      if (isLocalPathClass(storageClass)) queue.add(capacityKey);
       for (const claim of claims.list()) enqueueClaim(claim);
     },
   });
@@ -103,14 +103,14 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
       },
     );
 
-  const provision = async (seen: Claim) => {
+  const provision = async (cached: Claim) => {
     // Read the claim from the API, so that a stale cache does not provision a volume for a deleted claim.
-    const claim = await client.get(persistentVolumeClaimKind, seen.metadata);
+    const claim = await client.get(persistentVolumeClaimKind, cached.metadata);
     const storageClass = classes.get(undefined, classOf(claim));
-    if (storageClass === undefined || claim.metadata.uid !== seen.metadata.uid || !needsProvisioning(claim, nodeName))
+    if (storageClass === undefined || claim.metadata.uid !== cached.metadata.uid || !needsProvisioning(claim, nodeName))
       return;
-    const fail = (why: string) => {
-      const message = `failed to provision volume with StorageClass "${storageClass.metadata.name}": ${why}`;
+    const fail = (reason: string) => {
+      const message = `failed to provision volume with StorageClass "${storageClass.metadata.name}": ${reason}`;
       events.report(claim, "Warning", "ProvisioningFailed", message);
     };
     const volume = localPathVolume(claim, storageClass, nodeName, baseOf(storageClass));
@@ -162,8 +162,8 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
     )
       return;
     const wanted = claim.spec.resources?.requests?.storage ?? "0";
-    const isLarger = (than: string | undefined) =>
-      compareQuantities(parseQuantity(wanted), parseQuantity(than ?? "0")) > 0;
+    const isLarger = (current: string | undefined) =>
+      compareQuantities(parseQuantity(wanted), parseQuantity(current ?? "0")) > 0;
     if (isLarger(volume.spec.capacity?.storage)) {
       events.report(claim, "Normal", "Resizing", `External resizer is resizing volume ${volume.metadata.name}`);
       try {
@@ -184,13 +184,13 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
     events.report(claim, "Normal", "VolumeResizeSuccessful", "Resize volume succeeded");
   };
 
-  const reclaim = async (seen: Volume): Promise<{ readonly requeueAfterMs: number } | undefined> => {
-    if (!isReleased(seen)) return undefined;
-    const { name } = seen.metadata;
+  const reclaim = async (cached: Volume): Promise<{ readonly requeueAfterMs: number } | undefined> => {
+    if (!isReleased(cached)) return undefined;
+    const { name } = cached.metadata;
     if (await options.isInUse(name)) return { requeueAfterMs: inUseRetryMs };
     // Read the current reclaim policy from the API, not from the cache.
     const volume = await client.get(persistentVolumeKind, { name });
-    if (volume.metadata.uid !== seen.metadata.uid || !isReleased(volume)) return undefined;
+    if (volume.metadata.uid !== cached.metadata.uid || !isReleased(volume)) return undefined;
     const { uid, resourceVersion } = volume.metadata;
     const temporaryPath = deletableHostPath(volume);
     if (temporaryPath !== undefined) {
@@ -221,7 +221,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
   };
 
   const reportSpace = async () => {
-    for (const storageClass of classes.list().filter(isOurs)) {
+    for (const storageClass of classes.list().filter(isLocalPathClass)) {
       const freeBytes = await directories.freeBytes(baseOf(storageClass));
       await reportStorageCapacity(client, { className: storageClass.metadata.name, nodeName, freeBytes });
     }
@@ -245,7 +245,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
    * mounted them.
    */
   const removeOrphans = async () => {
-    for (const base of new Set([baseDirectory, ...classes.list().filter(isOurs).map(baseOf)]))
+    for (const base of new Set([baseDirectory, ...classes.list().filter(isLocalPathClass).map(baseOf)]))
       for (const directory of await directories.list(base)) {
         const [volumeName = ""] = directory.split("_");
         const isPending = claims.list().some(({ metadata }) => volumeName === `pvc-${metadata.uid}`);
@@ -282,7 +282,7 @@ function needsProvisioning({ metadata, spec }: Claim, nodeName: string): boolean
 const classOf = ({ metadata, spec }: Claim) =>
   metadata.annotations?.[storageClassAnnotation] ?? spec.storageClassName ?? "";
 
-const isOurs = ({ provisioner }: Observed<StorageClass>) => provisioner === localPathProvisioner;
+const isLocalPathClass = ({ provisioner }: Observed<StorageClass>) => provisioner === localPathProvisioner;
 
 function unsupportedReason({ spec }: Claim, { parameters = {} }: Observed<StorageClass>): string | undefined {
   const modes = spec.accessModes ?? [];

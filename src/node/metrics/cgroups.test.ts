@@ -18,7 +18,7 @@ const version1 = {
 };
 
 /** Writes `files` to a temporary directory, and passes `check` a Cgroups that reads them in place of /sys/fs/cgroup. */
-async function cgroupsOf(files: Readonly<Record<string, string>>, check: (cgroups: Cgroups) => void) {
+async function withCgroups(files: Readonly<Record<string, string>>, check: (cgroups: Cgroups) => void) {
   const root = await mkdtemp(join(tmpdir(), "cgroups-"));
   try {
     for (const [path, text] of Object.entries(files)) {
@@ -48,19 +48,19 @@ describe("a container's CPU and memory usage is found", () => {
     "below a custom parent cgroup": `kubepods.slice/kubepods-burstable.slice/docker-${id}.scope`,
     "if Docker itself runs in a container": `docker/${id.replace(/1/g, "2")}/docker/${id}`,
   };
-  for (const [how, layout] of Object.entries(layouts)) {
-    test(`${how}, in cgroups v2`, () => {
-      const own = Object.entries({ "cgroup.procs": "1\n", ...version2 });
-      const files = Object.fromEntries(own.map(([name, text]) => [`${layout}/${name}`, text]));
-      return cgroupsOf({ "cgroup.controllers": "cpu memory\n", ...files }, (cgroups) => {
+  for (const [description, layout] of Object.entries(layouts)) {
+    test(`${description}, in cgroups v2`, () => {
+      const entries = Object.entries({ "cgroup.procs": "1\n", ...version2 });
+      const files = Object.fromEntries(entries.map(([name, text]) => [`${layout}/${name}`, text]));
+      return withCgroups({ "cgroup.controllers": "cpu memory\n", ...files }, (cgroups) => {
         expect(cgroups.cpuAndMemory(id)).toEqual({ cpuMicros: 2_500_000, workingSetBytes: 4_000_000 });
       });
     });
 
-    test(`${how}, in cgroups v1`, () => {
-      const own = Object.entries({ "memory/PATH/cgroup.procs": "1\n", ...version1 });
-      const files = Object.fromEntries(own.map(([name, text]) => [name.replace("PATH", layout), text]));
-      return cgroupsOf(files, (cgroups) => {
+    test(`${description}, in cgroups v1`, () => {
+      const entries = Object.entries({ "memory/PATH/cgroup.procs": "1\n", ...version1 });
+      const files = Object.fromEntries(entries.map(([name, text]) => [name.replace("PATH", layout), text]));
+      return withCgroups(files, (cgroups) => {
         expect(cgroups.cpuAndMemory(id)).toEqual({ cpuMicros: 2_500_000, workingSetBytes: 4_000_000 });
       });
     });
@@ -68,7 +68,7 @@ describe("a container's CPU and memory usage is found", () => {
 });
 
 test("an exited container has no usage, and causes no error", () =>
-  cgroupsOf({ "cgroup.controllers": "cpu memory\n" }, (cgroups) => {
+  withCgroups({ "cgroup.controllers": "cpu memory\n" }, (cgroups) => {
     expect(cgroups.cpuAndMemory(id)).toBeUndefined();
     expect(cgroups.cpuUsageMicros(id)).toBeUndefined();
   }));

@@ -80,8 +80,8 @@ export class Cgroups {
   #workingSetBytes(path: string): number | undefined {
     const usage = this.read(path, "memory", this.version === 2 ? "memory.current" : "memory.usage_in_bytes");
     if (usage === undefined) return undefined;
-    const idle = this.version === 2 ? "inactive_file" : "total_inactive_file";
-    const { [idle]: inactive = 0 } = flatKeyed(this.read(path, "memory", "memory.stat"));
+    const inactiveKey = this.version === 2 ? "inactive_file" : "total_inactive_file";
+    const { [inactiveKey]: inactive = 0 } = flatKeyed(this.read(path, "memory", "memory.stat"));
     return Math.max(0, Number(usage) - inactive);
   }
 
@@ -106,20 +106,20 @@ export class Cgroups {
 
   /** The container's cgroup path, such as "/docker/ID". Undefined if the container is not running. */
   pathOf(id: string): string | undefined {
-    let path = this.#paths.get(id) ?? this.#found(id);
+    let path = this.#paths.get(id) ?? this.#findByLayout(id);
     if (path === undefined && this.#monotonicMs() - this.#walkedAt >= rescanMs) {
       this.#walkedAt = this.#monotonicMs();
       // Reset the layouts before the scan. Each pod cgroup adds one, and those of deleted pods would otherwise
       // accumulate.
       this.#layouts = [...defaultLayouts];
       this.#walk("", 0);
-      path = this.#found(id);
+      path = this.#findByLayout(id);
     }
     if (path !== undefined) this.#paths.set(id, path);
     return path;
   }
 
-  #found(id: string): string | undefined {
+  #findByLayout(id: string): string | undefined {
     return this.#layouts
       .map(({ before, after }) => `${before}${id}${after}`)
       .find((path) => this.read(path, "memory", "cgroup.procs") !== undefined);

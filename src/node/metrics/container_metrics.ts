@@ -19,14 +19,14 @@ import type { MetricsSources } from "./metrics_sources.ts";
 type Samples = (stats: ContainerStats) => readonly (readonly [extra: Labels, value: number])[];
 type Row = readonly [name: string, type: Family["type"], help: string, samples: Samples];
 
-const one =
+const unlabelled =
   (value: (stats: ContainerStats) => number): Samples =>
   (stats) => [[{}, value(stats)]];
-const total =
+const cpuTotal =
   (value: (stats: ContainerStats) => number): Samples =>
   (stats) => [[{ cpu: "total" }, value(stats)]];
 /** Like `unlabelled`, but omits the sample for a container without a CPU limit, which has no CFS periods. */
-const limited =
+const ifCpuLimited =
   (value: (stats: ContainerStats) => number): Samples =>
   (stats) =>
     stats.periods === 0 ? [] : [[{}, value(stats)]];
@@ -35,89 +35,99 @@ const eachDisk =
   ({ disks }) =>
     disks.map((disk) => [{ device: disk.device }, value(disk)]);
 
-const rows: readonly Row[] = [
+const metricTable: readonly Row[] = [
   [
     "container_cpu_usage_seconds_total",
     "counter",
     "Cumulative cpu time consumed in seconds.",
-    total(({ cpuSeconds }) => cpuSeconds),
+    cpuTotal(({ cpuSeconds }) => cpuSeconds),
   ],
   [
     "container_cpu_user_seconds_total",
     "counter",
     "Cumulative user cpu time consumed in seconds.",
-    one(({ userSeconds }) => userSeconds),
+    unlabelled(({ userSeconds }) => userSeconds),
   ],
   [
     "container_cpu_system_seconds_total",
     "counter",
     "Cumulative system cpu time consumed in seconds.",
-    one(({ systemSeconds }) => systemSeconds),
+    unlabelled(({ systemSeconds }) => systemSeconds),
   ],
   [
     "container_cpu_cfs_periods_total",
     "counter",
     "Number of elapsed enforcement period intervals.",
-    limited(({ periods }) => periods),
+    ifCpuLimited(({ periods }) => periods),
   ],
   [
     "container_cpu_cfs_throttled_periods_total",
     "counter",
     "Number of throttled period intervals.",
-    limited(({ throttledPeriods }) => throttledPeriods),
+    ifCpuLimited(({ throttledPeriods }) => throttledPeriods),
   ],
   [
     "container_cpu_cfs_throttled_seconds_total",
     "counter",
     "Total time duration the container has been throttled.",
-    limited(({ throttledSeconds }) => throttledSeconds),
+    ifCpuLimited(({ throttledSeconds }) => throttledSeconds),
   ],
   [
     "container_memory_usage_bytes",
     "gauge",
     "Current memory usage in bytes, including all memory regardless of when it was accessed",
-    one(({ memory }) => memory.usage),
+    unlabelled(({ memory }) => memory.usage),
   ],
   [
     "container_memory_working_set_bytes",
     "gauge",
     "Current working set in bytes.",
-    one(({ memory }) => memory.workingSet),
+    unlabelled(({ memory }) => memory.workingSet),
   ],
-  ["container_memory_rss", "gauge", "Size of RSS in bytes.", one(({ memory }) => memory.rss)],
-  ["container_memory_cache", "gauge", "Number of bytes of page cache memory.", one(({ memory }) => memory.cache)],
+  ["container_memory_rss", "gauge", "Size of RSS in bytes.", unlabelled(({ memory }) => memory.rss)],
+  [
+    "container_memory_cache",
+    "gauge",
+    "Number of bytes of page cache memory.",
+    unlabelled(({ memory }) => memory.cache),
+  ],
   [
     "container_memory_mapped_file",
     "gauge",
     "Size of memory mapped files in bytes.",
-    one(({ memory }) => memory.mapped),
+    unlabelled(({ memory }) => memory.mapped),
   ],
-  ["container_memory_swap", "gauge", "Container swap usage in bytes.", one(({ memory }) => memory.swap)],
+  ["container_memory_swap", "gauge", "Container swap usage in bytes.", unlabelled(({ memory }) => memory.swap)],
   [
     "container_memory_kernel_usage",
     "gauge",
     "Size of kernel memory allocated in bytes.",
-    one(({ memory }) => memory.kernel),
+    unlabelled(({ memory }) => memory.kernel),
   ],
   [
     "container_memory_max_usage_bytes",
     "gauge",
     "Maximum memory usage recorded in bytes",
-    one(({ memory }) => memory.peak),
+    unlabelled(({ memory }) => memory.peak),
   ],
   [
     "container_memory_total_active_file_bytes",
     "gauge",
     "Current total active file in bytes.",
-    one(({ memory }) => memory.activeFile),
+    unlabelled(({ memory }) => memory.activeFile),
   ],
   [
     "container_memory_total_inactive_file_bytes",
     "gauge",
     "Current total inactive file in bytes.",
-    one(({ memory }) => memory.inactiveFile),
+    unlabelled(({ memory }) => memory.inactiveFile),
   ],
-  ["container_memory_failcnt", "counter", "Number of memory usage hits limits", one(({ memory }) => memory.failures)],
+  [
+    "container_memory_failcnt",
+    "counter",
+    "Number of memory usage hits limits",
+    unlabelled(({ memory }) => memory.failures),
+  ],
   [
     "container_memory_failures_total",
     "counter",
@@ -131,15 +141,20 @@ const rows: readonly Row[] = [
     "container_oom_events_total",
     "counter",
     "Count of out of memory events observed for the container",
-    one(({ memory }) => memory.kills),
+    unlabelled(({ memory }) => memory.kills),
   ],
   [
     "container_processes",
     "gauge",
     "Number of processes running inside the container.",
-    one(({ processes }) => processes),
+    unlabelled(({ processes }) => processes),
   ],
-  ["container_threads", "gauge", "Number of threads running inside the container", one(({ threads }) => threads)],
+  [
+    "container_threads",
+    "gauge",
+    "Number of threads running inside the container",
+    unlabelled(({ threads }) => threads),
+  ],
   ["container_fs_reads_total", "counter", "Cumulative count of reads completed", eachDisk(({ reads }) => reads)],
   ["container_fs_writes_total", "counter", "Cumulative count of writes completed", eachDisk(({ writes }) => writes)],
   [
@@ -156,7 +171,7 @@ const rows: readonly Row[] = [
   ],
 ];
 
-const linkRows: readonly (readonly [name: string, help: string, value: (link: Link) => number])[] = [
+const networkMetricTable: readonly (readonly [name: string, help: string, value: (link: Link) => number])[] = [
   ["receive_bytes_total", "Cumulative count of bytes received", ({ received }) => received.bytes],
   ["receive_packets_total", "Cumulative count of packets received", ({ received }) => received.packets],
   [
@@ -211,12 +226,12 @@ export function* containerMetrics(sources: MetricsSources): Generator<Family> {
   addHostSample("container_memory_rss", memory.AnonPages);
   addHostSample("container_memory_cache", memory.Cached);
 
-  for (const [name, type, help, samplesOf] of rows) {
+  for (const [name, type, help, samplesOf] of metricTable) {
     const samples = running.flatMap(({ labels, stats }) =>
       samplesOf(stats).map(([extra, value]) => ({ labels: { ...labels, ...extra }, value })),
     );
-    const own = hostSamples.get(name);
-    yield { name, type, help, samples: own === undefined ? samples : [own, ...samples] };
+    const hostSample = hostSamples.get(name);
+    yield { name, type, help, samples: hostSample === undefined ? samples : [hostSample, ...samples] };
   }
   yield {
     name: "container_start_time_seconds",
@@ -299,7 +314,7 @@ function* networkMetrics({ files, cgroups, observed }: MetricsSources): Generato
     };
     found.push({ labels, link: { received: link.sent, sent: link.received } });
   }
-  for (const [name, help, value] of linkRows)
+  for (const [name, help, value] of networkMetricTable)
     yield {
       name: `container_network_${name}`,
       type: "counter",

@@ -136,12 +136,12 @@ function disksOfVersion1(counts: string | undefined, bytes: string | undefined):
     new Map(
       [...(text ?? "").matchAll(/^(\S+ (?:Read|Write)) (\d+)$/gm)].map(([, key = "", value]) => [key, Number(value)]),
     );
-  const [counted, moved] = [stats(counts), stats(bytes)];
-  return [...new Set([...counted.keys()].map((key) => key.split(" ")[0] ?? ""))].map((device) => ({
+  const [operationCounts, byteCounts] = [stats(counts), stats(bytes)];
+  return [...new Set([...operationCounts.keys()].map((key) => key.split(" ")[0] ?? ""))].map((device) => ({
     device,
-    reads: counted.get(`${device} Read`) ?? 0,
-    writes: counted.get(`${device} Write`) ?? 0,
-    readBytes: moved.get(`${device} Read`) ?? 0,
-    writtenBytes: moved.get(`${device} Write`) ?? 0,
+    reads: operationCounts.get(`${device} Read`) ?? 0,
+    writes: operationCounts.get(`${device} Write`) ?? 0,
+    readBytes: byteCounts.get(`${device} Read`) ?? 0,
+    writtenBytes: byteCounts.get(`${device} Write`) ?? 0,
   }));
 }

@@ -28,7 +28,7 @@ export class KubeletMeters {
   );
   readonly #clock: Clock;
   /** When each Pending pod was first seen, by UID. */
-  readonly #seen = new Map<string, number>();
+  readonly #pendingSinceMs = new Map<string, number>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -37,18 +37,18 @@ export class KubeletMeters {
   /** Records a pod update, to measure the time from Pending to Running. */
   observePod({ metadata, status }: Observed<Pod>): void {
     const { uid } = metadata;
-    const seenAt = this.#seen.get(uid);
+    const seenAt = this.#pendingSinceMs.get(uid);
     if (status.phase === "Pending") {
-      if (seenAt === undefined) this.#seen.set(uid, this.#clock.monotonicMs());
+      if (seenAt === undefined) this.#pendingSinceMs.set(uid, this.#clock.monotonicMs());
       return;
     }
     if (seenAt !== undefined && status.phase === "Running")
       this.starts.observe((this.#clock.monotonicMs() - seenAt) / 1000);
-    this.#seen.delete(uid);
+    this.#pendingSinceMs.delete(uid);
   }
 
   forget(uid: string): void {
-    this.#seen.delete(uid);
+    this.#pendingSinceMs.delete(uid);
     this.probes.forget(({ pod_uid }) => pod_uid === uid);
   }
 

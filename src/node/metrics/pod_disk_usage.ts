@@ -38,7 +38,7 @@ export interface PodDisk {
 
 type Part = "layers" | "logs" | "volumes";
 
-interface Item {
+interface Measurement {
   readonly uid: string;
   readonly part: Part;
   readonly name: string;
@@ -87,19 +87,20 @@ export class PodDisks {
       // Add up the sizes by name, because a restarted container still has the files of its previous instance.
       if (bytes !== undefined) disk[part].set(name, (disk[part].get(name) ?? 0) + bytes);
       else if (mustExist) {
-        const why = "directory" in source ? `cannot read ${source.directory}` : "problem" in source && source.problem;
-        disk.problems.push(`${partNames[part]} ${name} (${why})`);
+        const reason =
+          "directory" in source ? `cannot read ${source.directory}` : "problem" in source && source.problem;
+        disk.problems.push(`${partNames[part]} ${name} (${reason})`);
       }
     }
     return found;
   }
 
-  async #containerItems(): Promise<Item[]> {
+  async #containerItems(): Promise<Measurement[]> {
     const root = await this.#options.dockerRootDir();
     const containers = this.#options.observed.containers();
     const present = new Set(containers.map(({ id }) => id));
     for (const id of this.#layers.keys()) if (!present.has(id)) this.#layers.delete(id);
-    const items: Item[] = [];
+    const items: Measurement[] = [];
     for (const container of containers.filter(({ state }) => state !== "created")) {
       const { id, name, pod, state } = container;
       const layer = await this.#layerOf(container);
@@ -113,7 +114,7 @@ export class PodDisks {
   }
 
   /** Locates or measures the container's writable layer. Returns undefined if the container was removed. */
-  async #layerOf({ id, state }: ObservedContainer): Promise<Item["source"] | undefined> {
+  async #layerOf({ id, state }: ObservedContainer): Promise<Measurement["source"] | undefined> {
     try {
       const layer = this.#layers.get(id) ?? (await this.#options.runtime.writableLayer(id));
       if ("directory" in layer || state === "exited") this.#layers.set(id, layer);
@@ -123,12 +124,12 @@ export class PodDisks {
     }
   }
 
-  #volumeItems(): Item[] {
+  #volumeItems(): Measurement[] {
     const { podsDir, pods } = this.#options;
     return pods().flatMap(({ metadata: { uid }, spec }) =>
       (spec.volumes ?? [])
         .filter(({ emptyDir }) => emptyDir !== undefined && emptyDir.medium !== "Memory")
-        .map(({ name }): Item => {
+        .map(({ name }): Measurement => {
           const directory = `${podsDir}/${uid}/volumes/kubernetes.io~empty-dir/${name}`;
           return { uid, part: "volumes", name, mustExist: false, source: { directory } };
         }),
@@ -136,7 +137,7 @@ export class PodDisks {
   }
 }
 
-export function sumOf(disk: PodDisk | undefined): number {
+export function totalDiskBytes(disk: PodDisk | undefined): number {
   if (disk === undefined) return 0;
   return [disk.layers, disk.logs, disk.volumes]
     .flatMap((part) => [...part.values()])

@@ -17,7 +17,7 @@ import {
 } from "./host_stats.ts";
 import type { MeteredStorage } from "./metered_storage.ts";
 import type { MetricsSources } from "./metrics_sources.ts";
-import { type PodDisks, sumOf } from "./pod_disk_usage.ts";
+import { type PodDisks, totalDiskBytes } from "./pod_disk_usage.ts";
 
 export interface SummarySources extends MetricsSources {
   readonly disks: DiskStats;
@@ -68,7 +68,7 @@ export async function summary(sources: SummarySources, onlyCpuAndMemory: boolean
     };
 
   /** Like `fs`, but returns undefined if the usage could not be measured. */
-  const usedOn = (stats: FileSystemStats | undefined, usedBytes: number | undefined) =>
+  const measuredFs = (stats: FileSystemStats | undefined, usedBytes: number | undefined) =>
     usedBytes === undefined ? undefined : fs(stats, usedBytes);
 
   const pods = await Promise.all(
@@ -98,8 +98,8 @@ export async function summary(sources: SummarySources, onlyCpuAndMemory: boolean
               pageFaults: used.pageFaults,
               majorPageFaults: used.majorPageFaults,
             },
-            rootfs: usedOn(imageFs, disk?.layers.get(container.name)),
-            logs: usedOn(logFs, disk?.logs.get(container.name)),
+            rootfs: measuredFs(imageFs, disk?.layers.get(container.name)),
+            logs: measuredFs(logFs, disk?.logs.get(container.name)),
           },
         ];
       });
@@ -137,7 +137,7 @@ export async function summary(sources: SummarySources, onlyCpuAndMemory: boolean
             ? { network: { time, ...linkStats("eth0", { received: link.sent, sent: link.received }) } }
             : {}),
           ...(volume.length > 0 ? { volume } : {}),
-          ...(disk?.problems.length === 0 && nodeFs ? { "ephemeral-storage": fs(nodeFs, sumOf(disk)) } : {}),
+          ...(disk?.problems.length === 0 && nodeFs ? { "ephemeral-storage": fs(nodeFs, totalDiskBytes(disk)) } : {}),
         },
       ];
     }),

@@ -61,7 +61,7 @@ export class UsageHistory {
       if (podNamespace !== namespace || minutes.end <= from) continue;
       pods.set(pod, [...(pods.get(pod) ?? []), minutes]);
     }
-    const toSeries = (all: readonly MinuteSamples[]) => seriesOf(all, minute, stepMinutes * parts, parts);
+    const toSeries = (series: readonly MinuteSamples[]) => seriesOf(series, minute, stepMinutes * parts, parts);
     return {
       stepMinutes,
       node: toSeries([this.#node]),
@@ -92,8 +92,8 @@ export class UsageHistory {
         );
         if (usage === undefined) return [];
         const each = containers.flatMap(({ name: container, minutes }) => {
-          const own = summarize([minutes], from, minute);
-          return own === undefined ? [] : [{ name: container, ...own }];
+          const containerUsage = summarize([minutes], from, minute);
+          return containerUsage === undefined ? [] : [{ name: container, ...containerUsage }];
         });
         return [{ namespace, name, ...usage, containers: each }];
       }),
@@ -102,10 +102,10 @@ export class UsageHistory {
 }
 
 /** Splits the `count` minutes up to `to` into `steps` steps, and averages each step. */
-function seriesOf(all: readonly MinuteSamples[], to: number, count: number, steps: number): UsageSeries {
+function seriesOf(series: readonly MinuteSamples[], to: number, count: number, steps: number): UsageSeries {
   const size = count / steps;
   const parts = Array.from({ length: steps }, (_, step) =>
-    summarize(all, to - count + 1 + step * size, to - count + (step + 1) * size),
+    summarize(series, to - count + 1 + step * size, to - count + (step + 1) * size),
   );
   return {
     cpuMillis: parts.map((part) => part && Math.round(part.cpuMillis.average)).map((value) => value ?? null),
@@ -116,14 +116,14 @@ function seriesOf(all: readonly MinuteSamples[], to: number, count: number, step
 /**
  * The average and peak of the summed samples from minute `from` to `to`, inclusive. Undefined if there are no samples.
  */
-function summarize(all: readonly MinuteSamples[], from: number, to: number): PastUsage | undefined {
+function summarize(series: readonly MinuteSamples[], from: number, to: number): PastUsage | undefined {
   const [cpu, memory] = [
     { sum: 0, highest: 0 },
     { sum: 0, highest: 0 },
   ];
   let minutes = 0;
   for (let minute = Math.max(0, from); minute <= to; minute++) {
-    const present = all.flatMap((each) => each.at(minute) ?? []);
+    const present = series.flatMap((each) => each.at(minute) ?? []);
     if (present.length === 0) continue;
     minutes++;
     const cpuMillis = present.reduce((sum, one) => sum + one.cpuMillis, 0);

@@ -21,10 +21,10 @@ test("a pod's usage is available two seconds after its start, and follows change
   const { node, usage } = await nodeWithPod();
   node.kernelFiles.use("web", { cores: 0.5, memoryBytes: 64 << 20 });
   await node.clock.advance(2000);
-  const [young] = await usage();
-  expect(young).toMatchObject({ namespace: "default", name: "web", containers: [{ memoryBytes: 64 << 20 }] });
-  expect(young.windowMs).toBeLessThan(3000);
-  expect(young.containers[0].cpuNanoCores).toBeGreaterThan(300_000_000);
+  const [newPodUsage] = await usage();
+  expect(newPodUsage).toMatchObject({ namespace: "default", name: "web", containers: [{ memoryBytes: 64 << 20 }] });
+  expect(newPodUsage.windowMs).toBeLessThan(3000);
+  expect(newPodUsage.containers[0].cpuNanoCores).toBeGreaterThan(300_000_000);
 
   await node.clock.advance(60_000);
   node.kernelFiles.use("web", { cores: 2, memoryBytes: 64 << 20 });

@@ -50,7 +50,7 @@ export class UsageTracker {
   readonly #points = new Map<string, Point[]>();
   readonly #history = new UsageHistory();
   /** The CPU samples from the start of the current minute. */
-  #minute = new Map<string, Point>();
+  #minuteStartSamples = new Map<string, Point>();
   #last: { readonly atMs: number; readonly report: UsageReport } | undefined;
 
   constructor(options: UsageTrackerOptions) {
@@ -113,13 +113,13 @@ export class UsageTracker {
   #recordMinute(minute: number): void {
     const { clock, files } = this.#options;
     const atMs = clock.monotonicMs();
-    const before = this.#minute;
-    this.#minute = new Map();
+    const before = this.#minuteStartSamples;
+    this.#minuteStartSamples = new Map();
     /** The average millicores over the last minute. Without a sample from a minute ago, the current rate is used. */
     const millisOf = (id: string, cpuMicros: number, startedAtMs?: number) => {
-      const since = before.get(id);
-      this.#minute.set(id, { atMs, cpuMicros });
-      if (since !== undefined) return (cpuMicros - since.cpuMicros) / (atMs - since.atMs);
+      const baseline = before.get(id);
+      this.#minuteStartSamples.set(id, { atMs, cpuMicros });
+      if (baseline !== undefined) return (cpuMicros - baseline.cpuMicros) / (atMs - baseline.atMs);
       const rate = this.#rate(id, cpuMicros, startedAtMs);
       return rate && rate.cpuNanoCores / 1e6;
     };
@@ -179,11 +179,11 @@ export class UsageTracker {
     const points = this.#points.get(id) ?? [];
     const ageMs = startedAtMs === undefined ? Number.POSITIVE_INFINITY : clock.now() - startedAtMs;
     const start = ageMs < 2 * sampleIntervalMs ? [{ atMs: atMs - ageMs, cpuMicros: 0 }] : [];
-    const known = [...start, ...points];
-    const since = known.findLast((point) => atMs - point.atMs >= preferredWindowMs) ?? known[0];
+    const samples = [...start, ...points];
+    const baseline = samples.findLast((point) => atMs - point.atMs >= preferredWindowMs) ?? samples[0];
     this.#addSample(id, cpuMicros);
-    if (since === undefined || atMs - since.atMs < minWindowMs) return undefined;
-    const windowMs = Math.round(atMs - since.atMs);
-    return { cpuNanoCores: Math.round(((cpuMicros - since.cpuMicros) * 1_000_000) / windowMs), windowMs };
+    if (baseline === undefined || atMs - baseline.atMs < minWindowMs) return undefined;
+    const windowMs = Math.round(atMs - baseline.atMs);
+    return { cpuNanoCores: Math.round(((cpuMicros - baseline.cpuMicros) * 1_000_000) / windowMs), windowMs };
   }
 }

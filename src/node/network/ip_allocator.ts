@@ -6,18 +6,18 @@ import { nextAddress } from "./ip_pool.ts";
 
 export class IpAllocator {
   readonly #podCidr: string;
-  readonly #held: () => ReadonlyMap<string, string>;
+  readonly #sandboxAddresses: () => ReadonlyMap<string, string>;
   readonly #allocated = new Map<string, string>();
   #last: string | undefined;
 
-  constructor(podCidr: string, held: () => ReadonlyMap<string, string>) {
+  constructor(podCidr: string, sandboxAddresses: () => ReadonlyMap<string, string>) {
     this.#podCidr = podCidr;
-    this.#held = held;
+    this.#sandboxAddresses = sandboxAddresses;
   }
 
   /** Allocates an IP such as "10.42.0.7/24", which the pod holds until `free`. Throws if none is left. */
   allocate(podUid: string): string {
-    const taken = new Set([...this.#held().keys(), ...this.#allocated.values()]);
+    const taken = new Set([...this.#sandboxAddresses().keys(), ...this.#allocated.values()]);
     const address = nextAddress(this.#podCidr, taken, this.#last);
     if (address === undefined)
       throw new Error(`no free IP address in ${this.#podCidr}: delete some pods from this node`);

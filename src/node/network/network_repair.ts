@@ -24,7 +24,7 @@ const intervalMs = 5000;
 export class NetworkRepair {
   readonly #options: NetworkRepairOptions;
   #problems: readonly string[] = [];
-  #restored = "";
+  #lastRestored = "";
 
   constructor(options: NetworkRepairOptions) {
     this.#options = options;
@@ -61,9 +61,9 @@ export class NetworkRepair {
     const { log, changed } = this.#options;
     const text = restored.join(", ");
     // Log only once if the same parts are removed repeatedly.
-    if (text !== "" && text !== this.#restored)
+    if (text !== "" && text !== this.#lastRestored)
       log.warn("restored parts of the pod network that another process removed", { restored: text });
-    this.#restored = text;
+    this.#lastRestored = text;
     if (problems.join() === this.#problems.join()) return;
     for (const problem of problems)
       if (!this.#problems.includes(problem)) log.warn("the pod network has a problem", { problem });

@@ -2,7 +2,8 @@ import { expect, test } from "bun:test";
 import { chainChange, type FirewallChain, firewallChains, manualFixFor, mentionsPods } from "./nftables_firewall.ts";
 
 const names = { bridge: "wherry0", proxyAddress: "169.254.43.1", clusterCidr: "10.42.0.0/16", ipv6Ports: [] };
-const missingAccepts = (chain: FirewallChain, shown: string, known = names) => chainChange(chain, shown, known).missing;
+const missingAccepts = (chain: FirewallChain, listing: string, firewallNames = names) =>
+  chainChange(chain, listing, firewallNames).missing;
 const input = { family: "inet", table: "site", name: "in1", hook: "input" } as const;
 const forward = { ...input, name: "through", hook: "forward" } as const;
 
@@ -42,7 +43,7 @@ test("a chain that could drop pod traffic gets the accept rules once", () => {
 });
 
 test("Wherry's outdated and duplicate rules are deleted, and other rules are kept", () => {
-  const shown = [
+  const listing = [
     "type filter hook forward priority filter; policy drop;",
     'iifname "wherry0" accept comment "wherry pods" # handle 4',
     'oifname "wherry0" accept comment "wherry pods" # handle 5',
@@ -51,7 +52,7 @@ test("Wherry's outdated and duplicate rules are deleted, and other rules are kep
     'oifname "wherry0" ct mark & 0x00001000 == 0x00000000 accept comment "wherry pods" # handle 8',
     'oifname "wherry0" accept # handle 9',
   ];
-  expect(chainChange(forward, shown.join("\n"), names)).toEqual({
+  expect(chainChange(forward, listing.join("\n"), names)).toEqual({
     missing: ['ct mark & 0x9000 == 0x8000 accept comment "wherry pods"'],
     outdated: ["5", "6", "7"],
   });

@@ -40,11 +40,11 @@ export function firewallChains(listed: string): FirewallChain[] {
     [, name = name] = /^\s+chain (\S+) \{/.exec(line) ?? [];
     const [, hook] = /^\s+type filter hook (input|forward) /.exec(line) ?? [];
     const isIptables = family !== "inet" && iptablesTables.has(table) && /^[A-Z]+$/.test(name);
-    const isOther =
+    const isForeignChain =
       (family === "inet" || family === "ip" || (family === "ip6" && hook === "input")) &&
       !isIptables &&
       !/^wherry|^firewalld_policy_drop$/.test(table);
-    if ((hook === "input" || hook === "forward") && isOther) found.push({ family, table, name, hook });
+    if ((hook === "input" || hook === "forward") && isForeignChain) found.push({ family, table, name, hook });
   }
   return found;
 }
@@ -56,12 +56,12 @@ export function firewallChains(listed: string): FirewallChain[] {
 const proxied = `ct mark & 0x${(0x8000 | Number(outsiderMark)).toString(16)} == 0x8000`;
 const notOutsider = `ct mark & ${outsiderMark} == 0x0`;
 
-function wantedMatches({ family, hook }: FirewallChain, others: string, names: FirewallNames): string[] {
-  if (!/policy drop|\b(drop|reject|jump|goto|queue)\b/.test(others)) return [];
+function wantedMatches({ family, hook }: FirewallChain, foreignRules: string, names: FirewallNames): string[] {
+  if (!/policy drop|\b(drop|reject|jump|goto|queue)\b/.test(foreignRules)) return [];
   if (hook === "forward") return [`iifname "${names.bridge}"`, `oifname "${names.bridge}" ${notOutsider}`, proxied];
   // If the chain already accepts DNATed connections, as firewalld does, only IPv6 needs a rule. IPv6 connections to the
   // proxy are marked but not DNATed.
-  if (family === "ip6" || /^\s*ct status dnat accept/m.test(others))
+  if (family === "ip6" || /^\s*ct status dnat accept/m.test(foreignRules))
     return family !== "ip" && names.ipv6Ports.length > 0 ? [proxied] : [];
   return [`ip daddr ${names.proxyAddress} ct status dnat ${notOutsider}`, proxied];
 }
@@ -73,14 +73,14 @@ export interface ChainChange {
   readonly outdated: readonly string[];
 }
 
-/** Computes the changes for a chain. `shown` is the output of `nft -a list chain`. */
-export function chainChange(chain: FirewallChain, shown: string, names: FirewallNames): ChainChange {
-  const isOurs = (line: string) => line.includes(`"${firewallComment}"`);
-  const lines = shown.split("\n");
-  const matches = wantedMatches(chain, lines.filter((line) => !isOurs(line)).join("\n"), names);
+/** Computes the changes for a chain. `listing` is the output of `nft -a list chain`. */
+export function chainChange(chain: FirewallChain, listing: string, names: FirewallNames): ChainChange {
+  const isWherryRule = (line: string) => line.includes(`"${firewallComment}"`);
+  const lines = listing.split("\n");
+  const matches = wantedMatches(chain, lines.filter((line) => !isWherryRule(line)).join("\n"), names);
   const missing = new Set(matches.map((match) => `${match} accept comment "${firewallComment}"`));
   const outdated: string[] = [];
-  for (const line of lines.filter(isOurs)) {
+  for (const line of lines.filter(isWherryRule)) {
     // Some versions of nft pad marks with zeroes.
     const [rule = "", handle] = line
       .trim()
@@ -108,8 +108,8 @@ export function insertRules({ family, table, name }: FirewallChain, rules: reado
 }
 
 /** Whether the output of `nft list table` has rules for pods, which suggests that an administrator has allowed them. */
-export function mentionsPods(shown: string, { bridge, proxyAddress, clusterCidr }: FirewallNames): boolean {
-  return [bridge, proxyAddress, clusterCidr].some((name) => shown.includes(name));
+export function mentionsPods(listing: string, { bridge, proxyAddress, clusterCidr }: FirewallNames): boolean {
+  return [bridge, proxyAddress, clusterCidr].some((name) => listing.includes(name));
 }
 
 /** Instructions for a chain that Wherry cannot change, because another process owns its table. */

@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
 import {
+  kernelRouteText,
   nodePathOf,
   peersWithHandshake,
   routeText,
-  shownRoute,
   vxlanDevice,
   vxlanNeighbours,
   vxlanTargets,
@@ -46,7 +46,7 @@ test("VXLAN neighbour and FDB entries are derived from the peers' pod CIDRs", ()
   expect(vxlanTargets([nodePath])).toEqual([
     "fdb replace 0a:58:0a:2a:01:00 dev wherry-vxlan dst 198.51.100.2 self permanent",
   ]);
-  expect(shownRoute(nodePath)).toBe("10.42.1.0/24 via 10.42.1.0");
+  expect(kernelRouteText(nodePath)).toBe("10.42.1.0/24 via 10.42.1.0");
 });
 
 test("the WireGuard configuration has each peer's key, allowed IPs and endpoint", () => {
@@ -62,11 +62,11 @@ test("the WireGuard configuration has each peer's key, allowed IPs and endpoint"
     "",
   ]);
   // The key pair was computed independently with X25519 and the base point 9 (RFC 7748).
-  const [own, shown] = [
+  const [privateKey, expectedPublicKey] = [
     "77076d0a7318a57d3c16c17251b26645df4c2f92ebc0992ac177fba51db92c2a",
     "f8a9535a2d2ff605e8e144d54f4ef5c62313a2055dbb21fddd3fd9c299eb015d",
   ].map((hex) => Buffer.from(hex, "hex").toString("base64"));
-  expect(publicKeyOf(own ?? "")).toBe(shown ?? "");
+  expect(publicKeyOf(privateKey ?? "")).toBe(expectedPublicKey ?? "");
 });
 
 test("an agent sends WireGuard keepalives, and its peers do not overwrite its learned endpoint", () => {

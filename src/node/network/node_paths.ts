@@ -68,7 +68,7 @@ export function routeText(nodePath: NodePath, ownPodCidr: string): string {
 }
 
 /** The route in the format of `readKernelRoutes`. */
-export function shownRoute(nodePath: NodePath): string {
+export function kernelRouteText(nodePath: NodePath): string {
   const { kind, podCidr, via } = nodePath;
   return `${podCidr} ${kind === "wireguard" ? `dev ${wireguard.device}` : `via ${kind === "direct" ? via : tunnelAddress(nodePath)}`}`;
 }
@@ -101,8 +101,8 @@ const keepaliveSeconds = 25;
 /**
  * The public keys of the peers that have completed a handshake, from the output of `wg show DEVICE latest-handshakes`.
  */
-export function peersWithHandshake(shown: string): Set<string> {
-  return new Set([...shown.matchAll(/^(\S+)\s+[1-9]\d*$/gm)].map(([, publicKey = ""]) => publicKey));
+export function peersWithHandshake(output: string): Set<string> {
+  return new Set([...output.matchAll(/^(\S+)\s+[1-9]\d*$/gm)].map(([, publicKey = ""]) => publicKey));
 }
 
 /**
@@ -118,8 +118,8 @@ export function wireguardConfig(
     known = new Set(),
   }: { readonly mayRoam?: boolean | undefined; readonly known?: ReadonlySet<string> } = {},
 ): string {
-  const peers = nodePaths.map(({ publicKey = "", podCidr, via, mayRoam: roams }) => {
-    const endpoint = roams && known.has(publicKey) ? "" : `Endpoint = ${via}:${wireguard.port}\n`;
+  const peers = nodePaths.map(({ publicKey = "", podCidr, via, mayRoam: peerMayRoam }) => {
+    const endpoint = peerMayRoam && known.has(publicKey) ? "" : `Endpoint = ${via}:${wireguard.port}\n`;
     const keepalive = mayRoam ? `PersistentKeepalive = ${keepaliveSeconds}\n` : "";
     return `[Peer]\nPublicKey = ${publicKey}\nAllowedIPs = ${podCidr}\n${endpoint}${keepalive}`;
   });

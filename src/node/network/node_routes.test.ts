@@ -25,17 +25,17 @@ test("there is a route to every other node that has a pod CIDR and an IP", () =>
 });
 
 test("two nodes with different network modes choose the same mode", () => {
-  const preferring = (name: string, preference: string) => {
+  const nodeWithMode = (name: string, preference: string) => {
     const plain = node(name, `10.42.${name.slice(1)}.0/24`, "192.0.2.9");
     return { ...plain, metadata: { ...plain.metadata, annotations: { "wherry.io/pod-network": preference } } };
   };
   const nodes = [
-    preferring("n1", "vxlan"),
-    preferring("n2", "wireguard"),
-    preferring("n3", "auto"),
-    preferring("n4", "pigeons"),
+    nodeWithMode("n1", "vxlan"),
+    nodeWithMode("n2", "wireguard"),
+    nodeWithMode("n3", "auto"),
+    nodeWithMode("n4", "pigeons"),
   ];
-  const modes = (own: string, mode: PodNetworkMode) => routesOf(nodes, own, mode).map((route) => route.mode);
+  const modes = (ownName: string, mode: PodNetworkMode) => routesOf(nodes, ownName, mode).map((route) => route.mode);
   expect(modes("n1", "vxlan")).toEqual(["wireguard", "vxlan", "vxlan"]);
   expect(modes("n2", "wireguard")).toEqual(["wireguard", "wireguard", "wireguard"]);
   expect(modes("n3", "auto")).toEqual(["vxlan", "wireguard", "auto"]);

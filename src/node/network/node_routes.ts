@@ -40,8 +40,8 @@ export function routesOf(nodes: readonly Observed<Node>[], own: string, ownMode:
       const via = status.addresses?.find(({ type }) => type === "InternalIP")?.address;
       if (name === own || !spec.podCIDR || via === undefined) return [];
       const publicKey = annotations?.[keyAnnotation];
-      const theirs = podNetworkModes.find((one) => one === annotations?.[modeAnnotation]) ?? "auto";
-      const mode = commonMode(ownMode, theirs);
+      const peerMode = podNetworkModes.find((one) => one === annotations?.[modeAnnotation]) ?? "auto";
+      const mode = commonMode(ownMode, peerMode);
       const roaming = annotations?.[roamingAnnotation] === "true" ? { mayRoam: true } : {};
       return [{ nodeName: name, podCidr: spec.podCIDR, via, mode, ...(publicKey ? { publicKey } : {}), ...roaming }];
     })

@@ -25,7 +25,7 @@ export function addressRules(
   neighbours: readonly string[] = [],
   nodeIp?: string,
 ): string {
-  const asNode =
+  const neighbourSnatChain =
     nodeIp === undefined || neighbours.length === 0
       ? ""
       : `  chain to_neighbours {
@@ -36,14 +36,14 @@ export function addressRules(
     ip saddr != ${clusterCidr} ip saddr != ${nodeIp} fib saddr type local snat to ${nodeIp}
   }
 `;
-  const known = neighbours.length === 0 ? "" : `    elements = { ${[...new Set(neighbours)].join(", ")} }\n`;
+  const setElements = neighbours.length === 0 ? "" : `    elements = { ${[...new Set(neighbours)].join(", ")} }\n`;
   return `table ip ${podTable}
 delete table ip ${podTable}
 table ip ${podTable} {
   set neighbours {
     type ipv4_addr
-${known}  }
-${asNode}  chain postrouting {
+${setElements}  }
+${neighbourSnatChain}  chain postrouting {
     type nat hook postrouting priority srcnat; policy accept;
     ip saddr ${podCidr} ip daddr @neighbours meta l4proto { tcp, udp } th dport ${nodePorts} return
     ip saddr ${podCidr} ip daddr != ${clusterCidr} oifname != "${bridgeName}" masquerade

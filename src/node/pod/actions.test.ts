@@ -61,7 +61,7 @@ const input = (
   ...changes,
 });
 
-const started = (from: PlanInput) =>
+const plannedStarts = (from: PlanInput) =>
   planPod(from).start.map(({ container: { name }, attempt }) => `${name}/${attempt}`);
 
 describe("the plan for a pod", () => {
@@ -127,7 +127,7 @@ describe("the plan for a pod", () => {
     expect(plan.createSandbox).toBeUndefined();
     expect(planPod(input(once, dead, [init, exited(137)]))).toMatchObject({ start: [], finished: true });
     const onFailure = podOf({ restartPolicy: "OnFailure" });
-    expect(started(input(onFailure, dead, [container()]))).toEqual(["main/1"]);
+    expect(plannedStarts(input(onFailure, dead, [container()]))).toEqual(["main/1"]);
   });
 
   test("stops containers whose sandbox is gone before it starts new instances", () => {
@@ -138,28 +138,28 @@ describe("the plan for a pod", () => {
   });
 
   test("removes sandboxes that never ran, without stopping them", () => {
-    const left = [
+    const unstarted = [
       sandbox({ id: "s1", attempt: 1, state: "created" }),
       sandbox({ id: "s3", attempt: 3, state: "created" }),
     ];
-    const beside = planPod(
-      input(podOf(), [...left, sandbox({ id: "s2", attempt: 2 })], [container({ sandboxId: "s2" })]),
+    const withRunningSandbox = planPod(
+      input(podOf(), [...unstarted, sandbox({ id: "s2", attempt: 2 })], [container({ sandboxId: "s2" })]),
     );
-    expect(beside).toMatchObject({ stopSandboxes: [], removeSandboxes: ["s1", "s3"], start: [] });
-    const alone = planPod(input(podOf(), left, []));
-    expect(alone).toMatchObject({ stopSandboxes: [], removeSandboxes: ["s1", "s3"], createSandbox: 4 });
+    expect(withRunningSandbox).toMatchObject({ stopSandboxes: [], removeSandboxes: ["s1", "s3"], start: [] });
+    const withoutRunningSandbox = planPod(input(podOf(), unstarted, []));
+    expect(withoutRunningSandbox).toMatchObject({ stopSandboxes: [], removeSandboxes: ["s1", "s3"], createSandbox: 4 });
   });
 
   test("reuses the attempt number of a container that was created but never ran", () => {
     const never = container({ state: "created" });
-    const elsewhere = planPod(input(podOf(), [sandbox({ state: "exited" })], [never]));
-    expect(elsewhere).toMatchObject({ discard: ["c0"], start: [{ attempt: 0 }] });
-    const here = planPod(input(podOf(), [sandbox()], [never]));
-    expect(here).toMatchObject({ discard: [], start: [{ attempt: 0 }] });
+    const inOldSandbox = planPod(input(podOf(), [sandbox({ state: "exited" })], [never]));
+    expect(inOldSandbox).toMatchObject({ discard: ["c0"], start: [{ attempt: 0 }] });
+    const inCurrentSandbox = planPod(input(podOf(), [sandbox()], [never]));
+    expect(inCurrentSandbox).toMatchObject({ discard: [], start: [{ attempt: 0 }] });
   });
 
   test("does not rerun a succeeded container when the sandbox is replaced", () => {
-    const two = podOf({
+    const twoContainerPod = podOf({
       restartPolicy: "OnFailure",
       containers: [
         { name: "main", image: "nginx" },
@@ -167,28 +167,30 @@ describe("the plan for a pod", () => {
       ],
     });
     const dead = [sandbox({ state: "exited" })];
-    expect(started(input(two, dead, [exited(137), exited(0, { id: "j", name: "job" })]))).toEqual(["main/1"]);
+    expect(plannedStarts(input(twoContainerPod, dead, [exited(137), exited(0, { id: "j", name: "job" })]))).toEqual([
+      "main/1",
+    ]);
   });
 
   test("runs init containers in order, and reruns them in a new sandbox", () => {
     const staged = podOf({ initContainers: ["a", "b"].map((name) => ({ name, image: "nginx" })) });
     const a = exited(0, { id: "a", name: "a" });
     const b = exited(0, { id: "b", name: "b" });
-    expect(started(input(staged, [], []))).toEqual(["a/0"]);
-    expect(started(input(staged, [sandbox()], [a]))).toEqual(["b/0"]);
-    expect(started(input(staged, [sandbox()], [a, exited(1, { id: "b", name: "b" })]))).toEqual(["b/1"]);
-    expect(started(input(staged, [sandbox()], [a, b]))).toEqual(["main/0"]);
+    expect(plannedStarts(input(staged, [], []))).toEqual(["a/0"]);
+    expect(plannedStarts(input(staged, [sandbox()], [a]))).toEqual(["b/0"]);
+    expect(plannedStarts(input(staged, [sandbox()], [a, exited(1, { id: "b", name: "b" })]))).toEqual(["b/1"]);
+    expect(plannedStarts(input(staged, [sandbox()], [a, b]))).toEqual(["main/0"]);
     const dead = sandbox({ state: "exited" });
-    expect(started(input(staged, [dead], [a, b, exited(137)]))).toEqual(["a/1"]);
+    expect(plannedStarts(input(staged, [dead], [a, b, exited(137)]))).toEqual(["a/1"]);
   });
 
   test("holds main containers back until a sidecar has started", () => {
     const side = podOf({ initContainers: [{ name: "side", image: "nginx", restartPolicy: "Always" }] });
     const running = container({ id: "side", name: "side" });
     const notYet = { probes: () => ({ started: false, ready: false }) };
-    expect(started(input(side, [sandbox()], [running], notYet))).toEqual([]);
-    expect(started(input(side, [sandbox()], [running]))).toEqual(["main/0"]);
-    expect(started(input(side, [sandbox()], [exited(1, { id: "side", name: "side" }), container()]))).toEqual([
+    expect(plannedStarts(input(side, [sandbox()], [running], notYet))).toEqual([]);
+    expect(plannedStarts(input(side, [sandbox()], [running]))).toEqual(["main/0"]);
+    expect(plannedStarts(input(side, [sandbox()], [exited(1, { id: "side", name: "side" }), container()]))).toEqual([
       "side/1",
     ]);
   });
@@ -198,8 +200,8 @@ describe("the plan for a pod", () => {
     const plan = planPod(input(podOf(), [sandbox()], [container(), later], { backOffMs: () => 10_000 }));
     expect(plan.kill).toMatchObject([{ id: "c0", replace: false }]);
     expect(plan.backingOff).toEqual(["main"]);
-    const elsewhere = container({ sandboxId: "old" });
-    expect(planPod(input(podOf(), [sandbox()], [elsewhere, later])).kill).toEqual([]);
+    const inOldSandbox = container({ sandboxId: "old" });
+    expect(planPod(input(podOf(), [sandbox()], [inOldSandbox, later])).kill).toEqual([]);
   });
 
   test("kills a container that fails its probe or whose image has changed", () => {
@@ -233,7 +235,7 @@ describe("the plan for a pod", () => {
 
   test("restarts a container that was killed to be replaced, regardless of its exit code", () => {
     const onFailure = podOf({ restartPolicy: "OnFailure" });
-    expect(started(input(onFailure, [sandbox()], [exited(0, { replaced: true })]))).toEqual(["main/1"]);
+    expect(plannedStarts(input(onFailure, [sandbox()], [exited(0, { replaced: true })]))).toEqual(["main/1"]);
     const never = podOf({ restartPolicy: "Never" });
     const probes: PlanInput["probes"] = () => ({
       started: true,
@@ -269,7 +271,7 @@ describe("the status of a pod", () => {
     });
 
   test("has the same phase as in Kubernetes", () => {
-    const two = podOf({
+    const twoContainerPod = podOf({
       restartPolicy: "Never",
       containers: [
         { name: "main", image: "nginx" },
@@ -278,12 +280,12 @@ describe("the status of a pod", () => {
     });
     const other = (code?: number) =>
       code === undefined ? container({ id: "o", name: "other" }) : exited(code, { id: "o", name: "other" });
-    expect(status(input(two, [], [])).phase).toBe("Pending");
-    expect(status(input(two, [sandbox()], [container()])).phase).toBe("Pending");
-    expect(status(input(two, [sandbox()], [container(), other()])).phase).toBe("Running");
-    expect(status(input(two, [sandbox()], [exited(1), other()])).phase).toBe("Running");
-    expect(status(input(two, [sandbox()], [exited(0), other(0)])).phase).toBe("Succeeded");
-    expect(status(input(two, [sandbox()], [exited(1), other(0)])).phase).toBe("Failed");
+    expect(status(input(twoContainerPod, [], [])).phase).toBe("Pending");
+    expect(status(input(twoContainerPod, [sandbox()], [container()])).phase).toBe("Pending");
+    expect(status(input(twoContainerPod, [sandbox()], [container(), other()])).phase).toBe("Running");
+    expect(status(input(twoContainerPod, [sandbox()], [exited(1), other()])).phase).toBe("Running");
+    expect(status(input(twoContainerPod, [sandbox()], [exited(0), other(0)])).phase).toBe("Succeeded");
+    expect(status(input(twoContainerPod, [sandbox()], [exited(1), other(0)])).phase).toBe("Failed");
   });
 
   test("never leaves a final phase", () => {

@@ -7,7 +7,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { sameValue } from "../../kinds/machinery/equality.ts";
 import type { AnyContainer } from "../container/environment.ts";
 import type { ObservedContainer, ObservedSandbox } from "../container/runtime.ts";
-import { type Resources, resizeRestarts } from "./resize.ts";
+import { type Resources, resizeNeedsRestart } from "./resize.ts";
 
 export interface PodObservation {
   readonly sandboxes: readonly ObservedSandbox[];
@@ -104,7 +104,7 @@ export function runningSandbox(observed: PodObservation): ObservedSandbox | unde
 }
 
 /** Whether the restart policy restarts the container after this exit. */
-export function restarts(
+export function shouldRestart(
   pod: Observed<Pod>,
   container: AnyContainer,
   init: boolean,
@@ -156,8 +156,8 @@ export function planPod(input: PlanInput): PodPlan {
     // A new sandbox runs all init containers again, and the containers of the old sandbox are stopped.
     if (!isInSandbox && init) return { container, attempt, init };
     if (latest.state !== "exited")
-      return restarts(pod, container, init, asKilled(latest)) ? { container, attempt, init } : undefined;
-    if (!restarts(pod, container, init, latest)) return undefined;
+      return shouldRestart(pod, container, init, asKilled(latest)) ? { container, attempt, init } : undefined;
+    if (!shouldRestart(pod, container, init, latest)) return undefined;
     const finishedAtMs = latest.finishedAtMs ?? latest.createdAtMs;
     const waitMs = input.backOffMs(container.name, finishedAtMs);
     if (waitMs > 0) {
@@ -170,28 +170,31 @@ export function planPod(input: PlanInput): PodPlan {
 
   const initContainers = pod.spec.initContainers ?? [];
   const main = pod.spec.containers;
-  const done = isFinished(pod, observed);
+  const completion = completionOf(pod, observed);
   const initialised = !hasNoSandbox && isInitialised(pod, observed, sandbox, input);
   const start: ContainerStart[] = [];
 
-  if (done === "running" && !(hasNoSandbox && main.every((container) => endsWithSandbox(pod, container, observed)))) {
+  if (
+    completion === "running" &&
+    !(hasNoSandbox && main.every((container) => needsNoNewSandbox(pod, container, observed)))
+  ) {
     if (initialised) {
       for (const container of [...initContainers.filter(isSidecar), ...main]) {
-        const one = startOf(container, initContainers.includes(container));
-        if (one) start.push(one);
+        const containerStart = startOf(container, initContainers.includes(container));
+        if (containerStart) start.push(containerStart);
       }
     } else {
       // Earlier sidecars keep running. Start the first init container that is not done.
       for (const container of initContainers) {
         const state = hasNoSandbox ? "absent" : initStateOf(container, observed, sandbox, input);
-        const one = state === "done" ? undefined : startOf(container, true);
-        if (one) start.push(one);
+        const containerStart = state === "done" ? undefined : startOf(container, true);
+        if (containerStart) start.push(containerStart);
         if (state !== "done") break;
       }
       if (initContainers.length === 0)
         for (const container of main) {
-          const one = startOf(container, false);
-          if (one) start.push(one);
+          const containerStart = startOf(container, false);
+          if (containerStart) start.push(containerStart);
         }
     }
     // Ephemeral containers also start during initialisation, so that init containers can be debugged.
@@ -214,7 +217,7 @@ export function planPod(input: PlanInput): PodPlan {
       const { id } = latest;
       const failed = input.probes(latest).failed;
       if (failed) {
-        const replace = restarts(pod, container, initContainers.includes(container), asKilled(latest));
+        const replace = shouldRestart(pod, container, initContainers.includes(container), asKilled(latest));
         const message = `Container ${name} failed ${failed.probe} probe${replace ? ", will be restarted" : ""}`;
         const graceSeconds = container[`${failed.probe}Probe`]?.terminationGracePeriodSeconds;
         kill.push({ id, name, message, replace, ...(graceSeconds === undefined ? {} : { graceSeconds }) });
@@ -223,13 +226,13 @@ export function planPod(input: PlanInput): PodPlan {
         kill.push({ id, name, message, replace: true });
       } else if (!sameValue(input.applied(latest), container.resources)) {
         const message = `Container ${name} resize requires restart`;
-        if (resizeRestarts(container, input.applied(latest))) kill.push({ id, name, message, replace: true });
+        if (resizeNeedsRestart(container, input.applied(latest))) kill.push({ id, name, message, replace: true });
         else resize.push({ id, container });
       }
     }
   }
 
-  const finished = done !== "running";
+  const finished = completion !== "running";
   const obsolete = observed.sandboxes
     .filter(({ id, state }) => (finished || id !== sandbox?.id) && (state === "running" || hasRunning(observed, id)))
     .map(({ id }) => id);
@@ -248,7 +251,7 @@ export function planPod(input: PlanInput): PodPlan {
     discard,
     start,
     backingOff,
-    ...garbage(pod, observed, sandbox),
+    ...selectGarbage(pod, observed, sandbox),
     finished,
     ...(retryMs === undefined ? {} : { retryMs }),
   };
@@ -269,10 +272,10 @@ function asKilled(container: ObservedContainer): ObservedContainer {
 }
 
 /** Whether this main container will not restart after its sandbox is gone, and so needs no new sandbox. */
-function endsWithSandbox(pod: Observed<Pod>, container: AnyContainer, observed: PodObservation): boolean {
+function needsNoNewSandbox(pod: Observed<Pod>, container: AnyContainer, observed: PodObservation): boolean {
   const [latest] = instancesOf(observed, container.name);
   if (latest === undefined || latest.state === "created") return false;
-  return !restarts(pod, container, false, asKilled(latest));
+  return !shouldRestart(pod, container, false, asKilled(latest));
 }
 
 function hasRunning({ containers }: PodObservation, sandboxId: string): boolean {
@@ -283,16 +286,18 @@ function hasRunning({ containers }: PodObservation, sandboxId: string): boolean 
  * Returns "succeeded" or "failed" if no main container will run again, and "failed" if an init container has failed
  * permanently.
  */
-export function isFinished(pod: Observed<Pod>, observed: PodObservation): "running" | "succeeded" | "failed" {
+export function completionOf(pod: Observed<Pod>, observed: PodObservation): "running" | "succeeded" | "failed" {
   for (const container of pod.spec.initContainers ?? []) {
     const [latest] = instancesOf(observed, container.name);
     if (isSidecar(container) || latest === undefined) continue;
-    if (latest.state === "exited" && latest.exitCode !== 0 && !restarts(pod, container, true, latest)) return "failed";
+    if (latest.state === "exited" && latest.exitCode !== 0 && !shouldRestart(pod, container, true, latest))
+      return "failed";
   }
   let failed = false;
   for (const container of pod.spec.containers) {
     const [latest] = instancesOf(observed, container.name);
-    if (latest === undefined || latest.state !== "exited" || restarts(pod, container, false, latest)) return "running";
+    if (latest === undefined || latest.state !== "exited" || shouldRestart(pod, container, false, latest))
+      return "running";
     failed ||= latest.exitCode !== 0;
   }
   return failed ? "failed" : "succeeded";
@@ -333,7 +338,7 @@ export function isInitialised(
  * and `logs --previous`), as is the newest sandbox. A sandbox that failed to start is always removed, because it would
  * stay in the created state and hold an IP.
  */
-function garbage(
+function selectGarbage(
   pod: Observed<Pod>,
   observed: PodObservation,
   current: ObservedSandbox | undefined,

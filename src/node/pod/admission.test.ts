@@ -7,8 +7,8 @@ import { NodeInTest } from "../kubelet.test_support.ts";
 import { forbiddenSysctl } from "./sysctls.ts";
 
 describe("a sysctl", () => {
-  const problem = (name: string, more: Partial<PodSpec> = {}, allowed: string[] = []) =>
-    forbiddenSysctl({ containers: [], securityContext: { sysctls: [{ name, value: "1" }] }, ...more }, allowed);
+  const problem = (name: string, overrides: Partial<PodSpec> = {}, allowed: string[] = []) =>
+    forbiddenSysctl({ containers: [], securityContext: { sysctls: [{ name, value: "1" }] }, ...overrides }, allowed);
 
   test("is admitted only if it is allowlisted and its namespace is not shared with the host", () => {
     expect(problem("net.ipv4.tcp_syncookies")).toBeUndefined();
@@ -25,7 +25,7 @@ describe("a pod that bypasses the scheduler", () => {
   let node: NodeInTest;
   afterEach(() => node.stop());
 
-  async function started(): Promise<NodeInTest> {
+  async function startNode(): Promise<NodeInTest> {
     node = new NodeInTest();
     node.start();
     await node.until(() => node.nodeReady(), "a ready node");
@@ -35,29 +35,33 @@ describe("a pod that bypasses the scheduler", () => {
   const requesting = (requests: Record<string, string>) => ({
     containers: [{ ...container, resources: { requests } }],
   });
-  const failed = async (name: string, spec: Partial<PodSpec> & Pick<PodSpec, "containers">) => {
+  const createRejectedPod = async (name: string, spec: Partial<PodSpec> & Pick<PodSpec, "containers">) => {
     await node.createPod(name, spec);
     await node.until(() => node.pod(name)?.status.phase === "Failed", `the rejection of ${name}`);
     return node.pod(name)?.status;
   };
 
   test("is rejected with Kubernetes' reason and message if it does not fit", async () => {
-    await started();
-    expect(await failed("big", requesting({ cpu: "900" }))).toMatchObject({
+    await startNode();
+    expect(await createRejectedPod("big", requesting({ cpu: "900" }))).toMatchObject({
       reason: "OutOfcpu",
       message: "Pod was rejected: Node didn't have enough resource: cpu, requested: 900000, used: 0, capacity: 4000",
     });
-    expect(await failed("elsewhere", { containers: [container], nodeSelector: { no: "such" } })).toMatchObject({
+    expect(
+      await createRejectedPod("elsewhere", { containers: [container], nodeSelector: { no: "such" } }),
+    ).toMatchObject({
       reason: "NodeAffinity",
       message: "Pod was rejected: Predicate NodeAffinity failed: node(s) didn't match Pod's node affinity/selector",
     });
     const sysctls = [{ name: "kernel.msgmax", value: "1" }];
-    const odd = await failed("odd", { containers: [container], securityContext: { sysctls } });
+    const odd = await createRejectedPod("odd", { containers: [container], securityContext: { sysctls } });
     expect(odd).toMatchObject({ reason: "SysctlForbidden", phase: "Failed" });
     expect(odd?.conditions).toBeUndefined();
     expect(odd?.containerStatuses).toBeUndefined();
     const appArmorProfile = { type: "RuntimeDefault" };
-    expect(await failed("confined", { containers: [container], securityContext: { appArmorProfile } })).toMatchObject({
+    expect(
+      await createRejectedPod("confined", { containers: [container], securityContext: { appArmorProfile } }),
+    ).toMatchObject({
       reason: "AppArmor",
     });
     expect(node.containers()).toEqual([]);
@@ -66,11 +70,11 @@ describe("a pod that bypasses the scheduler", () => {
   });
 
   test("competes for resources only with running pods, even after a kubelet restart", async () => {
-    await started();
-    await failed("big", requesting({ cpu: "900" }));
+    await startNode();
+    await createRejectedPod("big", requesting({ cpu: "900" }));
     await node.createPod("first", requesting({ cpu: "3" }));
     await node.until(() => node.isReady("first"), "a pod that runs");
-    expect(await failed("second", requesting({ cpu: "2" }))).toMatchObject({
+    expect(await createRejectedPod("second", requesting({ cpu: "2" }))).toMatchObject({
       message: expect.stringContaining("requested: 2000, used: 3000, capacity: 4000"),
     });
     await node.stop();
@@ -81,15 +85,15 @@ describe("a pod that bypasses the scheduler", () => {
   });
 
   test("is rejected if another pod has its host port", async () => {
-    await started();
+    await startNode();
     const containers = [{ ...container, ports: [{ containerPort: 80, hostPort: 8080 }] }];
     await node.createPod("first", { containers });
     await node.until(() => node.isReady("first"), "a pod that runs");
-    expect(await failed("second", { containers })).toMatchObject({ reason: "NodePorts" });
+    expect(await createRejectedPod("second", { containers })).toMatchObject({ reason: "NodePorts" });
   });
 
   test("is checked against the node's current labels", async () => {
-    await started();
+    await startNode();
     const stored = node.node();
     if (stored === undefined) throw new Error("no node");
     const labels = { ...stored.metadata.labels, disk: "fast" };
@@ -102,7 +106,7 @@ describe("a pod that bypasses the scheduler", () => {
   });
 
   test("gets the API's Service variables even with enableServiceLinks: false", async () => {
-    await started();
+    await startNode();
     for (const [name, clusterIP] of [
       ["kubernetes", "10.43.0.1"],
       ["other", "10.43.0.9"],
@@ -125,7 +129,7 @@ describe("a pod that bypasses the scheduler", () => {
   });
 
   test("is ready only when its sidecars are ready", async () => {
-    await started();
+    await startNode();
     const readinessProbe = { httpGet: { path: "/", port: 80 }, periodSeconds: 1 };
     const sidecar = { ...container, name: "side", restartPolicy: "Always", readinessProbe };
     await node.createPod("pair", { initContainers: [sidecar], containers: [container] });

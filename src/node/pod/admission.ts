@@ -55,11 +55,11 @@ export function admissionRejection(input: AdmissionInput): AdmissionRejection | 
   if (sysctl !== undefined) return { reason: "SysctlForbidden", message: sysctl };
   if (spec.os?.name && spec.os.name !== "linux")
     return { reason: "PodOSNotSupported", message: "Failed to admit pod as the OS field doesn't match node OS" };
-  const short = shortage(input);
-  if (short !== undefined) return short;
-  const predicateFailure = (rule: string, why: string) => ({
+  const insufficient = resourceShortage(input);
+  if (insufficient !== undefined) return insufficient;
+  const predicateFailure = (rule: string, detail: string) => ({
     reason: rule,
-    message: `Predicate ${rule} failed: ${why}`,
+    message: `Predicate ${rule} failed: ${detail}`,
   });
   if (node !== undefined && !matchesNodeSelection(spec, node))
     return predicateFailure("NodeAffinity", "node(s) didn't match Pod's node affinity/selector");
@@ -94,7 +94,7 @@ function capacityOf(name: string, { node, hugePages, pluginResources }: Admissio
   return amount === undefined ? undefined : integerValue(parseQuantity(amount));
 }
 
-function shortage(input: AdmissionInput): AdmissionRejection | undefined {
+function resourceShortage(input: AdmissionInput): AdmissionRejection | undefined {
   const { pod, neighbours, allocatable } = input;
   const requests = podResourcesWithOverhead(pod.spec, "requests");
   const requestOf = (spec: DeepReadonly<PodSpec>, name: string) => {
@@ -120,9 +120,9 @@ function shortage(input: AdmissionInput): AdmissionRejection | undefined {
       return [[name, integerValue(quantity), sum(({ spec }) => requestOf(spec, name)), capacity] as const];
     }),
   ];
-  const short = amounts.find(([, requested, used, capacity]) => requested > 0 && requested > capacity - used);
-  if (short === undefined) return undefined;
-  const [name, requested, used, capacity] = short;
+  const insufficient = amounts.find(([, requested, used, capacity]) => requested > 0 && requested > capacity - used);
+  if (insufficient === undefined) return undefined;
+  const [name, requested, used, capacity] = insufficient;
   const stats = `requested: ${requested}, used: ${used}, capacity: ${capacity}`;
   return { reason: `OutOf${name}`, message: `Node didn't have enough resource: ${name}, ${stats}` };
 }

@@ -77,8 +77,8 @@ export class PodAdmitter {
     });
     const neighbours = this.#options.pods().flatMap(({ metadata, spec, status }) => {
       const isTerminated = status.phase === "Succeeded" || status.phase === "Failed";
-      const counts = metadata.uid !== uid && this.#admitted.has(metadata.uid) && !isTerminated;
-      return counts ? [{ spec, allocation: allocations.of(metadata.uid) }] : [];
+      const usesCapacity = metadata.uid !== uid && this.#admitted.has(metadata.uid) && !isTerminated;
+      return usesCapacity ? [{ spec, allocation: allocations.of(metadata.uid) }] : [];
     });
     const rejection = admissionRejection({
       pod,

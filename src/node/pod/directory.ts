@@ -165,13 +165,16 @@ export class PodDirectory {
    */
   async checkHolds(pod: Observed<Pod>): Promise<void> {
     const { context, root } = this.#podContext;
-    const stored = mountedVolumes(pod).filter((volume) => context.storage.handles(volume));
-    if (stored.length === 0 && !pod.spec.volumes?.some(({ hostPath }) => hostPath !== undefined)) return;
+    const storageVolumes = mountedVolumes(pod).filter((volume) => context.storage.handles(volume));
+    if (storageVolumes.length === 0 && !pod.spec.volumes?.some(({ hostPath }) => hostPath !== undefined)) return;
     const done = new AbortController();
     const paths = rejectHeldPaths(context.client, context.files, pod).catch((error: unknown) => {
       if (error instanceof VolumeError) throw error;
     });
-    const checks = Promise.all([paths, ...stored.map((volume) => context.storage.checkHold(pod, volume, root))]);
+    const checks = Promise.all([
+      paths,
+      ...storageVolumes.map((volume) => context.storage.checkHold(pod, volume, root)),
+    ]);
     await Promise.race([checks, sleep(context.clock, holdCheckMs, done.signal)]).finally(() => done.abort());
   }
 
@@ -214,9 +217,10 @@ export class PodDirectory {
     const mounts = await Promise.all(
       volumeMounts(pod, container, volumeStorage, env, supportsRecursiveReadOnly).map(
         async ({ subPath, ...wanted }, index): Promise<Mount> => {
-          const { propagation, ...rest } = wanted;
+          const { propagation, ...withoutPropagation } = wanted;
           // Docker rejects rslave if the source mount is private, as the root is on a host without systemd.
-          const mount = propagation === "rslave" && !(await files.canFollowMounts(wanted.hostPath)) ? rest : wanted;
+          const mount =
+            propagation === "rslave" && !(await files.canFollowMounts(wanted.hostPath)) ? withoutPropagation : wanted;
           if (subPath === undefined) return mount;
           const name = container.volumeMounts?.[index]?.name;
           const target = `${root}/volume-subpaths/${name}/${container.name}/${index}`;
@@ -225,19 +229,21 @@ export class PodDirectory {
           if (isImage && (await files.kindOf(`${mount.hostPath}/${subPath}`)) === undefined)
             throw new ConfigError(`subPath "${subPath}" does not exist in the image of the volume "${name}"`);
           await files.mountInside(mount.hostPath, subPath, target).catch((cause: unknown) => {
-            const where = `volumeMount "${name}" of container "${container.name}"`;
-            throw new ConfigError(`failed to prepare subPath for ${where}: ${describeError(cause)}`, { cause });
+            const mountDescription = `volumeMount "${name}" of container "${container.name}"`;
+            throw new ConfigError(`failed to prepare subPath for ${mountDescription}: ${describeError(cause)}`, {
+              cause,
+            });
           });
           return { ...mount, hostPath: target };
         },
       ),
     );
     const taken = new Set(mounts.map(({ containerPath }) => containerPath));
-    const own: readonly [string, string][] = [
+    const managedFiles: readonly [string, string][] = [
       [`${root}/etc-hosts`, "/etc/hosts"],
       [`${root}/resolv.conf`, "/etc/resolv.conf"],
     ];
-    for (const [hostPath, containerPath] of own)
+    for (const [hostPath, containerPath] of managedFiles)
       if (!taken.has(containerPath)) mounts.push({ hostPath, containerPath, readOnly: false });
     const messagePath = container.terminationMessagePath ?? "/dev/termination-log";
     if (messagePath !== "" && !taken.has(messagePath)) {
@@ -256,8 +262,8 @@ export class PodDirectory {
   async refresh(pod: Observed<Pod>, podIp: string): Promise<number | undefined> {
     const { context, root, log, starting } = this.#podContext;
     const apiVolumes = mountedVolumes(pod).filter(isFromApi);
-    const stored = mountedVolumes(pod).filter((volume) => context.storage.handles(volume));
-    if (apiVolumes.length + stored.length === 0) return undefined;
+    const storageVolumes = mountedVolumes(pod).filter((volume) => context.storage.handles(volume));
+    if (apiVolumes.length + storageVolumes.length === 0) return undefined;
     const leftMs = this.#refreshDueMs - context.clock.monotonicMs();
     const { labels, annotations } = pod.metadata;
     if (leftMs > 0 && sameValue(this.#refreshedMetadata, { labels, annotations })) return leftMs;
@@ -269,7 +275,7 @@ export class PodDirectory {
           podIp,
           await readVolumeSources(context, pod, podIp, (projection) => this.#tokens.current(projection)),
         );
-      for (const volume of stored)
+      for (const volume of storageVolumes)
         await context.storage.refresh(pod, volume, root, starting).catch((error: unknown) => this.#report(error));
     } catch (error) {
       log.warn("cannot update the pod's volumes; retrying", { error: describeError(error) });

@@ -114,7 +114,7 @@ export function hostsFile(
   if (pod.spec.hostNetwork) return `# Kubernetes-managed hosts file (host network).\n${nodeHosts}${tail}`;
   const name = hostnameOf(pod);
   const fqdn = qualifiedNameOf(pod, clusterDomain);
-  const own = podIp === undefined ? "" : `${podIp}\t${fqdn === undefined ? "" : `${fqdn}\t`}${name}\n`;
+  const podLine = podIp === undefined ? "" : `${podIp}\t${fqdn === undefined ? "" : `${fqdn}\t`}${name}\n`;
   return [
     "# Kubernetes-managed hosts file.\n",
     "127.0.0.1\tlocalhost\n",
@@ -123,7 +123,7 @@ export function hostsFile(
     "fe00::0\tip6-mcastprefix\n",
     "fe00::1\tip6-allnodes\n",
     "fe00::2\tip6-allrouters\n",
-    own,
+    podLine,
     tail,
   ].join("");
 }

@@ -5,7 +5,7 @@ import { notFound, StatusError } from "../../kinds/meta/status_error.ts";
 import { VirtualClock } from "../../sim/clock.ts";
 import { ObjectCache } from "./object_cache.ts";
 
-const cacheOver = (get: (name: string) => ConfigMap) => {
+const createCache = (get: (name: string) => ConfigMap) => {
   const clock = new VirtualClock();
   const requested: string[] = [];
   const client = {
@@ -18,7 +18,7 @@ const cacheOver = (get: (name: string) => ConfigMap) => {
 };
 
 test("an object is fetched once and cached for ten seconds", async () => {
-  const { clock, requested, recent } = cacheOver((name) => ({ metadata: { name } }));
+  const { clock, requested, recent } = createCache((name) => ({ metadata: { name } }));
   const find = (name: string) => recent.find(configMapKind, "default", name);
   const [one, other] = await Promise.all([find("ca"), find("ca")]);
   expect(one).toBe(other);
@@ -30,14 +30,14 @@ test("an object is fetched once and cached for ten seconds", async () => {
 });
 
 test("a missing object is cached, but a failed request is not", async () => {
-  const missing = cacheOver((name) => {
+  const missing = createCache((name) => {
     throw notFound(configMapKind, name);
   });
   for (let times = 0; times < 2; times++)
     expect(await missing.recent.find(configMapKind, "default", "ca")).toBeUndefined();
   expect(missing.requested).toHaveLength(1);
 
-  const unavailable = cacheOver(() => {
+  const unavailable = createCache(() => {
     throw new StatusError(503, "ServiceUnavailable", "no quorum");
   });
   for (let times = 0; times < 2; times++)

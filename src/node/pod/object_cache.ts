@@ -30,8 +30,8 @@ export class ObjectCache {
    */
   find<T extends KubeObject>(kind: Kind<T>, namespace: string, name: string): Promise<Observed<T> | undefined> {
     this.#expire();
-    const known = this.#entries.get(keyOf(kind, namespace, name));
-    if (known !== undefined) return known.object as Promise<Observed<T> | undefined>;
+    const cached = this.#entries.get(keyOf(kind, namespace, name));
+    if (cached !== undefined) return cached.object as Promise<Observed<T> | undefined>;
     return this.fetch(kind, namespace, name);
   }
 

@@ -27,12 +27,16 @@ export async function waitForPredecessors(podContext: PodContext, pod: Observed<
     metadata.namespace === namespace &&
     sharesData(writableData(spec), data) &&
     context.observed.of(metadata.uid).containers.some(({ state }) => state === "running");
-  let other = context.terminatingPods().find(isPredecessor);
-  if (other !== undefined)
-    podContext.event("Normal", "WaitingForData", `Waiting until the pod ${other.metadata.name} stops using its data`);
-  while (other !== undefined) {
+  let predecessor = context.terminatingPods().find(isPredecessor);
+  if (predecessor !== undefined)
+    podContext.event(
+      "Normal",
+      "WaitingForData",
+      `Waiting until the pod ${predecessor.metadata.name} stops using its data`,
+    );
+  while (predecessor !== undefined) {
     await sleep(context.clock, pollMs, starting);
     if (starting.aborted) return podContext.cancelled;
-    other = context.terminatingPods().find(isPredecessor);
+    predecessor = context.terminatingPods().find(isPredecessor);
   }
 }

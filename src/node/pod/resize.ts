@@ -28,12 +28,12 @@ export function resourcesLabel({ resources = {} }: AnyContainer): Readonly<Recor
   return { [label]: JSON.stringify(resources) };
 }
 
-export function createdWith({ labels }: ObservedContainer): Resources {
+export function resourcesAtCreation({ labels }: ObservedContainer): Resources {
   return checkMessage(ResourceRequirements, JSON.parse(labels[label] ?? "{}")).object;
 }
 
 /** Whether a changed resource has the resize policy RestartContainer. */
-export function resizeRestarts({ resources, resizePolicy = [] }: AnyContainer, applied: Resources): boolean {
+export function resizeNeedsRestart({ resources, resizePolicy = [] }: AnyContainer, applied: Resources): boolean {
   return resizePolicy.some(
     ({ resourceName, restartPolicy }) =>
       restartPolicy === "RestartContainer" &&
@@ -75,7 +75,7 @@ export function grantResources(
     return before !== undefined && !sameValue(before, resources);
   };
   if (![...spec.containers, ...(spec.initContainers ?? [])].some(isResized)) return { pod };
-  const pending = shortage(podAllocation(spec), nodeCapacity);
+  const pending = resizeShortage(podAllocation(spec), nodeCapacity);
   return pending === undefined ? { pod } : { pod: withResources(pod, applied), pending };
 }
 
@@ -106,7 +106,7 @@ export function podAllocation(spec: DeepReadonly<PodSpec>): PodAllocation {
 }
 
 /** Returns why the desired allocation does not fit, or undefined if it fits. The messages match Kubernetes'. */
-function shortage(desired: PodAllocation, { allocatable, own, others }: NodeCapacity): Grant["pending"] {
+function resizeShortage(desired: PodAllocation, { allocatable, own, others }: NodeCapacity): Grant["pending"] {
   for (const [name, field] of [
     ["memory", "memoryBytes"],
     ["cpu", "cpuMillis"],

@@ -17,18 +17,18 @@ interface Waiting {
 
 export class ResourceAllocations {
   /** The allocations by pod UID. */
-  readonly #held = new Map<string, PodAllocation>();
+  readonly #allocations = new Map<string, PodAllocation>();
   /** The pods with a deferred resize, longest waiting first. */
   readonly #waiting = new Map<string, Waiting>();
 
   of(uid: string): PodAllocation {
-    return this.#held.get(uid) ?? none;
+    return this.#allocations.get(uid) ?? none;
   }
 
   /** The total allocation of all other pods. */
-  besides(uid: string): PodAllocation {
+  ofOtherPods(uid: string): PodAllocation {
     let [cpuMillis, memoryBytes] = [0, 0];
-    for (const [other, allocation] of this.#held) {
+    for (const [other, allocation] of this.#allocations) {
       if (other === uid) continue;
       cpuMillis += allocation.cpuMillis;
       memoryBytes += allocation.memoryBytes;
@@ -39,7 +39,7 @@ export class ResourceAllocations {
   /** Sets the pod's allocation. If it shrinks, the waiting pods are woken in order of priority. */
   hold(uid: string, allocation: PodAllocation): void {
     const before = this.of(uid);
-    this.#held.set(uid, allocation);
+    this.#allocations.set(uid, allocation);
     if (allocation.cpuMillis >= before.cpuMillis && allocation.memoryBytes >= before.memoryBytes) return;
     for (const { wake } of [...this.#waiting.values()].sort((a, b) => b.priority - a.priority)) wake();
   }
@@ -48,7 +48,7 @@ export class ResourceAllocations {
   free(uid: string): void {
     this.#waiting.delete(uid);
     this.hold(uid, none);
-    this.#held.delete(uid);
+    this.#allocations.delete(uid);
   }
 
   wait(uid: string, waiting: Waiting): void {

@@ -21,7 +21,7 @@ const container = (state: "running" | "exited"): ObservedContainer => ({
 test("an exit is seen promptly, even if Docker's event arrives before its list is updated", async () => {
   await simulate(1, async ({ clock, log, signal }) => {
     let state: "running" | "exited" = "running";
-    let seen: string | undefined;
+    let observedState: string | undefined;
     const observed: RuntimeCache = new RuntimeCache({
       runtime: {
         list: async () => ({ sandboxes: [], containers: [container(state)] }),
@@ -39,16 +39,16 @@ test("an exit is seen promptly, even if Docker's event arrives before its list i
       clock,
       log,
       changed: () => {
-        seen = observed.of(pod.uid).containers[0]?.state;
+        observedState = observed.of(pod.uid).containers[0]?.state;
       },
       availability: () => undefined,
     });
     observed.run(signal);
     await clock.advance(500);
-    expect(seen).toBe("running");
+    expect(observedState).toBe("running");
     // This is long before the next poll.
     await clock.advance(1500);
-    expect(seen).toBe("exited");
+    expect(observedState).toBe("exited");
   });
 });
 

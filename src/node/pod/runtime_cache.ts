@@ -16,7 +16,7 @@ export interface RuntimeCacheOptions {
   /** Called when a sandbox or container of this pod has changed. */
   changed(podUid: string): void;
   /** Called after the first list, and whenever the runtime becomes unreachable or reachable again. */
-  availability(reachable: boolean, why: string): void;
+  availability(reachable: boolean, reason: string): void;
 }
 
 type Listed = Awaited<ReturnType<ContainerRuntime["list"]>>;
@@ -29,7 +29,7 @@ interface Entry {
 /** The UIDs of the pods that a list covers. */
 type Scope = Set<string> | "all";
 
-const nothing: PodObservation = { sandboxes: [], containers: [] };
+const emptyObservation: PodObservation = { sandboxes: [], containers: [] };
 const pollMs = 30_000;
 /**
  * The interval between full lists while nothing changes. The polls in between only ping the runtime, because listing a
@@ -41,7 +41,7 @@ const retryMs = 1000;
  * How long to delay the refresh after a start or removal event. The pod's worker usually caused the event and is about
  * to list anyway, which makes the refresh unnecessary.
  */
-const ownEventMs = 500;
+const eventRefreshDelayMs = 500;
 
 export class RuntimeCache {
   readonly #options: RuntimeCacheOptions;
@@ -60,7 +60,7 @@ export class RuntimeCache {
   }
 
   of(podUid: string): PodObservation {
-    return this.#entries.get(podUid)?.observation ?? nothing;
+    return this.#entries.get(podUid)?.observation ?? emptyObservation;
   }
 
   /** All pods that have a sandbox or container in the runtime. */
@@ -128,7 +128,7 @@ export class RuntimeCache {
     const changedUids: string[] = [];
     for (const uid of scope === "all" ? new Set([...this.#entries.keys(), ...listed.keys()]) : scope) {
       const entry = listed.get(uid);
-      if (!isSame(this.of(uid), entry?.observation ?? nothing)) changedUids.push(uid);
+      if (!isSame(this.of(uid), entry?.observation ?? emptyObservation)) changedUids.push(uid);
       if (entry === undefined) this.#entries.delete(uid);
       else this.#entries.set(uid, entry);
     }
@@ -137,10 +137,10 @@ export class RuntimeCache {
     for (const uid of changedUids) changed(uid);
   }
 
-  #setReachable(reachable: boolean, why: string): void {
+  #setReachable(reachable: boolean, reason: string): void {
     if (reachable === this.#reachable) return;
     this.#reachable = reachable;
-    this.#options.availability(reachable, why);
+    this.#options.availability(reachable, reason);
   }
 
   /** Watches the runtime until `signal` is aborted. Never throws. */
@@ -166,7 +166,7 @@ export class RuntimeCache {
         };
         if (type === "died" && containerId !== undefined) this.#refreshUntilExited(podUid, containerId, signal);
         else if (type !== "started" && type !== "removed") this.refresh(podUid).catch(() => undefined);
-        else if (!this.#deferred.has(podUid)) this.#deferred.set(podUid, clock.schedule(ownEventMs, refresh));
+        else if (!this.#deferred.has(podUid)) this.#deferred.set(podUid, clock.schedule(eventRefreshDelayMs, refresh));
       }
     } catch (error) {
       if (!signal.aborted)

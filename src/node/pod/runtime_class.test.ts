@@ -13,7 +13,7 @@ beforeEach(async () => {
 afterEach(() => node.stop());
 
 const handlers = () => [...node.docker.containers.values()].map(({ config }) => config.runtimeHandler);
-const reports = (pod: string, text: RegExp) =>
+const waitForEvent = (pod: string, text: RegExp) =>
   node.until(() => node.events(pod).some((one) => text.test(one)), `${text}`);
 
 test("containers keep their runtime after the RuntimeClass is deleted and the kubelet restarts", async () => {
@@ -29,7 +29,7 @@ test("containers keep their runtime after the RuntimeClass is deleted and the ku
 
 test("a pod waits until Docker has its runtime handler", async () => {
   await node.createPod("p", { runtimeClassName: "kata", containers: [web] });
-  await reports("p", /FailedCreatePodSandBox.*no runtime for "kata" is configured/);
+  await waitForEvent("p", /FailedCreatePodSandBox.*no runtime for "kata" is configured/);
   expect(node.docker.sandboxes.size).toBe(0);
   await node.until(() => node.nodeReady(), "a ready node");
   expect(node.node()?.status.features).toEqual({ supplementalGroupsPolicy: true });
@@ -54,7 +54,7 @@ test("the pod's IP is reattached for a gVisor container only when it restarts", 
   expect(attach).toHaveBeenCalled();
 
   await node.debug("p", { name: "second", image: "busybox" });
-  await reports("p", /one container at a time/);
+  await waitForEvent("p", /one container at a time/);
   expect(node.containers()).toEqual(["web/0 exited", "web/1 running"]);
 });
 
@@ -68,7 +68,7 @@ test("recursiveReadOnly depends on the pod's runtime, and the status reports the
   await create("can", "IfPossible");
   await create("cannot", "IfPossible", "runsc");
   await create("must", "Enabled", "runsc");
-  await reports("must", /requested recursive read-only mode, but it is not supported/);
+  await waitForEvent("must", /requested recursive read-only mode, but it is not supported/);
   await node.until(() => node.isReady("can") && node.isReady("cannot"), "two ready pods");
   const modeOf = (pod: string) => node.pod(pod)?.status.containerStatuses?.[0]?.volumeMounts?.[0]?.recursiveReadOnly;
   expect([modeOf("can"), modeOf("cannot")]).toEqual(["Enabled", "Disabled"]);

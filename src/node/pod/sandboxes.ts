@@ -80,12 +80,12 @@ export class PodSandboxes {
     if (address !== undefined) {
       await Promise.race([context.networkReady(), cancelled]);
       const { pod } = this.#podContext;
-      const guarded = pod && context.policies.guarded(pod, address.split("/")[0] ?? address);
+      const policiesEnforced = pod && context.policies.guarded(pod, address.split("/")[0] ?? address);
       // Wait for the NetworkPolicy rules only for a new sandbox. If containers have already run in it, the kernel still
       // has the rules, so a restart need not wait for the API.
       const { containers } = this.#podContext.observation();
       const hasRun = containers.some((one) => one.sandboxId === sandboxId && one.state !== "created");
-      if (!hasRun) await Promise.race([guarded, cancelled]);
+      if (!hasRun) await Promise.race([policiesEnforced, cancelled]);
       // Do not reattach while a runtime with its own network stack, such as gVisor, is using the veth, because that
       // would replace it.
       const sandbox = this.#podContext.observation().sandboxes.find(({ id }) => id === sandboxId);

@@ -50,11 +50,11 @@ export async function readSources(
   let services: readonly Observed<Service>[] = [];
   const readServices = async () => {
     // Every pod gets the `kubernetes` Service's variables, regardless of `enableServiceLinks`.
-    const [kubernetes, own] = await Promise.all([
+    const [kubernetes, namespaceServices] = await Promise.all([
       findObject(client, serviceKind, "default", "kubernetes"),
       pod.spec.enableServiceLinks === false ? undefined : client.list(serviceKind, { namespace }),
     ]);
-    const others = own?.items.filter(({ metadata }) => metadata.uid !== kubernetes?.metadata.uid) ?? [];
+    const others = namespaceServices?.items.filter(({ metadata }) => metadata.uid !== kubernetes?.metadata.uid) ?? [];
     services = [...(kubernetes ? [kubernetes] : []), ...others];
   };
   const servicesRead = readServices().catch((error: unknown) => {

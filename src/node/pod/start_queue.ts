@@ -78,8 +78,8 @@ export class StartQueue {
 
   #wait(ticket: number): Promise<void> {
     return new Promise((begin) => {
-      const after = this.#waiting.findIndex((other) => other.ticket > ticket);
-      this.#waiting.splice(after < 0 ? this.#waiting.length : after, 0, { ticket, begin });
+      const insertAt = this.#waiting.findIndex((other) => other.ticket > ticket);
+      this.#waiting.splice(insertAt < 0 ? this.#waiting.length : insertAt, 0, { ticket, begin });
     });
   }
 }

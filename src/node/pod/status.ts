@@ -13,14 +13,14 @@ import type { AnyContainer } from "../container/environment.ts";
 import { lostReason } from "../container/removed_containers.ts";
 import type { ObservedContainer } from "../container/runtime.ts";
 import {
+  completionOf,
   ephemeralContainers,
   instancesOf,
-  isFinished,
   isInitialised,
   isSidecar,
   type PlanInput,
-  restarts,
   runningSandbox,
+  shouldRestart,
 } from "./actions.ts";
 import type { Grant, Resources } from "./resize.ts";
 
@@ -61,7 +61,7 @@ export interface PodFailure {
 
 const containerId = (container: ObservedContainer) => `docker://${container.id}`;
 
-function terminated(container: ObservedContainer, message: string | undefined): ContainerState {
+function terminatedStateOf(container: ObservedContainer, message: string | undefined): ContainerState {
   const code = container.exitCode ?? 0;
   const reason = container.lost
     ? lostReason
@@ -120,8 +120,8 @@ function containerStatus(input: StatusInput, container: AnyContainer, init: bool
   const { pod, observed } = input;
   const [latest, previous] = instancesOf(observed, container.name);
   const messageOf = (one: ObservedContainer) => input.terminationMessage(one.id);
-  const last = (one: ObservedContainer | undefined) =>
-    one?.state === "exited" ? { lastState: terminated(one, messageOf(one)) } : { lastState: {} };
+  const lastStateOf = (one: ObservedContainer | undefined) =>
+    one?.state === "exited" ? { lastState: terminatedStateOf(one, messageOf(one)) } : { lastState: {} };
   const { requests } = container.resources ?? {};
   const base = {
     name: container.name,
@@ -141,11 +141,11 @@ function containerStatus(input: StatusInput, container: AnyContainer, init: bool
       ready: init && !isSidecar(container) ? false : probes.ready,
       started: probes.started,
       state: { running: { startedAt: rfc3339(latest.startedAtMs ?? latest.createdAtMs) } },
-      ...last(previous),
+      ...lastStateOf(previous),
     };
   }
   if (latest?.state === "exited") {
-    const terminatedState = terminated(latest, messageOf(latest));
+    const terminatedState = terminatedStateOf(latest, messageOf(latest));
     const isCompletedInit = init && !isSidecar(container) && latest.exitCode === 0;
     const state = (waiting: Waiting) => ({
       ...base,
@@ -154,33 +154,35 @@ function containerStatus(input: StatusInput, container: AnyContainer, init: bool
       state: { waiting: { reason: waiting.reason, ...(waiting.message ? { message: waiting.message } : {}) } },
       lastState: terminatedState,
     });
-    const willRestart = !input.isTerminating && !isCompletedInit && restarts(pod, container, init, latest);
+    const willRestart = !input.isTerminating && !isCompletedInit && shouldRestart(pod, container, init, latest);
     if (willRestart && startProblem) return state(startProblem);
     const delayMs = input.crashLoopMs(container.name);
     if (willRestart && delayMs !== undefined) {
       const { metadata } = pod;
-      const where = `${container.name} pod=${metadata.name}_${metadata.namespace}(${metadata.uid})`;
+      const containerRef = `${container.name} pod=${metadata.name}_${metadata.namespace}(${metadata.uid})`;
       const delay =
         delayMs >= 60_000 ? `${Math.floor(delayMs / 60_000)}m${(delayMs % 60_000) / 1000}s` : `${delayMs / 1000}s`;
       return state({
         reason: "CrashLoopBackOff",
-        message: `back-off ${delay} restarting failed container=${where}`,
+        message: `back-off ${delay} restarting failed container=${containerRef}`,
       });
     }
     // The kubelet killed this container to replace it. Report it as waiting, because the API does not allow a
     // terminated container to restart against its restart policy.
-    const isFinalByPolicy = !restarts(pod, container, init, { ...latest, replaced: false });
+    const isFinalByPolicy = !shouldRestart(pod, container, init, { ...latest, replaced: false });
     if (willRestart && isFinalByPolicy) return state({ reason: "ContainerCreating" });
-    return { ...base, ready: isCompletedInit, started: false, state: terminatedState, ...last(previous) };
+    return { ...base, ready: isCompletedInit, started: false, state: terminatedState, ...lastStateOf(previous) };
   }
   const reason = (pod.spec.initContainers ?? []).length > 0 ? "PodInitializing" : "ContainerCreating";
-  const unstarted: Waiting = startProblem ?? { reason };
+  const waitingState: Waiting = startProblem ?? { reason };
   return {
     ...base,
     ready: false,
     started: false,
-    state: { waiting: { reason: unstarted.reason, ...(unstarted.message ? { message: unstarted.message } : {}) } },
-    ...last(previous),
+    state: {
+      waiting: { reason: waitingState.reason, ...(waitingState.message ? { message: waitingState.message } : {}) },
+    },
+    ...lastStateOf(previous),
   };
 }
 
@@ -194,7 +196,7 @@ function phaseOf(input: StatusInput, main: readonly ContainerStatus[], initialis
   const sidecarsStopped = !(pod.spec.initContainers ?? []).some(
     (container) => isSidecar(container) && instancesOf(observed, container.name)[0]?.state === "running",
   );
-  const finished = sidecarsStopped ? isFinished(pod, observed) : "running";
+  const finished = sidecarsStopped ? completionOf(pod, observed) : "running";
   if (finished === "failed") return "Failed";
   if (finished === "succeeded") return "Succeeded";
   if (sidecarsStopped && input.isTerminating && main.every(({ state }) => state?.terminated !== undefined))
@@ -258,16 +260,19 @@ export function podStatus(input: StatusInput): PodStatus {
 
   const generation = pod.metadata.generation;
   const conditions: PodCondition[] = [];
-  const old = new Map((pod.status.conditions ?? []).map((condition) => [condition.type, condition]));
-  const put = (type: string, holds: boolean, reason?: string, message?: string) => {
-    const was = old.get(type);
-    old.delete(type);
-    const status = holds ? "True" : "False";
+  const previousConditions = new Map((pod.status.conditions ?? []).map((condition) => [condition.type, condition]));
+  const setCondition = (type: string, isTrue: boolean, reason?: string, message?: string) => {
+    const previousCondition = previousConditions.get(type);
+    previousConditions.delete(type);
+    const status = isTrue ? "True" : "False";
     conditions.push({
       type,
       status,
-      lastProbeTime: was?.lastProbeTime,
-      lastTransitionTime: was?.status === status && was.lastTransitionTime ? was.lastTransitionTime : rfc3339(nowMs),
+      lastProbeTime: previousCondition?.lastProbeTime,
+      lastTransitionTime:
+        previousCondition?.status === status && previousCondition.lastTransitionTime
+          ? previousCondition.lastTransitionTime
+          : rfc3339(nowMs),
       ...(generation === undefined ? {} : { observedGeneration: generation }),
       ...(reason ? { reason } : {}),
       ...(message ? { message } : {}),
@@ -275,12 +280,12 @@ export function podStatus(input: StatusInput): PodStatus {
   };
   // The condition is False in a terminal phase. This matches Kubernetes, which stops the sandbox first.
   const hasTerminated = phase === "Succeeded" || phase === "Failed";
-  put("PodReadyToStartContainers", sandbox !== undefined && input.podIp !== undefined && !hasTerminated);
+  setCondition("PodReadyToStartContainers", sandbox !== undefined && input.podIp !== undefined && !hasTerminated);
   const uninitialised = inits.filter(({ ready }) => !ready).map(({ name }) => name);
-  if (phase === "Succeeded") put("Initialized", true, "PodCompleted");
-  else if (initialised) put("Initialized", true);
+  if (phase === "Succeeded") setCondition("Initialized", true, "PodCompleted");
+  else if (initialised) setCondition("Initialized", true);
   else
-    put(
+    setCondition(
       "Initialized",
       false,
       "ContainersNotInitialized",
@@ -291,7 +296,7 @@ export function podStatus(input: StatusInput): PodStatus {
     .map(({ name }) => name)
     .filter((name) => !readiness.get(name));
   const containersReady = unready.length === 0 && !isTerminal && initialised;
-  const why: readonly [string?, string?] =
+  const readyReason: readonly [string?, string?] =
     phase === "Succeeded"
       ? ["PodCompleted"]
       : phase === "Failed"
@@ -308,22 +313,23 @@ export function podStatus(input: StatusInput): PodStatus {
         ? `the status of pod readiness gate "${conditionType}" is not "True", but False`
         : `corresponding condition of pod readiness gate "${conditionType}" does not exist.`,
     );
-    put("Ready", false, "ReadinessGatesNotReady", texts.join(", "));
-  } else put("Ready", containersReady, ...why);
-  put("ContainersReady", containersReady, ...why);
-  put("PodScheduled", true);
+    setCondition("Ready", false, "ReadinessGatesNotReady", texts.join(", "));
+  } else setCondition("Ready", containersReady, ...readyReason);
+  setCondition("ContainersReady", containersReady, ...readyReason);
+  setCondition("PodScheduled", true);
   const imagePorts = imagePortsMessage(pod, observed.containers);
-  if (imagePorts !== undefined) put(imagePortsCondition, true, "Exposed", imagePorts);
-  if (input.failure?.isDisruption) put("DisruptionTarget", true, "TerminationByKubelet", input.failure.message);
+  if (imagePorts !== undefined) setCondition(imagePortsCondition, true, "Exposed", imagePorts);
+  if (input.failure?.isDisruption)
+    setCondition("DisruptionTarget", true, "TerminationByKubelet", input.failure.message);
   const { pending, errorMessage } = input.resize;
-  if (pending !== undefined) put("PodResizePending", true, pending.reason, pending.message);
+  if (pending !== undefined) setCondition("PodResizePending", true, pending.reason, pending.message);
   if (isResizing(input))
-    put("PodResizeInProgress", true, errorMessage === undefined ? undefined : "Error", errorMessage);
+    setCondition("PodResizeInProgress", true, errorMessage === undefined ? undefined : "Error", errorMessage);
   // The resize conditions are removed when they no longer apply.
-  old.delete("PodResizePending");
-  old.delete("PodResizeInProgress");
+  previousConditions.delete("PodResizePending");
+  previousConditions.delete("PodResizeInProgress");
   // Preserve the conditions that other components wrote.
-  for (const other of old.values()) conditions.push({ ...other });
+  for (const other of previousConditions.values()) conditions.push({ ...other });
 
   const reason = input.failure?.reason ?? pod.status.reason;
   const message = input.failure?.message ?? pod.status.message;

@@ -32,33 +32,33 @@ export class PodStatusWriter implements PodStatusReporter {
   readonly #client: Client;
   readonly #clock: Clock;
   readonly #log: Log;
-  #known: Observed<Pod>;
-  #wanted: (() => PodStatus) | undefined;
+  #latestPod: Observed<Pod>;
+  #pendingStatus: (() => PodStatus) | undefined;
   #writing: Promise<void> | undefined;
 
   constructor(client: Client, clock: Clock, log: Log, pod: Observed<Pod>) {
     this.#client = client;
     this.#clock = clock;
     this.#log = log;
-    this.#known = pod;
+    this.#latestPod = pod;
   }
 
   /** The latest known state of the pod, from the informer or from this writer's own writes. */
   get pod(): Observed<Pod> {
-    return this.#known;
+    return this.#latestPod;
   }
 
   /** Records an informer update, unless it is older than this writer's last write. */
   observe(pod: Observed<Pod>): void {
-    if (Number(pod.metadata.resourceVersion) >= Number(this.#known.metadata.resourceVersion)) this.#known = pod;
+    if (Number(pod.metadata.resourceVersion) >= Number(this.#latestPod.metadata.resourceVersion)) this.#latestPod = pod;
   }
 
   write(status: () => PodStatus, signal: AbortSignal): void {
-    this.#wanted = status;
+    this.#pendingStatus = status;
     this.#writing ??= this.#run(signal).finally(() => {
       this.#writing = undefined;
       // A write may have been scheduled after the loop ended.
-      if (this.#wanted && !signal.aborted) this.write(this.#wanted, signal);
+      if (this.#pendingStatus && !signal.aborted) this.write(this.#pendingStatus, signal);
     });
   }
 
@@ -67,7 +67,7 @@ export class PodStatusWriter implements PodStatusReporter {
   }
 
   async deletePod(): Promise<void> {
-    const { namespace, name, uid } = this.#known.metadata;
+    const { namespace, name, uid } = this.#latestPod.metadata;
     try {
       await this.#client.delete(podKind, { namespace, name }, { gracePeriodSeconds: 0, preconditions: { uid } });
     } catch (error) {
@@ -77,10 +77,10 @@ export class PodStatusWriter implements PodStatusReporter {
 
   async #run(signal: AbortSignal): Promise<void> {
     let delayMs = firstDelayMs;
-    while (this.#wanted && !signal.aborted) {
-      const wanted = this.#wanted;
-      this.#wanted = undefined;
-      const { metadata, status } = this.#known;
+    while (this.#pendingStatus && !signal.aborted) {
+      const wanted = this.#pendingStatus;
+      this.#pendingStatus = undefined;
+      const { metadata, status } = this.#latestPod;
       const patch = statusPatch(status, wanted());
       if (patch === undefined) continue;
       const name = { namespace: metadata.namespace, name: metadata.name };
@@ -94,7 +94,7 @@ export class PodStatusWriter implements PodStatusReporter {
       } catch (error) {
         // The pod was deleted or replaced, which the informer will also report.
         if (isNotFound(error) || isConflict(error)) {
-          this.#wanted = undefined;
+          this.#pendingStatus = undefined;
           return;
         }
         this.#log.warn("cannot update a pod's status; retrying", {
@@ -102,7 +102,7 @@ export class PodStatusWriter implements PodStatusReporter {
           namespace: metadata.namespace,
           error: describeError(error),
         });
-        this.#wanted ??= wanted;
+        this.#pendingStatus ??= wanted;
         await sleep(this.#clock, delayMs, signal);
         delayMs = nextBackoffMs(delayMs, maxDelayMs);
       }

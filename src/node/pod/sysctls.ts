@@ -3,7 +3,7 @@ import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import { dottedSysctl, sysctlNamespace } from "../../kinds/core/pod/sysctl_names.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 
-const safe: ReadonlySet<string> = new Set([
+const safeSysctls: ReadonlySet<string> = new Set([
   "kernel.shm_rmid_forced",
   "net.ipv4.ip_local_port_range",
   "net.ipv4.tcp_syncookies",
@@ -32,11 +32,11 @@ export const dockerSysctls = ["net.*", "kernel.shm*", "kernel.msg*", "kernel.sem
  */
 export function forbiddenSysctl(spec: DeepReadonly<PodSpec>, allowed: readonly string[]): string | undefined {
   const isAllowed = (name: string) =>
-    safe.has(name) ||
+    safeSysctls.has(name) ||
     allowed.some((one) => (one.endsWith("*") ? name.startsWith(one.slice(0, -1)) : name === dottedSysctl(one)));
-  for (const { name: written } of spec.securityContext?.sysctls ?? []) {
-    const name = dottedSysctl(written);
-    const forbidden = (why: string) => `forbidden sysctl: "${written}" ${why}`;
+  for (const { name: originalName } of spec.securityContext?.sysctls ?? []) {
+    const name = dottedSysctl(originalName);
+    const forbidden = (reason: string) => `forbidden sysctl: "${originalName}" ${reason}`;
     if (!isAllowed(name)) return forbidden("not allowlisted");
     const namespace = sysctlNamespace(name);
     if (namespace === "network" && spec.hostNetwork) return forbidden("not allowed with host net enabled");

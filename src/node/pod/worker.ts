@@ -56,10 +56,10 @@ export class PodWorker {
   readonly #backOff: BackOff;
   #backingOff: readonly string[] = [];
   /** True if the pod does not exist in the API, so it can only be terminated. */
-  #gone: boolean;
+  #isDeletedFromApi: boolean;
   #isStopping = false;
   /** The ID of the container that was last killed individually, for example after a failed probe. */
-  #killed: string | undefined;
+  #lastKilledId: string | undefined;
   /** When the current grace period expires, on the monotonic clock. */
   #graceDeadlineMs = 0;
   /** Publishes readiness changes during termination, when no new sync begins. */
@@ -98,7 +98,7 @@ export class PodWorker {
     this.#starts = new ContainerStarts(podContext, this.#directory, this.#backOff);
     this.#messages = new TerminationMessages(podContext);
     this.#resizes = new ContainerResizes(podContext);
-    this.#gone = pod === undefined;
+    this.#isDeletedFromApi = pod === undefined;
     // A pod that was started before a kubelet restart stays admitted.
     this.#isAdmitted = pod?.status.startTime !== undefined || podContext.observation().sandboxes.length > 0;
     if (this.#isAdmitted) context.admission.markAdmitted(identity.uid);
@@ -173,7 +173,7 @@ export class PodWorker {
 
   /** Called when the pod object is gone. Terminates the pod, or shortens a termination that is in progress. */
   deleted(): void {
-    this.#gone = true;
+    this.#isDeletedFromApi = true;
     this.#podContext.cancelStart();
     this.#shortenGracePeriod(forcedGraceSeconds);
     this.retry();
@@ -188,7 +188,7 @@ export class PodWorker {
     if (deadlineMs >= this.#graceDeadlineMs) return;
     this.#graceDeadlineMs = deadlineMs;
     for (const { id, state } of this.#podContext.observation().containers)
-      if (state === "running" && (this.#isStopping || id === this.#killed))
+      if (state === "running" && (this.#isStopping || id === this.#lastKilledId))
         this.#context.runtime.stopContainer(id, graceSeconds).catch(() => undefined);
   }
 
@@ -256,12 +256,12 @@ export class PodWorker {
   async #sync(signal: AbortSignal): Promise<number | undefined> {
     this.#refreshMs = undefined;
     const pod = this.pod;
-    if (pod === undefined || this.#gone || pod.metadata.deletionTimestamp) {
+    if (pod === undefined || this.#isDeletedFromApi || pod.metadata.deletionTimestamp) {
       await this.#terminate(signal);
       return undefined;
     }
     if (!this.#isAdmitted) await this.#admit(pod);
-    const deadline = this.#deadline(pod);
+    const deadline = this.#activeDeadlineMs(pod);
     if (deadline !== undefined && deadline <= 0 && this.#failure === undefined) {
       this.#failure = {
         reason: "DeadlineExceeded",
@@ -286,7 +286,7 @@ export class PodWorker {
       const spec = containerSpec(pod, name);
       if (replace) this.#podContext.replace(id);
       this.#podContext.event("Normal", "Killing", message, name);
-      this.#killed = id;
+      this.#lastKilledId = id;
       this.#graceDeadlineMs = this.#deadlineAfter(graceSeconds);
       await stopContainer(this.#podContext, pod, spec, id, graceSeconds);
     }
@@ -308,8 +308,8 @@ export class PodWorker {
     const current = runningSandbox(this.#podContext.observation());
     const isDetached = current !== undefined && !this.#sandboxes.isAttached(current.id);
     if (plan.createSandbox !== undefined || plan.start.length > 0 || isDetached) {
-      const later = await this.#start(pod, plan, signal);
-      retryMs = soonest(retryMs, later);
+      const startRetryMs = await this.#start(pod, plan, signal);
+      retryMs = soonest(retryMs, startRetryMs);
     }
     if (runningSandbox(this.#podContext.observation()) !== undefined)
       this.#refreshMs = await this.#directory.refresh(pod, this.#podContext.podIp(pod) ?? "");
@@ -341,7 +341,7 @@ export class PodWorker {
   }
 
   /** Returns the milliseconds left until activeDeadlineSeconds expires, or undefined if there is no deadline. */
-  #deadline(pod: Observed<Pod>): number | undefined {
+  #activeDeadlineMs(pod: Observed<Pod>): number | undefined {
     const seconds = pod.spec.activeDeadlineSeconds;
     const { startTime } = pod.status;
     if (seconds === undefined || !startTime) return undefined;
@@ -389,7 +389,11 @@ export class PodWorker {
     };
     const { allocatable, allocations } = this.#context;
     const { uid } = this.#podContext.identity;
-    return grantResources(pod, applied, { allocatable, own: allocations.of(uid), others: allocations.besides(uid) });
+    return grantResources(pod, applied, {
+      allocatable,
+      own: allocations.of(uid),
+      others: allocations.ofOtherPods(uid),
+    });
   }
 
   /**
@@ -421,8 +425,8 @@ export class PodWorker {
   #reportBackOff(pod: Observed<Pod>, plan: PodPlan): void {
     const { name, namespace, uid } = this.#podContext.identity;
     for (const container of plan.backingOff) {
-      const where = `${container} in pod ${name}_${namespace}(${uid})`;
-      this.#podContext.event("Warning", "BackOff", `Back-off restarting failed container ${where}`, container);
+      const containerRef = `${container} in pod ${name}_${namespace}(${uid})`;
+      this.#podContext.event("Warning", "BackOff", `Back-off restarting failed container ${containerRef}`, container);
       this.#starts.clearWaiting(container);
     }
     if (pod.spec.containers.length === 0) this.#podContext.log.warn("a pod has no containers");
@@ -452,7 +456,7 @@ export class PodWorker {
   }
 
   #publish(signal: AbortSignal): void {
-    if (!this.#gone) this.#podContext.writer?.write(() => this.#status(), signal);
+    if (!this.#isDeletedFromApi) this.#podContext.writer?.write(() => this.#status(), signal);
   }
 
   // Starting
@@ -479,14 +483,14 @@ export class PodWorker {
       ready.catch(() => undefined);
     }
     if (sandboxId === undefined) return undefined;
-    const inSandbox = sandboxId;
+    const targetSandboxId = sandboxId;
     const address = podIp ?? "";
-    const preparing = plan.start.map((start) => this.#starts.prepare(pod, start, inSandbox, address, ready));
+    const preparing = plan.start.map((start) => this.#starts.prepare(pod, start, targetSandboxId, address, ready));
     const outcomes = await Promise.all([ready, ...preparing]).catch(async (error: unknown) => {
       // Wait for the pending creations and stop the new sandbox, so that they do not conflict with the next sync's
       // sandbox.
       await Promise.allSettled(preparing);
-      if (plan.createSandbox !== undefined) await runtime.stopPodSandbox(inSandbox).catch(() => undefined);
+      if (plan.createSandbox !== undefined) await runtime.stopPodSandbox(targetSandboxId).catch(() => undefined);
       throw error;
     });
     let retryMs: number | undefined;
@@ -531,15 +535,15 @@ export class PodWorker {
     // Containers that were created since the last successful list must be stopped too.
     await this.#relist();
     const address = pod && !pod.spec.hostNetwork ? this.#podContext.podIp(pod) : undefined;
-    const graceOf = (now = this.pod) =>
-      now?.metadata.deletionGracePeriodSeconds ?? now?.spec.terminationGracePeriodSeconds;
+    const graceOf = (currentPod = this.pod) =>
+      currentPod?.metadata.deletionGracePeriodSeconds ?? currentPod?.spec.terminationGracePeriodSeconds;
     if (address !== undefined && this.#podContext.observation().containers.some(({ state }) => state === "running"))
       await withdraw(this.#podContext, address, Number(graceOf() ?? 30), signal);
     if (signal.aborted) return;
-    const graceSeconds = this.#gone && pod !== undefined ? forcedGraceSeconds : graceOf();
+    const graceSeconds = this.#isDeletedFromApi && pod !== undefined ? forcedGraceSeconds : graceOf();
     await this.#stopEverything(pod, signal, graceSeconds);
     const { sandboxes, containers } = this.#podContext.observation();
-    if (pod !== undefined && !this.#gone) {
+    if (pod !== undefined && !this.#isDeletedFromApi) {
       await this.#observe(signal, false);
       // Release the volumes before deleting the object, because a replacement pod expects them to be free.
       await this.#directory.release();

@@ -183,9 +183,9 @@ export class PodWorkers {
   #add(pod: Observed<Pod>): void {
     if (!this.#canStartWorkers) return;
     const { uid, deletionTimestamp } = pod.metadata;
-    const known = this.#workers.get(uid);
-    if (known) {
-      known.update(pod);
+    const existing = this.#workers.get(uid);
+    if (existing) {
+      existing.update(pod);
       return;
     }
     const { phase } = pod.status;

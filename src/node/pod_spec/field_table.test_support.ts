@@ -35,20 +35,20 @@ const implemented = (path: string, value: Json, base: Settings = {}): Handling =
   value,
   base,
 });
-const stops = (path: string, value: Json, reason: RegExp, base: Settings = {}): Handling => ({
+const unsupported = (path: string, value: Json, reason: RegExp, base: Settings = {}): Handling => ({
   kind: "stops",
   path,
   value,
   reason,
   base,
 });
-const elsewhere = (path: string, ...sources: string[]): Handling => ({
+const handledElsewhere = (path: string, ...sources: string[]): Handling => ({
   kind: "elsewhere",
   path,
   sources,
   whole: false,
 });
-const elsewhereAsValue = (path: string, ...sources: string[]): Handling => ({
+const handledElsewhereAsWhole = (path: string, ...sources: string[]): Handling => ({
   kind: "elsewhere",
   path,
   sources,
@@ -56,26 +56,26 @@ const elsewhereAsValue = (path: string, ...sources: string[]): Handling => ({
 });
 
 /** Creates an "implemented" entry for each leaf in `values`. The field at `path` is first set to `initial`. */
-function each(path: string, initial: Json, values: Settings, base: Settings = {}): Handling[] {
+function implementedLeaves(path: string, initial: Json, values: Settings, base: Settings = {}): Handling[] {
   return Object.entries(values).map(([leaf, value]) =>
     implemented(`${path}.${leaf}`, value, { ...base, [path]: initial }),
   );
 }
 
 /** Creates the entries for a reference to a ConfigMap or Secret. The fixtures include objects named "a" and "b". */
-function reference(path: string, rest: Settings, base: Settings, name = "name"): Handling[] {
+function reference(path: string, otherFields: Settings, base: Settings, name = "name"): Handling[] {
   return [
-    implemented(`${path}.${name}`, "b", { ...base, [path]: { ...rest, [name]: "a" } }),
-    implemented(`${path}.optional`, true, { ...base, [path]: { ...rest, [name]: "missing" } }),
+    implemented(`${path}.${name}`, "b", { ...base, [path]: { ...otherFields, [name]: "a" } }),
+    implemented(`${path}.optional`, true, { ...base, [path]: { ...otherFields, [name]: "missing" } }),
   ];
 }
 
 function fieldSelectors(path: string, base: Settings): Handling[] {
   const selector = { containerName: "limited", resource: "limits.cpu" };
   return [
-    ...each(`${path}.fieldRef`, { fieldPath: "metadata.name" }, { fieldPath: "metadata.namespace" }, base),
-    elsewhere(`${path}.fieldRef.apiVersion`, "kinds/core/pod/defaults.ts"),
-    ...each(
+    ...implementedLeaves(`${path}.fieldRef`, { fieldPath: "metadata.name" }, { fieldPath: "metadata.namespace" }, base),
+    handledElsewhere(`${path}.fieldRef.apiVersion`, "kinds/core/pod/defaults.ts"),
+    ...implementedLeaves(
       `${path}.resourceFieldRef`,
       selector,
       { containerName: "other", resource: "limits.memory", divisor: "1m" },
@@ -95,9 +95,9 @@ function actions(path: string, base: Settings): Handling[] {
     "httpHeaders.value": "2",
   };
   return [
-    ...each(`${path}.exec`, { command: ["sim", "exit", "0"] }, { command: ["sim", "exit", "1"] }, base),
-    ...each(`${path}.httpGet`, request, changes, base),
-    ...each(`${path}.tcpSocket`, { port: 80 }, { host: "h", port: 81 }, base),
+    ...implementedLeaves(`${path}.exec`, { command: ["sim", "exit", "0"] }, { command: ["sim", "exit", "1"] }, base),
+    ...implementedLeaves(`${path}.httpGet`, request, changes, base),
+    ...implementedLeaves(`${path}.tcpSocket`, { port: 80 }, { host: "h", port: 81 }, base),
   ];
 }
 
@@ -108,35 +108,38 @@ function probe(path: string, name: string): Handling[] {
   const isReadiness = name === "readinessProbe";
   return [
     ...actions(at, {}),
-    ...each(`${at}.grpc`, { port: 80 }, { port: 81, service: "s" }),
-    ...each(at, passing, { initialDelaySeconds: 3, timeoutSeconds: 5 }),
-    ...each(at, failing, { periodSeconds: 2 }),
+    ...implementedLeaves(`${at}.grpc`, { port: 80 }, { port: 81, service: "s" }),
+    ...implementedLeaves(at, passing, { initialDelaySeconds: 3, timeoutSeconds: 5 }),
+    ...implementedLeaves(at, failing, { periodSeconds: 2 }),
     // Validation allows successThreshold only on readiness probes, and a grace period only on liveness and startup
     // probes.
     ...(isReadiness
-      ? [...each(at, passing, { successThreshold: 3 }), elsewhere(`${at}.failureThreshold`, "node/probes/prober.ts")]
-      : each(at, failing, { failureThreshold: 1, terminationGracePeriodSeconds: 1 })),
-    elsewhere(`${at}.${isReadiness ? "terminationGracePeriodSeconds" : "successThreshold"}`, "kinds/core/pod"),
+      ? [
+          ...implementedLeaves(at, passing, { successThreshold: 3 }),
+          handledElsewhere(`${at}.failureThreshold`, "node/probes/prober.ts"),
+        ]
+      : implementedLeaves(at, failing, { failureThreshold: 1, terminationGracePeriodSeconds: 1 })),
+    handledElsewhere(`${at}.${isReadiness ? "terminationGracePeriodSeconds" : "successThreshold"}`, "kinds/core/pod"),
   ];
 }
 
 /** The entries for the fields that pod and container security contexts have in common. */
 function security(path: string): Handling[] {
   return [
-    ...each(path, {}, { runAsUser: 1000, runAsGroup: 3000 }),
-    stops(`${path}.runAsNonRoot`, true, /runAsNonRoot and image will run as root/),
-    ...each(`${path}.seLinuxOptions`, {}, { level: "s0:c1", role: "r", type: "t", user: "u" }),
-    ...each(
+    ...implementedLeaves(path, {}, { runAsUser: 1000, runAsGroup: 3000 }),
+    unsupported(`${path}.runAsNonRoot`, true, /runAsNonRoot and image will run as root/),
+    ...implementedLeaves(`${path}.seLinuxOptions`, {}, { level: "s0:c1", role: "r", type: "t", user: "u" }),
+    ...implementedLeaves(
       `${path}.seccompProfile`,
       { type: "Localhost", localhostProfile: "a" },
       { type: "RuntimeDefault", localhostProfile: "b" },
     ),
     // The simulated host has no AppArmor.
     implemented(`${path}.appArmorProfile.type`, "Unconfined"),
-    stops(`${path}.appArmorProfile.localhostProfile`, "a", /Cannot enforce AppArmor/, {
+    unsupported(`${path}.appArmorProfile.localhostProfile`, "a", /Cannot enforce AppArmor/, {
       [`${path}.appArmorProfile.type`]: "Localhost",
     }),
-    stops(`${path}.windowsOptions.hostProcess`, true, /hostProcess is not supported/),
+    unsupported(`${path}.windowsOptions.hostProcess`, true, /hostProcess is not supported/),
     ...["gmsaCredentialSpec", "gmsaCredentialSpecName", "runAsUserName"].map(
       (name): Handling => ({ kind: "windows", path: `${path}.windowsOptions.${name}` }),
     ),
@@ -166,19 +169,19 @@ function container(path: string): Handling[] {
     }).map(([leaf, value]) =>
       implemented(`${path}.${leaf}`, value, leaf === "imagePullPolicy" ? { [`${path}.image`]: "pulled" } : {}),
     ),
-    elsewhere(`${path}.name`, "node/container/config.ts"),
-    ...each(`${path}.env`, [{ name: "V", value: "1" }], { name: "W", value: "2" }),
+    handledElsewhere(`${path}.name`, "node/container/config.ts"),
+    ...implementedLeaves(`${path}.env`, [{ name: "V", value: "1" }], { name: "W", value: "2" }),
     ...fieldSelectors(from, variable),
     ...["configMapKeyRef", "secretKeyRef"].flatMap((source) => [
       ...reference(`${from}.${source}`, { key: "one" }, variable),
-      ...each(`${from}.${source}`, { name: "a", key: "one" }, { key: "two" }, variable),
+      ...implementedLeaves(`${from}.${source}`, { name: "a", key: "one" }, { key: "two" }, variable),
     ]),
-    ...each(`${from}.fileKeyRef`, fileKey, { key: "TWO", path: "b.env", volumeName: "w" }, envFiles),
-    ...each(`${from}.fileKeyRef`, { ...fileKey, key: "MISSING" }, { optional: true }, envFiles),
+    ...implementedLeaves(`${from}.fileKeyRef`, fileKey, { key: "TWO", path: "b.env", volumeName: "w" }, envFiles),
+    ...implementedLeaves(`${from}.fileKeyRef`, { ...fileKey, key: "MISSING" }, { optional: true }, envFiles),
     ...["configMapRef", "secretRef"].flatMap((source) => reference(`${path}.envFrom.${source}`, {}, {})),
-    ...each(`${path}.envFrom`, [{ configMapRef: { name: "a" } }], { prefix: "P_" }),
+    ...implementedLeaves(`${path}.envFrom`, [{ configMapRef: { name: "a" } }], { prefix: "P_" }),
     ...security(`${path}.securityContext`),
-    ...each(
+    ...implementedLeaves(
       `${path}.securityContext`,
       {},
       {
@@ -189,9 +192,14 @@ function container(path: string): Handling[] {
         "capabilities.drop": ["ALL"],
       },
     ),
-    stops(`${path}.securityContext.procMount`, "Unmasked", /procMount: Unmasked is not supported/),
-    ...each(`${path}.volumeDevices`, [{ name: "v", devicePath: "/d" }], { name: "w", devicePath: "/e" }, { volumes }),
-    ...each(
+    unsupported(`${path}.securityContext.procMount`, "Unmasked", /procMount: Unmasked is not supported/),
+    ...implementedLeaves(
+      `${path}.volumeDevices`,
+      [{ name: "v", devicePath: "/d" }],
+      { name: "w", devicePath: "/e" },
+      { volumes },
+    ),
+    ...implementedLeaves(
       `${path}.volumeMounts`,
       [mount],
       {
@@ -204,7 +212,12 @@ function container(path: string): Handling[] {
       },
       { volumes },
     ),
-    ...each(`${path}.volumeMounts`, [{ ...mount, readOnly: true }], { recursiveReadOnly: "Enabled" }, { volumes }),
+    ...implementedLeaves(
+      `${path}.volumeMounts`,
+      [{ ...mount, readOnly: true }],
+      { recursiveReadOnly: "Enabled" },
+      { volumes },
+    ),
   ];
 }
 
@@ -216,17 +229,22 @@ function longLivedContainer(path: string): Handling[] {
     ...["livenessProbe", "readinessProbe", "startupProbe"].flatMap((name) => probe(path, name)),
     ...["postStart", "preStop"].flatMap((hook) => [
       ...actions(`${path}.lifecycle.${hook}`, {}),
-      ...each(`${path}.lifecycle.${hook}.sleep`, { seconds: 0 }, { seconds: 3 }),
+      ...implementedLeaves(`${path}.lifecycle.${hook}.sleep`, { seconds: 0 }, { seconds: 3 }),
     ]),
     implemented(`${path}.lifecycle.stopSignal`, "SIGUSR1"),
-    elsewhere(`${path}.ports`, "proxy/host_ports.ts", "node/probes/handlers.ts"),
-    elsewhere(`${path}.resizePolicy`, "node/pod/resize.ts"),
-    ...each(`${path}.resources`, {}, { limits: { memory: "64Mi" }, requests: { cpu: "500m" } }),
-    stops(`${path}.resources.claims`, [{ name: "gpu" }], /resourceClaims \(gpu\)/, {
+    handledElsewhere(`${path}.ports`, "proxy/host_ports.ts", "node/probes/handlers.ts"),
+    handledElsewhere(`${path}.resizePolicy`, "node/pod/resize.ts"),
+    ...implementedLeaves(`${path}.resources`, {}, { limits: { memory: "64Mi" }, requests: { cpu: "500m" } }),
+    unsupported(`${path}.resources.claims`, [{ name: "gpu" }], /resourceClaims \(gpu\)/, {
       resourceClaims: [{ name: "gpu" }],
     }),
     implemented(`${path}.restartPolicy`, "OnFailure", never),
-    ...each(`${path}.restartPolicyRules`, [rule], { "exitCodes.operator": "NotIn", "exitCodes.values": [3] }, never),
+    ...implementedLeaves(
+      `${path}.restartPolicyRules`,
+      [rule],
+      { "exitCodes.operator": "NotIn", "exitCodes.values": [3] },
+      never,
+    ),
     implemented(`${path}.restartPolicyRules.action`, "Restart", {
       ...never,
       [`${path}.restartPolicyRules.exitCodes`]: { operator: "In", values: [3] },
@@ -240,13 +258,13 @@ function keysAsFiles(path: string, name = "name"): Handling[] {
   const source = { [name]: "a", items: [{ key: "one", path: "f" }] };
   return [
     ...reference(path, {}, mounted, name),
-    ...each(path, source, { "items.key": "two", "items.path": "g", "items.mode": 0o400 }, mounted),
+    ...implementedLeaves(path, source, { "items.key": "two", "items.path": "g", "items.mode": 0o400 }, mounted),
   ];
 }
 
 function downwardFiles(path: string): Handling[] {
   return [
-    ...each(
+    ...implementedLeaves(
       `${path}.items`,
       [{ path: "f", fieldRef: { fieldPath: "metadata.name" } }],
       { path: "g", mode: 0o400 },
@@ -262,7 +280,7 @@ const unsupportedVolumes = `awsElasticBlockStore azureDisk azureFile cephfs cind
 
 const projected = "volumes.projected.sources";
 const volumes: Handling[] = [
-  elsewhere("volumes.name", "node/volumes/pod_volumes.ts"),
+  handledElsewhere("volumes.name", "node/volumes/pod_volumes.ts"),
   ...keysAsFiles("volumes.configMap"),
   ...keysAsFiles("volumes.secret", "secretName"),
   ...keysAsFiles(`${projected}.configMap`),
@@ -274,26 +292,26 @@ const volumes: Handling[] = [
     secret: { secretName: "a" },
     downwardAPI: { items: [{ path: "f", fieldRef: { fieldPath: "metadata.name" } }] },
     projected: { sources: [{ secret: { name: "a" } }] },
-  }).flatMap(([source, initial]) => each(`volumes.${source}`, initial, { defaultMode: 0o400 }, mounted)),
-  ...each(
+  }).flatMap(([source, initial]) => implementedLeaves(`volumes.${source}`, initial, { defaultMode: 0o400 }, mounted)),
+  ...implementedLeaves(
     `${projected}.serviceAccountToken`,
     { path: "t" },
     { path: "u", audience: "a", expirationSeconds: 600 },
     mounted,
   ),
   ...["clusterTrustBundle", "podCertificate"].map((name) =>
-    elsewhere(`${projected}.${name}`, "node/volumes", "kinds/meta/label_selector.ts"),
+    handledElsewhere(`${projected}.${name}`, "node/volumes", "kinds/meta/label_selector.ts"),
   ),
-  ...each("volumes.emptyDir", {}, { medium: "Memory" }, mounted),
-  ...each("volumes.emptyDir", { medium: "Memory" }, { sizeLimit: "1Mi" }, mounted),
-  ...each("volumes.image", { reference: "pulled" }, { reference: "nginx", pullPolicy: "Always" }, mounted),
-  ...each("volumes.hostPath", { path: "/srv/new" }, { path: "/srv/a", type: "FileOrCreate" }, mounted),
-  ...each("volumes.nfs", { server: "s", path: "/" }, { server: "t", path: "/p", readOnly: true }, mounted),
-  elsewhere("volumes.csi", "node/csi"),
-  elsewhere("volumes.persistentVolumeClaim", "node/volumes/pod_storage.ts"),
-  elsewhereAsValue("volumes.ephemeral.volumeClaimTemplate", "control/storage"),
+  ...implementedLeaves("volumes.emptyDir", {}, { medium: "Memory" }, mounted),
+  ...implementedLeaves("volumes.emptyDir", { medium: "Memory" }, { sizeLimit: "1Mi" }, mounted),
+  ...implementedLeaves("volumes.image", { reference: "pulled" }, { reference: "nginx", pullPolicy: "Always" }, mounted),
+  ...implementedLeaves("volumes.hostPath", { path: "/srv/new" }, { path: "/srv/a", type: "FileOrCreate" }, mounted),
+  ...implementedLeaves("volumes.nfs", { server: "s", path: "/" }, { server: "t", path: "/p", readOnly: true }, mounted),
+  handledElsewhere("volumes.csi", "node/csi"),
+  handledElsewhere("volumes.persistentVolumeClaim", "node/volumes/pod_storage.ts"),
+  handledElsewhereAsWhole("volumes.ephemeral.volumeClaimTemplate", "control/storage"),
   ...unsupportedVolumes.map((name) =>
-    stops(`volumes.${name}`, {}, new RegExp(`type ${name} are not supported`), mounted),
+    unsupported(`volumes.${name}`, {}, new RegExp(`type ${name} are not supported`), mounted),
   ),
 ];
 
@@ -323,37 +341,41 @@ const pod: Handling[] = [
   }).map(([path, value]) => implemented(path, value)),
   implemented("setHostnameAsFQDN", true, { subdomain: "s" }),
   implemented("dnsPolicy", "None", { "dnsConfig.nameservers": ["192.0.2.1"] }),
-  ...each(
+  ...implementedLeaves(
     "dnsConfig",
     { options: [{ name: "a" }] },
     { nameservers: ["192.0.2.1"], searches: ["s"], "options.name": "b", "options.value": "1" },
   ),
-  ...each("hostAliases", [{ ip: "192.0.2.1", hostnames: ["a"] }], { ip: "192.0.2.2", hostnames: ["b"] }),
+  ...implementedLeaves("hostAliases", [{ ip: "192.0.2.1", hostnames: ["a"] }], { ip: "192.0.2.2", hostnames: ["b"] }),
   implemented("serviceAccountName", "other", { ...mounted, [`${projected}.serviceAccountToken.path`]: "t" }),
   ...security("securityContext"),
-  ...each("securityContext", {}, { fsGroup: 7, supplementalGroups: [7], supplementalGroupsPolicy: "Strict" }),
-  ...each("securityContext.sysctls", [{ name: "net.ipv4.tcp_syncookies", value: "1" }], {
+  ...implementedLeaves(
+    "securityContext",
+    {},
+    { fsGroup: 7, supplementalGroups: [7], supplementalGroupsPolicy: "Strict" },
+  ),
+  ...implementedLeaves("securityContext.sysctls", [{ name: "net.ipv4.tcp_syncookies", value: "1" }], {
     name: "kernel.shm_rmid_forced",
     value: "0",
   }),
-  elsewhere("securityContext.fsGroupChangePolicy", "node/volumes/local_storage.ts"),
-  stops("securityContext.seLinuxChangePolicy", "Recursive", /does not relabel/, {
+  handledElsewhere("securityContext.fsGroupChangePolicy", "node/volumes/local_storage.ts"),
+  unsupported("securityContext.seLinuxChangePolicy", "Recursive", /does not relabel/, {
     "securityContext.seLinuxOptions.level": "s0:c1",
   }),
-  stops("hostUsers", false, /user namespaces/),
-  stops("os", { name: "windows" }, /OS field doesn't match/),
-  stops("resourceClaims", [{ name: "gpu" }], /resourceClaims \(gpu\) is not supported/),
-  stops("resources.claims", [{ name: "gpu" }], /resourceClaims \(gpu\)/, { resourceClaims: [{ name: "gpu" }] }),
-  stops("workloadRef", { name: "w", podGroup: "g" }, /workloadRef \(w\) is not supported/),
-  elsewhere("imagePullSecrets", "node/pod/sources.ts"),
-  elsewhere("automountServiceAccountToken", "api/admission"),
-  elsewhere("priorityClassName", "api/admission"),
-  elsewhere("serviceAccount", "kinds/core/pod/defaults.ts"),
-  ...["overhead", "resources.requests"].map((path) => elsewhere(path, "kinds/core/pod/resources.ts")),
+  unsupported("hostUsers", false, /user namespaces/),
+  unsupported("os", { name: "windows" }, /OS field doesn't match/),
+  unsupported("resourceClaims", [{ name: "gpu" }], /resourceClaims \(gpu\) is not supported/),
+  unsupported("resources.claims", [{ name: "gpu" }], /resourceClaims \(gpu\)/, { resourceClaims: [{ name: "gpu" }] }),
+  unsupported("workloadRef", { name: "w", podGroup: "g" }, /workloadRef \(w\) is not supported/),
+  handledElsewhere("imagePullSecrets", "node/pod/sources.ts"),
+  handledElsewhere("automountServiceAccountToken", "api/admission"),
+  handledElsewhere("priorityClassName", "api/admission"),
+  handledElsewhere("serviceAccount", "kinds/core/pod/defaults.ts"),
+  ...["overhead", "resources.requests"].map((path) => handledElsewhere(path, "kinds/core/pod/resources.ts")),
   ...`affinity nodeName nodeSelector preemptionPolicy priority schedulerName tolerations topologySpreadConstraints`
     .split(" ")
-    .map((path) => elsewhere(path, ...scheduling, "api/admission")),
-  elsewhereAsValue("schedulingGates", "control/scheduler"),
+    .map((path) => handledElsewhere(path, ...scheduling, "api/admission")),
+  handledElsewhereAsWhole("schedulingGates", "control/scheduler"),
 ];
 
 const notForEphemeral = `lifecycle livenessProbe readinessProbe startupProbe ports resizePolicy resources restartPolicy
@@ -366,6 +388,6 @@ export const fieldTable: readonly Handling[] = [
   ...container("ephemeralContainers"),
   implemented("ephemeralContainers.targetContainerName", "other"),
   ...notForEphemeral.map((name) =>
-    elsewhereAsValue(`ephemeralContainers.${name}`, "kinds/core/pod/container_validation.ts"),
+    handledElsewhereAsWhole(`ephemeralContainers.${name}`, "kinds/core/pod/container_validation.ts"),
   ),
 ];

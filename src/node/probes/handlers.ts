@@ -47,8 +47,8 @@ const maxOutput = 10 * 1024;
 
 export function portOf(container: AnyContainer, port: number | string): number {
   if (typeof port === "number") return port;
-  const named = container.ports?.find(({ name }) => name === port)?.containerPort;
-  const number = named ?? Number(port);
+  const namedPort = container.ports?.find(({ name }) => name === port)?.containerPort;
+  const number = namedPort ?? Number(port);
   if (Number.isInteger(number) && number >= 1 && number <= 65535) return number;
   throw new Error(`invalid port: the container ${container.name} has no port named "${port}"`);
 }
@@ -119,8 +119,8 @@ async function tryExec(
     if (output.length < maxOutput) output += decoder.decode(bytes, { stream: true });
   const { value, error } = await code;
   if (error instanceof RuntimeError && error.code === "Timeout") {
-    const shown = command.join(" ");
-    return { ok: false, message: `command timed out: "${shown}" timed out after ${timeoutMs / 1000}s` };
+    const commandLine = command.join(" ");
+    return { ok: false, message: `command timed out: "${commandLine}" timed out after ${timeoutMs / 1000}s` };
   }
   if (error !== undefined) throw error;
   return { ok: value === 0, message: output.slice(0, maxOutput) };
@@ -161,10 +161,10 @@ async function tryHttp(
     }
     return { ok: false, message: `Get "${current.href}": stopped after ${maxRedirects} redirects` };
   } catch (error) {
-    const why = timeout.signal.aborted
+    const reason = timeout.signal.aborted
       ? "context deadline exceeded (Client.Timeout exceeded while awaiting headers)"
       : connectionFailure(error, host, portOf(target.container, action.port));
-    return { ok: false, message: `Get "${url}": ${why}` };
+    return { ok: false, message: `Get "${url}": ${reason}` };
   } finally {
     timeout.cancel();
   }

@@ -36,7 +36,7 @@ export interface ProberOptions {
   lastKnown(containerId: string): { readonly ready: boolean; readonly started: boolean };
 }
 
-interface Probed {
+interface ProbedContainer {
   readonly stop: AbortController;
   started: boolean;
   ready: boolean;
@@ -49,7 +49,7 @@ type ProbeName = "startup" | "readiness" | "liveness";
 
 export class Prober {
   readonly #options: ProberOptions;
-  readonly #probed = new Map<string, Probed>();
+  readonly #probed = new Map<string, ProbedContainer>();
 
   constructor(options: ProberOptions) {
     this.#options = options;
@@ -80,11 +80,11 @@ export class Prober {
       if (this.#probed.has(container.id)) continue;
       const spec = withImageProbes(declared, container);
       if (!spec.startupProbe && !spec.readinessProbe && !spec.livenessProbe) continue;
-      const known = this.#options.lastKnown(container.id);
-      const probed: Probed = {
+      const lastState = this.#options.lastKnown(container.id);
+      const probed: ProbedContainer = {
         stop: new AbortController(),
-        started: spec.startupProbe === undefined || known.started,
-        ready: spec.readinessProbe === undefined || known.ready,
+        started: spec.startupProbe === undefined || lastState.started,
+        ready: spec.readinessProbe === undefined || lastState.ready,
         failed: undefined,
       };
       this.#probed.set(container.id, probed);
@@ -97,7 +97,7 @@ export class Prober {
     this.sync([], "");
   }
 
-  async #probe(probed: Probed, target: ProbeTarget, startedAtMs: number): Promise<void> {
+  async #probe(probed: ProbedContainer, target: ProbeTarget, startedAtMs: number): Promise<void> {
     const { startupProbe, readinessProbe, livenessProbe } = target.container;
     const { signal } = probed.stop;
     if (startupProbe && !probed.started) {

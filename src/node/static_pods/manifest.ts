@@ -35,8 +35,8 @@ export async function readManifest(text: string, path: string, nodeName: string,
   const pods: Observed<Pod>[] = [];
   const problems: string[] = [];
   // Accept a byte order mark, and Windows or classic Mac line endings.
-  const plain = text.replace(/^\uFEFF/, "").replace(/\r\n?/g, "\n");
-  for (const [at, document] of (await yamlDocuments(plain)).entries()) {
+  const normalized = text.replace(/^\uFEFF/, "").replace(/\r\n?/g, "\n");
+  for (const [at, document] of (await yamlDocuments(normalized)).entries()) {
     if ("problem" in document) problems.push(document.problem);
     else if (document.value !== null)
       try {
@@ -79,10 +79,10 @@ function staticPod(value: unknown, origin: string, nodeName: string, nowMs: numb
     .flatMap(
       ({ clusterTrustBundle: bundle, podCertificate }) => bundle?.name ?? (bundle ?? podCertificate)?.signerName ?? [],
     );
-  const needed = [...secrets, ...configMaps, ...claims, ...signersAndBundles];
-  if (needed.length > 0 || spec.serviceAccountName)
+  const referencedNames = [...secrets, ...configMaps, ...claims, ...signersAndBundles];
+  if (referencedNames.length > 0 || spec.serviceAccountName)
     throw new Error(
-      `it refers to ${needed[0] === undefined ? "a service account" : `"${needed[0]}"`}, but static pods cannot refer to API objects`,
+      `it refers to ${referencedNames[0] === undefined ? "a service account" : `"${referencedNames[0]}"`}, but static pods cannot refer to API objects`,
     );
   const uid = createHash("md5")
     .update(`${origin} ${JSON.stringify([metadata, spec])}`)

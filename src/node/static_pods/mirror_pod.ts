@@ -75,8 +75,8 @@ export class MirrorPod implements PodStatusReporter {
 
   /** Records an informer update of the mirror pod. */
   mirrorUpdated(mirror: Observed<Pod>): void {
-    const known = this.#mirror?.metadata;
-    if (known && Number(known.resourceVersion) > Number(mirror.metadata.resourceVersion)) return;
+    const cachedMetadata = this.#mirror?.metadata;
+    if (cachedMetadata && Number(cachedMetadata.resourceVersion) > Number(mirror.metadata.resourceVersion)) return;
     this.#mirror = mirror;
     if (mirroredUid(mirror) !== this.#pod.metadata.uid || mirror.metadata.deletionTimestamp) this.#scheduleSync();
   }

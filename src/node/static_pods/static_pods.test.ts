@@ -3,8 +3,8 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { NodeInTest } from "../kubelet.test_support.ts";
 import { readManifest } from "./manifest.ts";
 
-const manifest = (name: string, image = "nginx", more = "") =>
-  `apiVersion: v1\nkind: Pod\nmetadata:\n  name: ${name}\nspec:\n  containers:\n  - name: ${name}\n    image: ${image}\n${more}`;
+const manifest = (name: string, image = "nginx", extraYaml = "") =>
+  `apiVersion: v1\nkind: Pod\nmetadata:\n  name: ${name}\nspec:\n  containers:\n  - name: ${name}\n    image: ${image}\n${extraYaml}`;
 
 let node: NodeInTest;
 afterEach(() => node.stop());
@@ -12,7 +12,7 @@ afterEach(() => node.stop());
 const write = (name: string, text: string) =>
   node.files.writeFile(`/static/${name}`, new TextEncoder().encode(text), 0o644);
 
-async function started(files: Readonly<Record<string, string>>): Promise<void> {
+async function startNode(files: Readonly<Record<string, string>>): Promise<void> {
   node = new NodeInTest();
   node.settings = { ...node.settings, podManifestPath: "/static" };
   for (const [name, text] of Object.entries(files)) await write(name, text);
@@ -21,7 +21,7 @@ async function started(files: Readonly<Record<string, string>>): Promise<void> {
 }
 
 test("a static pod keeps running if its mirror pod is deleted", async () => {
-  await started({ "web.yaml": manifest("web") });
+  await startNode({ "web.yaml": manifest("web") });
   await node.until(() => node.isReady("web-boat"), "a mirror pod that is ready");
   const mirror = node.pod("web-boat");
   const hash = mirror?.metadata.annotations?.["kubernetes.io/config.hash"] ?? "";
@@ -49,7 +49,7 @@ test("a static pod keeps running if its mirror pod is deleted", async () => {
 });
 
 test("static pods follow changes to their manifests, and ignore invalid edits", async () => {
-  await started({ "web.yaml": manifest("web"), "broken.yaml": "kind: Pod\nspec: {containers: []}\n" });
+  await startNode({ "web.yaml": manifest("web"), "broken.yaml": "kind: Pod\nspec: {containers: []}\n" });
   await node.until(() => node.isReady("web-boat"), "a mirror pod that is ready");
   await node.until(() => node.events("boat").some((event) => event.includes("/static/broken.yaml")), "an event");
   expect(node.warnings).toContain("cannot use a static pod manifest");
@@ -91,8 +91,8 @@ test("readManifest accepts a BOM, CRLF and JSON, and rejects invalid pods and AP
 });
 
 test("a static pod runs even if it fails a recently added validation rule", async () => {
-  const more = `  hostAliases: [{ ip: "::ffff:192.0.2.1", hostnames: [a] }]\n  resources: { limits: { memory: 1Gi } }\n`;
-  await started({ "web.yaml": manifest("web", "nginx", more) });
+  const extraYaml = `  hostAliases: [{ ip: "::ffff:192.0.2.1", hostnames: [a] }]\n  resources: { limits: { memory: 1Gi } }\n`;
+  await startNode({ "web.yaml": manifest("web", "nginx", extraYaml) });
   await node.until(() => node.isReady("web-boat"), "a mirror pod that is ready");
   expect(node.pod("web-boat")?.spec.resources?.requests).toEqual({ memory: "1Gi" });
 });
@@ -101,7 +101,7 @@ test.each([
   "clusterTrustBundle: { name: a, path: ca }",
   "podCertificate: { signerName: example.com/a, keyType: ED25519, keyPath: key }",
 ])("a static pod with the projected source %s is rejected", async (source) => {
-  await started({
+  await startNode({
     "web.yaml": manifest("web", "nginx", `  volumes: [{ name: v, projected: { sources: [{ ${source} }] } }]`),
   });
   await node.until(() => node.events("boat").some((event) => event.includes("cannot refer to API")), "an event");

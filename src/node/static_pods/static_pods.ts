@@ -39,13 +39,13 @@ export interface StaticPodsOptions {
   ): { readonly done: Promise<boolean>; terminate(pod: Observed<Pod>): void };
 }
 
-interface Running {
+interface RunningPod {
   readonly pod: Observed<Pod>;
   readonly mirror: MirrorPod;
   readonly terminate: () => void;
 }
 
-interface ReadFile {
+interface ManifestFile {
   readonly text: string;
   /** False until two polls have read the same text, because the file may still be being written. */
   readonly isParsed: boolean;
@@ -60,9 +60,9 @@ const fullName = ({ metadata }: Observed<Pod>) => `${metadata.namespace}/${metad
 
 export class StaticPods {
   readonly #options: StaticPodsOptions;
-  #files = new Map<string, ReadFile>();
+  #files = new Map<string, ManifestFile>();
   #wanted = new Map<string, Observed<Pod>>();
-  readonly #running = new Map<string, Running>();
+  readonly #running = new Map<string, RunningPod>();
   /** This node's mirror pods, by their own UID. */
   readonly #mirrors = new Map<string, Observed<Pod>>();
   /** Manifest errors that have yet to be reported as events. */
@@ -145,9 +145,9 @@ export class StaticPods {
     }
   }
 
-  async #read(directory: string): Promise<Map<string, ReadFile>> {
+  async #read(directory: string): Promise<Map<string, ManifestFile>> {
     const { files, clock, nodeName } = this.#options;
-    const read = new Map<string, ReadFile>();
+    const read = new Map<string, ManifestFile>();
     for (const name of await files.list(directory)) {
       if (name.startsWith(".")) continue;
       const path = `${directory}/${name}`;
@@ -174,9 +174,9 @@ export class StaticPods {
     for (const [path, { pods }] of this.#files)
       for (const pod of pods) {
         const name = fullName(pod);
-        const other = sources.get(name);
-        if (other !== undefined)
-          this.#reportInvalid(path, `the pod "${name}" is also defined in ${other}, which takes precedence`);
+        const otherPath = sources.get(name);
+        if (otherPath !== undefined)
+          this.#reportInvalid(path, `the pod "${name}" is also defined in ${otherPath}, which takes precedence`);
         else {
           wanted.set(name, pod);
           sources.set(name, path);
@@ -193,11 +193,11 @@ export class StaticPods {
     if (this.#running.has(name)) return;
     const { clock } = this.#options;
     const existing = [...this.#mirrors.values()].find((mirror) => fullName(mirror) === name);
-    const known = existing && mirroredUid(existing) === pod.metadata.uid ? existing : undefined;
+    const matchingMirror = existing && mirroredUid(existing) === pod.metadata.uid ? existing : undefined;
     // After a kubelet restart, resume from the mirror pod's status so that probe results are preserved. A pod that a
     // node shutdown terminated starts from scratch.
-    const isNew = known === undefined || known.status.reason === "Terminated";
-    const initial = isNew ? pod : { ...pod, status: known.status };
+    const isNew = matchingMirror === undefined || matchingMirror.status.reason === "Terminated";
+    const initial = isNew ? pod : { ...pod, status: matchingMirror.status };
     const mirror = new MirrorPod(this.#options, initial, existing);
     const { done, terminate } = this.#options.startWorker(initial, mirror);
     let isTerminating = false;
@@ -235,6 +235,6 @@ export class StaticPods {
   }
 }
 
-function sameFiles(a: ReadonlyMap<string, ReadFile>, b: ReadonlyMap<string, ReadFile>): boolean {
+function sameFiles(a: ReadonlyMap<string, ManifestFile>, b: ReadonlyMap<string, ManifestFile>): boolean {
   return a.size === b.size && [...a].every(([path, file]) => b.get(path) === file);
 }

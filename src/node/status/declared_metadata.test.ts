@@ -4,12 +4,12 @@ import type { Node } from "../../kinds/core/node.ts";
 import { controlPlaneLabel } from "../../kinds/core/node_labels.ts";
 import { declaredMetadata } from "./declared_metadata.ts";
 
-const own: DeclaredTaint = { key: "dedicated", value: "db", effect: "NoSchedule" };
-const foreign: DeclaredTaint = { key: "quarantine", effect: "NoSchedule" };
+const flagTaint: DeclaredTaint = { key: "dedicated", value: "db", effect: "NoSchedule" };
+const adminTaint: DeclaredTaint = { key: "quarantine", effect: "NoSchedule" };
 const none = { labels: {}, taints: [] };
-const administered: Node = { metadata: { labels: { rack: "1" } }, spec: { taints: [foreign] } };
+const nodeWithAdminMetadata: Node = { metadata: { labels: { rack: "1" } }, spec: { taints: [adminTaint] } };
 
-function applied(...args: Parameters<typeof declaredMetadata>): Node {
+function applyDeclared(...args: Parameters<typeof declaredMetadata>): Node {
   const { labels, annotations, taints } = declaredMetadata(...args);
   return { metadata: { labels, annotations }, spec: { taints } };
 }
@@ -21,23 +21,23 @@ test("only a server gets the control-plane label, and an existing value is kept"
 });
 
 test("labels and taints follow the flags, without affecting those that an administrator set", () => {
-  const flags = { labels: { disk: "ssd" }, taints: [own] };
-  const node = applied(administered, flags, false);
-  expect([node.metadata?.labels, node.spec?.taints]).toEqual([{ rack: "1", disk: "ssd" }, [foreign, own]]);
+  const flags = { labels: { disk: "ssd" }, taints: [flagTaint] };
+  const node = applyDeclared(nodeWithAdminMetadata, flags, false);
+  expect([node.metadata?.labels, node.spec?.taints]).toEqual([{ rack: "1", disk: "ssd" }, [adminTaint, flagTaint]]);
   expect(declaredMetadata(node, flags, false).patch).toBeUndefined();
   expect(declaredMetadata(node, none, false).patch).toMatchObject({
     metadata: { labels: { disk: null } },
-    spec: { taints: [foreign] },
+    spec: { taints: [adminTaint] },
   });
-  const changed = applied(node, { labels: {}, taints: [{ ...own, value: "web" }] }, false);
-  expect(changed.spec?.taints).toEqual([foreign, { ...own, value: "web" }]);
-  expect(changesOnlyDeclaredTaints(node, administered)).toBe(true);
+  const changed = applyDeclared(node, { labels: {}, taints: [{ ...flagTaint, value: "web" }] }, false);
+  expect(changed.spec?.taints).toEqual([adminTaint, { ...flagTaint, value: "web" }]);
+  expect(changesOnlyDeclaredTaints(node, nodeWithAdminMetadata)).toBe(true);
   expect(changesOnlyDeclaredTaints(changed, node)).toBe(true);
 });
 
 test("reports the labels and taints that are removed because their flags were dropped", () => {
-  const flags = { labels: { disk: "ssd" }, taints: [own] };
-  const node = applied(administered, flags, false);
+  const flags = { labels: { disk: "ssd" }, taints: [flagTaint] };
+  const node = applyDeclared(nodeWithAdminMetadata, flags, false);
   expect(declaredMetadata(node, flags, false).removed).toEqual({ labels: [], taints: [] });
   expect(declaredMetadata(node, none, false).removed).toEqual({
     labels: ["disk"],
@@ -46,15 +46,21 @@ test("reports the labels and taints that are removed because their flags were dr
 });
 
 test("a flag does not take over an administrator's taint", () => {
-  expect(declaredMetadata(administered, { labels: {}, taints: [foreign] }, false).patch).toBeUndefined();
-  const other = declaredMetadata(administered, { labels: {}, taints: [{ ...foreign, value: "no" }] }, false);
+  expect(declaredMetadata(nodeWithAdminMetadata, { labels: {}, taints: [adminTaint] }, false).patch).toBeUndefined();
+  const other = declaredMetadata(
+    nodeWithAdminMetadata,
+    { labels: {}, taints: [{ ...adminTaint, value: "no" }] },
+    false,
+  );
   expect([other.patch, other.overruled]).toEqual([undefined, ["quarantine=no:NoSchedule"]]);
 });
 
 test("an agent can neither remove nor claim an administrator's taint", () => {
   const annotations = { "wherry.io/node-taints": "quarantine:NoSchedule" };
-  expect(changesOnlyDeclaredTaints({}, administered)).toBe(false);
-  expect(changesOnlyDeclaredTaints({ ...administered, metadata: { annotations } }, administered)).toBe(false);
-  expect(changesOnlyDeclaredTaints({ metadata: { annotations } }, administered)).toBe(false);
-  expect(changesOnlyDeclaredTaints(administered, {})).toBe(false);
+  expect(changesOnlyDeclaredTaints({}, nodeWithAdminMetadata)).toBe(false);
+  expect(
+    changesOnlyDeclaredTaints({ ...nodeWithAdminMetadata, metadata: { annotations } }, nodeWithAdminMetadata),
+  ).toBe(false);
+  expect(changesOnlyDeclaredTaints({ metadata: { annotations } }, nodeWithAdminMetadata)).toBe(false);
+  expect(changesOnlyDeclaredTaints(nodeWithAdminMetadata, {})).toBe(false);
 });

@@ -74,7 +74,7 @@ function without(all: Strings, keys: readonly string[]): Strings {
   return Object.fromEntries(Object.entries(all).filter(([key]) => !keys.includes(key)));
 }
 
-function changes(before: Strings, now: Strings): Record<string, string | null> {
-  const keys = Object.keys({ ...before, ...now }).filter((key) => before[key] !== now[key]);
-  return Object.fromEntries(keys.map((key) => [key, Object.hasOwn(now, key) ? (now[key] ?? null) : null]));
+function changes(before: Strings, after: Strings): Record<string, string | null> {
+  const keys = Object.keys({ ...before, ...after }).filter((key) => before[key] !== after[key]);
+  return Object.fromEntries(keys.map((key) => [key, Object.hasOwn(after, key) ? (after[key] ?? null) : null]));
 }

@@ -11,14 +11,14 @@ test("the Node reports the host's reachable ports, and is updated only when they
     const { clock, log, signal } = sim;
     const api = new FakeApi(clock, sim.random.fork());
     const client = new Client(api);
-    const at = (port: number, address = "0.0.0.0", protocol = "TCP") => ({ port, address, protocol });
+    const listener = (port: number, address = "0.0.0.0", protocol = "TCP") => ({ port, address, protocol });
     let ports = [
-      at(80, "192.0.2.7"),
-      at(22),
-      at(22),
-      at(53, "0.0.0.0", "UDP"),
-      at(5432, "127.0.0.1"),
-      at(81, "10.0.0.1"),
+      listener(80, "192.0.2.7"),
+      listener(22),
+      listener(22),
+      listener(53, "0.0.0.0", "UDP"),
+      listener(5432, "127.0.0.1"),
+      listener(81, "10.0.0.1"),
     ];
     let run = new AbortController();
     const start = () => {
@@ -29,8 +29,8 @@ test("the Node reports the host's reachable ports, and is updated only when they
         localNetworks: () => ["192.0.2.0/24"],
         localAddresses: () => ["192.0.2.7", "198.51.100.7"],
       };
-      const until = AbortSignal.any([signal, run.signal]);
-      runHostReport({ client, clock, log, nodeName: "a", nodeIp: "192.0.2.7", ...host }, until);
+      const stopSignal = AbortSignal.any([signal, run.signal]);
+      runHostReport({ client, clock, log, nodeName: "a", nodeIp: "192.0.2.7", ...host }, stopSignal);
     };
     start();
     await clock.advance(5000);

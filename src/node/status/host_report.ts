@@ -42,11 +42,11 @@ const startupRetentionMs = 300_000;
 
 /** The ports that are reachable at the node's IP, in the form "22/TCP". */
 function reachablePorts(ports: readonly ListeningPort[], nodeIp: string): string[] {
-  const reached = ports.filter(({ address }) => address === "0.0.0.0" || address === nodeIp);
-  return reached.map(({ port, protocol }) => `${port}/${protocol}`);
+  const reachable = ports.filter(({ address }) => address === "0.0.0.0" || address === nodeIp);
+  return reachable.map(({ port, protocol }) => `${port}/${protocol}`);
 }
 
-const inOrder = (ports: Iterable<string>) =>
+const sortPorts = (ports: Iterable<string>) =>
   [...ports].sort((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10) || (a < b ? -1 : 1));
 
 /**
@@ -79,7 +79,7 @@ export async function runHostReport(options: HostReportOptions, signal: AbortSig
       for (const [port, untilMs] of expiries) if (nowMs > untilMs) expiries.delete(port);
       const otherAddresses = options.localAddresses?.().filter((address) => address !== nodeIp) ?? [];
       const report: HostReport = {
-        ports: inOrder(expiries.keys()),
+        ports: sortPorts(expiries.keys()),
         networks: localNetworks(),
         ...(otherAddresses.length > 0 && { otherAddresses }),
       };

@@ -144,9 +144,9 @@ export class NodeRegistration {
       this.#options.events.report(node, "Normal", reason, `Node ${node.metadata.name} status is now: ${reason}`);
     const ready = isReady(node);
     if (ready !== (before !== undefined && isReady(before))) report(ready ? "NodeReady" : "NodeNotReady");
-    for (const [type, [short, enough]] of Object.entries(pressureReasons)) {
-      const holds = (snapshot: Observed<Node> | undefined) => snapshot !== undefined && isTrue(snapshot, type);
-      if (holds(node) !== holds(before)) report(holds(node) ? short : enough);
+    for (const [type, [startReason, endReason]] of Object.entries(pressureReasons)) {
+      const isSet = (snapshot: Observed<Node> | undefined) => snapshot !== undefined && isTrue(snapshot, type);
+      if (isSet(node) !== isSet(before)) report(isSet(node) ? startReason : endReason);
     }
     const problem = networkProblemOf(node);
     if (problem !== undefined && problem !== (before && networkProblemOf(before)))
@@ -181,7 +181,7 @@ export class NodeRegistration {
     const before = node?.status ?? {};
     const mayList = force && problems.length === 0;
     const images = mayList ? await runtime.listImages().catch(() => undefined) : undefined;
-    const kept = before.images?.map(({ names, sizeBytes }) => ({
+    const reportedImages = before.images?.map(({ names, sizeBytes }) => ({
       id: "",
       tags: names ?? [],
       sizeBytes: Number(sizeBytes ?? 0),
@@ -195,7 +195,7 @@ export class NodeRegistration {
         kubeletPort,
         kubeletVersion,
         runtime: this.#version,
-        images: images ?? kept ?? [],
+        images: images ?? reportedImages ?? [],
         problems,
         networkProblems: this.#options.networkProblems(),
         settings: this.#options.settings,
@@ -239,7 +239,7 @@ export class NodeRegistration {
       if (isNotFound(error)) return undefined;
       throw error;
     }
-    if (this.#declaredFor !== node.metadata.uid) node = await this.#declare(node);
+    if (this.#declaredFor !== node.metadata.uid) node = await this.#applyDeclaredMetadata(node);
     const missing = Object.entries(labels).filter(([key, value]) => node.metadata.labels?.[key] !== value);
     if (missing.length === 0) return node;
     const body = { metadata: { labels: Object.fromEntries(missing) } };
@@ -250,7 +250,7 @@ export class NodeRegistration {
    * Applies the labels and taints from the flags. This runs before the first status write, so that a new node is never
    * Ready without them.
    */
-  async #declare(node: Observed<Node>): Promise<Observed<Node>> {
+  async #applyDeclaredMetadata(node: Observed<Node>): Promise<Observed<Node>> {
     const { client, serverClient, settings, nodeName, log } = this.#options;
     const { patch, overruled, removed } = declaredMetadata(node, settings, serverClient !== undefined);
     const writer = serverClient ?? client;
@@ -283,11 +283,11 @@ export class NodeRegistration {
     }
   }
 
-  async #renewOnce(known: Observed<Lease> | undefined): Promise<Observed<Lease>> {
+  async #renewOnce(cachedLease: Observed<Lease> | undefined): Promise<Observed<Lease>> {
     const { client, clock, nodeName } = this.#options;
     const name = { namespace: leaseNamespace, name: nodeName };
     const renewTime = rfc3339Micro(clock.now());
-    let lease = known;
+    let lease = cachedLease;
     if (lease === undefined) {
       try {
         lease = await client.get(leaseKind, name);

@@ -10,19 +10,19 @@ export type DeviceCounts = ReadonlyMap<string, { readonly all: number; readonly 
 
 type Amounts = Readonly<Record<string, string>>;
 
-const binary = (bytes: number) => formatQuantity(quantityOf(bytes, "BinarySI"));
+const formatBytes = (bytes: number) => formatQuantity(quantityOf(bytes, "BinarySI"));
 
 /** Returns the host's huge page capacity in bytes, by resource name such as "hugepages-2Mi". */
 export function hugePagesOf({ hugePages = [] }: HostInfo): ReadonlyMap<string, number> {
-  return new Map(hugePages.map(({ pageBytes, count }) => [`hugepages-${binary(pageBytes)}`, pageBytes * count]));
+  return new Map(hugePages.map(({ pageBytes, count }) => [`hugepages-${formatBytes(pageBytes)}`, pageBytes * count]));
 }
 
 /**
- * Adds huge pages and extended resources to the node's basic resources (`own`). Extended resources that an
+ * Adds huge pages and extended resources to the node's basic resources (`baseResources`). Extended resources that an
  * administrator has added to the Node's capacity become allocatable.
  */
 export function withExtendedResources(
-  own: { readonly capacity: Amounts; readonly allocatable: Amounts },
+  baseResources: { readonly capacity: Amounts; readonly allocatable: Amounts },
   hostInfo: HostInfo,
   devices: DeviceCounts,
   old: DeepReadonly<NodeStatus>,
@@ -33,13 +33,13 @@ export function withExtendedResources(
   const isStale = (name: string) => name.startsWith("hugepages-") || (isOtherHost && isExtendedResource(name));
   const common = Object.fromEntries([
     ...Object.entries(old.capacity ?? {}).map(([name, amount]) => [name, isStale(name) ? "0" : amount] as const),
-    ...[...hugePagesOf(hostInfo)].map(([name, bytes]) => [name, binary(bytes)] as const),
+    ...[...hugePagesOf(hostInfo)].map(([name, bytes]) => [name, formatBytes(bytes)] as const),
   ]);
   const counts = (part: "all" | "healthy") =>
     Object.fromEntries([...devices].map(([name, count]) => [name, canonicalQuantity(String(count[part]))]));
   return {
-    capacity: { ...common, ...counts("all"), ...own.capacity },
-    allocatable: { ...common, ...counts("healthy"), ...own.allocatable },
+    capacity: { ...common, ...counts("all"), ...baseResources.capacity },
+    allocatable: { ...common, ...counts("healthy"), ...baseResources.allocatable },
   };
 }
 
@@ -48,11 +48,11 @@ export function withExtendedResources(
  * concurrent change.
  */
 export function statusPatch(old: DeepReadonly<NodeStatus>, status: NodeStatus) {
-  const changes = (before: Amounts = {}, now: Amounts = {}) =>
+  const changes = (before: Amounts = {}, after: Amounts = {}) =>
     Object.fromEntries(
-      Object.keys({ ...before, ...now })
-        .filter((name) => before[name] !== now[name])
-        .map((name) => [name, now[name] ?? null]),
+      Object.keys({ ...before, ...after })
+        .filter((name) => before[name] !== after[name])
+        .map((name) => [name, after[name] ?? null]),
     );
   return {
     ...status,

@@ -46,9 +46,9 @@ export interface Allocatable {
 
 /** Computes the allocatable resources: the capacity minus reservations, huge pages and hard eviction thresholds. */
 export function allocatableOf(hostInfo: HostInfo, { eviction, reserved, maxPods }: CapacitySettings): Allocatable {
-  const remaining = (signal: Signal, capacity: number, withheld: number) => {
+  const remaining = (signal: Signal, capacity: number, reservedAmount: number) => {
     const hard = eviction.thresholds.find((threshold) => threshold.signal === signal && threshold.graceMs === 0);
-    return Math.max(0, capacity - withheld - (hard === undefined ? 0 : amountOf(hard.minAvailable, capacity)));
+    return Math.max(0, capacity - reservedAmount - (hard === undefined ? 0 : amountOf(hard.minAvailable, capacity)));
   };
   const hugeBytes = [...hugePagesOf(hostInfo).values()].reduce((sum, bytes) => sum + bytes, 0);
   return {
@@ -99,24 +99,25 @@ export function nodeStatus(input: NodeStatusInput, old: DeepReadonly<NodeStatus>
   const { hostInfo } = input;
   const now = rfc3339(input.nowMs);
   const before = new Map((old.conditions ?? []).map((condition) => [condition.type, condition]));
-  const condition = (type: string, holds: boolean, reason: string, message: string): NodeCondition => {
-    const status = holds ? "True" : "False";
-    const was = before.get(type);
+  const condition = (type: string, isTrue: boolean, reason: string, message: string): NodeCondition => {
+    const status = isTrue ? "True" : "False";
+    const previous = before.get(type);
     before.delete(type);
     return {
       type,
       status,
       lastHeartbeatTime: now,
-      lastTransitionTime: was?.status === status && was.lastTransitionTime ? was.lastTransitionTime : now,
+      lastTransitionTime:
+        previous?.status === status && previous.lastTransitionTime ? previous.lastTransitionTime : now,
       reason,
       message,
     };
   };
   const ready = input.problems.length === 0;
-  const own = [
-    ...pressureTexts.map(([type, short, enough]) => {
-      const holds = input.pressures.includes(type);
-      return condition(type, holds, ...(holds ? short : enough));
+  const kubeletConditions = [
+    ...pressureTexts.map(([type, underPressure, withoutPressure]) => {
+      const isTrue = input.pressures.includes(type);
+      return condition(type, isTrue, ...(isTrue ? underPressure : withoutPressure));
     }),
     condition(
       "Ready",
@@ -126,7 +127,7 @@ export function nodeStatus(input: NodeStatusInput, old: DeepReadonly<NodeStatus>
     ),
   ];
   if (input.networkProblems.length > 0)
-    own.push(condition(networkProblem, true, networkProblem, input.networkProblems.join("; ")));
+    kubeletConditions.push(condition(networkProblem, true, networkProblem, input.networkProblems.join("; ")));
   else before.delete(networkProblem);
   const allocatable = allocatableOf(hostInfo, input.settings);
   const runtime = input.runtime;
@@ -135,7 +136,7 @@ export function nodeStatus(input: NodeStatusInput, old: DeepReadonly<NodeStatus>
       name,
       features: { recursiveReadOnlyMounts: recursiveReadOnly, userNamespaces: false },
     })) ?? old.runtimeHandlers?.map((handler) => ({ ...handler }));
-  const known = old.nodeInfo?.containerRuntimeVersion;
+  const lastRuntimeVersion = old.nodeInfo?.containerRuntimeVersion;
   const resources = {
     capacity: {
       cpu: String(hostInfo.cpus),
@@ -152,7 +153,7 @@ export function nodeStatus(input: NodeStatusInput, old: DeepReadonly<NodeStatus>
   };
   return {
     ...withExtendedResources(resources, hostInfo, input.devices ?? new Map(), old),
-    conditions: [...own, ...[...before.values()].map((other) => ({ ...other }))],
+    conditions: [...kubeletConditions, ...[...before.values()].map((other) => ({ ...other }))],
     addresses: [
       { type: "InternalIP", address: input.nodeIp },
       { type: "Hostname", address: input.nodeName },
@@ -171,7 +172,9 @@ export function nodeStatus(input: NodeStatusInput, old: DeepReadonly<NodeStatus>
       bootID: hostInfo.bootId,
       kernelVersion: hostInfo.kernelVersion,
       osImage: hostInfo.osImage,
-      containerRuntimeVersion: runtime ? `${runtime.name}://${runtime.version}` : (known ?? "docker://unknown"),
+      containerRuntimeVersion: runtime
+        ? `${runtime.name}://${runtime.version}`
+        : (lastRuntimeVersion ?? "docker://unknown"),
       kubeletVersion: input.kubeletVersion,
       kubeProxyVersion: "",
       operatingSystem: "linux",

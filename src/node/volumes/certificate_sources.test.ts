@@ -26,7 +26,7 @@ const complete = <T>(work: Promise<T>) => node.clock.complete(work, 1000);
 const file = (name: string) => node.files.text(`/data/kubelet/memory/${uid}/tls/${name}`);
 const requests = () => node.api.stored(podCertificateRequestKind);
 const pending = () => requests().filter(({ status }) => !status?.conditions?.length);
-const event = (text: string, timeoutMs = 2 * minuteMs) =>
+const waitForEvent = (text: string, timeoutMs = 2 * minuteMs) =>
   node.until(() => node.events("web").some((each) => each.includes(text)), text, timeoutMs);
 
 beforeEach(async () => {
@@ -53,7 +53,7 @@ const createBundle = (name: string, trustBundle: string, labels = { live: "yes" 
   );
 
 /** Approves or rejects the next request, and returns its key. */
-async function decide(type: string, chain = ""): Promise<string> {
+async function answerNextRequest(type: string, chain = ""): Promise<string> {
   await node.until(() => pending().length > 0, "a request", 40 * minuteMs);
   const [request] = editable(pending());
   if (request === undefined) throw new Error("no request is pending");
@@ -74,7 +74,7 @@ test("a pod waits for its trust bundles, and its file tracks their deduplicated 
     { clusterTrustBundle: { signerName, labelSelector: { matchLabels: { live: "yes" } }, path: "ca" } },
     { clusterTrustBundle: { name: "absent", optional: true, path: "optional" } },
   );
-  await event("matched zero ClusterTrustBundles");
+  await waitForEvent("matched zero ClusterTrustBundles");
   expect(node.containers()).toEqual([]);
   await createBundle("a", `comment\n${pem("one")}`);
   await createBundle("unselected", pem("other"), { live: "no" });
@@ -101,17 +101,17 @@ test("an optional bundle keeps its content if the API server does not serve Clus
 
 test("a pod starts when its certificate is issued, and gets a new key at the refresh time", async () => {
   await createPod({ podCertificate: { ...podCertificate, userAnnotations: { "example.com/a": "b" } } });
-  await event("waiting for the signer example.com/signer");
+  await waitForEvent("waiting for the signer example.com/signer");
   expect(node.containers()).toEqual([]);
   expect(requests().map(({ spec }) => spec)).toMatchObject([
     { podUID: uid, nodeUID: node.node()?.metadata.uid, unverifiedUserAnnotations: { "example.com/a": "b" } },
   ]);
-  const key = await decide("Issued", "first");
+  const key = await answerNextRequest("Issued", "first");
   await node.until(() => node.isReady("web"), "the pod");
   expect([file("key"), file("chain"), file("both")]).toEqual([key, pem("first"), key + pem("first")]);
   await node.clock.advance(28 * minuteMs);
   expect(requests()).toHaveLength(1);
-  const next = await decide("Issued", "second");
+  const next = await answerNextRequest("Issued", "second");
   expect(next).not.toBe(key);
   await node.until(() => file("both") === next + pem("second"), "the renewal", 2 * minuteMs);
   expect(node.containers()).toEqual(["main/0 running"]);
@@ -119,9 +119,9 @@ test("a pod starts when its certificate is issued, and gets a new key at the ref
 
 test("pending requests and issued certificates survive a kubelet restart", async () => {
   await createPod({ podCertificate });
-  await event("waiting for the signer");
+  await waitForEvent("waiting for the signer");
   await node.stop();
-  const key = await decide("Issued", "first");
+  const key = await answerNextRequest("Issued", "first");
   node.start();
   await node.until(() => node.isReady("web"), "the pod");
   await node.stop();
@@ -134,24 +134,24 @@ test.each(["Denied", "Failed"])(
   "a %s request is reported and retried, and the old certificate is kept",
   async (type) => {
     await createPod({ podCertificate });
-    await decide(type);
-    await event(`Warning ${type}: PodCertificateRequest`);
+    await answerNextRequest(type);
+    await waitForEvent(`Warning ${type}: PodCertificateRequest`);
     await node.clock.advance(4 * minuteMs);
     expect([requests().length, node.containers()]).toEqual([1, []]);
-    const key = await decide("Issued", "first");
-    await decide(type);
-    await event("CertificateOverdueForRefresh", 15 * minuteMs);
-    await event("CertificateExpired", 25 * minuteMs);
+    const key = await answerNextRequest("Issued", "first");
+    await answerNextRequest(type);
+    await waitForEvent("CertificateOverdueForRefresh", 15 * minuteMs);
+    await waitForEvent("CertificateExpired", 25 * minuteMs);
     expect(file("both")).toBe(key + pem("first"));
   },
 );
 
 test("a request that was deleted is replaced", async () => {
   await createPod({ podCertificate });
-  await event("waiting for the signer");
+  await waitForEvent("waiting for the signer");
   await complete(
     node.client.delete(podCertificateRequestKind, { namespace: "default", name: requests()[0]?.metadata.name ?? "" }),
   );
-  await decide("Issued", "first");
+  await answerNextRequest("Issued", "first");
   await node.until(() => node.isReady("web"), "the pod");
 });

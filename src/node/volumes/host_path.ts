@@ -6,12 +6,12 @@ import type { KubeletRoot } from "../kubelet_root.ts";
 import type { StoragePlugin } from "./storage_plugin.ts";
 import { VolumeError } from "./volume_error.ts";
 
-const hostPathKinds: Readonly<Record<string, { readonly kind: string; readonly shown: string }>> = {
-  Directory: { kind: "directory", shown: "directory" },
-  File: { kind: "file", shown: "file" },
-  Socket: { kind: "socket", shown: "socket" },
-  CharDevice: { kind: "characterDevice", shown: "character device" },
-  BlockDevice: { kind: "blockDevice", shown: "block device" },
+const hostPathKinds: Readonly<Record<string, { readonly kind: string; readonly label: string }>> = {
+  Directory: { kind: "directory", label: "directory" },
+  File: { kind: "file", label: "file" },
+  Socket: { kind: "socket", label: "socket" },
+  CharDevice: { kind: "characterDevice", label: "character device" },
+  BlockDevice: { kind: "blockDevice", label: "block device" },
 };
 
 /** The dependencies for resolving and checking host paths. */
@@ -42,7 +42,7 @@ export async function checkHostPath(
   const wanted = hostPathKinds[type];
   if (wanted === undefined) throw new VolumeError(name, `unknown hostPath type "${type}"`);
   if ((await files.kindOf(path)) !== wanted.kind)
-    throw new VolumeError(name, `hostPath type check failed: ${path} is not a ${wanted.shown}`);
+    throw new VolumeError(name, `hostPath type check failed: ${path} is not a ${wanted.label}`);
   return path;
 }
 

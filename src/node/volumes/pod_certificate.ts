@@ -96,8 +96,8 @@ async function checkRequest(
   if (outcome === undefined)
     return clock.now() - pending.createdAtMs < requestTimeoutMs ? { issued, pending } : { issued };
   if (outcome.type !== "Issued") {
-    const what = outcome.type === "Denied" ? "was denied" : "failed";
-    const problem = `PodCertificateRequest ${pending.name} for signer ${request.spec.signerName} ${what}: ${outcome.reason}: ${outcome.message}`;
+    const outcomeText = outcome.type === "Denied" ? "was denied" : "failed";
+    const problem = `PodCertificateRequest ${pending.name} for signer ${request.spec.signerName} ${outcomeText}: ${outcome.reason}: ${outcome.message}`;
     podContext.event("Warning", outcome.type, problem);
     return { issued, rejected: { problem, atMs: clock.now() } };
   }

@@ -11,18 +11,21 @@ import { isLocalVolumeInUse } from "./local_storage.ts";
 let node: NodeInTest;
 afterEach(() => node.stop());
 
-async function started(): Promise<void> {
+async function startNode(): Promise<void> {
   node = new NodeInTest();
   node.start();
   await node.until(() => node.nodeReady(), "a ready node");
 }
 
 const data = { namespace: "default", name: "data" };
-const claimed: Volume = { name: "v", persistentVolumeClaim: { claimName: "data" } };
-const mounting = { name: "main", image: "nginx", volumeMounts: [{ name: "v", mountPath: "/v" }] };
+const claimVolume: Volume = { name: "v", persistentVolumeClaim: { claimName: "data" } };
+const containerWithMount = { name: "main", image: "nginx", volumeMounts: [{ name: "v", mountPath: "/v" }] };
 
 /** Creates the claim `data`, bound to a volume with this source. */
-async function bind(source: PersistentVolume["spec"], annotations: Record<string, string> = {}): Promise<void> {
+async function createBoundClaim(
+  source: PersistentVolume["spec"],
+  annotations: Record<string, string> = {},
+): Promise<void> {
   const { client, clock } = node;
   const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } }, volumeName: "pv" };
   const claim = await clock.complete(client.create(persistentVolumeClaimKind, { metadata: data, spec }), 1000);
@@ -39,10 +42,10 @@ const mountsOfMain = () => {
 };
 
 test("a claim's directory is mounted, and its contents outlive the pod", async () => {
-  await started();
+  await startNode();
   await node.files.writeFile("/srv/data/file", new Uint8Array([1]), 0o644);
-  await bind({ local: { path: "/srv/data" } });
-  const uid = await node.createPod("web", { containers: [mounting], volumes: [claimed] });
+  await createBoundClaim({ local: { path: "/srv/data" } });
+  const uid = await node.createPod("web", { containers: [containerWithMount], volumes: [claimVolume] });
   await node.until(() => node.isReady("web"), "a ready pod");
   expect(mountsOfMain()).toEqual({ hostPath: "/srv/data", containerPath: "/v", readOnly: false });
   await node.deletePod("web");
@@ -51,8 +54,8 @@ test("a claim's directory is mounted, and its contents outlive the pod", async (
 });
 
 test("a pod waits with an event while its claim or its volume's directory is unavailable", async () => {
-  await started();
-  await node.createPod("web", { containers: [mounting], volumes: [claimed] });
+  await startNode();
+  await node.createPod("web", { containers: [containerWithMount], volumes: [claimVolume] });
   const waitForEvent = (text: string) =>
     node.until(() => node.events("web").some((event) => event.includes(text)), text);
   const prefix =
@@ -63,7 +66,7 @@ test("a pod waits with an event while its claim or its volume's directory is una
   await node.clock.complete(unbound, 1000);
   await waitForEvent(`${prefix}PVC is not bound`);
   await node.clock.complete(node.client.delete(persistentVolumeClaimKind, data), 1000);
-  await bind({ local: { path: "/srv/none" } });
+  await createBoundClaim({ local: { path: "/srv/none" } });
   await waitForEvent('MountVolume.NewMounter initialization failed for volume "pv" : path "/srv/none" does not exist');
   expect(await node.files.kindOf("/srv/none")).toBeUndefined();
   await node.files.makeDirectory("/srv/none", 0o755);
@@ -72,19 +75,22 @@ test("a pod waits with an event while its claim or its volume's directory is una
 
 test("fsGroupChangePolicy defaults to OnRootMismatch only for local-path volumes", async () => {
   const policies: boolean[] = [];
-  const here = { matchExpressions: [{ key: "kubernetes.io/hostname", operator: "In", values: ["boat"] }] };
-  const ours = { local: { path: "/srv/pv_default_data" }, nodeAffinity: { required: { nodeSelectorTerms: [here] } } };
+  const onThisNode = { matchExpressions: [{ key: "kubernetes.io/hostname", operator: "In", values: ["boat"] }] };
+  const localPathSpec = {
+    local: { path: "/srv/pv_default_data" },
+    nodeAffinity: { required: { nodeSelectorTerms: [onThisNode] } },
+  };
   const provisioned = { "pv.kubernetes.io/provisioned-by": "rancher.io/local-path" };
   for (const [spec, annotations] of [
-    [ours, provisioned],
+    [localPathSpec, provisioned],
     [{ local: { path: "/srv/data" } }, {}],
   ] as const) {
-    await started();
+    await startNode();
     node.files.applyFsGroup = async (_path, _group, onRootMismatch) => void policies.push(onRootMismatch);
     await node.files.makeDirectory(spec.local.path, 0o777);
-    await bind(spec, annotations);
+    await createBoundClaim(spec, annotations);
     const securityContext = { fsGroup: 999 };
-    await node.createPod("web", { securityContext, containers: [mounting], volumes: [claimed] });
+    await node.createPod("web", { securityContext, containers: [containerWithMount], volumes: [claimVolume] });
     await node.until(() => node.isReady("web"), "a ready pod");
     await node.stop();
   }
@@ -92,17 +98,17 @@ test("fsGroupChangePolicy defaults to OnRootMismatch only for local-path volumes
 });
 
 test("a claim with readOnly is mounted read-only in containers", async () => {
-  await started();
+  await startNode();
   await node.files.makeDirectory("/srv/data", 0o755);
-  await bind({ local: { path: "/srv/data" } });
+  await createBoundClaim({ local: { path: "/srv/data" } });
   const volumes: Volume[] = [{ name: "v", persistentVolumeClaim: { claimName: "data", readOnly: true } }];
-  await node.createPod("web", { containers: [mounting], volumes });
+  await node.createPod("web", { containers: [containerWithMount], volumes });
   await node.until(() => node.isReady("web"), "a ready pod");
   expect(mountsOfMain()?.readOnly).toBe(true);
 });
 
 test("an unused volume is set up only when an ephemeral container mounts it", async () => {
-  await started();
+  await startNode();
   await node.createPod("web", {
     containers: [{ name: "main", image: "nginx" }],
     volumes: [{ name: "v", configMap: { name: "late" } }],
@@ -118,7 +124,7 @@ test("an unused volume is set up only when an ephemeral container mounts it", as
 });
 
 test("HostToContainer propagation is dropped for a private host mount, so that the container still starts", async () => {
-  await started();
+  await startNode();
   for (const path of ["/", "/srv"]) await node.files.makeDirectory(path, 0o755);
   node.files.privateMounts.add("/");
   const volumeMounts = ["root", "srv"].map((name) => ({
@@ -141,14 +147,14 @@ const inPodDirectory = (uid: string) => `/data/kubelet/pods/${uid}/volumes/kuber
 const isInUse = () => isLocalVolumeInUse(node.files, "/data/kubelet/pods", "pv");
 
 async function withLocalVolume(spec: PersistentVolume["spec"] = {}): Promise<void> {
-  await started();
+  await startNode();
   await node.files.makeDirectory("/srv/data", 0o755);
-  await bind({ local: { path: "/srv/data" }, ...spec });
+  await createBoundClaim({ local: { path: "/srv/data" }, ...spec });
 }
 
 test("a local volume is bind-mounted in the pod's directory, even if an older version started the pod", async () => {
   await withLocalVolume();
-  const uid = await node.createPod("web", { containers: [mounting], volumes: [claimed] });
+  const uid = await node.createPod("web", { containers: [containerWithMount], volumes: [claimVolume] });
   await node.until(() => node.isReady("web"), "a ready pod");
   expect([...node.files.mounts]).toEqual([[inPodDirectory(uid), "/srv/data"]]);
 
@@ -169,7 +175,7 @@ test("a local volume is bind-mounted in the pod's directory, even if an older ve
 test("a pod runs, with a warning, if its local volume cannot be mounted in its directory", async () => {
   await withLocalVolume();
   node.files.bindMount = () => Promise.reject(new Error("not permitted"));
-  await node.createPod("web", { containers: [mounting], volumes: [claimed] });
+  await node.createPod("web", { containers: [containerWithMount], volumes: [claimVolume] });
   await node.until(() => node.isReady("web"), "a ready pod");
   const isWarned = () => node.events("web").some((event) => /FailedMount.*backup agents.*not permitted/.test(event));
   await node.until(isWarned, "the warning", 70_000);
@@ -179,7 +185,7 @@ test("a pod runs, with a warning, if its local volume cannot be mounted in its d
 test("containers get a local volume with its mountOptions", async () => {
   await withLocalVolume({ mountOptions: ["noexec"] });
   const bindMount = spyOn(node.files, "bindMount");
-  const uid = await node.createPod("web", { containers: [mounting], volumes: [claimed] });
+  const uid = await node.createPod("web", { containers: [containerWithMount], volumes: [claimVolume] });
   await node.until(() => node.isReady("web"), "a ready pod");
   expect(bindMount).toHaveBeenCalledWith("/srv/data", inPodDirectory(uid), ["noexec"]);
   expect(mountsOfMain()?.hostPath).toBe(inPodDirectory(uid));
@@ -195,7 +201,11 @@ test.each(["applyFsGroup", "bindMount"] as const)("a pod deleted during %s leave
   const bindMount = node.files.bindMount.bind(node.files);
   if (step === "applyFsGroup") node.files.applyFsGroup = slowly;
   else node.files.bindMount = (...args) => slowly().then(() => bindMount(...args));
-  await node.createPod("web", { securityContext: { fsGroup: 9 }, containers: [mounting], volumes: [claimed] });
+  await node.createPod("web", {
+    securityContext: { fsGroup: 9 },
+    containers: [containerWithMount],
+    volumes: [claimVolume],
+  });
   await node.until(() => isRunning, step);
   await node.deletePod("web");
   await node.clock.advance(10_000);

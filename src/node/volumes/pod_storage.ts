@@ -98,9 +98,9 @@ export class PodStorage {
   }
 
   #pluginFor(source: DeepReadonly<Volume> | Observed<PersistentVolume>["spec"]): StoragePlugin | undefined {
-    const named = new Set(Object.entries(source).flatMap(([field, value]) => (value === undefined ? [] : [field])));
+    const setFields = new Set(Object.entries(source).flatMap(([field, value]) => (value === undefined ? [] : [field])));
     return this.#plugins.find(
-      ({ source: field, driver }) => named.has(field) && (driver === undefined || driver === source.csi?.driver),
+      ({ source: field, driver }) => setFields.has(field) && (driver === undefined || driver === source.csi?.driver),
     );
   }
 
@@ -115,8 +115,8 @@ export class PodStorage {
       const readOnly = (volume.nfs?.readOnly ?? volume.csi?.readOnly) === true;
       return { pod, root, volume, name: volume.name, readOnly };
     }
-    const claimError = (why: string) =>
-      new ClaimError(volume.name, `error processing PVC ${namespace}/${claimName}: ${why}`);
+    const claimError = (reason: string) =>
+      new ClaimError(volume.name, `error processing PVC ${namespace}/${claimName}: ${reason}`);
     const claim = await this.#client.get(persistentVolumeClaimKind, { namespace, name: claimName }).catch((error) => {
       if (isNotFound(error)) throw claimError(`failed to fetch PVC from API server: ${error.message}`);
       throw error;

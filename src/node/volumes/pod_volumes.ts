@@ -73,7 +73,7 @@ type Items = DeepReadonly<{ key: string; path: string; mode?: number | undefined
 const encoder = new TextEncoder();
 const fromBase64 = (text: string) => new Uint8Array(Buffer.from(text, "base64"));
 
-function pick(
+function selectKeyFiles(
   content: ReadonlyMap<string, Uint8Array>,
   items: Items,
   mode: number,
@@ -173,11 +173,11 @@ function contentOf(volume: AnyVolume, sources: EnvironmentSources): PodFile[] | 
   };
   if (volume.configMap) {
     const { name, items, defaultMode = 0o644, optional } = volume.configMap;
-    return pick(needConfigMap(name, optional), items, defaultMode, optional, noConfigKey, volume.name);
+    return selectKeyFiles(needConfigMap(name, optional), items, defaultMode, optional, noConfigKey, volume.name);
   }
   if (volume.secret) {
     const { secretName, items, defaultMode = 0o644, optional } = volume.secret;
-    return pick(needSecret(secretName, optional), items, defaultMode, optional, noSecretKey, volume.name);
+    return selectKeyFiles(needSecret(secretName, optional), items, defaultMode, optional, noSecretKey, volume.name);
   }
   if (volume.downwardAPI)
     return downwardFiles(volume.downwardAPI.items, volume.downwardAPI.defaultMode ?? 0o644, sources, volume.name);
@@ -186,7 +186,7 @@ function contentOf(volume: AnyVolume, sources: EnvironmentSources): PodFile[] | 
     return collectFiles(volume.name, volume.projected.sources ?? [], (source, index) => {
       const { configMap, secret, downwardAPI, serviceAccountToken } = source;
       if (configMap)
-        return pick(
+        return selectKeyFiles(
           needConfigMap(configMap.name, configMap.optional),
           configMap.items,
           mode,
@@ -195,7 +195,7 @@ function contentOf(volume: AnyVolume, sources: EnvironmentSources): PodFile[] | 
           volume.name,
         );
       if (secret)
-        return pick(
+        return selectKeyFiles(
           needSecret(secret.name, secret.optional),
           secret.items,
           mode,
@@ -290,9 +290,9 @@ export async function setUpVolume(
         if (path.startsWith("/") || path.split("/").includes(".."))
           throw new VolumeError(volume.name, `the path "${path}" is outside the volume`);
       // Containers that an earlier version started still mount the volume's old location.
-      const before = `${root}/volumes/kubernetes.io~projected/${volume.name}`;
-      const isOlder = (await files.kindOf(before)) !== undefined;
-      const path = isOlder ? before : `${paths.directory.memoryOf(sources.pod.metadata.uid)}/${volume.name}`;
+      const legacyPath = `${root}/volumes/kubernetes.io~projected/${volume.name}`;
+      const usesLegacyPath = (await files.kindOf(legacyPath)) !== undefined;
+      const path = usesLegacyPath ? legacyPath : `${paths.directory.memoryOf(sources.pod.metadata.uid)}/${volume.name}`;
       // Use the same directory modes as the Kubernetes kubelet: 0777 for a ConfigMap (on disk there) and 1777 for the
       // other types (on tmpfs). They are harmless, because the mounts are read-only.
       const mode = volume.configMap === undefined ? 0o1777 : 0o777;

@@ -5,13 +5,13 @@ import { join } from "node:path";
 
 setDefaultTimeout(120_000);
 
-const works = spawnSync("unshare", ["-n", "true"]).status === 0;
+const canUnshare = spawnSync("unshare", ["-n", "true"]).status === 0;
 
-describe.skipIf(!works)("the kernel's policies (needs root)", () => {
+describe.skipIf(!canUnshare)("the kernel's policies (needs root)", () => {
   test("are enforced between pods and through NAT, and are restored after removal", () => {
-    const walk = join(import.meta.dirname, "testdata", "policy_walk.ts");
-    const ran = spawnSync("unshare", ["-n", "-m", process.execPath, walk], { encoding: "utf8" });
-    expect(ran.stderr).toBe("");
-    expect(ran.stdout).toBe("done\n");
+    const script = join(import.meta.dirname, "testdata", "policy_walk.ts");
+    const result = spawnSync("unshare", ["-n", "-m", process.execPath, script], { encoding: "utf8" });
+    expect(result.stderr).toBe("");
+    expect(result.stdout).toBe("done\n");
   });
 });

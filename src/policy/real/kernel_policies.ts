@@ -25,8 +25,8 @@ export class KernelPolicies implements PolicyLink {
   async restore(): Promise<readonly string[]> {
     const view = this.#current;
     if (view === undefined || view === "nothing") return [];
-    const shown = await run("nft", ["list", "chain", "ip", policyTable, "forward"]);
-    if (shown.stdout.includes("vmap @ingress") || this.#current !== view) return [];
+    const listing = await run("nft", ["list", "chain", "ip", policyTable, "forward"]);
+    if (listing.stdout.includes("vmap @ingress") || this.#current !== view) return [];
     await runOrThrow("nft", ["-f", "-"], fullTableScript(view));
     return [`nft table ${policyTable}`];
   }

@@ -131,15 +131,15 @@ test("a server that goes silent is pinged, then disconnected", async () => {
   expect(connections[0]?.received.includes(frame(frameType.ping, 0, 0, Buffer.from("wherry\0\0")))).toBe(true);
   // A server that responds to pings stays connected.
   let pings = 0;
-  const living = await rawServer(({ socket }) => {
+  const responsiveServer = await rawServer(({ socket }) => {
     socket.write(settingsFrame);
     socket.on("data", (chunk: Buffer) => {
       if (!chunk.includes(frame(frameType.ping, 0, 0, Buffer.from("wherry\0\0")))) return;
       socket.write(++pings < 5 ? frame(frameType.ping, 1, 0, Buffer.from("wherry\0\0")) : responseFrames(1, "late"));
     });
   });
-  const patient = open({ endpoints: [living.url], keepAliveMs: 10, keepAliveTimeoutMs: 2000 });
-  expect(text(await patient.unary("/t.T/Echo", bytes("")))).toBe("late");
+  const responsiveChannel = open({ endpoints: [responsiveServer.url], keepAliveMs: 10, keepAliveTimeoutMs: 2000 });
+  expect(text(await responsiveChannel.unary("/t.T/Echo", bytes("")))).toBe("late");
   expect(pings).toBe(5);
 });
 
@@ -282,22 +282,22 @@ test("reconnecting backs off exponentially, and a success resets the backoff", a
     },
   };
   const channel = open({ endpoints: [url], clock });
-  const waits = () => delays.filter((delay) => [50, 100, 200, 400].includes(delay));
+  const backoffDelays = () => delays.filter((delay) => [50, 100, 200, 400].includes(delay));
   await failure(channel.unary("/t.T/Echo", bytes("")));
-  expect(waits()).toEqual([]);
+  expect(backoffDelays()).toEqual([]);
   await failure(channel.unary("/t.T/Echo", bytes("")));
-  expect(waits()).toEqual([50]);
+  expect(backoffDelays()).toEqual([50]);
   isGood = true;
   await channel.unary("/t.T/Echo", bytes(""));
-  expect(waits()).toEqual([50, 100]);
+  expect(backoffDelays()).toEqual([50, 100]);
   const before = connections.length;
   // Disconnect during a call, so that the next call has to reconnect.
-  const cut = failure(channel.unary("/t.T/Other", bytes("")));
+  const interrupted = failure(channel.unary("/t.T/Other", bytes("")));
   connections.at(-1)?.socket.destroy();
-  await cut;
+  await interrupted;
   await channel.unary("/t.T/Echo", bytes(""));
   expect(connections).toHaveLength(before + 1);
-  expect(waits()).toEqual([50, 100]);
+  expect(backoffDelays()).toEqual([50, 100]);
 });
 
 test("the client resets a stream if the server ends it first", async () => {
@@ -348,11 +348,11 @@ test("a stream can be used before it is connected, and `ended` is called once", 
   expect(received).toEqual(["early"]);
   expect(ends).toEqual([undefined]);
 
-  const nowhere = open({ endpoints: ["http://127.0.0.1:1"] });
-  nowhere.stream("/t.T/Stream", receiver);
+  const unreachableChannel = open({ endpoints: ["http://127.0.0.1:1"] });
+  unreachableChannel.stream("/t.T/Stream", receiver);
   await until(() => ends.length === 2, "the failure");
   expect(ends[1]).toMatchObject({ code: grpcCodes.unavailable, sent: false });
-  nowhere.stream("/t.T/Stream", receiver).cancel();
+  unreachableChannel.stream("/t.T/Stream", receiver).cancel();
   expect(ends[2]).toMatchObject({ code: grpcCodes.cancelled });
 });
 

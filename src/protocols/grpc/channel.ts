@@ -45,7 +45,7 @@ const maxBackoffMs = 2000;
 /** The maximum number of calls waiting for a connection or a free stream. */
 const maxWaitingCalls = 65_536;
 /** The maximum number of encoded request header blocks to cache per connection. */
-const maxKnownBlocks = 256;
+const maxCachedHeaderBlocks = 256;
 
 /** Creates a channel, which connects on the first call. Throws if an endpoint is invalid. */
 export function openChannel(options: OpenChannelOptions): GrpcChannel {
@@ -74,7 +74,7 @@ class Channel implements GrpcChannel {
   #next = 0;
   #stopAttempt: (() => void) | undefined;
   #timer: Timer | undefined;
-  #waitMs = 0;
+  #backoffMs = 0;
   #isClosed = false;
 
   constructor(options: OpenChannelOptions) {
@@ -117,9 +117,9 @@ class Channel implements GrpcChannel {
   }
 
   start(call: Call): void {
-    const link = this.#usable();
+    const link = this.#usableLink();
     if (this.#isClosed) call.fail(unavailable("The channel is closed", undefined));
-    else if (link?.http2.hasRoom && this.#waiting.length === 0) call.begin(link);
+    else if (link?.http2.hasStreamCapacity && this.#waiting.length === 0) call.begin(link);
     else if (this.#waiting.length >= maxWaitingCalls)
       call.fail(new GrpcCallError(grpcCodes.resourceExhausted, "Too many calls are waiting", { sent: false }));
     else {
@@ -129,8 +129,8 @@ class Channel implements GrpcChannel {
   }
 
   /** Returns the current connection, unless it no longer accepts streams. */
-  #usable(): Link | undefined {
-    if (this.#link?.http2.takesStreams === false) {
+  #usableLink(): Link | undefined {
+    if (this.#link?.http2.acceptsStreams === false) {
       // The server sent GOAWAY, or the stream IDs are exhausted.
       this.#link.http2.leave("no more streams");
       this.#link = undefined;
@@ -142,8 +142,8 @@ class Channel implements GrpcChannel {
 
   /** Called when a connection may have free streams, or has stopped accepting streams. */
   changed(link: Link): void {
-    if (this.#link === link && this.#waiting.length === 0 && link.http2.takesStreams) return;
-    const current = this.#usable();
+    if (this.#link === link && this.#waiting.length === 0 && link.http2.acceptsStreams) return;
+    const current = this.#usableLink();
     if (this.#waiting.length === 0) return;
     if (current === undefined) {
       this.#connect();
@@ -151,7 +151,7 @@ class Channel implements GrpcChannel {
     }
     let begun = 0;
     for (const call of this.#waiting) {
-      if (!current.http2.hasRoom || this.#usable() !== current) break;
+      if (!current.http2.hasStreamCapacity || this.#usableLink() !== current) break;
       begun++;
       if (!call.isOver) call.begin(current);
     }
@@ -168,33 +168,33 @@ class Channel implements GrpcChannel {
 
   #connect(): void {
     if (this.#isClosed || this.#timer !== undefined || this.#stopAttempt !== undefined) return;
-    if (this.#waitMs === 0) this.#attempt(this.#endpoints.length, []);
+    if (this.#backoffMs === 0) this.#attempt(this.#endpoints.length, []);
     else
-      this.#timer = this.options.clock.schedule(this.#waitMs, () => {
+      this.#timer = this.options.clock.schedule(this.#backoffMs, () => {
         this.#timer = undefined;
         this.#attempt(this.#endpoints.length, []);
       });
   }
 
-  #attempt(left: number, reasons: readonly string[]): void {
+  #attempt(attemptsLeft: number, reasons: readonly string[]): void {
     const endpoint = this.#endpoints[this.#next % this.#endpoints.length];
     if (endpoint === undefined || this.#isClosed) return;
     this.#waiting = this.#waiting.filter((call) => !call.isOver);
     const { clock, tls, connectTimeoutMs = defaultConnectTimeoutMs } = this.options;
     const failed = (reason: string) => {
       this.#stopAttempt = undefined;
-      limit?.cancel();
+      settingsTimer?.cancel();
       this.#next++;
       const all = [...reasons, `${endpoint.url}: ${reason}`];
-      if (left > 1) {
-        this.#attempt(left - 1, all);
+      if (attemptsLeft > 1) {
+        this.#attempt(attemptsLeft - 1, all);
         return;
       }
-      this.#waitMs = nextBackoffMs(this.#waitMs, maxBackoffMs, initialBackoffMs);
+      this.#backoffMs = nextBackoffMs(this.#backoffMs, maxBackoffMs, initialBackoffMs);
       this.options.log.debug("cannot reach a gRPC server", { reasons: all });
       this.#failWaiting(unavailable("Cannot connect", all.join("; ")));
     };
-    let limit: Timer | undefined;
+    let settingsTimer: Timer | undefined;
     this.#stopAttempt = connectSocket(
       endpoint,
       tls,
@@ -203,19 +203,19 @@ class Channel implements GrpcChannel {
       (bytes) => {
         const link = new Link(this, bytes, endpoint, {
           greeted: () => {
-            limit?.cancel();
+            settingsTimer?.cancel();
             this.#stopAttempt = undefined;
-            this.#waitMs = 0;
+            this.#backoffMs = 0;
             this.#links.add(link);
             this.#link = link;
           },
           refused: failed,
         });
         this.#stopAttempt = () => {
-          limit?.cancel();
+          settingsTimer?.cancel();
           link.end("the client closed the connection");
         };
-        limit = clock.schedule(connectTimeoutMs, () => link.end(`no SETTINGS within ${connectTimeoutMs} ms`));
+        settingsTimer = clock.schedule(connectTimeoutMs, () => link.end(`no SETTINGS within ${connectTimeoutMs} ms`));
         bytes.feed(link.http2);
       },
       failed,
@@ -229,8 +229,10 @@ class Channel implements GrpcChannel {
   }
 }
 
-function unavailable(what: string, reason: string | undefined): GrpcCallError {
-  return new GrpcCallError(grpcCodes.unavailable, reason === undefined ? what : `${what}: ${reason}`, { sent: false });
+function unavailable(description: string, reason: string | undefined): GrpcCallError {
+  return new GrpcCallError(grpcCodes.unavailable, reason === undefined ? description : `${description}: ${reason}`, {
+    sent: false,
+  });
 }
 
 /** An HTTP/2 connection to one endpoint, with the header caches and keepalive timer that its calls share. */
@@ -241,12 +243,12 @@ class Link implements Http2ConnectionOwner {
    * The last valid response headers and the last OK trailers. Repeated lists are recognized by object identity and are
    * not validated again.
    */
-  knownHeaders: HeaderList | undefined;
-  knownTrailers: HeaderList | undefined;
+  lastValidHeaders: HeaderList | undefined;
+  lastOkTrailers: HeaderList | undefined;
   readonly #endpoint: Endpoint;
   readonly #callbacks: { greeted(): void; refused(reason: string): void };
-  readonly #blocks = new Map<string, Uint8Array>();
-  #hasGreeted = false;
+  readonly #headerBlocks = new Map<string, Uint8Array>();
+  #hasReceivedSettings = false;
   #keepAlive: Timer | undefined;
   #quietTicks = 0;
 
@@ -282,9 +284,9 @@ class Link implements Http2ConnectionOwner {
   }
 
   changed(): void {
-    if (!this.#hasGreeted) {
-      if (!this.http2.hasGreeted) return;
-      this.#hasGreeted = true;
+    if (!this.#hasReceivedSettings) {
+      if (!this.http2.hasPeerSettings) return;
+      this.#hasReceivedSettings = true;
       this.#callbacks.greeted();
     }
     this.channel.changed(this);
@@ -297,15 +299,15 @@ class Link implements Http2ConnectionOwner {
         endpoint: this.#endpoint.url,
         reason,
       });
-    if (this.#hasGreeted) this.channel.ended(this);
+    if (this.#hasReceivedSettings) this.channel.ended(this);
     else this.#callbacks.refused(reason);
   }
 
   /** Returns a request's encoded header block, from a cache if possible. */
-  block(path: string, timeoutMs: number | undefined, more?: Readonly<Record<string, string>>): Uint8Array {
-    const key = `${path} ${more === undefined ? (timeoutMs ?? "") : "more"}`;
-    const known = this.#blocks.get(key);
-    if (known !== undefined) return known;
+  block(path: string, timeoutMs: number | undefined, extraHeaders?: Readonly<Record<string, string>>): Uint8Array {
+    const key = `${path} ${extraHeaders === undefined ? (timeoutMs ?? "") : "more"}`;
+    const cached = this.#headerBlocks.get(key);
+    if (cached !== undefined) return cached;
     const { isSecure, authority } = this.#endpoint;
     const headers: [string, string][] = [
       [":method", "POST"],
@@ -317,10 +319,10 @@ class Link implements Http2ConnectionOwner {
       ["user-agent", "wherry"],
     ];
     if (timeoutMs !== undefined) headers.push(["grpc-timeout", formatTimeout(timeoutMs)]);
-    if (more !== undefined) headers.push(...Object.entries(more));
+    if (extraHeaders !== undefined) headers.push(...Object.entries(extraHeaders));
     const block = encodeHeaders(headers);
-    if (this.#blocks.size >= maxKnownBlocks) this.#blocks.clear();
-    this.#blocks.set(key, block);
+    if (this.#headerBlocks.size >= maxCachedHeaderBlocks) this.#headerBlocks.clear();
+    this.#headerBlocks.set(key, block);
     return block;
   }
 
@@ -378,23 +380,23 @@ abstract class ResponseReader implements Call, StreamOwner {
   headers(headers: HeaderList, isEnd: boolean): void {
     if (this.isOver || this.link === undefined) return;
     if (isEnd) {
-      if (headers === this.link.knownTrailers) this.#finish(undefined);
+      if (headers === this.link.lastOkTrailers) this.#finish(undefined);
       else this.#trailers(headers);
-    } else if (this.#hasHeaders) this.#broken("it has duplicate headers");
-    else if (headers === this.link.knownHeaders) this.#hasHeaders = true;
+    } else if (this.#hasHeaders) this.#failMalformed("it has duplicate headers");
+    else if (headers === this.link.lastValidHeaders) this.#hasHeaders = true;
     else this.#firstHeaders(headers);
   }
 
   data(bytes: Uint8Array, from: number, to: number, isEnd: boolean): void {
     if (this.isOver) return;
     if (!this.#hasHeaders) {
-      this.#broken("it has no headers");
+      this.#failMalformed("it has no headers");
       return;
     }
     const { maxResponseBytes, budget } = this.channel;
     try {
       if (
-        (this.#reader === undefined || !this.#reader.isWithin) &&
+        (this.#reader === undefined || !this.#reader.hasPartialMessage) &&
         isOneMessage(bytes, from, to) &&
         to - from - prefixBytes <= maxResponseBytes
       )
@@ -414,7 +416,7 @@ abstract class ResponseReader implements Call, StreamOwner {
       );
       return;
     }
-    if (isEnd && !this.isOver) this.#broken("it ends without a status");
+    if (isEnd && !this.isOver) this.#failMalformed("it ends without a status");
   }
 
   closed(code: number, reason: string, wasSeen: boolean): void {
@@ -455,8 +457,8 @@ abstract class ResponseReader implements Call, StreamOwner {
 
   /** Finishes the call when the server ends the stream. If the client is still sending, the stream is reset. */
   #finish(error: GrpcError | undefined): void {
-    if (error === undefined && this.#reader?.isWithin === true) {
-      this.#broken("it ends in the middle of a message");
+    if (error === undefined && this.#reader?.hasPartialMessage === true) {
+      this.#failMalformed("it ends in the middle of a message");
       return;
     }
     const { link, stream } = this;
@@ -464,8 +466,10 @@ abstract class ResponseReader implements Call, StreamOwner {
     if (link !== undefined && stream !== undefined && !stream.localEnded) link.http2.reset(stream, errorCode.noError);
   }
 
-  #broken(what: string): void {
-    this.abandon(new GrpcError(grpcCodes.internal, `The server's response to ${this.path} is malformed: ${what}`));
+  #failMalformed(description: string): void {
+    this.abandon(
+      new GrpcError(grpcCodes.internal, `The server's response to ${this.path} is malformed: ${description}`),
+    );
   }
 
   #firstHeaders(headers: HeaderList): void {
@@ -473,21 +477,21 @@ abstract class ResponseReader implements Call, StreamOwner {
     if (status?.startsWith("1")) return;
     const type = find(headers, "content-type");
     if (status !== "200" || !type?.startsWith(contentType)) {
-      this.abandon(noGrpc(this.path, status, type));
+      this.abandon(notGrpcError(this.path, status, type));
       return;
     }
-    if (this.link !== undefined) this.link.knownHeaders = headers;
+    if (this.link !== undefined) this.link.lastValidHeaders = headers;
     this.#hasHeaders = true;
   }
 
   #trailers(headers: HeaderList): void {
     const status = find(headers, "grpc-status");
     if (status === undefined) {
-      this.#finish(noGrpc(this.path, find(headers, ":status"), find(headers, "content-type")));
+      this.#finish(notGrpcError(this.path, find(headers, ":status"), find(headers, "content-type")));
       return;
     }
     if (status === "0") {
-      if (this.link !== undefined) this.link.knownTrailers = headers;
+      if (this.link !== undefined) this.link.lastOkTrailers = headers;
       this.#finish(undefined);
       return;
     }
@@ -502,7 +506,7 @@ function find(headers: HeaderList, name: string): string | undefined {
   return undefined;
 }
 
-function noGrpc(path: string, status = "none", type = "none"): GrpcError {
+function notGrpcError(path: string, status = "none", type = "none"): GrpcError {
   return new GrpcCallError(
     codeOfHttpStatus(status),
     `The server's response to ${path} is not gRPC: HTTP status ${status}, content type ${type}`,
@@ -565,7 +569,7 @@ class UnaryCall extends ResponseReader implements Expiring {
 class StreamCall extends ResponseReader implements ClientStream {
   readonly #receiver: ClientReceiver;
   /** Messages queued before there was a connection. */
-  #early: Uint8Array[] = [];
+  #queuedMessages: Uint8Array[] = [];
   #isHalfClosed = false;
 
   constructor(channel: Channel, path: string, receiver: ClientReceiver) {
@@ -577,14 +581,14 @@ class StreamCall extends ResponseReader implements ClientStream {
     this.link = link;
     this.stream = link.http2.open(this, link.block(this.path, undefined, this.channel.options.streamHeaders));
     link.keepAlive();
-    for (const message of this.#early) link.http2.sendMessage(this.stream, message);
-    this.#early = [];
+    for (const message of this.#queuedMessages) link.http2.sendMessage(this.stream, message);
+    this.#queuedMessages = [];
     if (this.#isHalfClosed) link.http2.finish(this.stream, "end");
   }
 
   send(message: Uint8Array): void {
     if (this.isOver || this.#isHalfClosed) return;
-    if (this.stream === undefined) this.#early.push(message);
+    if (this.stream === undefined) this.#queuedMessages.push(message);
     else this.link?.http2.sendMessage(this.stream, message);
   }
 

@@ -37,8 +37,8 @@ let cached: Promise<TestPki> | undefined;
 /** Returns the test certificates, which are created once and shared by all tests in a file. */
 export function testPki(): Promise<TestPki> {
   cached ??= (async () => {
-    const [ours, foreign] = [await pki.createCa("ours", 1), await pki.createCa("foreign", 1)];
-    const server = await pki.issue(ours, {
+    const [trustedCa, untrustedCa] = [await pki.createCa("ours", 1), await pki.createCa("foreign", 1)];
+    const server = await pki.issue(trustedCa, {
       commonName: "etcd",
       dnsNames: ["localhost", "etcd.example"],
       ipAddresses: ["127.0.0.1", "::1"],
@@ -46,8 +46,8 @@ export function testPki(): Promise<TestPki> {
       validDays: 1,
     });
     const request = { commonName: "client", usages: ["client" as const], validDays: 1 };
-    const [client, stranger] = [await pki.issue(ours, request), await pki.issue(foreign, request)];
-    const authority = ours.certificatePem;
+    const [client, stranger] = [await pki.issue(trustedCa, request), await pki.issue(untrustedCa, request)];
+    const authority = trustedCa.certificatePem;
     return {
       server: { certificate: server.certificatePem, key: server.privateKeyPem, clientCa: authority },
       client: { authority, certificate: client.certificatePem, key: client.privateKeyPem },
@@ -191,7 +191,7 @@ export interface TestServer extends CallRecord {
 export async function startServer(
   options: Partial<ServeGrpcOptions> & { readonly isSecure?: boolean } = {},
 ): Promise<TestServer> {
-  const { isSecure = false, ...more } = options;
+  const { isSecure = false, ...serverOptions } = options;
   const record: CallRecord = { lines: [], log: [], held: [], streams: [] };
   const log = createLog({ level: "debug", format: "text", clock: realClock, write: (line) => record.log.push(line) });
   const credentials = await testPki();
@@ -201,7 +201,7 @@ export async function startServer(
     methods: testMethods(record),
     log,
     clock: realClock,
-    ...more,
+    ...serverOptions,
   });
   const url = `${isSecure ? "https" : "http"}://127.0.0.1:${server.port}`;
   const channels: GrpcChannel[] = [];

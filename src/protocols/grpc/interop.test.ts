@@ -273,8 +273,8 @@ describe("our channel", () => {
       { stdio: "ignore" },
     );
     cleanups.push(async () => {
-      const gone = new Promise((resolve) => child.once("close", resolve));
-      if (child.kill("SIGKILL")) await gone;
+      const exited = new Promise((resolve) => child.once("close", resolve));
+      if (child.kill("SIGKILL")) await exited;
     });
     return url;
   }
@@ -306,8 +306,8 @@ describe("our channel", () => {
       channel.unary("/etcdserverpb.KV/Put", fields("k", `value-${at}-`)),
     );
     expect(await Promise.all(puts)).toHaveLength(300);
-    const seen = () => Buffer.concat(events).toString("latin1");
-    await until(() => new Set(seen().match(/value-\d+-/g)).size === 300, "all events");
+    const eventText = () => Buffer.concat(events).toString("latin1");
+    await until(() => new Set(eventText().match(/value-\d+-/g)).size === 300, "all events");
     const range = await channel.unary("/etcdserverpb.KV/Range", fields("k"));
     expect(text(range)).toMatch(/value-\d+-/);
     watch.cancel();

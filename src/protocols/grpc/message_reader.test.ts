@@ -30,8 +30,8 @@ test("messages are reassembled from any chunking, and their memory is released",
       const reader = new MessageReader(10_000, budget);
       const bytes = Buffer.concat(messages.map((message) => prefixed(message)));
       expect(readAll(reader, bytes, sizes)).toEqual(messages);
-      expect(reader.isWithin).toBe(false);
-      expect(budget.take(20_000)).toBe(true);
+      expect(reader.hasPartialMessage).toBe(false);
+      expect(budget.reserve(20_000)).toBe(true);
     }),
   );
 });
@@ -42,14 +42,14 @@ test("a message's buffer grows with the bytes received, not with the declared le
   const bytes = prefixed(new Uint8Array(60_000));
   bytes.set([0x20, 0, 0, 0], 1);
   reader.read(bytes, 0, 105, () => true);
-  expect(budget.take(100_000 - 4096)).toBe(true);
-  budget.give(100_000 - 4096);
-  expect(reader.isWithin).toBe(true);
+  expect(budget.reserve(100_000 - 4096)).toBe(true);
+  budget.release(100_000 - 4096);
+  expect(reader.hasPartialMessage).toBe(true);
   // These bytes fit in a 64 KB buffer, but growing that buffer would exceed the budget.
   expect(() => readAll(reader, bytes.subarray(105), [1000])).not.toThrow();
   expect(() => readAll(reader, new Uint8Array(60_000), [1000])).toThrow("Too many large messages");
   reader.drop();
-  expect(budget.take(100_000)).toBe(true);
+  expect(budget.reserve(100_000)).toBe(true);
 });
 
 test("rejects compressed and oversized messages as soon as the prefix is read", () => {
@@ -79,11 +79,11 @@ test("reading stops when the callback returns false", () => {
 });
 
 test("isOneMessage rejects partial, multiple and compressed messages", () => {
-  const one = prefixed(Uint8Array.of(1, 2, 3));
-  expect(isOneMessage(one, 0, one.length)).toBe(true);
+  const message = prefixed(Uint8Array.of(1, 2, 3));
+  expect(isOneMessage(message, 0, message.length)).toBe(true);
   expect(isOneMessage(prefixed(new Uint8Array()), 0, 5)).toBe(true);
-  expect(isOneMessage(one, 0, one.length - 1)).toBe(false);
-  expect(isOneMessage(Buffer.concat([one, one]), 0, one.length * 2)).toBe(false);
+  expect(isOneMessage(message, 0, message.length - 1)).toBe(false);
+  expect(isOneMessage(Buffer.concat([message, message]), 0, message.length * 2)).toBe(false);
   expect(isOneMessage(prefixed(Uint8Array.of(1), 1), 0, 6)).toBe(false);
-  expect(isOneMessage(one, 0, 0)).toBe(false);
+  expect(isOneMessage(message, 0, 0)).toBe(false);
 });

@@ -6,7 +6,7 @@ import { GrpcError, grpcCodes } from "./grpc.ts";
 
 export const prefixBytes = 5;
 const firstBufferBytes = 4096;
-const growth = 4;
+const growthFactor = 4;
 
 /** Limits the total memory of partially received messages across calls. */
 export class ByteBudget {
@@ -17,13 +17,13 @@ export class ByteBudget {
     this.#limit = limit;
   }
 
-  take(bytes: number): boolean {
+  reserve(bytes: number): boolean {
     if (this.#used + bytes > this.#limit) return false;
     this.#used += bytes;
     return true;
   }
 
-  give(bytes: number): void {
+  release(bytes: number): void {
     this.#used -= bytes;
   }
 }
@@ -52,7 +52,7 @@ export class MessageReader {
   }
 
   /** Whether a message is partially received. */
-  get isWithin(): boolean {
+  get hasPartialMessage(): boolean {
     return this.#prefixFilled > 0;
   }
 
@@ -62,19 +62,19 @@ export class MessageReader {
     while (at < to || (this.#prefixFilled === prefixBytes && this.#length === 0)) {
       if (this.#prefixFilled < prefixBytes) {
         this.#prefix[this.#prefixFilled++] = bytes[at++] ?? 0;
-        if (this.#prefixFilled === prefixBytes) this.#begin();
+        if (this.#prefixFilled === prefixBytes) this.#parsePrefix();
         continue;
       }
-      const taken = Math.min(this.#length - this.#filled, to - at);
-      if (taken === this.#length) {
+      const byteCount = Math.min(this.#length - this.#filled, to - at);
+      if (byteCount === this.#length) {
         // The complete message is in this chunk, so no copy is needed.
         this.#prefixFilled = 0;
-        if (!onMessage(bytes.subarray(at, at + taken))) return;
-        at += taken;
+        if (!onMessage(bytes.subarray(at, at + byteCount))) return;
+        at += byteCount;
         continue;
       }
-      this.#append(bytes, at, taken);
-      at += taken;
+      this.#append(bytes, at, byteCount);
+      at += byteCount;
       if (this.#filled < this.#length) continue;
       const message = this.#buffer?.subarray(0, this.#length) ?? bytes.subarray(at, at);
       this.drop();
@@ -84,13 +84,13 @@ export class MessageReader {
 
   /** Discards the partial message. */
   drop(): void {
-    if (this.#buffer !== undefined) this.#budget.give(this.#buffer.length);
+    if (this.#buffer !== undefined) this.#budget.release(this.#buffer.length);
     this.#buffer = undefined;
     this.#filled = 0;
     this.#prefixFilled = 0;
   }
 
-  #begin(): void {
+  #parsePrefix(): void {
     const isCompressed = this.#prefix[0] !== 0;
     this.#length = readUint32(this.#prefix, 1);
     if (isCompressed)
@@ -106,12 +106,12 @@ export class MessageReader {
       );
   }
 
-  #append(bytes: Uint8Array, from: number, taken: number): void {
-    const needed = this.#filled + taken;
+  #append(bytes: Uint8Array, from: number, byteCount: number): void {
+    const needed = this.#filled + byteCount;
     const old = this.#buffer;
     if (old === undefined || needed > old.length) {
-      const size = Math.min(this.#length, Math.max(needed, this.#trustedBytes, (old?.length ?? 0) * growth));
-      if (!this.#budget.take(size - (old?.length ?? 0)))
+      const size = Math.min(this.#length, Math.max(needed, this.#trustedBytes, (old?.length ?? 0) * growthFactor));
+      if (!this.#budget.reserve(size - (old?.length ?? 0)))
         throw new GrpcError(
           grpcCodes.resourceExhausted,
           "Too many large messages are being received at once: try again",
@@ -121,7 +121,7 @@ export class MessageReader {
       if (old !== undefined) grown.set(old.subarray(0, this.#filled));
       this.#buffer = grown;
     }
-    this.#buffer?.set(bytes.subarray(from, from + taken), this.#filled);
+    this.#buffer?.set(bytes.subarray(from, from + byteCount), this.#filled);
     this.#filled = needed;
   }
 }

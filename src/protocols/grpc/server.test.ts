@@ -25,7 +25,7 @@ async function serve(...options: Parameters<typeof startServer>): Promise<TestSe
 }
 
 /** Records a stream's messages and its end. */
-function listen() {
+function recordStream() {
   const received = { messages: [] as string[], error: undefined as GrpcError | undefined, ends: 0 };
   return {
     received,
@@ -87,9 +87,9 @@ describe.each([false, true])("calls (TLS: %p)", (isSecure) => {
 
   test("streams carry messages in both directions, and end with the server's status", async () => {
     const channel = (await serve({ isSecure })).open();
-    const { received, receiver } = listen();
+    const { received, receiver } = recordStream();
     const stream = channel.stream("/t.T/Stream", receiver);
-    for (const word of ["one", "two", ""]) stream.send(bytes(word));
+    for (const payloadText of ["one", "two", ""]) stream.send(bytes(payloadText));
     await until(() => received.messages.length === 3, "the echo");
     expect(received.ends).toBe(0);
     stream.send(bytes("x".repeat(100_000)));
@@ -98,13 +98,13 @@ describe.each([false, true])("calls (TLS: %p)", (isSecure) => {
     expect(received.messages.map((message) => message.length)).toEqual([3, 3, 0, 100_000]);
     expect(received.error).toBeUndefined();
 
-    const given = listen();
-    channel.stream("/t.T/Give", given.receiver).send(bytes("5000"));
-    await until(() => given.received.ends > 0, "the end");
-    expect(given.received.messages).toEqual(Array.from({ length: 5000 }, (_, at) => `${at}`));
-    expect(given.received.error).toMatchObject({ code: grpcCodes.outOfRange, message: "no more" });
+    const calls = recordStream();
+    channel.stream("/t.T/Give", calls.receiver).send(bytes("5000"));
+    await until(() => calls.received.ends > 0, "the end");
+    expect(calls.received.messages).toEqual(Array.from({ length: 5000 }, (_, at) => `${at}`));
+    expect(calls.received.error).toMatchObject({ code: grpcCodes.outOfRange, message: "no more" });
 
-    const rejected = listen();
+    const rejected = recordStream();
     channel.stream("/t.T/Reject", rejected.receiver);
     await until(() => rejected.received.ends > 0, "the refusal");
     expect(rejected.received.error).toMatchObject({ code: grpcCodes.permissionDenied, message: "not for you" });
@@ -113,7 +113,7 @@ describe.each([false, true])("calls (TLS: %p)", (isSecure) => {
 
 test("a stream ends with status UNKNOWN if its receiver throws", async () => {
   const { open, lines, log } = await serve();
-  const { received, receiver } = listen();
+  const { received, receiver } = recordStream();
   open().stream("/t.T/Trip", receiver).send(bytes("x"));
   await until(() => received.ends > 0, "the end");
   expect(received.error).toMatchObject({ code: grpcCodes.unknown, message: "tripped" });
@@ -131,7 +131,7 @@ test("a call is cancelled on the server when the client abandons it", async () =
   });
   await until(() => lines.length === 1, "the cancel");
   held[0]?.resolve(bytes("late"));
-  const { received, receiver } = listen();
+  const { received, receiver } = recordStream();
   const stream = channel.stream("/t.T/Keep", receiver);
   stream.send(bytes("a"));
   await until(() => lines.includes("message a"), "the message");
@@ -151,8 +151,8 @@ test("a cancelled call counts against the limit until its handler finishes", asy
   const { open, held, lines } = await serve({ maxConcurrentCalls: 2 });
   const channel = open();
   await channel.unary("/t.T/Echo", bytes(""));
-  const given = [1, 2].map(() => failure(channel.unary("/t.T/Hold", bytes(""), { timeoutMs: 100 })));
-  await Promise.all(given);
+  const calls = [1, 2].map(() => failure(channel.unary("/t.T/Hold", bytes(""), { timeoutMs: 100 })));
+  await Promise.all(calls);
   await until(() => lines.length === 2, "the cancels");
   expect(held).toHaveLength(2);
   expect(await failure(channel.unary("/t.T/Echo", bytes("")))).toMatchObject({
@@ -168,7 +168,7 @@ test("a cancelled call counts against the limit until its handler finishes", asy
 test("a unary call must have exactly one request message", async () => {
   const channel = (await serve()).open();
   for (const messages of [[], ["one", "two"]]) {
-    const { received, receiver } = listen();
+    const { received, receiver } = recordStream();
     const stream = channel.stream("/t.T/Echo", receiver);
     for (const message of messages) stream.send(bytes(message));
     stream.halfClose();
@@ -279,7 +279,7 @@ describe("a silent client", () => {
     listener.stop();
     await until(() => closed.length === 8, "the end of the others");
     listener.destroyAll();
-    await listener.empty();
+    await listener.allClosed();
   });
 });
 
@@ -291,8 +291,14 @@ describe("TLS", () => {
       const ended = new Promise<string>((resolve) => {
         let received = "";
         const { authority: ca, certificate: cert, key } = credentials;
-        const shown = cert === undefined || key === undefined ? {} : { cert, key };
-        const socket = connectTls({ host: "127.0.0.1", port: server.port, ca, ...shown, ALPNProtocols: ["h2"] });
+        const clientCertificate = cert === undefined || key === undefined ? {} : { cert, key };
+        const socket = connectTls({
+          host: "127.0.0.1",
+          port: server.port,
+          ca,
+          ...clientCertificate,
+          ALPNProtocols: ["h2"],
+        });
         socket.on("data", (chunk: Buffer) => {
           received += chunk.toString("latin1");
         });
@@ -357,9 +363,15 @@ describe("TLS and HTTP/1.1", () => {
     const responseTo = ({ certificate, key }: Partial<Credentials>, protocols: string[] | undefined) =>
       new Promise<string>((resolve) => {
         let received = "";
-        const shown = certificate === undefined || key === undefined ? {} : { cert: certificate, key };
+        const clientCertificate = certificate === undefined || key === undefined ? {} : { cert: certificate, key };
         const alpn = protocols === undefined ? {} : { ALPNProtocols: protocols };
-        const socket = connectTls({ host: "127.0.0.1", port: server.port, ca: client.authority, ...shown, ...alpn });
+        const socket = connectTls({
+          host: "127.0.0.1",
+          port: server.port,
+          ca: client.authority,
+          ...clientCertificate,
+          ...alpn,
+        });
         socket.on("data", (chunk: Buffer) => {
           received += chunk.toString("latin1");
         });
@@ -474,13 +486,16 @@ test("random frames affect only their own connection", async () => {
     "",
     "x",
   );
-  const usual = [
+  const validHeaders = [
     [":method", "POST"],
     [":scheme", "http"],
     [":path", "/t.T/Stream"],
     ["content-type", "application/grpc"],
   ];
-  const list = fc.oneof(fc.array(fc.array(fc.oneof(name, value), { minLength: 2, maxLength: 2 })), fc.constant(usual));
+  const list = fc.oneof(
+    fc.array(fc.array(fc.oneof(name, value), { minLength: 2, maxLength: 2 })),
+    fc.constant(validHeaders),
+  );
   const id = fc.integer({ min: 0, max: 7 });
   const anyFrame = fc.oneof(
     fc
@@ -517,7 +532,7 @@ describe("close", () => {
     const { server, open, held, streams, lines, url } = await serve();
     const channel = open();
     const running = channel.unary("/t.T/Hold", bytes(""));
-    const { received, receiver } = listen();
+    const { received, receiver } = recordStream();
     channel.stream("/t.T/Keep", receiver);
     await until(() => held.length === 1 && streams.length === 1, "the calls");
     const closing = server.close(5000);

@@ -61,7 +61,7 @@ export async function serveGrpc(options: ServeGrpcOptions): Promise<GrpcServer> 
 }
 
 /** The state that all calls of a server share. */
-interface Shared {
+interface ServerState {
   readonly options: ServeGrpcOptions;
   readonly methods: GrpcMethods;
   readonly services: ReadonlySet<string>;
@@ -71,7 +71,7 @@ interface Shared {
 }
 
 class Server implements GrpcServer {
-  readonly #shared: Shared;
+  readonly #shared: ServerState;
   readonly #listener: Listener;
   readonly #connections = new Set<ServerConnection>();
   #port = 0;
@@ -114,13 +114,13 @@ class Server implements GrpcServer {
     this.#ticker?.cancel();
     this.#listener.stop();
     for (const connection of [...this.#connections]) connection.leave();
-    const limit = clock.schedule(graceMs, () => {
+    const graceTimer = clock.schedule(graceMs, () => {
       for (const connection of [...this.#connections])
         connection.http2.end(errorCode.noError, "the server is shutting down");
       this.#listener.destroyAll();
     });
-    await this.#listener.empty();
-    limit.cancel();
+    await this.#listener.allClosed();
+    graceTimer.cancel();
     this.#shared.deadlines.close();
   }
 
@@ -163,14 +163,14 @@ const malformed: RequestHead = {
 
 class ServerConnection implements Http2ConnectionOwner {
   readonly http2: Http2Connection;
-  readonly shared: Shared;
+  readonly shared: ServerState;
   readonly calls = new Set<StreamCall>();
   readonly #ended: () => void;
-  #knownHeaders: HeaderList | undefined;
-  #knownHead: RequestHead = malformed;
+  #lastHeaders: HeaderList | undefined;
+  #lastHead: RequestHead = malformed;
   #quietTicks = 0;
 
-  constructor(bytes: ByteDuplex, shared: Shared, ended: () => void) {
+  constructor(bytes: ByteDuplex, shared: ServerState, ended: () => void) {
     this.shared = shared;
     this.#ended = ended;
     const { clock, maxConcurrentCalls } = shared.options;
@@ -187,11 +187,11 @@ class ServerConnection implements Http2ConnectionOwner {
   }
 
   opened(stream: Http2Stream, headers: HeaderList, isEnd: boolean): StreamOwner {
-    if (headers !== this.#knownHeaders) {
-      this.#knownHead = this.#parse(headers);
-      this.#knownHeaders = headers;
+    if (headers !== this.#lastHeaders) {
+      this.#lastHead = this.#parse(headers);
+      this.#lastHeaders = headers;
     }
-    const head = this.#knownHead;
+    const head = this.#lastHead;
     const { method } = head;
     if (method === undefined) {
       if (head.errorResponse === undefined)
@@ -231,7 +231,7 @@ class ServerConnection implements Http2ConnectionOwner {
     }
     this.#quietTicks++;
     if (this.#quietTicks >= deadAfterTicks) this.http2.end(errorCode.noError, "silent for too long");
-    else if (!this.http2.hasGreeted) this.http2.end(errorCode.settingsTimeout, "no SETTINGS");
+    else if (!this.http2.hasPeerSettings) this.http2.end(errorCode.settingsTimeout, "no SETTINGS");
     else if (this.#quietTicks >= pingAfterTicks) this.http2.ping();
   }
 
@@ -246,7 +246,7 @@ class ServerConnection implements Http2ConnectionOwner {
     const { method: httpMethod, path } = head;
     let type = "";
     let timeoutMs: number | undefined;
-    for (let at = head.rest; at < headers.length; at += 2) {
+    for (let at = head.firstRegularIndex; at < headers.length; at += 2) {
       const value = headers[at + 1] ?? "";
       if (headers[at] === "content-type") type = value;
       else if (headers[at] === "grpc-timeout") {
@@ -265,15 +265,21 @@ class ServerConnection implements Http2ConnectionOwner {
     if (httpMethod !== "POST") return { ...malformed, path, errorResponse: httpErrorResponse(405) };
     if (!isGrpc) return { ...malformed, path, errorResponse: httpErrorResponse(415) };
     const method = this.shared.methods.get(path);
-    return { path, method, timeoutMs, headers, errorResponse: method === undefined ? this.#unknown(path) : undefined };
+    return {
+      path,
+      method,
+      timeoutMs,
+      headers,
+      errorResponse: method === undefined ? this.#unknownMethodResponse(path) : undefined,
+    };
   }
 
-  #unknown(path: string): Uint8Array {
+  #unknownMethodResponse(path: string): Uint8Array {
     const [, service = "", method = ""] = path.split("/");
-    const what = this.shared.services.has(service)
+    const description = this.shared.services.has(service)
       ? `unknown method ${method} for service ${service}`
       : `unknown service ${service}`;
-    return trailersOnlyResponse(new GrpcError(grpcCodes.unimplemented, what));
+    return trailersOnlyResponse(new GrpcError(grpcCodes.unimplemented, description));
   }
 }
 
@@ -322,7 +328,7 @@ abstract class ServerCall implements StreamOwner, Expiring {
     const { maxRequestBytes, budget } = this.connection.shared;
     try {
       if (
-        (this.#reader === undefined || !this.#reader.isWithin) &&
+        (this.#reader === undefined || !this.#reader.hasPartialMessage) &&
         isOneMessage(bytes, from, to) &&
         to - from - prefixBytes <= maxRequestBytes
       )
@@ -335,7 +341,7 @@ abstract class ServerCall implements StreamOwner, Expiring {
         });
       }
       if (!isEnd || this.isOver) return;
-      if (this.#reader?.isWithin)
+      if (this.#reader?.hasPartialMessage)
         throw new GrpcError(grpcCodes.internal, "The request ends in the middle of a message");
       this.halfClosed();
     } catch (error) {
@@ -428,10 +434,10 @@ class UnaryServerCall extends ServerCall implements UnaryCall {
     this.#isRunning = true;
     result.then(
       (message) => {
-        if (this.#hasStopped()) this.#respond(message);
+        if (this.#finishHandler()) this.#respond(message);
       },
       (error: unknown) => {
-        if (this.#hasStopped()) this.failUnexpected(error);
+        if (this.#finishHandler()) this.failUnexpected(error);
       },
     );
   }
@@ -447,14 +453,14 @@ class UnaryServerCall extends ServerCall implements UnaryCall {
   }
 
   protected override cancelled(): void {
-    if (this.#isRunning) this.connection.http2.lingering++;
+    if (this.#isRunning) this.connection.http2.lingeringStreams++;
     this.#listener?.();
   }
 
   /** Records that the handler has finished. Returns whether the call is still open and needs a response. */
-  #hasStopped(): boolean {
+  #finishHandler(): boolean {
     this.#isRunning = false;
-    if (this.isOver) this.connection.http2.lingering--;
+    if (this.isOver) this.connection.http2.lingeringStreams--;
     return !this.isOver;
   }
 }
@@ -500,7 +506,7 @@ class StreamCall extends ServerCall implements ServerStream {
   }
 
   drained(): Promise<void> {
-    if (this.isOver || !this.stream.wasHigh) return Promise.resolve();
+    if (this.isOver || !this.stream.isBackpressured) return Promise.resolve();
     return new Promise((resolve) => this.#waiters.push(resolve));
   }
 

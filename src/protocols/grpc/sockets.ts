@@ -42,9 +42,9 @@ export class Listener {
   /** The HTTP/1.1 connections, with the number of requests in flight on each. */
   readonly #requests = new Map<Socket, number>();
   /** The common names of the clients' certificates. */
-  readonly #clients = new WeakMap<Socket, string>();
+  readonly #clientNames = new WeakMap<Socket, string>();
   #admits: GrpcServerTls["admits"];
-  #whenEmpty: (() => void) | undefined;
+  #onAllClosed: (() => void) | undefined;
   #isClosing = false;
 
   constructor(options: ListenerOptions) {
@@ -53,8 +53,8 @@ export class Listener {
     this.#admits = tls?.admits;
     if (tls === undefined) {
       this.#server = createTcpServer((socket) => {
-        this.#began(socket);
-        this.#remember(socket);
+        this.#beginHandshake(socket);
+        this.#trackSocket(socket);
         this.#sniff(socket);
       });
     } else {
@@ -64,8 +64,8 @@ export class Listener {
         rejectUnauthorized: true,
         ALPNProtocols: http1 === undefined ? ["h2"] : ["h2", "http/1.1"],
       });
-      server.on("connection", (socket) => this.#began(socket));
-      server.on("secureConnection", (socket) => this.#secured(socket));
+      server.on("connection", (socket) => this.#beginHandshake(socket));
+      server.on("secureConnection", (socket) => this.#onSecureConnection(socket));
       server.on("tlsClientError", (error, socket) => {
         options.log.debug("a client's TLS handshake failed", { error: error.message });
         socket.destroy();
@@ -73,7 +73,9 @@ export class Listener {
       this.#setContext = (renewed) => server.setSecureContext(serverContext(renewed));
       this.#server = server;
     }
-    this.#http1.on("request", (request: IncomingMessage, response: ServerResponse) => this.#request(request, response));
+    this.#http1.on("request", (request: IncomingMessage, response: ServerResponse) =>
+      this.#handleRequest(request, response),
+    );
     this.#http1.on("clientError", (_error: Error, socket: Socket) => {
       if (socket.writable) socket.end("HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Length: 0\r\n\r\n");
       else socket.destroy();
@@ -86,10 +88,10 @@ export class Listener {
       listen.connections((socket) => this.#server.emit("connection", socket));
       return 0;
     }
-    const where = "path" in listen ? listen.path : `${listen.address}:${listen.port}`;
+    const listenAddress = "path" in listen ? listen.path : `${listen.address}:${listen.port}`;
     await new Promise<void>((resolve, reject) => {
       this.#server.once("error", (cause) =>
-        reject(new Error(`Cannot listen on ${where}: ${cause.message}`, { cause })),
+        reject(new Error(`Cannot listen on ${listenAddress}: ${cause.message}`, { cause })),
       );
       if ("path" in listen) this.#server.listen(listen.path, resolve);
       else this.#server.listen(listen.port, listen.address, resolve);
@@ -115,9 +117,9 @@ export class Listener {
   }
 
   /** Resolves when no connection is left. */
-  empty(): Promise<void> {
+  allClosed(): Promise<void> {
     return new Promise((resolve) => {
-      this.#whenEmpty = resolve;
+      this.#onAllClosed = resolve;
       if (this.#sockets.size === 0) resolve();
     });
   }
@@ -126,7 +128,7 @@ export class Listener {
     for (const socket of this.#sockets) socket.destroy();
   }
 
-  #remember(socket: Socket): void {
+  #trackSocket(socket: Socket): void {
     if (this.#sockets.size >= maxConnections || this.#isClosing) {
       socket.on("error", () => undefined);
       socket.destroy();
@@ -137,11 +139,11 @@ export class Listener {
     socket.on("error", () => socket.destroy());
     socket.once("close", () => {
       this.#sockets.delete(socket);
-      if (this.#sockets.size === 0) this.#whenEmpty?.();
+      if (this.#sockets.size === 0) this.#onAllClosed?.();
     });
   }
 
-  #began(socket: Socket): void {
+  #beginHandshake(socket: Socket): void {
     const from = handshakeKey(socket);
     const limit = this.#options.clock.schedule(handshakeTimeoutMs, () => socket.destroy());
     this.#handshakes.set(from, { socket, limit });
@@ -162,23 +164,23 @@ export class Listener {
     this.#handshakes.delete(from);
   }
 
-  #secured(socket: TLSSocket): void {
-    this.#remember(socket);
+  #onSecureConnection(socket: TLSSocket): void {
+    this.#trackSocket(socket);
     if (socket.destroyed) return;
-    this.#clients.set(socket, String(socket.getPeerCertificate()?.subject?.CN ?? ""));
+    this.#clientNames.set(socket, String(socket.getPeerCertificate()?.subject?.CN ?? ""));
     if (!socket.authorized || !this.#isAdmitted(socket)) {
       this.#options.log.warn("rejected a client", {
         address: socket.remoteAddress,
         reason: socket.authorized ? "its certificate was revoked" : "no trusted client certificate",
       });
       socket.destroy();
-    } else if (socket.alpnProtocol === "h2") this.#http2(socket, undefined);
+    } else if (socket.alpnProtocol === "h2") this.#useHttp2(socket, undefined);
     else if (socket.alpnProtocol === "http/1.1") this.#useHttp1(socket, undefined);
     else this.#sniff(socket);
   }
 
   #isAdmitted(socket: Socket): boolean {
-    return this.#admits?.(this.#clients.get(socket) ?? "") ?? true;
+    return this.#admits?.(this.#clientNames.get(socket) ?? "") ?? true;
   }
 
   /**
@@ -192,13 +194,13 @@ export class Listener {
       first = first.length === 0 ? chunk : Buffer.concat([first, chunk]);
       if (first.length < 3) return;
       socket.off("data", read);
-      if (first.toString("latin1", 0, 3) === "PRI") this.#http2(socket, first);
+      if (first.toString("latin1", 0, 3) === "PRI") this.#useHttp2(socket, first);
       else this.#useHttp1(socket, first);
     };
     socket.on("data", read);
   }
 
-  #http2(socket: Socket, first: Uint8Array | undefined): void {
+  #useHttp2(socket: Socket, first: Uint8Array | undefined): void {
     this.#endHandshake(socket);
     socket.setNoDelay(true);
     socket.setKeepAlive(true, kernelKeepAliveMs);
@@ -223,7 +225,7 @@ export class Listener {
     if (first !== undefined) socket.resume();
   }
 
-  #request(request: IncomingMessage, response: ServerResponse): void {
+  #handleRequest(request: IncomingMessage, response: ServerResponse): void {
     const { socket } = request;
     const count = (change: number) => {
       const running = (this.#requests.get(socket) ?? 0) + change;
@@ -269,13 +271,13 @@ export function parseEndpoint(url: string): Endpoint {
   if (/^unix:\/\/\/./.test(url))
     return { url, isSecure: false, authority: "localhost", to: { path: url.slice("unix://".length) } };
   const parsed = URL.canParse(url) ? new URL(url) : undefined;
-  const found = /^(https?):\/\/(?:\[([0-9a-fA-F:.]+)\]|([^/:@[\]]+)):(\d{1,5})\/?$/.exec(url);
-  const host = found?.[2] ?? found?.[3];
-  if (parsed === undefined || found === null || host === undefined)
+  const match = /^(https?):\/\/(?:\[([0-9a-fA-F:.]+)\]|([^/:@[\]]+)):(\d{1,5})\/?$/.exec(url);
+  const host = match?.[2] ?? match?.[3];
+  if (parsed === undefined || match === null || host === undefined)
     throw new Error(`Cannot use the endpoint "${url}": it should look like https://host:2379 or https://[::1]:2379`);
-  const port = Number(found[4]);
+  const port = Number(match[4]);
   const authority = host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
-  return { url, isSecure: found[1] === "https", authority, to: { host, port } };
+  return { url, isSecure: match[1] === "https", authority, to: { host, port } };
 }
 
 function connect({ isSecure, to }: Endpoint, tls: OpenChannelOptions["tls"]): Socket {
@@ -302,7 +304,7 @@ function connect({ isSecure, to }: Endpoint, tls: OpenChannelOptions["tls"]): So
 export function connectSocket(
   endpoint: Endpoint,
   tls: OpenChannelOptions["tls"],
-  limitMs: number,
+  timeoutMs: number,
   clock: Clock,
   connected: (bytes: SocketDuplex) => void,
   failed: (reason: string) => void,
@@ -310,7 +312,7 @@ export function connectSocket(
   const socket = connect(endpoint, tls);
   const settle = () => {
     limit.cancel();
-    socket.off("secureConnect", ready).off("connect", ready).off("error", broken).off("close", closed);
+    socket.off("secureConnect", ready).off("connect", ready).off("error", onError).off("close", closed);
   };
   const giveUp = () => {
     settle();
@@ -322,9 +324,9 @@ export function connectSocket(
     giveUp();
     failed(reason);
   };
-  const broken = (error: Error) => fail(error.message);
+  const onError = (error: Error) => fail(error.message);
   const closed = () => fail("connection closed during the handshake");
-  const limit = clock.schedule(limitMs, () => fail(`no response within ${limitMs} ms`));
+  const limit = clock.schedule(timeoutMs, () => fail(`no response within ${timeoutMs} ms`));
   const ready = () => {
     if (socket instanceof TLSSocket && socket.alpnProtocol !== "h2") {
       fail("the server does not support HTTP/2");
@@ -338,6 +340,6 @@ export function connectSocket(
     connected(new SocketDuplex(socket, clock));
   };
   socket.on(endpoint.isSecure ? "secureConnect" : "connect", ready);
-  socket.on("error", broken).on("close", closed);
+  socket.on("error", onError).on("close", closed);
   return giveUp;
 }

@@ -3,19 +3,19 @@ import { defaultFrameBytes, frameHeaderBytes } from "./frames.ts";
 
 /** The size of a pooled buffer: enough for 64 KiB of payload in frames of the default size. */
 export const pooledBufferBytes = 4 * (defaultFrameBytes + frameHeaderBytes);
-const keptBuffers = 8;
+const maxPooledBuffers = 8;
 
-const free: Uint8Array[] = [];
+const freeBuffers: Uint8Array[] = [];
 
 /**
  * Returns an output buffer from a pool that all connections share. Without the pool, allocation would take a fifth of
  * the time needed to send a large response, because the kernel has to zero the pages.
  */
 export function acquireBuffer(): Uint8Array {
-  return free.pop() ?? Buffer.allocUnsafeSlow(pooledBufferBytes);
+  return freeBuffers.pop() ?? Buffer.allocUnsafeSlow(pooledBufferBytes);
 }
 
 /** Returns a buffer to the pool. The caller must not use it afterwards. */
 export function releaseBuffer(buffer: Uint8Array): void {
-  if (free.length < keptBuffers) free.push(buffer);
+  if (freeBuffers.length < maxPooledBuffers) freeBuffers.push(buffer);
 }

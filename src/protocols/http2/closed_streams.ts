@@ -6,16 +6,16 @@ const maxRemembered = 64;
  * reset is tolerated, because it may already have been in flight. A frame on any other closed stream is an error.
  */
 export class ClosedStreams {
-  readonly #reset: number[] = [];
+  readonly #resetIds: number[] = [];
   /** The highest reset ID that was evicted from the list. All IDs up to this value are treated as possibly reset. */
   #forgottenUpTo = 0;
   #highestSkipped = 0;
 
   /** Records that the server sent RST_STREAM for this stream. */
   reset(id: number): void {
-    this.#reset.push(id);
-    if (this.#reset.length > maxRemembered)
-      this.#forgottenUpTo = Math.max(this.#forgottenUpTo, this.#reset.shift() ?? 0);
+    this.#resetIds.push(id);
+    if (this.#resetIds.length > maxRemembered)
+      this.#forgottenUpTo = Math.max(this.#forgottenUpTo, this.#resetIds.shift() ?? 0);
   }
 
   /** Records that the client skipped this ID by opening a stream with a higher ID. */
@@ -24,7 +24,7 @@ export class ClosedStreams {
   }
 
   mayHaveBeenReset(id: number): boolean {
-    return id <= this.#forgottenUpTo || this.#reset.includes(id);
+    return id <= this.#forgottenUpTo || this.#resetIds.includes(id);
   }
 
   mayHaveBeenSkipped(id: number): boolean {

@@ -10,9 +10,9 @@ import {
 import { errorCode, flag, frameType, preface, readUint32, setting } from "./frames.ts";
 import { encodeHeaders } from "./hpack.ts";
 import {
+  connectedServer,
   EchoOwner,
   frame,
-  greetedServer,
   headersOf,
   prefixed,
   rawServer,
@@ -46,7 +46,7 @@ test("a server sends its SETTINGS, and acknowledges the client's SETTINGS and PI
 });
 
 test("the output of one tick is sent in one write", () => {
-  const { wire, receive, connection, ticks } = greetedServer();
+  const { wire, receive, connection, ticks } = connectedServer();
   const before = wire.writes;
   receive(
     Buffer.concat(
@@ -55,7 +55,7 @@ test("the output of one tick is sent in one write", () => {
       ),
     ),
   );
-  expect(wire.of(data)).toHaveLength(50);
+  expect(wire.framesOfType(data)).toHaveLength(50);
   expect(wire.writes).toBe(before + 1);
   connection.ping();
   connection.ping();
@@ -64,18 +64,18 @@ test("the output of one tick is sent in one write", () => {
 });
 
 test("a server responds to a complete request with data and trailers", () => {
-  const { wire, receive, owner, connection } = greetedServer();
+  const { wire, receive, owner, connection } = connectedServer();
   receive(open(1), frame(data, 0, 1, Buffer.from("ab")), frame(data, endStream, 1));
   expect(owner.lines).toEqual(["1 opened 6", "1 data 2", "1 data 0 end"]);
-  expect(wire.of(data)[0]?.payload.toString()).toBe("ab");
-  expect(wire.of(headers).map(headersOf)).toEqual([["grpc-status: 0"]]);
-  expect(wire.of(headers)[0]?.flags).toBe(endStream | endHeaders);
+  expect(wire.framesOfType(data)[0]?.payload.toString()).toBe("ab");
+  expect(wire.framesOfType(headers).map(headersOf)).toEqual([["grpc-status: 0"]]);
+  expect(wire.framesOfType(headers)[0]?.flags).toBe(endStream | endHeaders);
   expect(connection.size).toBe(0);
   expect(wire.resets().size).toBe(0);
 });
 
 test("a server resets the stream with NO_ERROR if the response ends before the request", () => {
-  const { wire, receive, owner, connection } = greetedServer();
+  const { wire, receive, owner, connection } = connectedServer();
   receive(open(1));
   const [stream] = owner.streams;
   if (stream) connection.respondUnary(stream, requestHeaders, Buffer.from("x"), encodeHeaders([["grpc-status", "0"]]));
@@ -90,7 +90,7 @@ test("a server resets the stream with NO_ERROR if the response ends before the r
 });
 
 test("padding and priorities are ignored", () => {
-  const { receive, owner, wire } = greetedServer();
+  const { receive, owner, wire } = connectedServer();
   const padding = Buffer.alloc(4);
   const dependency = Buffer.alloc(5);
   receive(
@@ -109,7 +109,7 @@ test("padding and priorities are ignored", () => {
 });
 
 test("identical header blocks are decoded with the current dynamic table", () => {
-  const { receive, owner } = greetedServer();
+  const { receive, owner } = connectedServer();
   const insert = (letter: string) => Buffer.concat([Uint8Array.of(0x40, 1), Buffer.from(letter), Uint8Array.of(0)]);
   const newest = Uint8Array.of(0xbe);
   const blocks = [
@@ -130,7 +130,7 @@ test("identical header blocks are decoded with the current dynamic table", () =>
 });
 
 test("a header block may span CONTINUATION frames", () => {
-  const { receive, owner } = greetedServer();
+  const { receive, owner } = connectedServer();
   receive(
     frame(headers, endStream, 1, requestHeaders.subarray(0, 10)),
     frame(continuation, 0, 1, requestHeaders.subarray(10, 11)),
@@ -190,13 +190,13 @@ describe("a connection error causes GOAWAY", () => {
     ["a connection's window above 2^31 - 1", flowControlError, [frame(windowUpdate, 0, 0, uint32(2 ** 31 - 1))]],
     ["a frame larger than allowed", frameSizeError, [frame(data, 0, 1, Buffer.alloc(16_385))]],
   ])("%s", (_, code, frames) => {
-    const { wire, receive, owner, connection } = greetedServer();
+    const { wire, receive, owner, connection } = connectedServer();
     receive(...frames);
     expect(wire.goaway).toBe(code);
     expect(wire.isEnded).toBe(true);
     expect(connection.isOver).toBe(true);
-    expect(owner.endings).toHaveLength(1);
-    expect(owner.endings[0]).toStartWith("fault: ");
+    expect(owner.closeReasons).toHaveLength(1);
+    expect(owner.closeReasons[0]).toStartWith("fault: ");
     for (const { id } of owner.streams) expect(owner.lines.at(-1)).toBe(`${id} closed ${code} true`);
     // Later frames are ignored, and nothing more is sent.
     const written = wire.bytesWritten;
@@ -208,9 +208,9 @@ describe("a connection error causes GOAWAY", () => {
     const http1 = rawServer();
     http1.receive(Buffer.from("GET / HTTP/1.1\r\n\r\n"));
     expect(http1.wire.goaway).toBe(protocolError);
-    const hasty = rawServer();
-    hasty.receive(preface, open(1));
-    expect(hasty.wire.goaway).toBe(protocolError);
+    const withoutSettings = rawServer();
+    withoutSettings.receive(preface, open(1));
+    expect(withoutSettings.wire.goaway).toBe(protocolError);
   });
 });
 
@@ -221,14 +221,14 @@ describe("a stream error resets only that stream", () => {
     ["WINDOW_UPDATE by 0", errorCode.protocolError, [frame(windowUpdate, 0, 1, uint32(0))]],
     ["a window above 2^31 - 1", errorCode.flowControlError, [frame(windowUpdate, 0, 1, uint32(2 ** 31 - 1))]],
   ])("%s", (_, code, frames) => {
-    const server = greetedServer();
+    const server = connectedServer();
     server.owner.isEcho = false;
     server.receive(open(1), ...frames);
     expect(server.wire.resets()).toEqual(new Map([[1, code]]));
     expect(server.owner.lines.at(-1)).toBe(`1 closed ${code} true`);
     server.owner.isEcho = true;
     server.receive(open(3), frame(data, endStream, 3, Buffer.from("x")));
-    expect(server.wire.of(data)).toHaveLength(1);
+    expect(server.wire.framesOfType(data)).toHaveLength(1);
     expect(server.wire.goaway).toBeUndefined();
   });
 });
@@ -250,7 +250,7 @@ describe("abusive peers are limited", () => {
     ],
     ["cancelled requests", (at) => [block(at * 2 + 3), frame(rstStream, 0, at * 2 + 3, uint32(8))]],
   ])("a flood of %s", (_, frames) => {
-    const { wire, receive, owner, time } = greetedServer();
+    const { wire, receive, owner, time } = connectedServer();
     owner.isEcho = false;
     receive(open(1));
     let sent = 0;
@@ -262,7 +262,7 @@ describe("abusive peers are limited", () => {
   });
 
   test("the same frames are allowed at a low rate", () => {
-    const { wire, receive, time } = greetedServer();
+    const { wire, receive, time } = connectedServer();
     for (let sent = 0; sent < 10_000; sent++) {
       time.now += 5;
       receive(frame(ping, 0, 0, Buffer.alloc(8)));
@@ -272,13 +272,13 @@ describe("abusive peers are limited", () => {
   });
 
   test("a header block with too many bytes or frames closes the connection", () => {
-    const parts = greetedServer();
+    const parts = connectedServer();
     parts.receive(
       frame(headers, 0, 1, requestHeaders),
       ...Array.from({ length: 40 }, () => frame(continuation, 0, 1, empty)),
     );
     expect(parts.wire.goaway).toBe(errorCode.enhanceYourCalm);
-    const large = greetedServer();
+    const large = connectedServer();
     large.receive(
       frame(headers, 0, 1, requestHeaders),
       frame(continuation, 0, 1, Buffer.alloc(defaultHeaderListBytes)),
@@ -287,7 +287,7 @@ describe("abusive peers are limited", () => {
   });
 
   test("headers are discarded if their decoded size exceeds the limit", () => {
-    const { receive, owner, wire } = greetedServer();
+    const { receive, owner, wire } = connectedServer();
     // One 4000-byte table entry, then many one-byte references to it.
     const bomb = Buffer.concat([
       Uint8Array.of(0x40, 1),
@@ -304,20 +304,20 @@ describe("abusive peers are limited", () => {
   });
 
   test("refuses streams above the limit, which includes reset streams with a running handler", () => {
-    const { receive, owner, wire, connection } = greetedServer({ maxStreams: 2 });
+    const { receive, owner, wire, connection } = connectedServer({ maxStreams: 2 });
     receive(open(1), open(3), open(5));
     expect(wire.resets()).toEqual(new Map([[5, errorCode.refusedStream]]));
     receive(frame(rstStream, 0, 1, uint32(8)));
-    connection.lingering++;
+    connection.lingeringStreams++;
     receive(open(7));
     expect(wire.resets().get(7)).toBe(errorCode.refusedStream);
-    connection.lingering--;
+    connection.lingeringStreams--;
     receive(open(9));
     expect(owner.streams.map(({ id }) => id)).toEqual([1, 3, 9]);
   });
 
   test("the server stops reading from a peer that does not read", () => {
-    const { receive, wire, connection } = greetedServer({}, [setting.initialWindowSize, 2 ** 31 - 1]);
+    const { receive, wire, connection } = connectedServer({}, [setting.initialWindowSize, 2 ** 31 - 1]);
     receive(frame(windowUpdate, 0, 0, uint32(2 ** 30)));
     wire.isStuck = true;
     const part = Buffer.alloc(16_384);
@@ -335,13 +335,13 @@ describe("abusive peers are limited", () => {
     connection.drained();
     receive();
     expect(wire.isPaused).toBe(false);
-    expect(wire.of(headers)).toHaveLength(100);
+    expect(wire.framesOfType(headers)).toHaveLength(100);
   });
 });
 
 describe("flow control", () => {
   test("never sends more than the stream and connection windows allow", () => {
-    const { receive, wire, owner } = greetedServer({}, [setting.initialWindowSize, 10]);
+    const { receive, wire, owner } = connectedServer({}, [setting.initialWindowSize, 10]);
     owner.isEcho = false;
     receive(open(1));
     const [stream] = owner.streams;
@@ -349,7 +349,7 @@ describe("flow control", () => {
     if (!stream || !connection) throw new Error("no stream");
     connection.sendMessage(stream, Buffer.from("abcdefghijklmno"));
     connection.finish(stream, encodeHeaders([["grpc-status", "0"]]));
-    const sizes = () => wire.of(data).map(({ payload }) => payload.length);
+    const sizes = () => wire.framesOfType(data).map(({ payload }) => payload.length);
     receive();
     expect(sizes()).toEqual([10]);
     receive(frame(windowUpdate, 0, 1, uint32(3)));
@@ -362,16 +362,16 @@ describe("flow control", () => {
     expect(sizes()).toEqual([10, 3]);
     receive(frame(settings, 0, 0, settingsPayload([setting.initialWindowSize, 6])));
     expect(sizes()).toEqual([10, 3, 2]);
-    expect(wire.of(headers)).toHaveLength(0);
+    expect(wire.framesOfType(headers)).toHaveLength(0);
     receive(frame(windowUpdate, 0, 1, uint32(100)));
     expect(sizes()).toEqual([10, 3, 2, 5]);
-    const whole = Buffer.concat(wire.of(data).map(({ payload }) => payload));
-    expect(whole.equals(prefixed(Buffer.from("abcdefghijklmno")))).toBe(true);
-    expect(wire.of(headers)).toHaveLength(1);
+    const body = Buffer.concat(wire.framesOfType(data).map(({ payload }) => payload));
+    expect(body.equals(prefixed(Buffer.from("abcdefghijklmno")))).toBe(true);
+    expect(wire.framesOfType(headers)).toHaveLength(1);
   });
 
   test("the connection's window is used to the last byte", () => {
-    const { receive, wire, owner, connection } = greetedServer({}, [setting.initialWindowSize, 1 << 20]);
+    const { receive, wire, owner, connection } = connectedServer({}, [setting.initialWindowSize, 1 << 20]);
     owner.isEcho = false;
     receive(open(1), open(3));
     const [first, second] = owner.streams;
@@ -380,18 +380,18 @@ describe("flow control", () => {
     connection.sendMessage(second, Buffer.from("hello"));
     connection.sendMessage(first, Buffer.alloc(0));
     receive();
-    expect(wire.of(data).map(({ payload }) => payload.length)).toEqual([16_384, 16_384, 16_384, 16_373, 10]);
+    expect(wire.framesOfType(data).map(({ payload }) => payload.length)).toEqual([16_384, 16_384, 16_384, 16_373, 10]);
     receive(frame(windowUpdate, 0, 0, uint32(4)));
     expect(
       wire
-        .of(data)
+        .framesOfType(data)
         .slice(5)
         .map(({ streamId, payload }) => [streamId, payload.length]),
     ).toEqual([[1, 4]]);
   });
 
   test("data waiting for the transport is sent before newer data", () => {
-    const { receive, wire, owner, connection } = greetedServer();
+    const { receive, wire, owner, connection } = connectedServer();
     owner.isEcho = false;
     receive(open(1), open(3));
     const [first, second] = owner.streams;
@@ -401,29 +401,29 @@ describe("flow control", () => {
     wire.bufferedAmount = 0;
     connection.sendMessage(second, Buffer.from("second"));
     receive();
-    expect(wire.of(data).map(({ streamId }) => streamId)).toEqual([1, 3]);
+    expect(wire.framesOfType(data).map(({ streamId }) => streamId)).toEqual([1, 3]);
   });
 
   test("blocked streams share the connection window round-robin", () => {
-    const { receive, wire, owner, connection } = greetedServer({}, [setting.initialWindowSize, 1 << 20]);
+    const { receive, wire, owner, connection } = connectedServer({}, [setting.initialWindowSize, 1 << 20]);
     owner.isEcho = false;
     receive(open(1), open(3));
     for (const stream of owner.streams) connection.sendMessage(stream, Buffer.alloc(100_000));
     receive();
-    const sent = () => wire.of(data).map(({ streamId }) => streamId);
+    const sent = () => wire.framesOfType(data).map(({ streamId }) => streamId);
     expect(sent()).toEqual([1, 1, 1, 1]);
     receive(frame(windowUpdate, 0, 0, uint32(1 << 20)));
     expect(new Set(sent().slice(4, 6))).toEqual(new Set([1, 3]));
-    expect(wire.of(data).reduce((sum, { payload }) => sum + payload.length, 0)).toBe(200_010);
+    expect(wire.framesOfType(data).reduce((sum, { payload }) => sum + payload.length, 0)).toBe(200_010);
   });
 
   test("a stream is reset if the peer exceeds its window", () => {
-    const small = greetedServer({ streamWindowBytes: 1000 });
+    const small = connectedServer({ streamWindowBytes: 1000 });
     small.owner.isEcho = false;
     small.receive(open(1), frame(data, 0, 1, Buffer.alloc(400)), frame(data, 0, 1, Buffer.alloc(600)));
     expect(
       small.wire
-        .of(windowUpdate)
+        .framesOfType(windowUpdate)
         .slice(1)
         .map(({ streamId, payload }) => [streamId, readUint32(payload, 0)]),
     ).toEqual([[1, 1000]]);
@@ -433,37 +433,37 @@ describe("flow control", () => {
 
   test("unread data keeps the windows closed until it is read or its stream ends", () => {
     const limits = { isPaced: true, streamWindowBytes: 100_000, connectionWindowBytes: 100_000 };
-    const { receive, wire, owner, connection, ticks } = greetedServer(limits);
+    const { receive, wire, owner, connection, ticks } = connectedServer(limits);
     owner.isEcho = false;
     receive(open(1), open(3));
-    const opened = (id: number) =>
+    const windowIncrements = (id: number) =>
       wire
-        .of(windowUpdate)
+        .framesOfType(windowUpdate)
         .reduce((sum, { streamId, payload }) => sum + (streamId === id ? readUint32(payload, 0) : 0), 0);
-    const before = opened(0);
+    const before = windowIncrements(0);
     for (let sent = 0; sent < 9; sent++) receive(frame(data, 0, 1, Buffer.alloc(10_000)));
-    expect([opened(0) - before, opened(1)]).toEqual([0, 0]);
+    expect([windowIncrements(0) - before, windowIncrements(1)]).toEqual([0, 0]);
     const read = (index: number, bytes: number) => {
       const stream = owner.streams[index];
-      if (stream) connection.hasRead(stream, bytes);
+      if (stream) connection.markRead(stream, bytes);
       ticks.run();
       return stream;
     };
     const first = read(0, 60_000);
-    expect([opened(0) - before, opened(1)]).toEqual([60_000, 60_000]);
+    expect([windowIncrements(0) - before, windowIncrements(1)]).toEqual([60_000, 60_000]);
     // Resetting a stream releases its unread bytes.
     if (first) connection.reset(first, errorCode.cancel);
     for (let sent = 0; sent < 3; sent++) receive(frame(data, 0, 3, Buffer.alloc(10_000)));
     read(1, 30_000);
-    expect(opened(0) - before).toBe(120_000);
+    expect(windowIncrements(0) - before).toBe(120_000);
   });
 
   test("window updates are sent in large batches", () => {
-    const { receive, wire, owner } = greetedServer({ connectionWindowBytes: 100_000 });
+    const { receive, wire, owner } = connectedServer({ connectionWindowBytes: 100_000 });
     owner.isEcho = false;
     receive(open(1));
     for (let sent = 0; sent < 100; sent++) receive(frame(data, 0, 1, Buffer.alloc(10_000)));
-    const updates = wire.of(windowUpdate).filter(({ streamId }) => streamId === 0);
+    const updates = wire.framesOfType(windowUpdate).filter(({ streamId }) => streamId === 0);
     expect(wire.goaway).toBeUndefined();
     expect(updates.length).toBeLessThan(25);
     expect(updates.reduce((sum, { payload }) => sum + readUint32(payload, 0), 0)).toBeGreaterThan(950_000);
@@ -471,22 +471,24 @@ describe("flow control", () => {
 });
 
 test("a smaller header table size is acknowledged once, before the next headers", () => {
-  const { receive, wire } = greetedServer({}, [setting.headerTableSize, 0]);
+  const { receive, wire } = connectedServer({}, [setting.headerTableSize, 0]);
   receive(open(1), frame(data, endStream, 1), open(3), frame(data, endStream, 3));
-  expect(wire.of(headers).map(({ payload }) => payload[0] === 0x20)).toEqual([true, false]);
-  expect(wire.of(headers).map(headersOf)).toEqual([["grpc-status: 0"], ["grpc-status: 0"]]);
+  expect(wire.framesOfType(headers).map(({ payload }) => payload[0] === 0x20)).toEqual([true, false]);
+  expect(wire.framesOfType(headers).map(headersOf)).toEqual([["grpc-status: 0"], ["grpc-status: 0"]]);
 });
 
 test("headers larger than a frame are split into CONTINUATION frames", () => {
-  const { receive, wire, owner, connection } = greetedServer({}, [setting.headerTableSize, 0]);
+  const { receive, wire, owner, connection } = connectedServer({}, [setting.headerTableSize, 0]);
   owner.isEcho = false;
   receive(open(1));
   const [stream] = owner.streams;
   if (stream) connection.finish(stream, encodeHeaders([["grpc-message", "x".repeat(40_000)]]));
   receive();
-  expect(wire.of(headers).map(({ flags }) => flags)).toEqual([endStream]);
-  expect(wire.of(continuation).map(({ flags }) => flags)).toEqual([0, endHeaders]);
-  const block = Buffer.concat([...wire.of(headers), ...wire.of(continuation)].map(({ payload }) => payload));
+  expect(wire.framesOfType(headers).map(({ flags }) => flags)).toEqual([endStream]);
+  expect(wire.framesOfType(continuation).map(({ flags }) => flags)).toEqual([0, endHeaders]);
+  const block = Buffer.concat(
+    [...wire.framesOfType(headers), ...wire.framesOfType(continuation)].map(({ payload }) => payload),
+  );
   expect(headersOf({ type: 1, flags: 0, streamId: 1, payload: block })).toEqual([
     `grpc-message: ${"x".repeat(40_000)}`,
   ]);
@@ -494,32 +496,32 @@ test("headers larger than a frame are split into CONTINUATION frames", () => {
 
 describe("shutdown", () => {
   test("after GOAWAY, a server finishes its open streams and ignores new ones", () => {
-    const { receive, wire, owner, connection } = greetedServer();
+    const { receive, wire, owner, connection } = connectedServer();
     receive(open(1));
     connection.leave("over");
     receive(open(3), frame(data, endStream, 3, Buffer.from("x")));
-    expect(wire.of(goaway).map(({ payload }) => readUint32(payload, 0))).toEqual([1]);
+    expect(wire.framesOfType(goaway).map(({ payload }) => readUint32(payload, 0))).toEqual([1]);
     expect(owner.lines).toEqual(["1 opened 6"]);
     expect(wire.isEnded).toBe(false);
     receive(frame(data, endStream, 1, Buffer.from("y")));
-    expect(wire.of(headers)).toHaveLength(1);
+    expect(wire.framesOfType(headers)).toHaveLength(1);
     expect(wire.isEnded).toBe(true);
-    expect(owner.endings).toEqual(["no stream is left"]);
+    expect(owner.closeReasons).toEqual(["no stream is left"]);
   });
 
   test("when the transport closes, the streams are notified before the connection's owner", () => {
-    const { receive, owner, connection } = greetedServer();
+    const { receive, owner, connection } = connectedServer();
     receive(open(1), open(3));
     connection.lost("reset");
     connection.lost("again");
     expect(owner.lines.slice(2)).toEqual(["1 closed 0 true", "3 closed 0 true"]);
-    expect(owner.endings).toEqual(["reset"]);
+    expect(owner.closeReasons).toEqual(["reset"]);
   });
 });
 
 test("an output buffer is not reused until the transport has released it", () => {
   const written: { readonly bytes: Uint8Array; readonly taken: (() => void) | undefined }[] = [];
-  const { receive, wire, owner, connection } = greetedServer({}, [setting.initialWindowSize, 1 << 20]);
+  const { receive, wire, owner, connection } = connectedServer({}, [setting.initialWindowSize, 1 << 20]);
   wire.write = (bytes: Uint8Array, taken?: () => void) => void written.push({ bytes, taken });
   owner.isEcho = false;
   receive(frame(windowUpdate, 0, 0, uint32(1 << 20)), open(1));
@@ -544,9 +546,9 @@ test("an output buffer is not reused until the transport has released it", () =>
 });
 
 /** Creates a connected client and server. `choose` decides how their bytes are split and interleaved. */
-function pair(
+function connectedPair(
   options: { serverWindow: number; clientWindow: number; connectionWindow: number },
-  choose: (below: number) => number,
+  choose: (upperBound: number) => number,
 ) {
   const ticks = new TickQueue();
   const queue = { toServer: [] as Uint8Array[], toClient: [] as Uint8Array[] };
@@ -613,11 +615,11 @@ test("a client and a server interoperate with any windows and any split of the b
         // Tiny windows cause tiny frames, so use small messages to keep the test fast.
         const isTiny = Math.min(windows.serverWindow, windows.clientWindow) < 1000;
         let state = seed;
-        const choose = (below: number) => {
+        const choose = (upperBound: number) => {
           state = (Math.imul(state, 1_103_515_245) + 12_345) & 0x7fffffff;
-          return Math.floor((isCoarse ? 1 - (state / 2 ** 31) ** 4 : state / 2 ** 31) * below * 0.999999);
+          return Math.floor((isCoarse ? 1 - (state / 2 ** 31) ** 4 : state / 2 ** 31) * upperBound * 0.999999);
         };
-        const { client, serverOwner, server, run } = pair(windows, choose);
+        const { client, serverOwner, server, run } = connectedPair(windows, choose);
         serverOwner.connection = server;
         run();
         const results = streams.map((sizes) => {
@@ -676,7 +678,7 @@ describe("a client", () => {
         opened: () => {
           throw new Error("a server opens no streams");
         },
-        changed: () => void events.push(`changed ${connection.takesStreams} ${connection.hasRoom}`),
+        changed: () => void events.push(`changed ${connection.acceptsStreams} ${connection.hasStreamCapacity}`),
         ended: (reason) => void events.push(`ended ${reason}`),
       },
     );
@@ -704,7 +706,7 @@ describe("a client", () => {
     receive(frame(settings, 0, 0, settingsPayload([setting.maxConcurrentStreams, 2])));
     expect(wire.frames.map(({ type }) => type)).toEqual([settings, windowUpdate, headers, data, settings]);
     start("b");
-    expect(connection.hasRoom).toBe(false);
+    expect(connection.hasStreamCapacity).toBe(false);
     receive(open(1), frame(data, 0, 1, prefixed(Buffer.from("x"))), open(1, endStream));
     expect(events).toEqual(["changed true true", "a headers", "a data 6", "a headers end", "changed true true"]);
   });
@@ -748,7 +750,7 @@ describe("arbitrary bytes", () => {
       fc.oneof(fc.uint8Array({ maxLength: 40 }), fc.constant(Uint8Array.from(requestHeaders))),
     )
     .map(([type, flags, id, payload]) => frame(type, flags, id, payload));
-  const usual = fc.constantFrom(
+  const validFrame = fc.constantFrom(
     open(1),
     open(3),
     open(5, endStream),
@@ -761,17 +763,17 @@ describe("arbitrary bytes", () => {
   test("never make a server throw or produce unbounded output", () => {
     fc.assert(
       fc.property(
-        fc.array(fc.oneof(usual, anyFrame, fc.uint8Array({ maxLength: 30 })), { maxLength: 40 }),
+        fc.array(fc.oneof(validFrame, anyFrame, fc.uint8Array({ maxLength: 30 })), { maxLength: 40 }),
         fc.integer({ min: 1, max: 100 }),
-        (frames, cut) => {
-          const { wire, connection, ticks, owner } = greetedServer();
+        (frames, chunkSize) => {
+          const { wire, connection, ticks, owner } = connectedServer();
           const bytes = Buffer.concat(frames);
-          for (let at = 0; at < bytes.length; at += cut)
-            connection.receive(Uint8Array.from(bytes.subarray(at, at + cut)));
+          for (let at = 0; at < bytes.length; at += chunkSize)
+            connection.receive(Uint8Array.from(bytes.subarray(at, at + chunkSize)));
           ticks.run();
           expect(wire.bytesWritten).toBeLessThan(1000 + 4 * bytes.length + 40 * frames.length);
-          expect(owner.endings.length).toBe(connection.isOver ? 1 : 0);
-          for (const ending of owner.endings) expect(ending).not.toContain("internal error:");
+          expect(owner.closeReasons.length).toBe(connection.isOver ? 1 : 0);
+          for (const ending of owner.closeReasons) expect(ending).not.toContain("internal error:");
           connection.lost("the end");
           expect(connection.size).toBe(0);
         },
@@ -782,7 +784,7 @@ describe("arbitrary bytes", () => {
 
   test("never make a client throw", () => {
     fc.assert(
-      fc.property(fc.array(fc.oneof(usual, anyFrame), { maxLength: 40 }), (frames) => {
+      fc.property(fc.array(fc.oneof(validFrame, anyFrame), { maxLength: 40 }), (frames) => {
         const wire = new Wire(preface.length);
         const ticks = new TickQueue();
         const endings: string[] = [];
@@ -797,13 +799,13 @@ describe("arbitrary bytes", () => {
             ended: (reason) => void endings.push(reason),
           },
         );
-        const nothing = {
+        const noopOwner = {
           headers: () => undefined,
           data: () => undefined,
           closed: () => undefined,
           writable: () => undefined,
         };
-        for (let at = 0; at < 4; at++) connection.request(nothing, requestHeaders, Buffer.from("x"));
+        for (let at = 0; at < 4; at++) connection.request(noopOwner, requestHeaders, Buffer.from("x"));
         connection.receive(frame(settings, 0, 0));
         for (const bytes of frames) connection.receive(bytes);
         ticks.run();

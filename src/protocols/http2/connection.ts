@@ -25,7 +25,14 @@ import {
   readUint32,
   setting,
 } from "./frames.ts";
-import { emptyTable, entryOverheadBytes, type HeaderList, type HeaderSink, HpackDecoder, HpackError } from "./hpack.ts";
+import {
+  entryOverheadBytes,
+  type HeaderList,
+  type HeaderSink,
+  HpackDecoder,
+  HpackError,
+  zeroTableSizeUpdate,
+} from "./hpack.ts";
 import { declaredLength, hasPseudoHeader } from "./request_head.ts";
 
 /** The transport under a connection. Its owner calls the connection's `receive`, `drained` and `lost`. */
@@ -34,7 +41,7 @@ export interface ByteDuplex {
    * Queues all the bytes for sending. If `onReleased` is passed, the transport calls it once it no longer needs the
    * buffer.
    */
-  write(bytes: Uint8Array, taken?: () => void): void;
+  write(bytes: Uint8Array, onReleased?: () => void): void;
   /** Closes the write side after the queued data. Input may continue briefly. */
   end(): void;
   /** Stops input until `resume`. A little data may still arrive. */
@@ -55,7 +62,7 @@ export interface Http2Options {
   readonly streamWindowBytes?: number;
   readonly connectionWindowBytes?: number;
   /**
-   * If true, received data counts against the flow-control windows until the stream's owner calls `hasRead`. Otherwise,
+   * If true, received data counts against the flow-control windows until the stream's owner calls `markRead`. Otherwise,
    * data is treated as read as soon as it arrives.
    */
   readonly isPaced?: boolean;
@@ -103,7 +110,7 @@ export interface StreamOwner {
 export const defaultHeaderListBytes = 16_384;
 /** The number of CONTINUATION frames allowed in a header block, beyond those that the size limit requires. */
 const maxContinuations = 31;
-const maxKnownBlocks = 4;
+const maxCachedBlocks = 4;
 const defaultMaxStreams = 4096;
 const streamWindowBytes = 1 << 20;
 const connectionWindowBytes = 8 << 20;
@@ -141,7 +148,7 @@ const maxSettings = 100;
  */
 export const discardMs = 2000;
 
-const nothing = new Uint8Array();
+const emptyBytes = new Uint8Array();
 const pingPayload = Buffer.from("wherry\0\0", "latin1");
 const messagePrefixBytes = 5;
 const priorityBytes = 5;
@@ -166,7 +173,7 @@ export class Http2Stream {
   /** What to send after the queued output: a trailers block, or "end" for a plain END_STREAM. */
   last: Uint8Array | "end" | undefined;
   /** True while the owner should stop sending and wait for `writable`. */
-  wasHigh = false;
+  isBackpressured = false;
   /**
    * Server only: the number of request body bytes still expected according to Content-Length. Undefined if the request
    * has no such header.
@@ -175,7 +182,7 @@ export class Http2Stream {
   /** Bytes received but not yet read. Used only with `isPaced`. */
   unreadBytes = 0;
   /** Called once, when all output has been sent or discarded. */
-  whenSent: (() => void) | undefined;
+  onSent: (() => void) | undefined;
 
   constructor(id: number, owner: StreamOwner, sendWindow: number, receiveWindow: number) {
     this.id = id;
@@ -196,8 +203,8 @@ export const discardingOwner: StreamOwner = {
 /** One side of an HTTP/2 connection (RFC 9113). Priorities, push and upgrades are not implemented. */
 export class Http2Connection implements FrameSink, HeaderSink {
   /** The number of closed streams whose handler is still running. They count against `maxStreams`. */
-  lingering = 0;
-  readonly #bytes: ByteDuplex;
+  lingeringStreams = 0;
+  readonly #transport: ByteDuplex;
   readonly #options: Http2Options;
   readonly #owner: Http2ConnectionOwner;
   readonly #isServer: boolean;
@@ -218,7 +225,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   #prefaceBytes: number;
   #hasPeerSettings = false;
   /** The receive window of a new stream. It is at least the default until the peer has acknowledged the SETTINGS. */
-  #newWindow: number;
+  #initialReceiveWindow: number;
   /** The last stream ID that the client opened. Tracked in both roles. */
   #lastOpened: number;
   #peerFrameBytes = defaultFrameBytes;
@@ -228,12 +235,12 @@ export class Http2Connection implements FrameSink, HeaderSink {
   #receiveWindow: number;
   #unreadBytes = 0;
   #waitingBytes = 0;
-  #owesTableSize = false;
+  #needsTableSizeUpdate = false;
   /** Streams with queued data that are waiting only for the connection's window or the transport. */
   readonly #ready = new Set<Http2Stream>();
 
   /** True once either side has sent GOAWAY. No new streams are accepted after that. */
-  #isLeaving = false;
+  #isGoingAway = false;
   #isOver = false;
   #isPaused = false;
   #hasReceived = false;
@@ -244,21 +251,21 @@ export class Http2Connection implements FrameSink, HeaderSink {
   #block: Uint8Array[] = [];
   #blockBytes = 0;
   /**
-   * A cache of recently decoded header blocks. It is valid while the HPACK table's change count equals `#knownChanges`.
+   * A cache of recently decoded header blocks. It is valid while the HPACK table's change count equals `#blockCacheVersion`.
    */
-  #known: KnownBlock[] = [];
-  #knownChanges = -1;
-  #nextKnown = 0;
+  #blockCache: CachedBlock[] = [];
+  #blockCacheVersion = -1;
+  #nextCacheSlot = 0;
   #headers: string[] = [];
   #headersBytes = 0;
 
-  #out: Uint8Array = nothing;
+  #out: Uint8Array = emptyBytes;
   #outBytes = 0;
   #lastOutBytes = 0;
   #isFlushDue = false;
 
   constructor(bytes: ByteDuplex, options: Http2Options, owner: Http2ConnectionOwner) {
-    this.#bytes = bytes;
+    this.#transport = bytes;
     this.#options = options;
     this.#owner = owner;
     this.#isServer = options.role === "server";
@@ -266,7 +273,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#lastOpened = this.#isServer ? 0 : -1;
     this.#maxStreams = options.maxStreams ?? defaultMaxStreams;
     this.#streamWindow = options.streamWindowBytes ?? streamWindowBytes;
-    this.#newWindow = Math.max(defaultWindowBytes, this.#streamWindow);
+    this.#initialReceiveWindow = Math.max(defaultWindowBytes, this.#streamWindow);
     // The connection window cannot be smaller than the default (RFC 9113, 6.9.2).
     this.#connectionWindow = Math.max(defaultWindowBytes, options.connectionWindowBytes ?? connectionWindowBytes);
     this.#receiveWindow = this.#connectionWindow;
@@ -306,7 +313,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
 
   /** The total bytes buffered for this connection: output queued in streams and in the transport, plus unread input. */
   get bufferedBytes(): number {
-    return this.#waitingBytes + this.#outBytes + this.#bytes.bufferedAmount + this.#unreadBytes;
+    return this.#waitingBytes + this.#outBytes + this.#transport.bufferedAmount + this.#unreadBytes;
   }
 
   get isOver(): boolean {
@@ -314,25 +321,25 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   /** Whether new streams can be opened. Once false, it stays false. */
-  get takesStreams(): boolean {
-    return !this.#isLeaving && !this.#isOver && this.#lastOpened + 2 < lastStreamId;
+  get acceptsStreams(): boolean {
+    return !this.#isGoingAway && !this.#isOver && this.#lastOpened + 2 < lastStreamId;
   }
 
   /** Client: whether the server's concurrency limit allows another stream. */
-  get hasRoom(): boolean {
+  get hasStreamCapacity(): boolean {
     return this.#streams.size < this.#peerMaxStreams;
   }
 
   /** Whether the peer's first SETTINGS frame has arrived. */
-  get hasGreeted(): boolean {
+  get hasPeerSettings(): boolean {
     return this.#hasPeerSettings;
   }
 
   /** Whether any bytes have been received since the last call. */
   takeActivityFlag(): boolean {
-    const had = this.#hasReceived;
+    const hadActivity = this.#hasReceived;
     this.#hasReceived = false;
-    return had;
+    return hadActivity;
   }
 
   // Events from the transport
@@ -348,16 +355,16 @@ export class Http2Connection implements FrameSink, HeaderSink {
       else if (error instanceof HpackError) this.#fail(errorCode.compressionError, error.message);
       else this.#fail(errorCode.internalError, `internal error: ${String(error)}`);
     }
-    if (!this.#isServer || this.#isPaused || this.#isOver || this.#bytes.bufferedAmount < pauseBytes) return;
+    if (!this.#isServer || this.#isPaused || this.#isOver || this.#transport.bufferedAmount < pauseBytes) return;
     this.#isPaused = true;
-    this.#bytes.pause();
+    this.#transport.pause();
   }
 
   /** The transport's write buffer is low again. */
   drained(): void {
     if (this.#isPaused && !this.#isOver) {
       this.#isPaused = false;
-      this.#bytes.resume();
+      this.#transport.resume();
     }
     this.#pump();
   }
@@ -379,14 +386,14 @@ export class Http2Connection implements FrameSink, HeaderSink {
    * Server: starts a graceful shutdown with a GOAWAY that still allows the requests in flight (RFC 9113, 6.8). Call
    * `leave` once the client has had time to receive it.
    */
-  announceLeave(reason: string): void {
-    if (!this.#isLeaving && !this.#isOver) this.#goaway(errorCode.noError, reason, lastStreamId);
+  announceShutdown(reason: string): void {
+    if (!this.#isGoingAway && !this.#isOver) this.#goaway(errorCode.noError, reason, lastStreamId);
   }
 
   /** Sends GOAWAY. Open streams continue, and the connection closes after the last one. */
   leave(reason: string): void {
-    if (this.#isLeaving || this.#isOver) return;
-    this.#isLeaving = true;
+    if (this.#isGoingAway || this.#isOver) return;
+    this.#isGoingAway = true;
     this.#goaway(errorCode.noError, reason);
     this.#endIfEmpty();
   }
@@ -398,18 +405,18 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#finish(code, reason, false);
   }
 
-  /** Client: opens a stream with an encoded header block. Check `takesStreams` and `hasRoom` first. */
+  /** Client: opens a stream with an encoded header block. Check `acceptsStreams` and `hasStreamCapacity` first. */
   open(owner: StreamOwner, headers: Uint8Array): Http2Stream {
-    const stream = this.#newOwn(owner);
+    const stream = this.#createLocalStream(owner);
     this.#headersFrame(stream.id, headers, 0);
     return stream;
   }
 
   /** Client: opens a stream, sends its only message, and ends this side of it. */
   request(owner: StreamOwner, headers: Uint8Array, message: Uint8Array): Http2Stream {
-    const stream = this.#newOwn(owner);
+    const stream = this.#createLocalStream(owner);
     this.#headersFrame(stream.id, headers, 0);
-    if (this.#fits(stream, messagePrefixBytes + message.length)) {
+    if (this.#canSendNow(stream, messagePrefixBytes + message.length)) {
       this.#dataFrame(stream, messagePrefixBytes, message, flag.endStream);
       stream.localEnded = true;
     } else {
@@ -426,34 +433,34 @@ export class Http2Connection implements FrameSink, HeaderSink {
   /** Sends data. The connection takes ownership of the bytes. */
   send(stream: Http2Stream, bytes: Uint8Array): void {
     if (stream.isOver || stream.localEnded || stream.last !== undefined || bytes.length === 0) return;
-    if (this.#fits(stream, bytes.length)) this.#dataFrame(stream, 0, bytes, 0);
-    else this.#wait(stream, bytes);
+    if (this.#canSendNow(stream, bytes.length)) this.#dataFrame(stream, 0, bytes, 0);
+    else this.#enqueue(stream, bytes);
   }
 
   /** Like `send`, but adds gRPC's message prefix without an extra copy. */
   sendMessage(stream: Http2Stream, message: Uint8Array): void {
     if (stream.isOver || stream.localEnded || stream.last !== undefined) return;
-    if (this.#fits(stream, messagePrefixBytes + message.length)) {
+    if (this.#canSendNow(stream, messagePrefixBytes + message.length)) {
       this.#dataFrame(stream, messagePrefixBytes, message, 0);
       return;
     }
     const prefix = new Uint8Array(messagePrefixBytes);
     putUint32(prefix, 1, message.length);
-    this.#wait(stream, prefix, message);
+    this.#enqueue(stream, prefix, message);
   }
 
   get #isCongested(): boolean {
     return this.#waitingBytes > connectionHighWaterBytes;
   }
 
-  #wait(stream: Http2Stream, ...parts: readonly Uint8Array[]): void {
+  #enqueue(stream: Http2Stream, ...parts: readonly Uint8Array[]): void {
     stream.waiting ??= [];
     for (const part of parts) {
       if (part.length > 0) stream.waiting.push(part);
       stream.waitingBytes += part.length;
       this.#waitingBytes += part.length;
     }
-    if (stream.waitingBytes > highWaterBytes || this.#isCongested) stream.wasHigh = true;
+    if (stream.waitingBytes > highWaterBytes || this.#isCongested) stream.isBackpressured = true;
     this.#ready.add(stream);
     this.#pump();
   }
@@ -478,24 +485,24 @@ export class Http2Connection implements FrameSink, HeaderSink {
     if (stream.isOver || stream.localEnded) return;
     const isEmpty = body.length === 0;
     this.#headersFrame(stream.id, headers, isEmpty ? flag.endStream : 0);
-    if (isEmpty) this.#ended(stream);
-    else if (this.#fits(stream, body.length)) {
+    if (isEmpty) this.#onLocalEnd(stream);
+    else if (this.#canSendNow(stream, body.length)) {
       this.#dataFrame(stream, 0, body, flag.endStream);
-      this.#ended(stream);
+      this.#onLocalEnd(stream);
     } else {
       stream.last = "end";
-      this.#wait(stream, body);
+      this.#enqueue(stream, body);
     }
   }
 
   /** Reports that the owner has consumed this many bytes, which reopens the flow-control windows. */
-  hasRead(stream: Http2Stream, bytes: number): void {
+  markRead(stream: Http2Stream, bytes: number): void {
     // A closed stream's unread bytes have already been credited.
     if (stream.isOver) return;
     stream.unreadBytes -= bytes;
     this.#unreadBytes -= bytes;
-    this.#reopenStream(stream);
-    this.#reopen();
+    this.#refillStreamWindow(stream);
+    this.#refillConnectionWindow();
   }
 
   /** Sends RST_STREAM without notifying the stream's owner. */
@@ -503,7 +510,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     if (stream.isOver) return;
     if (code === errorCode.protocolError) this.#countReset();
     this.#resetFrame(stream.id, code);
-    this.#forget(stream);
+    this.#removeStream(stream);
   }
 
   // Output
@@ -537,10 +544,10 @@ export class Http2Connection implements FrameSink, HeaderSink {
     const buffer = this.#out;
     const out = this.#outBytes === buffer.length ? buffer : buffer.subarray(0, this.#outBytes);
     this.#lastOutBytes = this.#outBytes;
-    this.#out = nothing;
+    this.#out = emptyBytes;
     this.#outBytes = 0;
-    if (buffer.length === pooledBufferBytes) this.#bytes.write(out, () => releaseBuffer(buffer));
-    else this.#bytes.write(out);
+    if (buffer.length === pooledBufferBytes) this.#transport.write(out, () => releaseBuffer(buffer));
+    else this.#transport.write(out);
   }
 
   readonly #flush = (): void => {
@@ -550,22 +557,22 @@ export class Http2Connection implements FrameSink, HeaderSink {
 
   #headersFrame(streamId: number, block: Uint8Array, flags: number): void {
     let extra = 0;
-    if (this.#owesTableSize) {
-      this.#owesTableSize = false;
+    if (this.#needsTableSizeUpdate) {
+      this.#needsTableSizeUpdate = false;
       extra = 1;
     }
     const length = block.length + extra;
     if (length > this.#peerFrameBytes) {
-      this.#headersInParts(streamId, block, flags, extra);
+      this.#splitHeadersFrame(streamId, block, flags, extra);
       return;
     }
     const at = this.#reserve(frameHeaderBytes + length);
     putFrameHeader(this.#out, at, length, frameType.headers, flags | flag.endHeaders, streamId);
-    if (extra > 0) this.#out[at + frameHeaderBytes] = emptyTable;
+    if (extra > 0) this.#out[at + frameHeaderBytes] = zeroTableSizeUpdate;
     this.#out.set(block, at + frameHeaderBytes + extra);
   }
 
-  #headersInParts(streamId: number, block: Uint8Array, flags: number, extra: number): void {
+  #splitHeadersFrame(streamId: number, block: Uint8Array, flags: number, extra: number): void {
     let from = -extra;
     while (from < block.length) {
       const to = Math.min(block.length, from + this.#peerFrameBytes);
@@ -574,7 +581,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
       const frameFlags = (isFirst ? flags : 0) | (to === block.length ? flag.endHeaders : 0);
       const at = this.#reserve(frameHeaderBytes + to - from);
       putFrameHeader(this.#out, at, to - from, type, frameFlags, streamId);
-      if (from < 0) this.#out[at + frameHeaderBytes] = emptyTable;
+      if (from < 0) this.#out[at + frameHeaderBytes] = zeroTableSizeUpdate;
       const skipped = from < 0 ? 1 : 0;
       this.#out.set(block.subarray(from + skipped, to), at + frameHeaderBytes + skipped);
       from = to;
@@ -582,14 +589,14 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   /** Whether this many bytes can be sent immediately in one frame. */
-  #fits(stream: Http2Stream, length: number): boolean {
+  #canSendNow(stream: Http2Stream, length: number): boolean {
     return (
       stream.waitingBytes === 0 &&
       length <= stream.sendWindow &&
       length <= this.#sendWindow &&
       length <= this.#peerFrameBytes &&
       this.#ready.size === 0 &&
-      this.#bytes.bufferedAmount < this.#transportBytes
+      this.#transport.bufferedAmount < this.#transportBytes
     );
   }
 
@@ -604,10 +611,10 @@ export class Http2Connection implements FrameSink, HeaderSink {
       putUint32(out, at + frameHeaderBytes + 1, bytes.length);
     }
     out.set(bytes, at + frameHeaderBytes + prefixBytes);
-    this.#sent(stream, length);
+    this.#recordSent(stream, length);
   }
 
-  #sent(stream: Http2Stream, length: number): void {
+  #recordSent(stream: Http2Stream, length: number): void {
     stream.sendWindow -= length;
     this.#sendWindow -= length;
     // Allow more control frames, because some clients send WINDOW_UPDATE every few kilobytes.
@@ -615,9 +622,9 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   /** Called after this side has sent END_STREAM. */
-  #ended(stream: Http2Stream): void {
+  #onLocalEnd(stream: Http2Stream): void {
     stream.localEnded = true;
-    if (stream.remoteEnded) this.#forget(stream);
+    if (stream.remoteEnded) this.#removeStream(stream);
     else if (this.#isServer) this.#discardUpload(stream);
     else this.#notifySent(stream);
   }
@@ -633,25 +640,25 @@ export class Http2Connection implements FrameSink, HeaderSink {
       this.reset(stream, errorCode.noError);
       return;
     }
-    const standIn = new Http2Stream(stream.id, discardingOwner, stream.sendWindow, stream.receiveWindow);
-    standIn.localEnded = true;
-    standIn.expectedBytes = stream.expectedBytes;
-    const timer = clock.schedule(discardMs, () => this.reset(standIn, errorCode.noError));
-    standIn.whenSent = () => timer.cancel();
-    standIn.owner = { ...discardingOwner, data: () => this.hasRead(standIn, standIn.unreadBytes) };
+    const placeholder = new Http2Stream(stream.id, discardingOwner, stream.sendWindow, stream.receiveWindow);
+    placeholder.localEnded = true;
+    placeholder.expectedBytes = stream.expectedBytes;
+    const timer = clock.schedule(discardMs, () => this.reset(placeholder, errorCode.noError));
+    placeholder.onSent = () => timer.cancel();
+    placeholder.owner = { ...discardingOwner, data: () => this.markRead(placeholder, placeholder.unreadBytes) };
     // After a 2xx response, curl 7.88 continues to upload but stops reading frames. It would miss later window updates,
     // so open the stream's window fully now.
-    if (standIn.receiveWindow < this.#connectionWindow) {
-      this.#sendWindowUpdate(standIn.id, this.#connectionWindow - standIn.receiveWindow);
-      standIn.receiveWindow = this.#connectionWindow;
+    if (placeholder.receiveWindow < this.#connectionWindow) {
+      this.#sendWindowUpdate(placeholder.id, this.#connectionWindow - placeholder.receiveWindow);
+      placeholder.receiveWindow = this.#connectionWindow;
     }
-    this.#drop(stream, standIn);
-    this.#reopen(0);
+    this.#releaseStream(stream, placeholder);
+    this.#refillConnectionWindow(0);
   }
 
   #notifySent(stream: Http2Stream): void {
-    const { whenSent } = stream;
-    stream.whenSent = undefined;
+    const { onSent: whenSent } = stream;
+    stream.onSent = undefined;
     whenSent?.();
   }
 
@@ -664,7 +671,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
       const at = this.#reserve(frameHeaderBytes);
       putFrameHeader(this.#out, at, 0, frameType.data, flag.endStream, stream.id);
     }
-    this.#ended(stream);
+    this.#onLocalEnd(stream);
   }
 
   #resetFrame(streamId: number, code: number): void {
@@ -693,7 +700,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   #pump(): void {
     // A stream that is re-added to the set is visited again by this loop.
     for (const stream of this.#ready) {
-      if (this.#sendWindow <= 0 || this.#isOver || this.#bytes.bufferedAmount >= this.#transportBytes) return;
+      if (this.#sendWindow <= 0 || this.#isOver || this.#transport.bufferedAmount >= this.#transportBytes) return;
       this.#ready.delete(stream);
       this.#sendWaiting(stream);
     }
@@ -711,7 +718,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     at += frameHeaderBytes;
     stream.waitingBytes -= length;
     this.#waitingBytes -= length;
-    this.#sent(stream, length);
+    this.#recordSent(stream, length);
     let consumed = 0;
     while (length > 0) {
       const next = waiting[consumed];
@@ -728,54 +735,58 @@ export class Http2Connection implements FrameSink, HeaderSink {
     if (consumed > 0) waiting.splice(0, consumed);
     if (ends) {
       stream.last = undefined;
-      this.#ended(stream);
+      this.#onLocalEnd(stream);
     } else if (isLast) this.#sendLast(stream);
     else this.#ready.add(stream);
-    if (stream.wasHigh && !stream.isOver && (isLast || (stream.waitingBytes < lowWaterBytes && !this.#isCongested))) {
-      stream.wasHigh = false;
+    if (
+      stream.isBackpressured &&
+      !stream.isOver &&
+      (isLast || (stream.waitingBytes < lowWaterBytes && !this.#isCongested))
+    ) {
+      stream.isBackpressured = false;
       stream.owner.writable();
     }
   }
 
   // Streams
 
-  #newOwn(owner: StreamOwner): Http2Stream {
+  #createLocalStream(owner: StreamOwner): Http2Stream {
     this.#lastOpened += 2;
-    const stream = new Http2Stream(this.#lastOpened, owner, this.#peerStreamWindow, this.#newWindow);
+    const stream = new Http2Stream(this.#lastOpened, owner, this.#peerStreamWindow, this.#initialReceiveWindow);
     this.#streams.add(stream.id, stream);
     return stream;
   }
 
   /** Removes a stream without notifying its owner. */
-  #forget(stream: Http2Stream): void {
-    this.#drop(stream);
-    this.#dropped();
+  #removeStream(stream: Http2Stream): void {
+    this.#releaseStream(stream);
+    this.#afterStreamRemoved();
   }
 
-  #drop(stream: Http2Stream, standIn?: Http2Stream): void {
+  #releaseStream(stream: Http2Stream, placeholder?: Http2Stream): void {
     stream.isOver = true;
     stream.waiting = undefined;
     this.#waitingBytes -= stream.waitingBytes;
     stream.waitingBytes = 0;
     this.#streams.delete(stream.id);
-    if (standIn !== undefined) this.#streams.add(standIn.id, standIn);
+    if (placeholder !== undefined) this.#streams.add(placeholder.id, placeholder);
     if (this.#ready.size > 0) this.#ready.delete(stream);
     if (stream.unreadBytes > 0) {
       this.#unreadBytes -= stream.unreadBytes;
-      this.#reopen();
+      this.#refillConnectionWindow();
     }
     this.#notifySent(stream);
   }
 
-  #dropped(): void {
+  #afterStreamRemoved(): void {
     if (!this.#isServer) this.#owner.changed();
-    if (this.#isLeaving) this.#endIfEmpty();
+    if (this.#isGoingAway) this.#endIfEmpty();
   }
 
   #abort(stream: Http2Stream, code: number, reason: string, wasSeen: boolean): void {
-    this.#drop(stream);
+    this.#releaseStream(stream);
     stream.owner.closed(code, reason, wasSeen);
-    this.#dropped();
+    this.#afterStreamRemoved();
   }
 
   #endIfEmpty(): void {
@@ -783,7 +794,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   /** Resets a stream after a stream error by the peer. */
-  #breakStream(stream: Http2Stream, code: number, reason: string): void {
+  #failStream(stream: Http2Stream, code: number, reason: string): void {
     this.#countReset();
     this.#resetFrame(stream.id, code);
     this.#abort(stream, code, reason, true);
@@ -806,9 +817,9 @@ export class Http2Connection implements FrameSink, HeaderSink {
   #finish(code: number, reason: string, isFault: boolean): void {
     if (this.#isOver) return;
     this.#isOver = true;
-    this.#isLeaving = true;
+    this.#isGoingAway = true;
     this.#writeOutput();
-    this.#bytes.end();
+    this.#transport.end();
     this.#ready.clear();
     this.#waitingBytes = 0;
     this.#unreadBytes = 0;
@@ -863,7 +874,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   /** Returns the end of the payload without its padding. The first byte is the pad length. */
-  #unpadded(flags: number, bytes: Uint8Array, from: number, to: number): number {
+  #payloadEnd(flags: number, bytes: Uint8Array, from: number, to: number): number {
     if ((flags & flag.padded) === 0) return to;
     const end = to - (bytes[from] ?? 0);
     if (end < from + 1) throw new Http2Error(errorCode.protocolError, "more padding than payload");
@@ -874,7 +885,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     const length = to - from;
     this.#receiveWindow -= length;
     if (this.#receiveWindow < 0) throw new Http2Error(errorCode.flowControlError, "more DATA than the window allows");
-    const end = this.#unpadded(flags, bytes, from, to);
+    const end = this.#payloadEnd(flags, bytes, from, to);
     const isEnd = (flags & flag.endStream) !== 0;
     const start = (flags & flag.padded) === 0 ? from : from + 1;
     if (start === end && !isEnd) this.#countControlFrame();
@@ -883,30 +894,30 @@ export class Http2Connection implements FrameSink, HeaderSink {
       stream.unreadBytes += end - start;
       this.#unreadBytes += end - start;
     }
-    this.#reopen();
+    this.#refillConnectionWindow();
     if (stream === undefined) {
       this.#checkNotIdle(streamId, "DATA");
       if (this.#wasClosedByClient(streamId)) this.#resetFrame(streamId, errorCode.streamClosed);
       return;
     }
     if (stream.remoteEnded) {
-      this.#breakStream(stream, errorCode.streamClosed, "DATA after END_STREAM");
+      this.#failStream(stream, errorCode.streamClosed, "DATA after END_STREAM");
       return;
     }
     stream.receiveWindow -= length;
     if (stream.receiveWindow < 0) {
-      this.#breakStream(stream, errorCode.flowControlError, "more DATA than the stream's window allows");
+      this.#failStream(stream, errorCode.flowControlError, "more DATA than the stream's window allows");
       return;
     }
     if (!this.#fitsContentLength(stream, end - start, isEnd)) return;
     if (isEnd) stream.remoteEnded = true;
-    else this.#reopenStream(stream);
+    else this.#refillStreamWindow(stream);
     // Copy a small payload if the owner has unread data. A view would retain the entire chunk in memory, although flow
     // control accounts only for the payload.
     if (stream.unreadBytes > end - start && (end - start) * 8 < bytes.length)
       stream.owner.data(copyOf(bytes, start, end), 0, end - start, isEnd);
     else stream.owner.data(bytes, start, end, isEnd);
-    if (isEnd && stream.localEnded && !stream.isOver) this.#forget(stream);
+    if (isEnd && stream.localEnded && !stream.isOver) this.#removeStream(stream);
   }
 
   /** Resets the stream and returns false if the body contradicts Content-Length (RFC 9113, 8.1.1). */
@@ -914,7 +925,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
     if (stream.expectedBytes === undefined) return true;
     stream.expectedBytes -= bytes;
     if (isEnd ? stream.expectedBytes === 0 : stream.expectedBytes >= 0) return true;
-    this.#breakStream(stream, errorCode.protocolError, "the request body does not match its Content-Length");
+    this.#failStream(stream, errorCode.protocolError, "the request body does not match its Content-Length");
     return false;
   }
 
@@ -935,14 +946,14 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 
   /** Refills the connection's window if it has shrunk by more than `threshold` bytes. */
-  #reopen(threshold = this.#connectionWindow / 2): void {
+  #refillConnectionWindow(threshold = this.#connectionWindow / 2): void {
     const bytes = this.#connectionWindow - this.#receiveWindow - this.#unreadBytes;
     if (bytes <= threshold || this.#isOver) return;
     this.#sendWindowUpdate(0, bytes);
     this.#receiveWindow += bytes;
   }
 
-  #reopenStream(stream: Http2Stream): void {
+  #refillStreamWindow(stream: Http2Stream): void {
     const bytes = this.#streamWindow - stream.receiveWindow - stream.unreadBytes;
     if (bytes <= this.#streamWindow / 2 || stream.remoteEnded) return;
     this.#sendWindowUpdate(stream.id, bytes);
@@ -952,16 +963,16 @@ export class Http2Connection implements FrameSink, HeaderSink {
   /**
    * Validates a frame for a stream that is not open. It is a connection error if the stream is idle (RFC 9113, 5.1).
    */
-  #checkNotIdle(streamId: number, what: string): void {
+  #checkNotIdle(streamId: number, frameName: string): void {
     // After GOAWAY, new streams are ignored rather than created, so frames for them are not an error.
-    const isIgnored = this.#isServer && this.#isLeaving;
+    const isIgnored = this.#isServer && this.#isGoingAway;
     if (streamId === 0 || streamId % 2 === 0 || (streamId > this.#lastOpened && !isIgnored))
-      throw new Http2Error(errorCode.protocolError, `${what} on stream ${streamId}, which is idle`);
+      throw new Http2Error(errorCode.protocolError, `${frameName} on stream ${streamId}, which is idle`);
     this.#countControlFrame();
   }
 
   #headersBegin(flags: number, streamId: number, bytes: Uint8Array, from: number, to: number): void {
-    const end = this.#unpadded(flags, bytes, from, to);
+    const end = this.#payloadEnd(flags, bytes, from, to);
     const start = from + ((flags & flag.padded) === 0 ? 0 : 1) + ((flags & flag.priority) === 0 ? 0 : priorityBytes);
     if (start > end) throw new Http2Error(errorCode.frameSizeError, "HEADERS too short for their flags");
     if (streamId === 0 || streamId % 2 === 0)
@@ -997,13 +1008,13 @@ export class Http2Connection implements FrameSink, HeaderSink {
     const headers = this.#decode(bytes, from, to);
     const stream = this.#streams.get(streamId);
     if (stream !== undefined) {
-      if (stream.remoteEnded) this.#breakStream(stream, errorCode.streamClosed, "HEADERS after END_STREAM");
+      if (stream.remoteEnded) this.#failStream(stream, errorCode.streamClosed, "HEADERS after END_STREAM");
       else if (this.#isServer && (!isEnd || headers === oversizedHeaders || hasPseudoHeader(headers)))
-        this.#breakStream(stream, errorCode.protocolError, "malformed or oversized request trailers");
+        this.#failStream(stream, errorCode.protocolError, "malformed or oversized request trailers");
       else if (this.#fitsContentLength(stream, 0, isEnd)) {
         if (isEnd) stream.remoteEnded = true;
         stream.owner.headers(headers, isEnd);
-        if (isEnd && stream.localEnded && !stream.isOver) this.#forget(stream);
+        if (isEnd && stream.localEnded && !stream.isOver) this.#removeStream(stream);
       }
       return;
     }
@@ -1014,19 +1025,19 @@ export class Http2Connection implements FrameSink, HeaderSink {
       throw new Http2Error(code, `HEADERS on stream ${streamId}, which is closed`);
     }
     // This stream ID is above the last ID in our GOAWAY, so the client knows that the request is ignored.
-    if (this.#isLeaving) {
+    if (this.#isGoingAway) {
       this.#countControlFrame();
       return;
     }
     if (this.#hasTooManyResets) throw new Http2Error(errorCode.enhanceYourCalm, "too many malformed streams");
     if (streamId > this.#lastOpened + 2) this.#closed.skipped(streamId - 2);
     this.#lastOpened = streamId;
-    if (this.#streams.size + this.lingering >= this.#maxStreams) {
+    if (this.#streams.size + this.lingeringStreams >= this.#maxStreams) {
       this.#countControlFrame();
       this.#resetFrame(streamId, errorCode.refusedStream);
       return;
     }
-    const opened = new Http2Stream(streamId, discardingOwner, this.#peerStreamWindow, this.#newWindow);
+    const opened = new Http2Stream(streamId, discardingOwner, this.#peerStreamWindow, this.#initialReceiveWindow);
     opened.remoteEnded = isEnd;
     if (!isEnd) opened.expectedBytes = declaredLength(headers);
     this.#streams.add(streamId, opened);
@@ -1036,12 +1047,12 @@ export class Http2Connection implements FrameSink, HeaderSink {
 
   #decode(bytes: Uint8Array, from: number, to: number): HeaderList {
     const { changes } = this.#decoder;
-    if (this.#knownChanges === changes) {
-      for (const known of this.#known) if (isEqual(known.block, bytes, from, to)) return known.headers;
+    if (this.#blockCacheVersion === changes) {
+      for (const cached of this.#blockCache) if (isEqual(cached.block, bytes, from, to)) return cached.headers;
     } else {
-      this.#known = [];
-      this.#nextKnown = 0;
-      this.#knownChanges = changes;
+      this.#blockCache = [];
+      this.#nextCacheSlot = 0;
+      this.#blockCacheVersion = changes;
     }
     this.#headers = [];
     this.#headersBytes = 0;
@@ -1049,8 +1060,8 @@ export class Http2Connection implements FrameSink, HeaderSink {
     const headers = this.#headersBytes > this.#maxHeaderListBytes ? oversizedHeaders : this.#headers;
     this.#headers = [];
     if (changes === this.#decoder.changes) {
-      this.#known[this.#nextKnown] = { block: copyOf(bytes, from, to), headers };
-      this.#nextKnown = (this.#nextKnown + 1) % maxKnownBlocks;
+      this.#blockCache[this.#nextCacheSlot] = { block: copyOf(bytes, from, to), headers };
+      this.#nextCacheSlot = (this.#nextCacheSlot + 1) % maxCachedBlocks;
     }
     return headers;
   }
@@ -1079,9 +1090,9 @@ export class Http2Connection implements FrameSink, HeaderSink {
       return;
     }
     stream.sendWindow += increment;
-    if (increment === 0) this.#breakStream(stream, errorCode.protocolError, "WINDOW_UPDATE by 0");
+    if (increment === 0) this.#failStream(stream, errorCode.protocolError, "WINDOW_UPDATE by 0");
     else if (stream.sendWindow > maxWindowBytes)
-      this.#breakStream(stream, errorCode.flowControlError, "a window above 2^31 - 1");
+      this.#failStream(stream, errorCode.flowControlError, "a window above 2^31 - 1");
     else if (stream.waitingBytes > 0) {
       this.#ready.add(stream);
       this.#pump();
@@ -1122,11 +1133,11 @@ export class Http2Connection implements FrameSink, HeaderSink {
       throw new Http2Error(errorCode.protocolError, "SETTINGS acknowledged before they were sent");
     this.#countControlFrame();
     if (isAck) {
-      this.#newWindow = this.#streamWindow;
+      this.#initialReceiveWindow = this.#streamWindow;
       return;
     }
     for (let at = from; at < to; at += 6)
-      this.#set(((bytes[at] ?? 0) << 8) | (bytes[at + 1] ?? 0), readUint32(bytes, at + 2));
+      this.#applySetting(((bytes[at] ?? 0) << 8) | (bytes[at + 1] ?? 0), readUint32(bytes, at + 2));
     const at = this.#reserve(frameHeaderBytes);
     putFrameHeader(this.#out, at, 0, frameType.settings, flag.ack, 0);
     this.#hasPeerSettings = true;
@@ -1134,13 +1145,13 @@ export class Http2Connection implements FrameSink, HeaderSink {
     this.#owner.changed();
   }
 
-  #set(name: number, value: number): void {
+  #applySetting(name: number, value: number): void {
     if (name === setting.initialWindowSize) {
       if (value > maxWindowBytes) throw new Http2Error(errorCode.flowControlError, "a window above 2^31 - 1");
-      const more = value - this.#peerStreamWindow;
+      const windowDelta = value - this.#peerStreamWindow;
       this.#peerStreamWindow = value;
       for (const stream of this.#streams.list()) {
-        stream.sendWindow += more;
+        stream.sendWindow += windowDelta;
         if (stream.sendWindow > maxWindowBytes)
           throw new Http2Error(errorCode.flowControlError, "a window above 2^31 - 1");
         if (stream.waitingBytes > 0 && stream.sendWindow > 0) this.#ready.add(stream);
@@ -1149,7 +1160,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
       if (value < defaultFrameBytes || value >= 2 ** 24)
         throw new Http2Error(errorCode.protocolError, `SETTINGS_MAX_FRAME_SIZE of ${value}`);
       this.#peerFrameBytes = Math.min(value, pooledBufferBytes - frameHeaderBytes);
-    } else if (name === setting.headerTableSize) this.#owesTableSize = true;
+    } else if (name === setting.headerTableSize) this.#needsTableSizeUpdate = true;
     else if (name === setting.maxConcurrentStreams) this.#peerMaxStreams = value;
     else if (name === setting.enablePush && (value > 1 || (value === 1 && !this.#isServer)))
       throw new Http2Error(errorCode.protocolError, `SETTINGS_ENABLE_PUSH of ${value}`);
@@ -1162,11 +1173,11 @@ export class Http2Connection implements FrameSink, HeaderSink {
     const last = readUint32(bytes, from) & lastStreamId;
     const code = readUint32(bytes, from + 4);
     const text = Buffer.prototype.latin1Slice.call(bytes, from + 8, Math.min(to, from + 208));
-    this.#isLeaving = true;
+    this.#isGoingAway = true;
     if (!this.#isServer) {
-      const unseen = this.#streams.list().filter(({ id }) => id > last);
+      const unprocessed = this.#streams.list().filter(({ id }) => id > last);
       const reason = `the server sent GOAWAY (${errorName(code)}${text === "" ? "" : `: ${text}`})`;
-      for (const stream of unseen) this.#abort(stream, errorCode.refusedStream, reason, false);
+      for (const stream of unprocessed) this.#abort(stream, errorCode.refusedStream, reason, false);
     }
     if (this.#isOver) return;
     this.#owner.changed();
@@ -1174,7 +1185,7 @@ export class Http2Connection implements FrameSink, HeaderSink {
   }
 }
 
-interface KnownBlock {
+interface CachedBlock {
   readonly block: Uint8Array;
   readonly headers: HeaderList;
 }
@@ -1193,8 +1204,8 @@ function copyOf(bytes: Uint8Array, from: number, to: number): Uint8Array {
   return new Uint8Array(bytes.subarray(from, to));
 }
 
-function isEqual(known: Uint8Array, bytes: Uint8Array, from: number, to: number): boolean {
-  if (known.length !== to - from) return false;
-  for (let at = 0; at < known.length; at++) if (known[at] !== bytes[from + at]) return false;
+function isEqual(cached: Uint8Array, bytes: Uint8Array, from: number, to: number): boolean {
+  if (cached.length !== to - from) return false;
+  for (let at = 0; at < cached.length; at++) if (cached[at] !== bytes[from + at]) return false;
   return true;
 }

@@ -128,8 +128,8 @@ export interface FrameSink {
 export class FrameReader {
   readonly #maxFrameBytes: number;
   /** The buffer for an incomplete frame: nine bytes until the header is complete, then the frame's full size. */
-  #held: Uint8Array | undefined;
-  #heldBytes = 0;
+  #partialFrame: Uint8Array | undefined;
+  #partialBytes = 0;
 
   constructor(maxFrameBytes = defaultFrameBytes) {
     this.#maxFrameBytes = maxFrameBytes;
@@ -138,38 +138,38 @@ export class FrameReader {
   /** Passes each complete frame in `chunk` to `sink`. Throws Http2Error if a frame is too large. */
   read(chunk: Uint8Array, sink: FrameSink): void {
     let at = 0;
-    while (this.#held !== undefined) {
-      const held = this.#held;
-      const taken = Math.min(held.length - this.#heldBytes, chunk.length - at);
-      held.set(at === 0 && taken === chunk.length ? chunk : chunk.subarray(at, at + taken), this.#heldBytes);
-      this.#heldBytes += taken;
-      at += taken;
-      if (this.#heldBytes < held.length) return;
-      const length = this.#length(held, 0);
-      if (held.length < frameHeaderBytes + length) {
-        this.#held = new Uint8Array(frameHeaderBytes + length);
-        this.#held.set(held);
+    while (this.#partialFrame !== undefined) {
+      const partial = this.#partialFrame;
+      const copied = Math.min(partial.length - this.#partialBytes, chunk.length - at);
+      partial.set(at === 0 && copied === chunk.length ? chunk : chunk.subarray(at, at + copied), this.#partialBytes);
+      this.#partialBytes += copied;
+      at += copied;
+      if (this.#partialBytes < partial.length) return;
+      const length = this.#payloadLength(partial, 0);
+      if (partial.length < frameHeaderBytes + length) {
+        this.#partialFrame = new Uint8Array(frameHeaderBytes + length);
+        this.#partialFrame.set(partial);
         continue;
       }
-      this.#held = undefined;
-      if (!emitFrame(held, 0, length, sink)) return;
+      this.#partialFrame = undefined;
+      if (!emitFrame(partial, 0, length, sink)) return;
     }
     const end = chunk.length;
     while (end - at >= frameHeaderBytes) {
-      const length = this.#length(chunk, at);
+      const length = this.#payloadLength(chunk, at);
       const next = at + frameHeaderBytes + length;
       if (next > end) break;
       if (!emitFrame(chunk, at, length, sink)) return;
       at = next;
     }
     if (at === end) return;
-    const size = end - at < frameHeaderBytes ? frameHeaderBytes : frameHeaderBytes + this.#length(chunk, at);
-    this.#held = new Uint8Array(size);
-    this.#held.set(chunk.subarray(at));
-    this.#heldBytes = end - at;
+    const size = end - at < frameHeaderBytes ? frameHeaderBytes : frameHeaderBytes + this.#payloadLength(chunk, at);
+    this.#partialFrame = new Uint8Array(size);
+    this.#partialFrame.set(chunk.subarray(at));
+    this.#partialBytes = end - at;
   }
 
-  #length(bytes: Uint8Array, at: number): number {
+  #payloadLength(bytes: Uint8Array, at: number): number {
     const length = ((bytes[at] ?? 0) << 16) | ((bytes[at + 1] ?? 0) << 8) | (bytes[at + 2] ?? 0);
     if (length > this.#maxFrameBytes)
       throw new Http2Error(

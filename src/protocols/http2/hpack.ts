@@ -206,9 +206,9 @@ export function encodeHeaders(headers: Iterable<readonly [name: string, value: s
 /** Like `encodeHeaders`, for a flat list of names and values. */
 export function encodeHeaderList(list: readonly string[]): Uint8Array {
   // Each length or index takes at most six bytes.
-  let longest = 0;
-  for (const text of list) longest += text.length + 6;
-  const bytes = Buffer.allocUnsafe(longest);
+  let maxBytes = 0;
+  for (const text of list) maxBytes += text.length + 6;
+  const bytes = Buffer.allocUnsafe(maxBytes);
   let at = 0;
   for (let item = 0; item < list.length; item += 2) {
     const [name, value] = [list[item] ?? "", list[item + 1] ?? ""];
@@ -229,7 +229,7 @@ export function encodeHeaderList(list: readonly string[]): Uint8Array {
  * The encoded "dynamic table size update" to 0. It must start the first header block after the peer changes the size
  * limit (RFC 7541, 4.2).
  */
-export const emptyTable = 0x20;
+export const zeroTableSizeUpdate = 0x20;
 
 /** Writes an integer (RFC 7541, 5.1) and returns the offset after it. */
 function putInteger(bytes: Buffer, from: number, flags: number, prefix: number, value: number): number {
@@ -239,9 +239,9 @@ function putInteger(bytes: Buffer, from: number, flags: number, prefix: number, 
     return at;
   }
   bytes[at++] = flags | prefix;
-  let rest = value - prefix;
-  for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) bytes[at++] = (rest % 0x80) | 0x80;
-  bytes[at++] = rest;
+  let remainder = value - prefix;
+  for (; remainder >= 0x80; remainder = Math.floor(remainder / 0x80)) bytes[at++] = (remainder % 0x80) | 0x80;
+  bytes[at++] = remainder;
   return at;
 }
 

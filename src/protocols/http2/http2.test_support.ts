@@ -101,18 +101,20 @@ export class Wire implements ByteDuplex {
     this.isPaused = false;
   }
 
-  of(type: number): Frame[] {
+  framesOfType(type: number): Frame[] {
     return this.frames.filter((frame) => frame.type === type);
   }
 
   /** The error code of the last GOAWAY, if one was sent. */
   get goaway(): number | undefined {
-    const [last] = this.of(frameType.goaway).slice(-1);
+    const [last] = this.framesOfType(frameType.goaway).slice(-1);
     return last === undefined ? undefined : readUint32(last.payload, 4);
   }
 
   resets(): Map<number, number> {
-    return new Map(this.of(frameType.rstStream).map(({ streamId, payload }) => [streamId, readUint32(payload, 0)]));
+    return new Map(
+      this.framesOfType(frameType.rstStream).map(({ streamId, payload }) => [streamId, readUint32(payload, 0)]),
+    );
   }
 }
 
@@ -131,7 +133,7 @@ export class EchoOwner implements Http2ConnectionOwner {
   /** The headers of each opened stream. */
   readonly headers: HeaderList[] = [];
   readonly lines: string[] = [];
-  readonly endings: string[] = [];
+  readonly closeReasons: string[] = [];
   isEcho = true;
   connection: Http2Connection | undefined;
 
@@ -154,7 +156,7 @@ export class EchoOwner implements Http2ConnectionOwner {
   changed(): void {}
 
   ended(reason: string, isFault: boolean): void {
-    this.endings.push(`${isFault ? "fault: " : ""}${reason}`);
+    this.closeReasons.push(`${isFault ? "fault: " : ""}${reason}`);
   }
 }
 
@@ -178,7 +180,7 @@ export function rawServer(options: Partial<Http2Options> = {}) {
 }
 
 /** Like `rawServer`, but the server has already received the client's preface and SETTINGS. */
-export function greetedServer(options: Partial<Http2Options> = {}, ...settings: [number, number][]) {
+export function connectedServer(options: Partial<Http2Options> = {}, ...settings: [number, number][]) {
   const server = rawServer(options);
   server.receive(
     preface,

@@ -36,15 +36,15 @@ export const huffmanCodes: readonly { readonly code: number; readonly bits: numb
 
 const hasSymbol = 1 << 16;
 const mayEnd = 1 << 17;
-const fails = 1 << 18;
+const isInvalid = 1 << 18;
 
 /**
  * The decoder's transition table, indexed by (tree node * 16 + nibble). Bits 8..15 are the next node, and bits 0..7 are
  * a symbol if `hasSymbol` is set. `mayEnd` means that the bits since the last symbol are valid padding: fewer than
- * eight, and all ones (RFC 7541, 5.2). `fails` marks the end-of-string symbol. A nibble completes at most one symbol,
+ * eight, and all ones (RFC 7541, 5.2). `isInvalid` marks the end-of-string symbol. A nibble completes at most one symbol,
  * because every code has at least five bits.
  */
-const steps: Int32Array = (() => {
+const transitions: Int32Array = (() => {
   /** Each node has two children, which are either a node number or -1 - symbol. The root is node 0. */
   const children: number[] = [0, 0];
   const padding = new Set([0]);
@@ -68,19 +68,20 @@ const steps: Int32Array = (() => {
   }
   const table = new Int32Array((children.length / 2) * 16);
   for (let from = 0; from < children.length / 2; from++) {
-    for (let half = 0; half < 16; half++) {
+    for (let nibble = 0; nibble < 16; nibble++) {
       let node = from;
       let step = 0;
-      for (let bit = 3; bit >= 0 && step !== fails; bit--) {
-        const next = children[node * 2 + ((half >> bit) & 1)] ?? 0;
+      for (let bit = 3; bit >= 0 && step !== isInvalid; bit--) {
+        const next = children[node * 2 + ((nibble >> bit) & 1)] ?? 0;
         if (next >= 0) node = next;
-        else if (next === -1 - endOfString) step = fails;
+        else if (next === -1 - endOfString) step = isInvalid;
         else {
           step = hasSymbol | (-1 - next);
           node = 0;
         }
       }
-      table[from * 16 + half] = step === fails ? fails : step | (node << 8) | (padding.has(node) ? mayEnd : 0);
+      table[from * 16 + nibble] =
+        step === isInvalid ? isInvalid : step | (node << 8) | (padding.has(node) ? mayEnd : 0);
     }
   }
   return table;
@@ -90,19 +91,19 @@ let decoded = Buffer.allocUnsafe(4096);
 
 /** Decodes to a Latin-1 string, or returns undefined if the encoding is invalid (RFC 7541, 5.2). */
 export function decodeHuffman(bytes: Uint8Array, from: number, to: number): string | undefined {
-  const longest = Math.floor(((to - from) * 8) / 5);
-  if (decoded.length < longest) decoded = Buffer.allocUnsafe(longest);
+  const maxLength = Math.floor(((to - from) * 8) / 5);
+  if (decoded.length < maxLength) decoded = Buffer.allocUnsafe(maxLength);
   const out = decoded;
   let length = 0;
   let step = mayEnd;
   for (let at = from; at < to; at++) {
     const byte = bytes[at] ?? 0;
-    step = steps[((step >> 4) & 0xff0) | (byte >> 4)] ?? fails;
+    step = transitions[((step >> 4) & 0xff0) | (byte >> 4)] ?? isInvalid;
     if ((step & hasSymbol) !== 0) out[length++] = step & 0xff;
-    else if (step === fails) return undefined;
-    step = steps[((step >> 4) & 0xff0) | (byte & 15)] ?? fails;
+    else if (step === isInvalid) return undefined;
+    step = transitions[((step >> 4) & 0xff0) | (byte & 15)] ?? isInvalid;
     if ((step & hasSymbol) !== 0) out[length++] = step & 0xff;
-    else if (step === fails) return undefined;
+    else if (step === isInvalid) return undefined;
   }
   return (step & mayEnd) === 0 ? undefined : Buffer.prototype.latin1Slice.call(out, 0, length);
 }

@@ -11,7 +11,7 @@ import { VirtualClock } from "../../sim/clock.ts";
 import { discardingOwner, Http2Connection } from "./connection.ts";
 import { flag, frameType } from "./frames.ts";
 import { encodeHeaderList, HpackDecoder, HpackError } from "./hpack.ts";
-import { frame, greetedServer, requestHeaders, settingsPayload, uint32 } from "./http2.test_support.ts";
+import { connectedServer, frame, requestHeaders, settingsPayload, uint32 } from "./http2.test_support.ts";
 import { huffmanCodes } from "./huffman.ts";
 import { afterTick, SocketDuplex } from "./socket_duplex.ts";
 
@@ -58,15 +58,15 @@ describe("HPACK", () => {
           const bytes = resize === null ? [] : integer(32, 31, resize);
           limit = resize ?? limit;
           evict();
-          const expected = fields.flatMap(({ kind, entry, isHuffman, ...given }) => {
+          const expected = fields.flatMap(({ kind, entry, isHuffman, ...literal }) => {
             const at = entry === null ? -1 : entry % table.length;
-            const known = table[at];
-            if (kind === "indexed" && known !== undefined) {
+            const tableEntry = table[at];
+            if (kind === "indexed" && tableEntry !== undefined) {
               bytes.push(...integer(128, 127, 62 + at));
-              return known;
+              return tableEntry;
             }
-            const pair: [string, string] = [known?.[0] ?? given.name, given.value];
-            const index = known === undefined ? 0 : 62 + at;
+            const pair: [string, string] = [tableEntry?.[0] ?? literal.name, literal.value];
+            const index = tableEntry === undefined ? 0 : 62 + at;
             bytes.push(...(kind === "insert" ? integer(64, 63, index) : integer(kind === "never" ? 16 : 0, 15, index)));
             bytes.push(...(index === 0 ? string(pair[0], isHuffman) : []), ...string(pair[1], isHuffman));
             if (kind === "insert") table.unshift(pair);
@@ -78,8 +78,8 @@ describe("HPACK", () => {
           // Bytes around the block must not be read.
           decoder.decode(Uint8Array.of(255, ...bytes, 255), 1, bytes.length + 1, sink);
           expect(actual).toEqual(expected);
-          const beyond = Uint8Array.from(integer(128, 127, 62 + table.length));
-          expect(() => decoder.decode(beyond, 0, beyond.length, sink)).toThrow(HpackError);
+          const indexPastEnd = Uint8Array.from(integer(128, 127, 62 + table.length));
+          expect(() => decoder.decode(indexPastEnd, 0, indexPastEnd.length, sink)).toThrow(HpackError);
         }
       }),
       { seed, numRuns: 60 },
@@ -98,7 +98,7 @@ describe("a server receiving random frames", () => {
     fc.nat(20).map(withLength),
     fc.constant(encodeHeaderList(["a", "b"])),
   );
-  const plausible = fc.oneof(
+  const plausibleFrame = fc.oneof(
     fc.tuple(id, end, block).map(([id, end, block]) => frame(headers, end | flag.endHeaders, id, block)),
     fc
       .tuple(id, end, block, fc.nat(30))
@@ -115,20 +115,22 @@ describe("a server receiving random frames", () => {
         frame(data, flag.padded, id, Buffer.concat([Uint8Array.of(pad), bytes, Buffer.alloc(pad)])),
       ),
     id.map((id) => frame(rstStream, 0, id, uint32(8))),
-    fc.tuple(fc.oneof(id, fc.constant(0)), fc.nat(70_000)).map(([id, by]) => frame(windowUpdate, 0, id, uint32(by))),
+    fc
+      .tuple(fc.oneof(id, fc.constant(0)), fc.nat(70_000))
+      .map(([id, increment]) => frame(windowUpdate, 0, id, uint32(increment))),
     fc
       .tuple(fc.constantFrom(1, 3, 4, 6, 99), fc.nat(70_000))
       .map((pair) => frame(settings, 0, 0, settingsPayload(pair))),
     fc.constantFrom(frame(ping, 0, 0, Buffer.alloc(8)), frame(priority, 0, 11, Buffer.alloc(5))),
   );
-  const wild = fc
+  const randomFrame = fc
     .tuple(fc.nat(11), fc.nat(255), fc.nat(12), fc.uint8Array({ maxLength: 12 }))
     .map((parts) => frame(...parts));
   /** Random client input. It opens the streams first, so that most inputs do not fail on the first few frames. */
   const input = fc
     .tuple(
       fc.array(fc.tuple(end, block), { minLength: 5, maxLength: 5 }),
-      fc.array(fc.oneof({ weight: 30, arbitrary: plausible }, wild), { maxLength: 60, size: "max" }),
+      fc.array(fc.oneof({ weight: 30, arbitrary: plausibleFrame }, randomFrame), { maxLength: 60, size: "max" }),
     )
     .map(([opened, rest]) =>
       Buffer.concat([
@@ -136,7 +138,7 @@ describe("a server receiving random frames", () => {
         ...rest,
       ]),
     );
-  const cuts = fc.array(fc.oneof(fc.integer({ min: 1, max: 12 }), fc.integer({ min: 1, max: 20_000 })), {
+  const chunkSizes = fc.array(fc.oneof(fc.integer({ min: 1, max: 12 }), fc.integer({ min: 1, max: 20_000 })), {
     minLength: 1,
   });
   const windowBytes = 65_535;
@@ -147,7 +149,7 @@ describe("a server receiving random frames", () => {
    */
   function run(bytes: Uint8Array, sizes: readonly number[]) {
     const limits = { maxStreams: 4, streamWindowBytes: windowBytes, connectionWindowBytes: 2 * windowBytes };
-    const server = greetedServer({ ...limits, isPaced: true, clock: new VirtualClock() });
+    const server = connectedServer({ ...limits, isPaced: true, clock: new VirtualClock() });
     const { connection, owner, wire, ticks } = server;
     const opened = owner.opened.bind(owner);
     const unread = new Map<{ isOver: boolean }, number>();
@@ -161,16 +163,16 @@ describe("a server receiving random frames", () => {
           expect(stream.isOver).toBe(false);
           bodies.update(chunk.subarray(from, to));
           owner.isEcho = stream.id === 1;
-          if (owner.isEcho) connection.hasRead(stream, to - from);
+          if (owner.isEcho) connection.markRead(stream, to - from);
           else unread.set(stream, (unread.get(stream) ?? 0) + to - from);
-          const held = [...unread].reduce((sum, [one, count]) => sum + (one.isOver ? 0 : count), 0);
+          const held = [...unread].reduce((sum, [heldStream, count]) => sum + (heldStream.isOver ? 0 : count), 0);
           expect(held).toBeLessThanOrEqual(2 * windowBytes);
           echo.data(chunk, from, to, isLast);
         },
       };
     };
-    for (let at = 0, turn = 0; at < bytes.length; turn++) {
-      const size = Math.max(sizes[turn % sizes.length] ?? 1, turn > 500 ? 1000 : 1);
+    for (let at = 0, chunkIndex = 0; at < bytes.length; chunkIndex++) {
+      const size = Math.max(sizes[chunkIndex % sizes.length] ?? 1, chunkIndex > 500 ? 1000 : 1);
       connection.receive(Uint8Array.from(bytes.subarray(at, at + size)));
       ticks.run();
       at += size;
@@ -180,13 +182,13 @@ describe("a server receiving random frames", () => {
     ticks.run();
     expect(connection.bufferedBytes).toBe(0);
     expect(wire.bytesWritten).toBeLessThan(500 + 3 * bytes.length);
-    expect(owner.endings.join()).not.toContain("internal error:");
+    expect(owner.closeReasons.join()).not.toContain("internal error:");
     return { frames: wire.frames, lines: owner.lines, heads: owner.headers, bodies: bodies.digest("hex") };
   }
 
   test("behaves the same however the input is split into chunks", () => {
     fc.assert(
-      fc.property(input, cuts, (bytes, sizes) => {
+      fc.property(input, chunkSizes, (bytes, sizes) => {
         expect(run(bytes, sizes)).toEqual(run(bytes, [bytes.length]));
       }),
       { seed, numRuns: 200 },
@@ -215,7 +217,7 @@ describe("with node:http2 as the client", () => {
               headers: (trailers) => connection.finish(stream, encodeHeaderList(trailers)),
               data(chunk, from, to) {
                 connection.send(stream, Uint8Array.from(chunk.subarray(from, to)));
-                connection.hasRead(stream, to - from);
+                connection.markRead(stream, to - from);
               },
             };
           },

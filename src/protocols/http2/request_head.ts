@@ -6,7 +6,7 @@ export interface RequestHead {
   readonly path: string;
   readonly authority: string | undefined;
   /** The index of the first regular header in the list. */
-  readonly rest: number;
+  readonly firstRegularIndex: number;
 }
 
 /** Connection-specific HTTP/1.1 headers, which make an HTTP/2 message malformed (RFC 9113, 8.2.2). */
@@ -41,7 +41,7 @@ export function readRequestHead(headers: HeaderList): RequestHead | undefined {
     if (name.startsWith(":") || connectionHeaders.has(name) || /[A-Z]/.test(name)) return undefined;
     if (name === "te" && headers[rest + 1]?.toLowerCase() !== "trailers") return undefined;
   }
-  return method && path && scheme ? { method, path, authority, rest: at } : undefined;
+  return method && path && scheme ? { method, path, authority, firstRegularIndex: at } : undefined;
 }
 
 /**

@@ -6,7 +6,7 @@ import { VirtualClock } from "../../sim/clock.ts";
 import { connectionHighWaterBytes, discardMs, type Http2Options, type Http2Stream } from "./connection.ts";
 import { errorCode, flag, frameType, readUint32, setting } from "./frames.ts";
 import { encodeHeaderList } from "./hpack.ts";
-import { frame, greetedServer, requestHeaders, settingsPayload, uint32 } from "./http2.test_support.ts";
+import { connectedServer, frame, requestHeaders, settingsPayload, uint32 } from "./http2.test_support.ts";
 import { readRequestHead } from "./request_head.ts";
 
 const { data, headers, priority, rstStream, settings, windowUpdate } = frameType;
@@ -21,7 +21,7 @@ const dependsOn = (id: number) => Buffer.concat([uint32(id), Uint8Array.of(16)])
 
 /** Creates a server that sends a response only when the test calls `respond`. */
 function server(options: Partial<Http2Options> = {}, ...peerSettings: [number, number][]) {
-  const greeted = greetedServer(options, ...peerSettings);
+  const greeted = connectedServer(options, ...peerSettings);
   greeted.owner.isEcho = false;
   const latest = (): Http2Stream => {
     const stream = greeted.owner.streams.at(-1);
@@ -63,7 +63,7 @@ describe("closed streams", () => {
     receive(open(1), cancel(1), open(3, endStream));
     respond();
     receive(body(1, 1), body(1, 1), body(3, 1));
-    expect(wire.of(rstStream).map(({ streamId, payload }) => [streamId, readUint32(payload, 0)])).toEqual([
+    expect(wire.framesOfType(rstStream).map(({ streamId, payload }) => [streamId, readUint32(payload, 0)])).toEqual([
       [1, streamClosed],
       [3, streamClosed],
     ]);
@@ -85,7 +85,7 @@ describe("closed streams", () => {
       connection.reset(latest(), errorCode.internalError);
     }
     for (let id = 1; id < 1000; id += 2) receive(body(id, 1), frame(headers, endHeaders | endStream, id));
-    expect([wire.goaway, wire.of(rstStream).length]).toEqual([undefined, 500]);
+    expect([wire.goaway, wire.framesOfType(rstStream).length]).toEqual([undefined, 500]);
   });
 });
 
@@ -220,7 +220,7 @@ describe("memory", () => {
     const piece = new Uint8Array(16_384);
     for (let id = 1; id < 256; id += 2) {
       receive(open(id, endStream));
-      while (!latest().wasHigh) connection.send(latest(), piece);
+      while (!latest().isBackpressured) connection.send(latest(), piece);
     }
     expect(connection.bufferedBytes).toBeGreaterThan(connectionHighWaterBytes);
     expect(connection.bufferedBytes).toBeLessThanOrEqual(connectionHighWaterBytes + 128 * piece.length);

@@ -57,50 +57,50 @@ export type Decoded<M> = M extends Message<infer T, never> ? T : never;
 /** The type that a message's encoder accepts. Omitted fields have their default value. */
 export type Encodable<M> = M extends Message<unknown, infer Input> ? Input : never;
 
-const plain = { repeated: false, inOneof: false };
-const named = (number: number, protoName: string | undefined) =>
+const singular = { repeated: false, inOneof: false };
+const numberAndName = (number: number, protoName: string | undefined) =>
   protoName === undefined ? { number } : { number, protoName };
 
 export function bytes(number: number): Field<Uint8Array, Uint8Array> {
-  return { number, of: { type: "bytes" }, ...plain };
+  return { number, of: { type: "bytes" }, ...singular };
 }
 export function string(number: number, protoName?: string): Field<string, string> {
-  return { ...named(number, protoName), of: { type: "string" }, ...plain };
+  return { ...numberAndName(number, protoName), of: { type: "string" }, ...singular };
 }
 export function bool(number: number, protoName?: string): Field<boolean, boolean> {
-  return { ...named(number, protoName), of: { type: "bool" }, ...plain };
+  return { ...numberAndName(number, protoName), of: { type: "bool" }, ...singular };
 }
 export function uint32(number: number): Field<number, number> {
-  return { number, of: { type: "uint32" }, ...plain };
+  return { number, of: { type: "uint32" }, ...singular };
 }
 /** An int64 as a number, for counts and revisions. */
 export function int64(number: number, protoName?: string): Field<number, number> {
-  return { ...named(number, protoName), of: { type: "int64", big: false }, ...plain };
+  return { ...numberAndName(number, protoName), of: { type: "int64", big: false }, ...singular };
 }
 export function uint64(number: number, protoName?: string): Field<number, number> {
-  return { ...named(number, protoName), of: { type: "uint64", big: false }, ...plain };
+  return { ...numberAndName(number, protoName), of: { type: "uint64", big: false }, ...singular };
 }
 /** An int64 as a bigint, for lease IDs. */
 export function bigInt64(number: number, protoName?: string): Field<bigint, bigint> {
-  return { ...named(number, protoName), of: { type: "int64", big: true }, ...plain };
+  return { ...numberAndName(number, protoName), of: { type: "int64", big: true }, ...singular };
 }
 /** A uint64 as a bigint, for member and cluster IDs. */
 export function bigUint64(number: number, protoName?: string): Field<bigint, bigint> {
-  return { ...named(number, protoName), of: { type: "uint64", big: true }, ...plain };
+  return { ...numberAndName(number, protoName), of: { type: "uint64", big: true }, ...singular };
 }
 /** An enum field. `names` lists the enum's values in numeric order, starting at 0. */
 export function enumeration<Name extends string>(
   number: number,
   { name, names }: { readonly name: string; readonly names: readonly Name[] },
 ): Field<Name, Name> {
-  return { number, of: { type: "enum", name, names }, ...plain };
+  return { number, of: { type: "enum", name, names }, ...singular };
 }
 export function nested<T, Input>(
   number: number,
   message: Message<T, Input> | (() => Message<T, Input>),
 ): Field<T | undefined, Input | undefined> {
   const of = typeof message === "function" ? message : () => message;
-  return { number, of: { type: "message", message: of }, ...plain };
+  return { number, of: { type: "message", message: of }, ...singular };
 }
 export function repeated<T, Input>(
   number: number,
@@ -111,12 +111,12 @@ export function repeated<T, Input>(
 }
 export function list<T>(field: Field<T, T>): Field<readonly T[], readonly T[]> {
   const { number, of, protoName } = field;
-  return { ...named(number, protoName), of, repeated: true, inOneof: false };
+  return { ...numberAndName(number, protoName), of, repeated: true, inOneof: false };
 }
 /** Marks a field as a member of a oneof. It decodes to undefined unless it is the member that is set. */
 export function oneof<T, Input>(field: Field<T, Input>): Field<T | undefined, Input | undefined> {
   const { number, of, protoName } = field;
-  return { ...named(number, protoName), of, repeated: false, inOneof: true };
+  return { ...numberAndName(number, protoName), of, repeated: false, inOneof: true };
 }
 
 const noBytes = new Uint8Array(0);
@@ -125,7 +125,7 @@ const noItems: readonly unknown[] = Object.freeze([]);
 const maxDepth = 100;
 
 /** The writer that all messages share. Sharing is safe because encoding is synchronous and not re-entrant. */
-const shared = new WireWriter();
+const sharedWriter = new WireWriter();
 
 /**
  * A hand-written encoder for a message that appears many times per response. It writes the fields in reverse order,
@@ -142,16 +142,16 @@ export function message(name: string, fields: Readonly<Record<string, Field>>, c
   const codec = tableCodec(name, fields, customWriter);
   const finish = (frame: boolean, value: unknown): Uint8Array => {
     try {
-      codec.write(shared, value);
+      codec.write(sharedWriter, value);
     } catch (error) {
-      shared.reset();
+      sharedWriter.reset();
       throw error;
     }
     if (frame) {
-      shared.u32BigEndian(shared.length);
-      shared.u8(0);
+      sharedWriter.u32BigEndian(sharedWriter.length);
+      sharedWriter.u8(0);
     }
-    return shared.take();
+    return sharedWriter.take();
   };
   return {
     name,
@@ -203,8 +203,8 @@ function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === "object" && value !== null;
 }
 
-function mismatch(want: string, value: unknown): TypeError {
-  return new TypeError(`Cannot encode ${typeof value} ${String(value)} as ${want}`);
+function mismatch(expectedType: string, value: unknown): TypeError {
+  return new TypeError(`Cannot encode ${typeof value} ${String(value)} as ${expectedType}`);
 }
 
 function codecOf(of: FieldType): ValueCodec {
@@ -388,15 +388,15 @@ function tableCodec(name: string, fields: Readonly<Record<string, Field>>, custo
       if (!isObject(value)) throw mismatch(name, value);
       if (customWriter !== undefined) return customWriter(writer, value);
       for (let at = 0; at < writers.length; at++) {
-        const { member, write } = writers[at] ?? nothing;
-        const given = value[member];
-        if (given !== undefined) write(writer, given);
+        const { member, write } = writers[at] ?? noopWriter;
+        const fieldValue = value[member];
+        if (fieldValue !== undefined) write(writer, fieldValue);
       }
     },
   };
 }
 
-const nothing = { member: "", write: () => undefined };
+const noopWriter = { member: "", write: () => undefined };
 
 /**
  * Returns a function that writes a field and its tag, omitting default values. Common types get a specialized function,
@@ -406,37 +406,37 @@ function fieldWriter(
   { of, repeated, inOneof, number }: Field,
   codec: ValueCodec,
   tag: number,
-): (writer: WireWriter, given: unknown) => void {
-  if (repeated) return (writer, given) => writeItems(writer, given, codec, tag, number);
+): (writer: WireWriter, fieldValue: unknown) => void {
+  if (repeated) return (writer, fieldValue) => writeItems(writer, fieldValue, codec, tag, number);
   if (tag < 0x80 && of.type === "bytes")
-    return (writer, given) => {
-      if (!(given instanceof Uint8Array)) throw mismatch("bytes", given);
-      if (given.length === 0 && !inOneof) return;
-      writer.raw(given);
-      writer.varint(given.length);
+    return (writer, fieldValue) => {
+      if (!(fieldValue instanceof Uint8Array)) throw mismatch("bytes", fieldValue);
+      if (fieldValue.length === 0 && !inOneof) return;
+      writer.raw(fieldValue);
+      writer.varint(fieldValue.length);
       writer.u8(tag);
     };
   if (tag < 0x80 && (of.type === "int64" || of.type === "uint64") && !of.big)
-    return (writer, given) => {
-      if (typeof given !== "number") throw mismatch(of.type, given);
-      if (given === 0 && !inOneof) return;
-      writer.varint(given);
+    return (writer, fieldValue) => {
+      if (typeof fieldValue !== "number") throw mismatch(of.type, fieldValue);
+      if (fieldValue === 0 && !inOneof) return;
+      writer.varint(fieldValue);
       writer.u8(tag);
     };
-  return (writer, given) => {
-    if (!inOneof && codec.isDefault(given)) return;
-    codec.write(writer, given);
+  return (writer, fieldValue) => {
+    if (!inOneof && codec.isDefault(fieldValue)) return;
+    codec.write(writer, fieldValue);
     writer.varint(tag);
   };
 }
 
-function writeItems(writer: WireWriter, given: unknown, codec: ValueCodec, tag: number, number: number): void {
-  if (!Array.isArray(given)) throw mismatch("repeated field", given);
-  if (given.length === 0) return;
+function writeItems(writer: WireWriter, fieldValue: unknown, codec: ValueCodec, tag: number, number: number): void {
+  if (!Array.isArray(fieldValue)) throw mismatch("repeated field", fieldValue);
+  if (fieldValue.length === 0) return;
   const packed = codec.wire === wireType.varint;
   const before = writer.length;
-  for (let at = given.length - 1; at >= 0; at--) {
-    codec.write(writer, given[at]);
+  for (let at = fieldValue.length - 1; at >= 0; at--) {
+    codec.write(writer, fieldValue[at]);
     if (!packed) writer.varint(tag);
   }
   if (!packed) return;

@@ -29,7 +29,7 @@ export class WireReader {
   /** The end of the message that is being read. */
   end: number;
   depth = 0;
-  /** The unsigned 32-bit halves of the varint that `#long` last read. */
+  /** The unsigned 32-bit halves of the varint that `#readVarint` last read. */
   #low = 0;
   #high = 0;
 
@@ -63,7 +63,7 @@ export class WireReader {
     return value;
   }
 
-  #long(): void {
+  #readVarint(): void {
     let low = 0;
     let high = 0;
     for (let shift = 0; shift < 70; shift += 7) {
@@ -90,7 +90,7 @@ export class WireReader {
       this.at++;
       return first;
     }
-    this.#long();
+    this.#readVarint();
     return this.#high * twoTo32 + this.#low;
   }
 
@@ -101,13 +101,13 @@ export class WireReader {
       this.at++;
       return first;
     }
-    this.#long();
+    this.#readVarint();
     return (this.#high | 0) * twoTo32 + this.#low;
   }
 
   /** Reads a varint and returns its low 32 bits as a signed integer. */
   int32(): number {
-    this.#long();
+    this.#readVarint();
     return this.#low | 0;
   }
 
@@ -118,7 +118,7 @@ export class WireReader {
   }
 
   bigUint64(): bigint {
-    this.#long();
+    this.#readVarint();
     return this.#high < 0x20_0000
       ? BigInt(this.#high * twoTo32 + this.#low)
       : (BigInt(this.#high) << 32n) | BigInt(this.#low);
@@ -167,7 +167,7 @@ export class WireReader {
   }
 
   skip(type: number): void {
-    if (type === wireType.varint) this.#long();
+    if (type === wireType.varint) this.#readVarint();
     else if (type === wireType.lengthDelimited) this.at = this.lengthDelimitedEnd();
     else if (type === wireType.fixed64 || type === wireType.fixed32) {
       this.at += type === wireType.fixed64 ? 8 : 4;
@@ -191,9 +191,9 @@ export class WireWriter {
     return this.bytes.length - this.at;
   }
 
-  #reserve(more: number): void {
-    if (more <= this.at) return;
-    const size = Math.max(this.bytes.length * 2, this.length + more);
+  #reserve(byteCount: number): void {
+    if (byteCount <= this.at) return;
+    const size = Math.max(this.bytes.length * 2, this.length + byteCount);
     const grown = new Uint8Array(size);
     grown.set(this.bytes.subarray(this.at), size - this.length);
     this.at = size - this.length;
@@ -222,15 +222,15 @@ export class WireWriter {
     }
     if (!Number.isSafeInteger(value)) throw new RangeError(`Cannot encode ${value}: it is not a safe integer`);
     const high = Math.floor(value / twoTo32);
-    this.#halves(value >>> 0, high >>> 0);
+    this.#writeVarintHalves(value >>> 0, high >>> 0);
   }
 
   bigVarint(value: bigint): void {
     this.#reserve(10);
-    this.#halves(Number(BigInt.asUintN(32, value)), Number(BigInt.asUintN(32, value >> 32n)));
+    this.#writeVarintHalves(Number(BigInt.asUintN(32, value)), Number(BigInt.asUintN(32, value >> 32n)));
   }
 
-  #halves(low: number, high: number): void {
+  #writeVarintHalves(low: number, high: number): void {
     let size = 1;
     if (high !== 0) size = Math.ceil((64 - Math.clz32(high)) / 7);
     else if (low !== 0) size = Math.ceil((32 - Math.clz32(low)) / 7);
@@ -257,9 +257,9 @@ export class WireWriter {
 
   /** Returns a copy of the output and resets the writer. */
   take(): Uint8Array {
-    const taken = this.bytes.slice(this.at);
+    const output = this.bytes.slice(this.at);
     this.reset();
-    return taken;
+    return output;
   }
 
   reset(): void {

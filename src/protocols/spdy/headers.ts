@@ -55,11 +55,11 @@ export class HeaderReader {
  * starts with a zlib header, and every block ends with a sync flush.
  */
 export class EmptyHeaderWriter {
-  #fresh = true;
+  #isFirstBlock = true;
 
   block(): Uint8Array {
-    const zlib = this.#fresh ? [0x78, 0x01] : [];
-    this.#fresh = false;
+    const zlib = this.#isFirstBlock ? [0x78, 0x01] : [];
+    this.#isFirstBlock = false;
     return Uint8Array.from([...zlib, 0x00, 0x04, 0x00, 0xfb, 0xff, 0, 0, 0, 0, 0x00, 0x00, 0x00, 0xff, 0xff]);
   }
 }

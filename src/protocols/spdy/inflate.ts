@@ -46,7 +46,7 @@ const fixedLiterals = huffman(
 );
 const fixedDistances = huffman(new Array<number>(30).fill(5));
 
-class Bits {
+class BitReader {
   readonly #bytes: Uint8Array;
   #at = 0;
   #bit = 0;
@@ -97,7 +97,7 @@ class Bits {
 export class Inflate {
   /** The last 32 KiB of output, which later blocks refer back to. */
   #window: number[];
-  #fresh = true;
+  #isFirstChunk = true;
   readonly #dictionary: Uint8Array;
 
   constructor(dictionary: Uint8Array) {
@@ -107,26 +107,26 @@ export class Inflate {
 
   /** Inflates the stream up to its next flush. The first chunk starts with the zlib header (RFC 1950). */
   push(bytes: Uint8Array): Uint8Array {
-    const bits = new Bits(bytes);
-    if (this.#fresh) {
+    const bits = new BitReader(bytes);
+    if (this.#isFirstChunk) {
       if ((bits.take(8) & 0x0f) !== 8) throw new InflateError("not a zlib stream");
       if ((bits.take(8) & 0x20) !== 0) {
         bits.take(16);
         bits.take(16);
         this.#window = [...this.#dictionary];
       }
-      this.#fresh = false;
+      this.#isFirstChunk = false;
     }
     const start = this.#window.length;
     let final = false;
     while (!bits.done && !final) {
       final = bits.take(1) === 1;
       const type = bits.take(2);
-      if (type === 0) this.#stored(bits, start);
-      else if (type === 1) this.#compressed(bits, fixedLiterals, fixedDistances, start);
+      if (type === 0) this.#readStoredBlock(bits, start);
+      else if (type === 1) this.#readCompressedBlock(bits, fixedLiterals, fixedDistances, start);
       else if (type === 2) {
         const { literals, distances } = dynamicCodes(bits);
-        this.#compressed(bits, literals, distances, start);
+        this.#readCompressedBlock(bits, literals, distances, start);
       } else throw new InflateError("invalid block type");
       // A flush ends with an empty stored block, which leaves the reader on a byte boundary.
     }
@@ -140,14 +140,14 @@ export class Inflate {
     this.#window.push(byte);
   }
 
-  #stored(bits: Bits, start: number): void {
+  #readStoredBlock(bits: BitReader, start: number): void {
     bits.align();
     const length = bits.take(16);
     if ((length ^ bits.take(16)) !== 0xffff) throw new InflateError("invalid stored block length");
     for (let index = 0; index < length; index++) this.#emit(bits.take(8), start);
   }
 
-  #compressed(bits: Bits, literals: Huffman, distances: Huffman, start: number): void {
+  #readCompressedBlock(bits: BitReader, literals: Huffman, distances: Huffman, start: number): void {
     for (;;) {
       const symbol = bits.symbol(literals);
       if (symbol === 256) return;
@@ -166,7 +166,7 @@ export class Inflate {
   }
 }
 
-function dynamicCodes(bits: Bits): { readonly literals: Huffman; readonly distances: Huffman } {
+function dynamicCodes(bits: BitReader): { readonly literals: Huffman; readonly distances: Huffman } {
   const literalCount = bits.take(5) + 257;
   const distanceCount = bits.take(5) + 1;
   const codeCount = bits.take(4) + 4;

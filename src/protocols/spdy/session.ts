@@ -34,8 +34,8 @@ export interface SpdyStream {
 
 /** A stream with flags that record whether this side and the client have half-closed it. */
 interface OpenStream extends SpdyStream {
-  sent: boolean;
-  received: boolean;
+  localEnded: boolean;
+  remoteEnded: boolean;
 }
 
 export interface SpdySessionOptions {
@@ -49,8 +49,8 @@ export class SpdySession {
   readonly #writer = new EmptyHeaderWriter();
   readonly #streams = new Map<number, OpenStream>();
   /** The buffer for an incomplete frame, sized for its known length so that small chunks are not copied repeatedly. */
-  #next = new Uint8Array(headBytes);
-  #waiting = 0;
+  #partialFrame = new Uint8Array(headBytes);
+  #partialBytes = 0;
 
   constructor(options: SpdySessionOptions) {
     this.#options = options;
@@ -58,20 +58,21 @@ export class SpdySession {
 
   /** Processes received bytes, which may split frames anywhere. Throws SpdyError or InflateError on invalid input. */
   async receive(bytes: Uint8Array): Promise<void> {
-    if (this.#waiting + bytes.length < this.#next.length) {
-      this.#next.set(bytes, this.#waiting);
-      this.#waiting += bytes.length;
+    if (this.#partialBytes + bytes.length < this.#partialFrame.length) {
+      this.#partialFrame.set(bytes, this.#partialBytes);
+      this.#partialBytes += bytes.length;
       return;
     }
-    const input = this.#waiting === 0 ? bytes : concatBytes([this.#next.subarray(0, this.#waiting), bytes]);
-    let wanted = headBytes;
+    const input =
+      this.#partialBytes === 0 ? bytes : concatBytes([this.#partialFrame.subarray(0, this.#partialBytes), bytes]);
+    let neededBytes = headBytes;
     let at = 0;
     while (input.length - at >= headBytes) {
       const view = new DataView(input.buffer, input.byteOffset + at);
       const length = view.getUint32(4) & 0xffffff;
       if (length > maxFrameBytes) throw new SpdyError(`a frame of ${length} bytes is too long`);
       if (input.length - at < headBytes + length) {
-        wanted = headBytes + length;
+        neededBytes = headBytes + length;
         break;
       }
       const payload = input.subarray(at + headBytes, at + headBytes + length);
@@ -81,9 +82,9 @@ export class SpdySession {
       if (head < 0x80000000) await this.#data(head, flags, payload);
       else await this.#control(head, flags, payload);
     }
-    this.#next = new Uint8Array(wanted);
-    this.#next.set(input.subarray(at));
-    this.#waiting = input.length - at;
+    this.#partialFrame = new Uint8Array(neededBytes);
+    this.#partialFrame.set(input.subarray(at));
+    this.#partialBytes = input.length - at;
   }
 
   /** Resets all open streams after the transport has closed. */
@@ -120,23 +121,23 @@ export class SpdySession {
     const { send } = this.#options;
     const stream: OpenStream = {
       headers,
-      sent: false,
-      received: (flags & fin) !== 0,
+      localEnded: false,
+      remoteEnded: (flags & fin) !== 0,
       onData: () => undefined,
       onEnd: () => undefined,
       write: (bytes: Uint8Array) => (this.#streams.has(id) ? send(dataFrame(id, 0, bytes)) : Promise.resolve()),
       end: async () => {
-        if (stream.sent || !this.#streams.has(id)) return;
-        stream.sent = true;
+        if (stream.localEnded || !this.#streams.has(id)) return;
+        stream.localEnded = true;
         await send(dataFrame(id, fin, new Uint8Array(0)));
-        if (stream.received) this.#streams.delete(id);
+        if (stream.remoteEnded) this.#streams.delete(id);
       },
     };
     this.#streams.set(id, stream);
     const reply = new Uint8Array([...uint32(id), ...this.#writer.block()]);
     await send(controlFrame(frameType.synReply, reply));
     this.#options.onStream(stream);
-    if (stream.received) stream.onEnd(false);
+    if (stream.remoteEnded) stream.onEnd(false);
   }
 
   async #data(id: number, flags: number, payload: Uint8Array): Promise<void> {
@@ -144,9 +145,9 @@ export class SpdySession {
     if (!stream) return;
     if (payload.length > 0) await stream.onData(payload);
     if ((flags & fin) === 0) return;
-    stream.received = true;
+    stream.remoteEnded = true;
     stream.onEnd(false);
-    if (stream.sent) this.#streams.delete(id);
+    if (stream.localEnded) this.#streams.delete(id);
   }
 }
 

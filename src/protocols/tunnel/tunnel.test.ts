@@ -7,10 +7,17 @@ import type { TunnelStream } from "./tunnel_stream.ts";
 function connect(serve: TunnelOptions["serve"]) {
   const clock = new VirtualClock();
   const link = { isUp: true };
-  const [one, other] = connectionPair(clock, () => link.isUp);
-  const dialer = new Tunnel({ connection: one, clock, isDialer: true, serve });
-  const acceptor = new Tunnel({ connection: other, clock, isDialer: false, serve });
-  return { clock, link, dialer, acceptor, raw: one, now: <T>(work: Promise<T>) => clock.complete(work, 60_000) };
+  const [dialerConnection, acceptorConnection] = connectionPair(clock, () => link.isUp);
+  const dialer = new Tunnel({ connection: dialerConnection, clock, isDialer: true, serve });
+  const acceptor = new Tunnel({ connection: acceptorConnection, clock, isDialer: false, serve });
+  return {
+    clock,
+    link,
+    dialer,
+    acceptor,
+    raw: dialerConnection,
+    now: <T>(work: Promise<T>) => clock.complete(work, 60_000),
+  };
 }
 
 async function readAll(stream: TunnelStream): Promise<Buffer> {

@@ -24,7 +24,7 @@ export interface TunnelOptions {
 
 const headBytes = 10;
 const maxStreams = 2048;
-const pingEveryMs = 2500;
+const pingIntervalMs = 2500;
 /**
  * How many ping intervals the peer may stay silent before the tunnel closes. Silence is counted in pings rather than in
  * time, so that a pause of this process is not mistaken for a dead peer.
@@ -35,11 +35,11 @@ export class Tunnel {
   /** Resolves with the reason when the tunnel has closed. */
   readonly closed: Promise<string>;
   /** When data last arrived from the peer, on the monotonic clock. A live peer sends a ping every 2.5 s. */
-  lastHeardMs = Number.NEGATIVE_INFINITY;
+  lastReceivedMs = Number.NEGATIVE_INFINITY;
   readonly #options: TunnelOptions;
   readonly #closing = Promise.withResolvers<string>();
   readonly #streams = new Map<number, TunnelStream>();
-  #reason: string | undefined;
+  #closeReason: string | undefined;
   #hasEnded = false;
   #nextId: number;
   #silentPings = 0;
@@ -68,7 +68,7 @@ export class Tunnel {
     if (id >= 2 ** 32) this.close("the stream IDs are used up");
     const payload = Buffer.from(JSON.stringify(header));
     const stream = this.#add(id);
-    if (this.#reason !== undefined) stream.fail(this.#reason);
+    if (this.#closeReason !== undefined) stream.fail(this.#closeReason);
     else if (payload.length > maxPayloadBytes) stream.fail(`the request is longer than ${maxPayloadBytes} bytes`);
     else void this.#send(frameType.open, 0, id, payload);
     return stream;
@@ -76,8 +76,8 @@ export class Tunnel {
 
   /** Resets every stream, and closes the connection. */
   close(reason: string): void {
-    if (this.#reason !== undefined) return;
-    this.#reason = reason;
+    if (this.#closeReason !== undefined) return;
+    this.#closeReason = reason;
     this.#pinger?.cancel();
     this.#options.connection.close();
     // Resolve this first, so that a caller that retries a failed stream sees that the tunnel is closed.
@@ -105,19 +105,19 @@ export class Tunnel {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
     void this.#lastWrite.then(() => {
-      if (this.#reason === undefined) this.#options.connection.end();
+      if (this.#closeReason === undefined) this.#options.connection.end();
     });
   }
 
   /** Queues a frame. Frames queued while a write is in flight are batched into the next write. Never throws. */
   #send(type: number, channel: number, id: number, payload: Uint8Array): Promise<void> {
-    if (this.#reason !== undefined || this.#hasEnded) return Promise.resolve();
+    if (this.#closeReason !== undefined || this.#hasEnded) return Promise.resolve();
     if (this.#batch === undefined) {
       const frames: Uint8Array[] = [];
       const written = this.#lastWrite
         .then(() => {
           this.#batch = undefined;
-          return this.#reason === undefined ? this.#options.connection.write(Buffer.concat(frames)) : undefined;
+          return this.#closeReason === undefined ? this.#options.connection.write(Buffer.concat(frames)) : undefined;
         })
         .catch((error: unknown) => this.close(describeError(error)));
       this.#batch = { frames, written };
@@ -134,9 +134,9 @@ export class Tunnel {
 
   #schedulePing(): void {
     const { clock } = this.#options;
-    this.#pinger = clock.schedule(untilNextTickMs(clock, pingEveryMs), () => {
+    this.#pinger = clock.schedule(untilNextTickMs(clock, pingIntervalMs), () => {
       if (++this.#silentPings > maxSilentPings)
-        return this.close(`no response for ${(maxSilentPings * pingEveryMs) / 1000} s`);
+        return this.close(`no response for ${(maxSilentPings * pingIntervalMs) / 1000} s`);
       void this.#send(frameType.ping, 0, 0, new Uint8Array());
       this.#schedulePing();
     });
@@ -146,10 +146,10 @@ export class Tunnel {
     let pending = Buffer.alloc(0);
     for await (const chunk of this.#options.connection.input) {
       this.#silentPings = 0;
-      this.lastHeardMs = this.#options.clock.monotonicMs();
+      this.lastReceivedMs = this.#options.clock.monotonicMs();
       pending = Buffer.concat([pending, chunk]);
       while (pending.length >= headBytes) {
-        if (this.#reason !== undefined) return;
+        if (this.#closeReason !== undefined) return;
         const length = pending.readUInt32BE(6);
         if (length > maxPayloadBytes) throw new Error(`the peer sent a frame of ${length} bytes`);
         if (pending.length < headBytes + length) break;

@@ -16,19 +16,19 @@ type Send = (type: number, channel: number, payload: Uint8Array) => Promise<void
 
 export class TunnelStream {
   readonly #send: Send;
-  readonly #finished: () => void;
+  readonly #onFinished: () => void;
   readonly #reset = new AbortController();
   readonly #reply = Promise.withResolvers<unknown>();
   readonly #received: Chunk[] = [];
   #changed = Promise.withResolvers<void>();
-  #sendable = windowBytes;
-  #receivable = windowBytes;
+  #sendWindow = windowBytes;
+  #receiveWindow = windowBytes;
   #hasEnded = false;
   #hasPeerEnded = false;
 
   constructor(send: Send, finished: () => void) {
     this.#send = send;
-    this.#finished = finished;
+    this.#onFinished = finished;
     this.#reply.promise.catch(() => undefined);
   }
 
@@ -69,7 +69,7 @@ export class TunnelStream {
       if (unacknowledged < windowBytes / 4 || this.#hasPeerEnded || this.signal.aborted) continue;
       const grant = Buffer.alloc(4);
       grant.writeUInt32BE(unacknowledged);
-      this.#receivable += unacknowledged;
+      this.#receiveWindow += unacknowledged;
       unacknowledged = 0;
       void this.#send(frameType.window, 0, grant);
     }
@@ -82,9 +82,9 @@ export class TunnelStream {
   async write(bytes: Uint8Array, channel = 0): Promise<void> {
     for (let at = 0; at < bytes.length; at += chunkBytes) {
       const piece = bytes.subarray(at, at + chunkBytes);
-      while (this.#sendable < piece.length && !this.signal.aborted) await this.#changed.promise;
+      while (this.#sendWindow < piece.length && !this.signal.aborted) await this.#changed.promise;
       this.signal.throwIfAborted();
-      this.#sendable -= piece.length;
+      this.#sendWindow -= piece.length;
       await this.#send(frameType.data, channel, piece);
     }
   }
@@ -93,7 +93,7 @@ export class TunnelStream {
    * Writes the bytes and half-closes the stream. For a short message, the data and the end frame are sent in one write.
    */
   async writeLast(bytes: Uint8Array): Promise<void> {
-    const isSentAtOnce = bytes.length <= Math.min(chunkBytes, this.#sendable);
+    const isSentAtOnce = bytes.length <= Math.min(chunkBytes, this.#sendWindow);
     const written = this.write(bytes);
     if (!isSentAtOnce) await written;
     this.end();
@@ -105,7 +105,7 @@ export class TunnelStream {
     if (this.#hasEnded || this.signal.aborted) return;
     this.#hasEnded = true;
     void this.#send(frameType.end, 0, new Uint8Array());
-    if (this.#hasPeerEnded) this.#finished();
+    if (this.#hasPeerEnded) this.#onFinished();
   }
 
   /** Ends this side, and stops the peer from writing. The peer still reads what was written. */
@@ -124,7 +124,7 @@ export class TunnelStream {
   /** Called by the tunnel to reset the stream without notifying the peer. */
   fail(reason: string): void {
     const error = new Error(reason);
-    this.#finished();
+    this.#onFinished();
     this.#reply.reject(error);
     this.#reset.abort(error);
     this.#notify();
@@ -134,15 +134,15 @@ export class TunnelStream {
   receive(type: number, channel: number, payload: Buffer): void {
     if (type === frameType.reply) this.#reply.resolve(JSON.parse(payload.toString()));
     else if (type === frameType.reset) this.fail(payload.toString());
-    else if (type === frameType.window) this.#sendable += payload.readUInt32BE(0);
+    else if (type === frameType.window) this.#sendWindow += payload.readUInt32BE(0);
     else if (type === frameType.data && payload.length > 0) {
-      this.#receivable -= payload.length;
-      if (this.#receivable < 0) throw new Error("the peer sent more than its window allows");
+      this.#receiveWindow -= payload.length;
+      if (this.#receiveWindow < 0) throw new Error("the peer sent more than its window allows");
       this.#received.push({ channel, bytes: payload });
     } else if (type === frameType.end) {
       this.#hasPeerEnded = true;
       this.#reply.reject(new Error("the stream ended without a reply"));
-      if (this.#hasEnded) this.#finished();
+      if (this.#hasEnded) this.#onFinished();
     }
     this.#notify();
   }

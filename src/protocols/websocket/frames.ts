@@ -25,27 +25,32 @@ export interface ServerFrame {
 }
 
 export async function* serverFrames(input: AsyncIterable<Uint8Array>): AsyncGenerator<ServerFrame> {
-  let rest: Uint8Array = new Uint8Array();
+  let buffered: Uint8Array = new Uint8Array();
   for await (const chunk of input) {
-    const joined = new Uint8Array(rest.length + chunk.length);
-    joined.set(rest);
-    joined.set(chunk, rest.length);
-    rest = joined;
-    for (let size = frameSize(rest); size !== undefined && size.end <= rest.length; size = frameSize(rest)) {
-      const [first = 0] = rest;
-      yield { opcode: first & 0xf, isLast: (first & 0x80) !== 0, payload: rest.slice(size.start, size.end) };
-      rest = rest.subarray(size.end);
+    const joined = new Uint8Array(buffered.length + chunk.length);
+    joined.set(buffered);
+    joined.set(chunk, buffered.length);
+    buffered = joined;
+    for (
+      let size = payloadRange(buffered);
+      size !== undefined && size.end <= buffered.length;
+      size = payloadRange(buffered)
+    ) {
+      const [first = 0] = buffered;
+      yield { opcode: first & 0xf, isLast: (first & 0x80) !== 0, payload: buffered.slice(size.start, size.end) };
+      buffered = buffered.subarray(size.end);
     }
   }
 }
 
 /** The offsets of the first frame's payload, or undefined if its header is incomplete. */
-function frameSize(bytes: Uint8Array): { readonly start: number; readonly end: number } | undefined {
+function payloadRange(bytes: Uint8Array): { readonly start: number; readonly end: number } | undefined {
   if (bytes.length < 2) return undefined;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-  const short = view.getUint8(1) & 0x7f;
-  const start = short < 126 ? 2 : short === 126 ? 4 : 10;
+  const lengthField = view.getUint8(1) & 0x7f;
+  const start = lengthField < 126 ? 2 : lengthField === 126 ? 4 : 10;
   if (bytes.length < start) return undefined;
-  const length = short < 126 ? short : short === 126 ? view.getUint16(2) : Number(view.getBigUint64(2));
+  const length =
+    lengthField < 126 ? lengthField : lengthField === 126 ? view.getUint16(2) : Number(view.getBigUint64(2));
   return { start, end: start + length };
 }

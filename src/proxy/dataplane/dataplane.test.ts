@@ -206,16 +206,19 @@ describe.each(["without a thread", "with its thread"])("the data plane, %s", (mo
   test("an HTTP port has a DNAT rule only while the proxy listens on it", async () => {
     const clock = new VirtualClock();
     const { subject, network } = dataplane({ clock });
-    const other = net.createServer();
-    await new Promise<void>((resolve) => other.listen(0, resolve));
-    const taken = other.address();
+    const portOccupant = net.createServer();
+    await new Promise<void>((resolve) => portOccupant.listen(0, resolve));
+    const taken = portOccupant.address();
     const port = typeof taken === "object" && taken !== null ? taken.port : 0;
-    const http = (more: object) => ({ listeners: [{ port, tls: false, hosts: [], ...more }], certificates: [] });
+    const http = (overrides: object) => ({
+      listeners: [{ port, tls: false, hosts: [], ...overrides }],
+      certificates: [],
+    });
     const elements = () => [...(network.views.at(-1)?.parts.values() ?? [])].flat();
     await subject.apply({ ...stateOf(), http: http({}) });
     expect(subject.status.http?.listeners[0]?.problem).toContain("cannot listen");
     expect(elements()).toEqual([]);
-    await new Promise((resolve) => other.close(resolve));
+    await new Promise((resolve) => portOccupant.close(resolve));
     while (elements().length === 0) {
       await clock.advance(5000);
       await new Promise((resolve) => setImmediate(resolve));
@@ -229,12 +232,12 @@ describe.each(["without a thread", "with its thread"])("the data plane, %s", (mo
     const { subject, network } = dataplane();
     await subject.apply(stateOf(service(1, [await backend("a")])));
     const port = network.port("10.43.0.1 . tcp . 80");
-    const kept = await connect(port);
-    expect(await roundTrip(kept, "1")).toBe("a 1");
+    const existing = await connect(port);
+    expect(await roundTrip(existing, "1")).toBe("a 1");
     await subject.apply(stateOf());
     expect(network.port("10.43.0.1 . tcp . 80")).toBeUndefined();
     await expect(connect(port)).rejects.toThrow("ECONNREFUSED");
-    expect(await roundTrip(kept, "2")).toBe("a 2");
+    expect(await roundTrip(existing, "2")).toBe("a 2");
     expect(subject.status).toMatchObject({ listeners: 0, connections: 1 });
     subject.abort();
     await until(() => subject.status.connections === 0);
@@ -242,7 +245,7 @@ describe.each(["without a thread", "with its thread"])("the data plane, %s", (mo
 
   test("no request fails during a rolling replacement of endpoints", async () => {
     const { subject, network } = dataplane();
-    const started = async (name: string) => {
+    const startBackend = async (name: string) => {
       const open = new Set<net.Socket>();
       const server = net.createServer((socket) => {
         open.add(socket);
@@ -254,7 +257,7 @@ describe.each(["without a thread", "with its thread"])("the data plane, %s", (mo
       const bound = server.address();
       return { server, address, port: typeof bound === "object" && bound !== null ? bound.port : 0 };
     };
-    let current = await started("0");
+    let current = await startBackend("0");
     await subject.apply(stateOf(service(1, [current])));
     const port = network.port("10.43.0.1 . tcp . 80");
     const outcomes = new Map<string, number>();
@@ -279,7 +282,7 @@ describe.each(["without a thread", "with its thread"])("the data plane, %s", (mo
     for (let round = 1; round <= 8; round++) {
       const succeeded = outcomes.get("succeeded") ?? 0;
       await until(() => (outcomes.get("succeeded") ?? 0) > succeeded + 40 || outcomes.size > 1);
-      const next = await started(String(round));
+      const next = await startBackend(String(round));
       await subject.apply(stateOf(service(1, [next])));
       current.server.close();
       current = next;
@@ -343,13 +346,13 @@ describe.each(["without a thread", "with its thread"])("the data plane, %s", (mo
       const [a, b] = [await backend("a"), await backend("b")];
       await subject.apply(stateOf(relayed([a, b], { balance: "leastConnections" })));
       const port = network.port("10.43.0.1 . tcp . 80");
-      const kept = [];
+      const existing = [];
       for (let n = 0; n < 4; n++) {
         const socket = await connect(port);
-        kept.push({ socket, name: (await roundTrip(socket, "x")).slice(0, 1) });
+        existing.push({ socket, name: (await roundTrip(socket, "x")).slice(0, 1) });
       }
-      expect(kept.map(({ name }) => name).sort()).toEqual(["a", "a", "b", "b"]);
-      for (const { socket } of kept.filter(({ name }) => name === "b")) socket.destroy();
+      expect(existing.map(({ name }) => name).sort()).toEqual(["a", "a", "b", "b"]);
+      for (const { socket } of existing.filter(({ name }) => name === "b")) socket.destroy();
       await until(() => subject.status.connections === 2);
       for (let n = 0; n < 2; n++) expect(await roundTrip(await connect(port), "x")).toBe("b x");
     });
@@ -387,11 +390,11 @@ describe.each(["without a thread", "with its thread"])("the data plane, %s", (mo
       const endpoints = [await backend("a")];
       const port = () => network.port("tcp . 30080");
       await subject.apply(stateOf({ ...relayed(endpoints, undefined), frontend }));
-      const [before, kept] = [port(), await connect(port())];
-      expect(await roundTrip(kept, "1")).toBe("a 1");
+      const [before, existing] = [port(), await connect(port())];
+      expect(await roundTrip(existing, "1")).toBe("a 1");
       await subject.apply(stateOf({ ...relayed(endpoints, {}), frontend }));
       expect(port()).not.toBe(before);
-      expect([await roundTrip(await connect(port()), "2"), await roundTrip(kept, "3")]).toEqual(["a 2", "a 3"]);
+      expect([await roundTrip(await connect(port()), "2"), await roundTrip(existing, "3")]).toEqual(["a 2", "a 3"]);
       expect(subject.status.connections).toBe(2);
     });
 
@@ -409,10 +412,10 @@ describe.each(["without a thread", "with its thread"])("the data plane, %s", (mo
     test("abort resets all connections, including those of a removed Service", async () => {
       const { subject, network } = dataplane();
       await subject.apply(stateOf(relayed([await backend("a")], {})));
-      const kept = await connect(network.port("10.43.0.1 . tcp . 80"));
-      await roundTrip(kept, "x");
+      const existing = await connect(network.port("10.43.0.1 . tcp . 80"));
+      await roundTrip(existing, "x");
       await subject.apply(stateOf());
-      const reset = new Promise((resolve) => kept.on("error", resolve));
+      const reset = new Promise((resolve) => existing.on("error", resolve));
       await subject.abort();
       expect(await reset).toMatchObject({ code: "ECONNRESET" });
       expect(subject.status.connections).toBe(0);

@@ -128,7 +128,7 @@ export class Dataplane {
   #preparedCidr = "";
   #lastWarning = "";
   #queue: Promise<unknown> = Promise.resolve();
-  #restoring: Timer | undefined;
+  #restoreTimer: Timer | undefined;
   #ownsRules = true;
 
   constructor(options: DataplaneOptions) {
@@ -138,7 +138,7 @@ export class Dataplane {
     this.#budget = new SharedBudget(options.maxConnections);
     this.#relays = new LocalTcpRelays(options.tcp, options.clock, this.#budget);
     this.#flows = { limit: options.maxFlows, open: 0 };
-    this.#restoreLater();
+    this.#scheduleRestore();
   }
 
   get status(): DataplaneStatus {
@@ -171,7 +171,7 @@ export class Dataplane {
   stop(options: { readonly removeRules: boolean }): Promise<void> {
     return this.#enqueue(async () => {
       this.#ownsRules = false;
-      this.#restoring?.cancel();
+      this.#restoreTimer?.cancel();
       if (options.removeRules) await this.#options.network.remove();
       const sockets = [...this.#closing, ...[...this.#live.values()].flatMap(({ relays }) => [...relays.values()])];
       this.#closing.clear();
@@ -187,7 +187,7 @@ export class Dataplane {
   disown(): void {
     this.#http?.handOver();
     this.#ownsRules = false;
-    this.#restoring?.cancel();
+    this.#restoreTimer?.cancel();
   }
 
   /** Resets every connection. */
@@ -209,9 +209,9 @@ export class Dataplane {
     this.#kernelForwards ??= await this.#probeKernel();
     const wanted = new Map(state.listeners.map((listener) => [listener.key, listener]));
     const problems: string[] = [];
-    const attempt = (what: string, work: () => Promise<void>) =>
+    const attempt = (step: string, work: () => Promise<void>) =>
       work().catch((error: unknown) => {
-        problems.push(`${what}: ${describeError(error)}`);
+        problems.push(`${step}: ${describeError(error)}`);
       });
 
     // Update endpoints first, so that a removed endpoint gets no new connections even if a later step fails.
@@ -285,8 +285,8 @@ export class Dataplane {
       const relays = listener === undefined ? [] : relaysOf(listener, this.#kernelForwards === true);
       for (const [role, socket] of live.relays) {
         const now = relays.find((relay) => relay.audience === role);
-        const rest = listener?.inside ?? listener?.endpoints ?? [];
-        lastPicks.push(socket.relay.setTargets(targetsOf(listener, now?.endpoints ?? rest)));
+        const fallbackEndpoints = listener?.inside ?? listener?.endpoints ?? [];
+        lastPicks.push(socket.relay.setTargets(targetsOf(listener, now?.endpoints ?? fallbackEndpoints)));
         if (now !== undefined && listener !== undefined && (socket.takesAllTraffic || !this.#takesAllTraffic(listener)))
           continue;
         live.relays.delete(role);
@@ -307,7 +307,7 @@ export class Dataplane {
 
   async #programKernel(state: ProxyState): Promise<void> {
     const httpPorts = String([...this.#httpElements(state.http).keys()]);
-    await this.#options.network.apply(this.#view(state));
+    await this.#options.network.apply(this.#kernelView(state));
     this.#state = state;
     this.#programmedHttpPorts = httpPorts;
   }
@@ -316,16 +316,16 @@ export class Dataplane {
     return httpElements(http, this.#http?.status.listeners ?? []);
   }
 
-  #view(state: ProxyState): KernelView {
+  #kernelView(state: ProxyState): KernelView {
     const { serviceCidr, otherClusterIps = [], clusterCidr, keptPorts = [], ownEndpoints = [], names, http } = state;
-    const parts = new Map<string, readonly Element[]>();
-    const served = new Set<string>();
+    const elementGroups = new Map<string, readonly Element[]>();
+    const servedFrontends = new Set<string>();
     for (const { frontend, listener, elements } of this.#live.values()) {
       // If two listeners claim one frontend, the first one in key order that has endpoints wins.
-      if (served.has(frontend)) continue;
+      if (servedFrontends.has(frontend)) continue;
       const isServed = listener.endpoints.length > 0 || (listener.inside?.length ?? 0) > 0;
-      if (isServed) served.add(frontend);
-      if (isServed || !parts.has(frontend)) parts.set(frontend, elements);
+      if (isServed) servedFrontends.add(frontend);
+      if (isServed || !elementGroups.has(frontend)) elementGroups.set(frontend, elements);
     }
     if (this.#dns !== undefined && names !== undefined)
       for (const address of names.addresses)
@@ -335,32 +335,42 @@ export class Dataplane {
         ] as const) {
           const frontend = `${address}:${dnsPort}/${protocol}`;
           const key = `${address} . ${protocol.toLowerCase()} . ${dnsPort}`;
-          if (!served.has(frontend)) parts.set(frontend, [{ setName: "relays", key, value: String(port) }]);
+          if (!servedFrontends.has(frontend))
+            elementGroups.set(frontend, [{ setName: "relays", key, value: String(port) }]);
         }
     for (const [nodePort, privatePort] of this.#health.ports())
-      parts.set(`node:${nodePort}/TCP`, [
+      elementGroups.set(`node:${nodePort}/TCP`, [
         { setName: "node_relays", key: `tcp . ${nodePort}`, value: String(privatePort) },
       ]);
-    const published = [...this.#httpElements(http)].filter(([frontend]) => !parts.has(frontend));
-    for (const [frontend, element] of published) parts.set(frontend, [element]);
+    const published = [...this.#httpElements(http)].filter(([frontend]) => !elementGroups.has(frontend));
+    for (const [frontend, element] of published) elementGroups.set(frontend, [element]);
     const ipv6Ports = published.map(([, { value }]) => Number(value));
-    const kept = keptPorts.map(({ protocol, address, port }) => `${address} . ${protocol.toLowerCase()} . ${port}`);
-    parts.set(
+    const keptPortKeys = keptPorts.map(
+      ({ protocol, address, port }) => `${address} . ${protocol.toLowerCase()} . ${port}`,
+    );
+    elementGroups.set(
       "kept ports",
-      [...new Set(kept)].map((key) => ({ setName: "kept_ports", key, value: "" })),
+      [...new Set(keptPortKeys)].map((key) => ({ setName: "kept_ports", key, value: "" })),
     );
     if (otherClusterIps.length > 0)
-      parts.set(
+      elementGroups.set(
         "other ClusterIPs",
         [...new Set(otherClusterIps)].map((key) => ({ setName: "cluster_ips", key, value: "" })),
       );
-    const loops = (this.#kernelForwards ? ownEndpoints : []).map((address) => `${address} . ${address}`);
+    const hairpinKeys = (this.#kernelForwards ? ownEndpoints : []).map((address) => `${address} . ${address}`);
     const forwards = this.#kernelForwards === true;
-    parts.set(
+    elementGroups.set(
       "own endpoints",
-      loops.map((key) => ({ setName: "loops", key, value: "" })),
+      hairpinKeys.map((key) => ({ setName: "loops", key, value: "" })),
     );
-    return { kernelForwards: forwards, serviceCidr, clusterCidr, privateAddress: this.#address, parts, ipv6Ports };
+    return {
+      kernelForwards: forwards,
+      serviceCidr,
+      clusterCidr,
+      privateAddress: this.#address,
+      parts: elementGroups,
+      ipv6Ports,
+    };
   }
 
   async #serveDns({ names, serviceCidr, otherClusterIps = [], clusterCidr }: ProxyState): Promise<void> {
@@ -428,11 +438,11 @@ export class Dataplane {
     return this.#thread ?? Promise.resolve(this.#relays);
   }
 
-  #restoreLater(): void {
+  #scheduleRestore(): void {
     const { clock, restoreIntervalMs = 5000 } = this.#options;
-    this.#restoring = clock.schedule(restoreIntervalMs, () => {
+    this.#restoreTimer = clock.schedule(restoreIntervalMs, () => {
       this.#enqueue(() => this.#restore()).finally(() => {
-        if (this.#ownsRules) this.#restoreLater();
+        if (this.#ownsRules) this.#scheduleRestore();
       });
     });
   }

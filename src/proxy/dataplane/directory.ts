@@ -55,10 +55,10 @@ export class ProxyDirectory {
     const path = join(this.path, "state.json");
     if (!existsSync(path)) return undefined;
     try {
-      const written: unknown = JSON.parse(readFileSync(path, "utf8"));
-      const { changesIn } = object(written, "state");
+      const saved: unknown = JSON.parse(readFileSync(path, "utf8"));
+      const { changesIn } = object(saved, "state");
       if (typeof changesIn === "number") this.#changesNumber = changesIn;
-      const state = this.#readChanges().reduce(changedState, checkState(written));
+      const state = this.#readChanges().reduce(changedState, checkState(saved));
       return state.http === undefined ? state : { ...state, http: this.#keys().restore(state.http) };
     } catch (error) {
       log.warn("cannot use the saved state; waiting for the control plane", { path, error: describeError(error) });
@@ -94,7 +94,7 @@ export class ProxyDirectory {
    * the disk.
    */
   writeState(state: ProxyState): void {
-    const before = this.#changesPath;
+    const previousLogPath = this.#changesPath;
     this.#changesNumber++;
     rmSync(this.#changesPath, { force: true });
     this.#changesBytes = 0;
@@ -104,7 +104,7 @@ export class ProxyDirectory {
       "state.json",
       JSON.stringify({ ...state, ...(http === undefined ? {} : { http: this.#keys().save(http) }), changesIn }),
     );
-    rmSync(before, { force: true });
+    rmSync(previousLogPath, { force: true });
   }
 
   #keys(): TlsKeyStore {

@@ -1,7 +1,7 @@
 import type { HealthCheck } from "../state.ts";
 import type { Listening, Stream, TcpSockets } from "./relay/stream.ts";
 
-interface Served {
+interface HealthCheckServer {
   check: HealthCheck;
   readonly listening: Listening;
 }
@@ -16,7 +16,7 @@ const headLimitBytes = 8192;
 export class HealthChecks {
   readonly #sockets: TcpSockets;
   readonly #address: string;
-  readonly #served = new Map<number, Served>();
+  readonly #servers = new Map<number, HealthCheckServer>();
 
   constructor(sockets: TcpSockets, address: string) {
     this.#sockets = sockets;
@@ -25,29 +25,29 @@ export class HealthChecks {
 
   async serve(checks: readonly HealthCheck[]): Promise<void> {
     const wanted = new Map(checks.map((check) => [check.port, check]));
-    for (const [port, { listening }] of this.#served) {
+    for (const [port, { listening }] of this.#servers) {
       if (wanted.has(port)) continue;
       listening.stop();
-      this.#served.delete(port);
+      this.#servers.delete(port);
     }
     for (const [port, check] of wanted) {
-      const served = this.#served.get(port);
-      if (served !== undefined) served.check = check;
+      const server = this.#servers.get(port);
+      if (server !== undefined) server.check = check;
       else {
         const accept = (stream: Stream) => this.#respond(stream, port);
-        this.#served.set(port, { check, listening: await this.#sockets.listen(this.#address, 0, accept) });
+        this.#servers.set(port, { check, listening: await this.#sockets.listen(this.#address, 0, accept) });
       }
     }
   }
 
   /** Yields each health check node port together with the local port that nftables redirects it to. */
   *ports(): Iterable<readonly [nodePort: number, privatePort: number]> {
-    for (const [port, { listening }] of this.#served) yield [port, listening.port];
+    for (const [port, { listening }] of this.#servers) yield [port, listening.port];
   }
 
   close(): void {
-    for (const { listening } of this.#served.values()) listening.stop();
-    this.#served.clear();
+    for (const { listening } of this.#servers.values()) listening.stop();
+    this.#servers.clear();
   }
 
   #respond(stream: Stream, port: number) {
@@ -60,7 +60,7 @@ export class HealthChecks {
         if (head.length > headLimitBytes) stream.reset();
         if (!head.includes("\r\n\r\n")) return;
         hasResponded = true;
-        const check = this.#served.get(port)?.check;
+        const check = this.#servers.get(port)?.check;
         if (check === undefined) return stream.reset();
         stream.write(Buffer.from(healthResponse(check)));
         stream.finish();

@@ -13,7 +13,7 @@ import { connectProxy, type ProxyConnection, stopProxy } from "./control/spawn.t
 import { until as untilWithin } from "./relay/tcp_contract.ts";
 
 const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
-const missing =
+const missingRequirement =
   process.getuid?.() !== 0
     ? "root"
     : ["ip", "nft"].find(
@@ -27,8 +27,8 @@ const [host, pod, outside] = [`wpxh${tag}`, `wpxp${tag}`, `wpxo${tag}`];
 const tool = join(import.meta.dirname, "testdata/net_tool.ts");
 const proxyMain = join(import.meta.dirname, "testdata/proxy_main.ts");
 const deno = join(import.meta.dirname, `../../../node_modules/@deno/linux-${process.arch}-glibc/deno`);
-const inside = (namespace: string) => ["netns", "exec", namespace, process.execPath];
-const proxyCommand = ["ip", ...inside(host), proxyMain, "data-plane"];
+const namespaceArgs = (namespace: string) => ["netns", "exec", namespace, process.execPath];
+const proxyCommand = ["ip", ...namespaceArgs(host), proxyMain, "data-plane"];
 
 /**
  * Waits for a condition. The timeout is long, because most conditions start a process and depend on the proxy's next
@@ -43,7 +43,7 @@ function nft(namespace: string, ...args: string[]): string {
   return execFileSync("ip", ["netns", "exec", namespace, "nft", ...args], { encoding: "utf8" });
 }
 
-const describeBoth = describe.skipIf(missing !== undefined).each(["kernel", "user space"] as const);
+const describeBoth = describe.skipIf(missingRequirement !== undefined).each(["kernel", "user space"] as const);
 
 /** One suite for both forwarding paths: the kernel and the userspace proxy. */
 describeBoth("the proxy in network namespaces, forwarding in the %s (needs root, ip and nft)", (forwardingPath) => {
@@ -56,8 +56,8 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
   let generation = 0;
 
   /** Starts a tool in a namespace and waits for its first line. */
-  async function start(namespace: string, ...args: string[]): Promise<Running> {
-    const running = new Running(spawn("ip", [...inside(namespace), tool, ...args], { stdio: "pipe" }));
+  async function start(namespace: string, ...args: string[]): Promise<RunningProcess> {
+    const running = new RunningProcess(spawn("ip", [...namespaceArgs(namespace), tool, ...args], { stdio: "pipe" }));
     children.push(running.child);
     await running.line();
     return running;
@@ -70,7 +70,16 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     port: number,
     timeoutMs = 5000,
   ): string {
-    const args = [...inside(namespace), tool, "request", protocol, address, String(port), "hello", String(timeoutMs)];
+    const args = [
+      ...namespaceArgs(namespace),
+      tool,
+      "request",
+      protocol,
+      address,
+      String(port),
+      "hello",
+      String(timeoutMs),
+    ];
     return execFileSync("ip", args, { encoding: "utf8" }).trim();
   }
 
@@ -110,7 +119,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
 
   const web = { address: "10.42.0.5", port: 8080 };
   const echo = { address: "10.42.0.5", port: 5353 };
-  const standard = [
+  const defaultListeners = [
     vip(9, 80, "TCP", [web]),
     vip(10, 53, "UDP", [echo]),
     nodePort(30080, "TCP", [web]),
@@ -144,7 +153,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     await start(pod, "listen", "tcp", "10.42.0.5", "8080", "web");
     await start(pod, "listen", "udp", "10.42.0.5", "5353", "echo");
     link = await connect();
-    await apply(...standard);
+    await apply(...defaultListeners);
   }, 120_000);
 
   afterAll(async () => {
@@ -176,12 +185,12 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
       expect(request(from, "tcp", "10.43.0.10", 80)).toBe("ECONNREFUSED");
       expect(request(from, "udp", "10.43.0.9", 53)).toBe(refusedUdp(from));
     }
-    await apply(...standard, vip(11, 80, "TCP", [web]));
+    await apply(...defaultListeners, vip(11, 80, "TCP", [web]));
     for (const from of [host, pod]) expect(request(from, "tcp", "10.43.0.11", 80)).toBe("web hello");
   }, 120_000);
 
   test("unused Service IPs and ports are refused without any packet leaving the host", async () => {
-    await apply(...standard, vip(12, 80, "TCP", []), nodePort(30099, "TCP", []));
+    await apply(...defaultListeners, vip(12, 80, "TCP", []), nodePort(30099, "TCP", []));
     for (const from of [host, pod]) {
       expect(request(from, "tcp", "10.43.0.9", 81)).toBe("ECONNREFUSED");
       expect(request(from, "tcp", "10.43.77.7", 80)).toBe("ECONNREFUSED");
@@ -199,25 +208,25 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
       frontend: { type: "clusterIP", address, port: 8099 },
       endpoints: [web],
     });
-    await apply(...standard, bound("127.0.0.1"));
+    await apply(...defaultListeners, bound("127.0.0.1"));
     expect(request(host, "tcp", "127.0.0.1", 8099)).toBe("web hello");
     expect(request(outside, "tcp", "198.51.100.1", 8099)).toBe("ECONNREFUSED");
-    await apply(...standard, bound("198.51.100.1"));
+    await apply(...defaultListeners, bound("198.51.100.1"));
     expect(request(host, "tcp", "127.0.0.1", 8099)).toBe("ECONNREFUSED");
     for (const from of [host, pod, outside]) expect(request(from, "tcp", "198.51.100.1", 8099)).toBe("web hello");
-    await apply(...standard);
+    await apply(...defaultListeners);
   }, 120_000);
 
   test("a host process keeps its loopback port when a node port has the same number", async () => {
     await start(host, "listen", "tcp", "127.0.0.1", "6379", "local");
-    const state = stateOf([...standard, nodePort(6379, "TCP", [web])]);
+    const state = stateOf([...defaultListeners, nodePort(6379, "TCP", [web])]);
     await link.apply(state);
     expect(request(host, "tcp", "127.0.0.1", 6379)).toBe("web hello");
     const keptPorts = [{ protocol: "TCP", address: "127.0.0.1", port: 6379 }] as const;
     await link.apply({ ...state, generation: ++generation, keptPorts });
     expect(request(host, "tcp", "127.0.0.1", 6379)).toBe("local hello");
     for (const from of [host, pod, outside]) expect(request(from, "tcp", "198.51.100.1", 6379)).toBe("web hello");
-    await apply(...standard);
+    await apply(...defaultListeners);
     expect(request(host, "tcp", "127.0.0.1", 6379)).toBe("local hello");
   }, 120_000);
 
@@ -233,7 +242,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
 
   test("serves DNS at the cluster DNS address and the node's address unless a Service takes them over", async () => {
     const lookup = (from: string, server: string, name: string) =>
-      execFileSync("ip", [...inside(from), tool, "lookup", server, name], { encoding: "utf8" }).trim();
+      execFileSync("ip", [...namespaceArgs(from), tool, "lookup", server, name], { encoding: "utf8" }).trim();
     const members = Array.from({ length: 100 }, (_, n) => ({ address: `10.42.0.${n + 100}` }));
     const ports = [{ name: "", protocol: "tcp", port: 80 }];
     const names = {
@@ -245,7 +254,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
         { namespace: "default", name: "crowd", ports, endpoints: [{ ports, members }] },
       ],
     };
-    const state = { ...stateOf(standard), names };
+    const state = { ...stateOf(defaultListeners), names };
     await link.apply(state);
     for (const from of [host, pod])
       for (const server of names.addresses) {
@@ -262,12 +271,16 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     await until(() => lookup(pod, "10.43.0.53", "web.default.svc.cluster.local") === "1 10.43.0.9");
 
     const taken = vip(53, 53, "UDP", [echo]);
-    await link.apply({ ...state, generation: ++generation, listeners: [...standard, taken] });
+    await link.apply({ ...state, generation: ++generation, listeners: [...defaultListeners, taken] });
     expect(request(pod, "udp", "10.43.0.53", 53)).toBe("echo hello");
     expect(lookup(pod, "10.42.0.1", "web.default.svc.cluster.local")).toBe("1 10.43.0.9");
-    await link.apply({ ...state, generation: ++generation, listeners: [...standard, { ...taken, endpoints: [] }] });
+    await link.apply({
+      ...state,
+      generation: ++generation,
+      listeners: [...defaultListeners, { ...taken, endpoints: [] }],
+    });
     expect(lookup(pod, "10.43.0.53", "web.default.svc.cluster.local")).toBe("1 10.43.0.9");
-    await apply(...standard);
+    await apply(...defaultListeners);
     expect(request(pod, "udp", "10.43.0.53", 53)).toBe("ECONNREFUSED");
   }, 60_000);
 
@@ -281,10 +294,10 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
 
   test("an endpoint change updates only its nftables element and keeps open connections", async () => {
     await start(pod, "listen", "tcp", "10.42.0.5", "8081", "other");
-    await apply(...standard);
+    await apply(...defaultListeners);
     const persistent = await start(pod, "keep", "10.43.0.9", "80");
     const table = nft(host, "list table ip wherry-proxy-10.43.0.0-16");
-    await apply(vip(9, 80, "TCP", [{ ...web, port: 8081 }]), ...standard.slice(1));
+    await apply(vip(9, 80, "TCP", [{ ...web, port: 8081 }]), ...defaultListeners.slice(1));
     expect(request(host, "tcp", "10.43.0.9", 80)).toBe("other hello");
     expect(await persistent.send("still")).toBe("web still");
     const changed = nft(host, "list table ip wherry-proxy-10.43.0.0-16");
@@ -296,16 +309,16 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     // Adding endpoints does not re-create the table either, which would take a second with thousands of Services.
     const handle = () => /# handle \d+/.exec(nft(host, "-a", "list", "table", "ip", "wherry-proxy-10.43.0.0-16"))?.[0];
     const originalHandle = handle();
-    await apply(vip(9, 80, "TCP", [web, { ...web, port: 8081 }, { ...web, port: 8082 }]), ...standard.slice(1));
+    await apply(vip(9, 80, "TCP", [web, { ...web, port: 8081 }, { ...web, port: 8082 }]), ...defaultListeners.slice(1));
     expect(handle()).toBe(originalHandle);
-    await apply(...standard);
+    await apply(...defaultListeners);
     persistent.child.kill();
   }, 120_000);
 
   test("a Service switches between kernel and userspace forwarding without breaking connections", async () => {
-    const persistent: Running[] = [];
+    const persistent: RunningProcess[] = [];
     for (const isRelayed of [!usesKernel, usesKernel, !usesKernel]) {
-      const listeners = standard.map((listener) => (isRelayed ? { ...listener, relay: {} } : listener));
+      const listeners = defaultListeners.map((listener) => (isRelayed ? { ...listener, relay: {} } : listener));
       await link.apply({ ...stateOf([]), listeners });
       const before = (await link.status()).connections;
       persistent.push(await start(outside, "keep", "198.51.100.1", "30080"));
@@ -314,7 +327,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
       else expect((await link.status()).connections).toBeLessThanOrEqual(before);
     }
     for (const client of persistent) client.child.kill();
-    await apply(...standard);
+    await apply(...defaultListeners);
   }, 120_000);
 
   test("session affinity works even if the NetworkPolicy table masquerades the client", async () => {
@@ -322,10 +335,10 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     nft(host, "add table ip policies");
     nft(host, "add chain ip policies out { type nat hook postrouting priority srcnat - 10; }");
     nft(host, "add rule ip policies out ip daddr 10.42.0.5 snat to 10.42.0.1");
-    await apply(...standard, { ...vip(50, 80, "TCP", [web, { ...web, port: 8090 }]), affinitySeconds: 600 });
+    await apply(...defaultListeners, { ...vip(50, 80, "TCP", [web, { ...web, port: 8090 }]), affinitySeconds: 600 });
     const responses = new Set(Array.from({ length: 12 }, () => request(host, "tcp", "10.43.0.50", 80)));
     nft(host, "delete table ip policies");
-    await apply(...standard);
+    await apply(...defaultListeners);
     expect([...responses]).toEqual([expect.stringMatching(/^(web|second) hello$/)]);
   }, 120_000);
 
@@ -338,20 +351,28 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
       endpoints: [protocol === "TCP" ? web : echo],
       sources,
     });
-    await apply(...standard, loadBalancer("TCP", ["198.51.100.0/30"]), loadBalancer("UDP", ["198.51.100.4/30"]));
+    await apply(
+      ...defaultListeners,
+      loadBalancer("TCP", ["198.51.100.0/30"]),
+      loadBalancer("UDP", ["198.51.100.4/30"]),
+    );
     expect(request(outside, "tcp", "203.0.113.5", 81)).toBe("web hello");
     expect(request(outside, "udp", "203.0.113.5", 81, 300)).toBe("TIMEOUT");
-    await apply(...standard, loadBalancer("TCP", ["198.51.100.4/30"]), loadBalancer("UDP", ["198.51.100.0/30"]));
+    await apply(
+      ...defaultListeners,
+      loadBalancer("TCP", ["198.51.100.4/30"]),
+      loadBalancer("UDP", ["198.51.100.0/30"]),
+    );
     expect(request(outside, "tcp", "203.0.113.5", 81, 300)).toBe("TIMEOUT");
     expect(request(outside, "udp", "203.0.113.5", 81)).toBe("echo hello");
-    await apply(...standard);
+    await apply(...defaultListeners);
   }, 120_000);
 
   test("connections survive kill -9 of the control plane", async () => {
     const args = ["control", directory, "0.0.0-test"];
-    const state = stateOf([...standard, vip(20, 80, "TCP", [web])]);
+    const state = stateOf([...defaultListeners, vip(20, 80, "TCP", [web])]);
     link.close();
-    const control = new Running(
+    const control = new RunningProcess(
       spawn(process.execPath, [tool, ...args, JSON.stringify(state), ...proxyCommand], { stdio: "pipe" }),
     );
     children.push(control.child);
@@ -364,7 +385,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     expect(request(host, "tcp", "10.43.0.20", 80)).toBe("web hello");
     link = await connect();
     expect(String(link.pid)).toBe(pid);
-    await apply(...standard);
+    await apply(...defaultListeners);
     expect(await persistent.send("after")).toBe("web after");
     expect(request(host, "tcp", "10.43.0.20", 80)).toBe("ECONNREFUSED");
     persistent.child.kill();
@@ -383,27 +404,27 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
   }, 120_000);
 
   test("a proxy that starts without the control plane restores its last state", async () => {
-    await apply(...standard, vip(30, 80, "TCP", [web]));
+    await apply(...defaultListeners, vip(30, 80, "TCP", [web]));
     const before = link.pid;
     link.close();
     process.kill(before, "SIGKILL");
     await until(() => !alive(before));
-    const alone = spawn("ip", [...proxyCommand.slice(1), "--directory", directory], { stdio: "ignore" });
-    children.push(alone);
-    await until(() => readPid(directory) === alone.pid && existsSync(join(directory, "control.sock")));
+    const standaloneProxy = spawn("ip", [...proxyCommand.slice(1), "--directory", directory], { stdio: "ignore" });
+    children.push(standaloneProxy);
+    await until(() => readPid(directory) === standaloneProxy.pid && existsSync(join(directory, "control.sock")));
     await until(() => request(pod, "tcp", "10.43.0.30", 80) === "web hello");
     const second = spawnSync("ip", [...proxyCommand.slice(1), "--directory", directory], { encoding: "utf8" });
     expect(second.status).toBe(1);
-    expect(second.stderr).toContain(`already running as process ${alone.pid}`);
+    expect(second.stderr).toContain(`already running as process ${standaloneProxy.pid}`);
     link = await connect();
-    expect(link.pid).toBe(alone.pid ?? 0);
+    expect(link.pid).toBe(standaloneProxy.pid ?? 0);
   }, 120_000);
 
   test("a copied data directory gets a new proxy that replaces the original proxy", async () => {
     const leftovers: string[] = [];
     for (const isGone of [false, true]) {
       leftovers.push(directory, `${directory}.gone`);
-      await apply(...standard);
+      await apply(...defaultListeners);
       const old = link.pid;
       pids.push(old);
       link.close();
@@ -418,7 +439,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
       link = await connect();
       expect(link.pid).not.toBe(old);
       expect(readPid(directory)).toBe(link.pid);
-      await apply(...standard);
+      await apply(...defaultListeners);
       expect(request(pod, "tcp", "10.43.0.9", 80)).toBe("web hello");
       if (isGone) expect(alive(old)).toBe(false);
     }
@@ -426,7 +447,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
   }, 120_000);
 
   test("an upgrade keeps the old proxy's connections open until they close", async () => {
-    await apply(...standard);
+    await apply(...defaultListeners);
     const old = link.pid;
     const client = await start(pod, "keep-udp", "10.43.0.10", "53");
     expect(await client.send("old")).toBe("echo old");
@@ -442,7 +463,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     });
     expect(link.pid).not.toBe(old);
     pids.push(old);
-    await apply(...standard);
+    await apply(...defaultListeners);
     expect(request(host, "tcp", "10.43.0.9", 80)).toBe("web hello");
     expect(await persistent.send("old")).toBe("web old");
     expect(await client.send("new")).toBe("echo new");
@@ -468,7 +489,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
       await sleep(realClock, 5500);
       expect(request(pod, "tcp", "10.43.0.9", 80)).toBe("web hello");
       link = await connect();
-      await apply(...standard);
+      await apply(...defaultListeners);
       await until(() => !alive(old));
     },
     120_000,
@@ -489,7 +510,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
 
   test("flushed rules are restored with the next change", async () => {
     nft(host, "flush ruleset");
-    await apply(...standard, vip(40, 80, "TCP", [web]));
+    await apply(...defaultListeners, vip(40, 80, "TCP", [web]));
     expect(request(pod, "tcp", "10.43.0.40", 80)).toBe("web hello");
     expect(request(host, "tcp", "10.43.0.9", 80)).toBe("web hello");
     expect(request(host, "tcp", "10.43.0.9", 81)).toBe("ECONNREFUSED");
@@ -513,23 +534,23 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     "a UDP client that was refused is served once the node port is created (needs conntrack)",
     async () => {
       await apply(vip(10, 53, "UDP", [echo]));
-      const [near, far] = await Promise.all([
+      const [localClient, remoteClient] = await Promise.all([
         start(host, "keep-udp", "127.0.0.1", "30054"),
         start(outside, "keep-udp", "198.51.100.1", "30054"),
       ]);
       for (const round of ["1", "2"]) {
-        expect(await near.send("early")).toBe("ECONNREFUSED");
-        expect(await far.send("early")).toBe("ECONNREFUSED");
+        expect(await localClient.send("early")).toBe("ECONNREFUSED");
+        expect(await remoteClient.send("early")).toBe("ECONNREFUSED");
         await apply(nodePort(30054, "UDP", []));
-        expect(await near.send("early")).toBe("ECONNREFUSED");
+        expect(await localClient.send("early")).toBe("ECONNREFUSED");
         await apply(nodePort(30054, "UDP", [echo]));
-        expect(await near.send(round)).toBe(`echo ${round}`);
-        expect(await far.send(round)).toBe(`echo ${round}`);
+        expect(await localClient.send(round)).toBe(`echo ${round}`);
+        expect(await remoteClient.send(round)).toBe(`echo ${round}`);
         await apply(vip(10, 53, "UDP", [echo]));
       }
-      near.child.kill();
-      far.child.kill();
-      await apply(...standard);
+      localClient.child.kill();
+      remoteClient.child.kill();
+      await apply(...defaultListeners);
     },
     120_000,
   );
@@ -541,7 +562,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
   async function untilAcceptRulesExist(rules: () => string): Promise<void> {
     const ruleCount = () => rules().match(/wherry-proxy/g)?.length ?? 0;
     await until(() => ruleCount() >= 2);
-    await link.apply(stateOf(standard));
+    await link.apply(stateOf(defaultListeners));
     expect(ruleCount()).toBe(2);
   }
 
@@ -602,12 +623,12 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
       const lost = { address: "10.42.0.66", port: 8080 };
       ip("-n", host, "neighbour", "replace", lost.address, "lladdr", "02:00:00:00:00:66", "dev", `to-${pod}`);
       await apply(vip(9, 80, "TCP", [lost]));
-      const args = [...inside(host), tool, "request", "tcp", "10.43.0.9", "80", "hello", "30000"];
-      const client = new Running(spawn("ip", args, { stdio: "pipe" }));
+      const args = [...namespaceArgs(host), tool, "request", "tcp", "10.43.0.9", "80", "hello", "30000"];
+      const client = new RunningProcess(spawn("ip", args, { stdio: "pipe" }));
       children.push(client.child);
       const flows = () => spawnSync("ip", ["netns", "exec", host, "conntrack", "-L"], { encoding: "utf8" }).stdout;
       await until(() => flows().includes(`src=${lost.address}`));
-      await apply(...standard);
+      await apply(...defaultListeners);
       expect(await client.line()).toBe(request(host, "tcp", "10.43.0.9", 80));
     },
     120_000,
@@ -632,10 +653,10 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
   test.skipIf(!existsSync(deno))(
     "the proxy also works on Deno (needs Deno)",
     async () => {
-      const elsewhere = mkdtempSync(join(tmpdir(), "wherry-proxy-"));
+      const denoDirectory = mkdtempSync(join(tmpdir(), "wherry-proxy-"));
       const args = ["netns", "exec", host, deno, "run", "-A", "--no-check", proxyMain, "data-plane"];
       const options = {
-        directory: elsewhere,
+        directory: denoDirectory,
         executable: "ip",
         args,
         version: "0.0.0-test",
@@ -644,7 +665,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
       };
       const onDeno = await connectProxy(options);
       pids.push(onDeno.pid);
-      await onDeno.apply(stateOf(standard));
+      await onDeno.apply(stateOf(defaultListeners));
       for (const from of [host, pod]) {
         expect(request(from, "tcp", "10.43.0.9", 80)).toBe("web hello");
         expect(request(from, "udp", "10.43.0.10", 53)).toBe("echo hello");
@@ -653,7 +674,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
       const { pid } = onDeno;
       expect(readFileSync(`/proc/${pid}/cmdline`, "utf8")).toContain("deno");
       onDeno.close();
-      await stopProxy(elsewhere, { clock: realClock, log: silent });
+      await stopProxy(denoDirectory, { clock: realClock, log: silent });
       await until(() => !alive(pid));
     },
     120_000,
@@ -661,17 +682,17 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
 });
 
 /** A child process whose output is read one line at a time. */
-class Running {
+class RunningProcess {
   readonly child: ChildProcess;
   readonly #lines: string[] = [];
   #stderr = "";
 
   constructor(child: ChildProcess) {
     this.child = child;
-    let rest = "";
+    let partialLine = "";
     child.stdout?.on("data", (chunk) => {
-      const lines = (rest + chunk).split("\n");
-      rest = lines.pop() ?? "";
+      const lines = (partialLine + chunk).split("\n");
+      partialLine = lines.pop() ?? "";
       this.#lines.push(...lines);
     });
     child.stderr?.on("data", (chunk) => {

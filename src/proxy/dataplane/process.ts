@@ -120,9 +120,9 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
     ...(options.restoreIntervalMs === undefined ? {} : { restoreIntervalMs: options.restoreIntervalMs }),
   });
 
-  const last = directory.readState(log);
-  if (last !== undefined)
-    await dataplane.apply(last).catch((error: unknown) => {
+  const savedState = directory.readState(log);
+  if (savedState !== undefined)
+    await dataplane.apply(savedState).catch((error: unknown) => {
       log.error("cannot restore part of the saved state", { error: describeError(error) });
     });
 

@@ -15,7 +15,7 @@ import type { HttpState } from "../../ingress/http_state.ts";
 
 /** The statfs(2) type numbers of in-memory file systems: tmpfs and ramfs. */
 const memoryTypes: ReadonlySet<number> = new Set([0x01021994, 0x858458f6]);
-const candidates = ["/run", "/dev/shm"];
+const candidateDirectories = ["/run", "/dev/shm"];
 
 /**
  * Stores TLS private keys in an in-memory file system, so that they survive a restart of the proxy but not a reboot.
@@ -26,7 +26,7 @@ export class TlsKeyStore {
   readonly #directory: string | undefined;
 
   /** `directoryId` distinguishes the proxies on one host. */
-  constructor(directoryId: string, directories: readonly string[] = candidates) {
+  constructor(directoryId: string, directories: readonly string[] = candidateDirectories) {
     const directory = directories.find(isInMemory);
     this.#directory =
       directory === undefined ? undefined : join(directory, "wherry-proxy", directoryId.replace(/\W/g, "-"));
@@ -39,7 +39,7 @@ export class TlsKeyStore {
       mkdirSync(this.#directory, { recursive: true, mode: 0o700 });
       chmodSync(this.#directory, 0o700);
       const path = join(this.#directory, "keys.json");
-      const keys = state.certificates.map(({ certificate, key }) => [nameOf(certificate), key]);
+      const keys = state.certificates.map(({ certificate, key }) => [certificateHash(certificate), key]);
       writeFileSync(`${path}.new`, JSON.stringify(keys), { mode: 0o600 });
       renameSync(`${path}.new`, path);
     }
@@ -51,7 +51,10 @@ export class TlsKeyStore {
     const keys = this.#read();
     return {
       ...state,
-      certificates: state.certificates.map((pair) => ({ ...pair, key: keys.get(nameOf(pair.certificate)) ?? "" })),
+      certificates: state.certificates.map((pair) => ({
+        ...pair,
+        key: keys.get(certificateHash(pair.certificate)) ?? "",
+      })),
     };
   }
 
@@ -82,7 +85,7 @@ export class TlsKeyStore {
   }
 }
 
-const nameOf = (certificate: string) => createHash("sha256").update(certificate).digest("hex");
+const certificateHash = (certificate: string) => createHash("sha256").update(certificate).digest("hex");
 
 function isInMemory(path: string): boolean {
   try {

@@ -71,7 +71,7 @@ class Sampler {
     const last = this.#last;
     if (last !== undefined) {
       const increases = (select: (totals: ServiceRequests) => number) =>
-        new Map([...totals].map(([key, total]) => [key, growth(select, total, last.totals.get(key))]));
+        new Map([...totals].map(([key, total]) => [key, counterIncrease(select, total, last.totals.get(key))]));
       this.#requests.add(
         last.atMs,
         nowMs,
@@ -94,7 +94,7 @@ class Sampler {
 }
 
 /** Returns the increase of a counter. If the counter decreased, it was reset, so its current value is the increase. */
-function growth<T>(select: (item: T) => number, now: T, before: T | undefined): number {
+function counterIncrease<T>(select: (item: T) => number, now: T, before: T | undefined): number {
   const increase = select(now) - (before === undefined ? 0 : select(before));
   return increase < 0 ? select(now) : increase;
 }

@@ -14,7 +14,7 @@ function flow(id: number, addresses: string, bytes = 0): KernelFlow {
   const [from = "", to = "", endpoint = to] = addresses.split(" ");
   return { id, from: toNumber(from), to: toNumber(to), port: 80, replyFrom: toNumber(endpoint), bytes };
 }
-async function* pieces(...flows: readonly KernelFlow[]) {
+async function* inBatches(...flows: readonly KernelFlow[]) {
   for (const item of flows) yield [item];
 }
 const reported = (counter: TrafficCounter) =>
@@ -37,7 +37,7 @@ test("counts only the application connections that this node is responsible for"
     // This connection goes through the userspace proxy.
     "10.42.1.5 10.43.0.10 169.254.43.1",
   ];
-  await counter.sample(pieces(...flows.map((addresses, id) => flow(id, addresses))), 0);
+  await counter.sample(inBatches(...flows.map((addresses, id) => flow(id, addresses))), 0);
   expect(reported(counter)).toEqual([
     ["10.42.1.5", "10.43.0.9", "10.42.2.7", 2, 0],
     ["10.42.1.5", "10.42.2.8", "10.42.2.8", 1, 0],
@@ -50,10 +50,10 @@ test("counts only the application connections that this node is responsible for"
 test("counts the bytes transferred since the first sample, over a two-minute window", async () => {
   const counter = new TrafficCounter(networks);
   const addresses = "10.42.1.5 10.43.0.9 10.42.2.7";
-  await counter.sample(pieces(flow(1, addresses, 5000)), 0);
-  await counter.sample(pieces(flow(1, addresses, 5100), flow(2, addresses, 30)), 10_000);
+  await counter.sample(inBatches(flow(1, addresses, 5000)), 0);
+  await counter.sample(inBatches(flow(1, addresses, 5100), flow(2, addresses, 30)), 10_000);
   expect(reported(counter)).toEqual([["10.42.1.5", "10.43.0.9", "10.42.2.7", 2, 130]]);
   expect(counter.report().seconds).toBe(10);
-  await counter.sample(pieces(flow(1, addresses, 5101)), 131_000);
+  await counter.sample(inBatches(flow(1, addresses, 5101)), 131_000);
   expect(reported(counter)).toEqual([["10.42.1.5", "10.43.0.9", "10.42.2.7", 1, 1]]);
 });

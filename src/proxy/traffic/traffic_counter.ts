@@ -38,7 +38,7 @@ export class TrafficCounter {
   }
 
   async sample(flows: AsyncIterable<readonly KernelFlow[]>, nowMs: number): Promise<void> {
-    const seen = new Map<number, number>();
+    const bytesByFlow = new Map<number, number>();
     const calls = new Map<string, CountedCall>();
     const added = new Map<string, number>();
     for await (const batch of flows)
@@ -46,16 +46,16 @@ export class TrafficCounter {
         const call = this.#callOf(flow);
         if (call === undefined) continue;
         const key = `${call.from} ${call.to} ${call.port} ${call.endpoint ?? ""}`;
-        const known = calls.get(key);
-        if (known === undefined) calls.set(key, { call, connections: 1 });
-        else known.connections++;
-        seen.set(flow.id, flow.bytes);
+        const existing = calls.get(key);
+        if (existing === undefined) calls.set(key, { call, connections: 1 });
+        else existing.connections++;
+        bytesByFlow.set(flow.id, flow.bytes);
         // Bytes from before the first sample were transferred at an unknown time, so they are not counted.
         const increase = flow.bytes - (this.#last?.flows.get(flow.id) ?? 0);
         if (this.#last !== undefined && increase > 0) added.set(key, (added.get(key) ?? 0) + increase);
       }
     if (this.#last !== undefined) this.#bytes.add(this.#last.atMs, nowMs, added);
-    this.#last = { atMs: nowMs, flows: seen };
+    this.#last = { atMs: nowMs, flows: bytesByFlow };
     this.#calls = calls;
   }
 

@@ -74,7 +74,7 @@ export class HostGate {
     while (clock.monotonicMs() - probeStartMs < probeMs) {
       const others = tunnels.held(agent.name).filter((held) => held.host.id !== host.id);
       if (others.length === 0) return;
-      const alive = others.find(({ tunnel }) => tunnel.lastHeardMs > probeStartMs + inTransitMs);
+      const alive = others.find(({ tunnel }) => tunnel.lastReceivedMs > probeStartMs + inTransitMs);
       if (alive !== undefined) return this.#rejectClone(agent, alive.host, host);
       await sleep(clock, probeStepMs);
     }

@@ -5,7 +5,7 @@ import type { Disk } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
 import type { EmbeddedStoreOptions } from "../../store/embedded_store.ts";
 import type { RenameGuard } from "../../store/membership/peer_discovery.ts";
-import { containsStore, recovering } from "../../store/recovery/recovery.ts";
+import { containsStore, recoveryDirectory } from "../../store/recovery/recovery.ts";
 import { StoreError } from "../../store/store.ts";
 import type { Config } from "../config/config.ts";
 import { ConfigError } from "../config/settings.ts";
@@ -138,7 +138,7 @@ async function rejectTakenName(sources: NameSources, name: string, publicKey: st
  * The server would otherwise create an empty cluster, and treat its running pods as orphans.
  */
 async function rejectMissingStore(disk: Disk, dataDir: string, directory: string): Promise<void> {
-  const hasStore = (await disk.exists(directory)) || (await disk.exists(recovering(directory)));
+  const hasStore = (await disk.exists(directory)) || (await disk.exists(recoveryDirectory(directory)));
   if (hasStore || !(await disk.exists(clusterUidPath(dataDir)))) return;
   throw new ConfigError(
     `${dataDir} belongs to a cluster but contains no store, and starting would create an empty one. Start with the --datastore-endpoint that was used before, restore ${directory} from a backup, or choose an empty --data-dir`,

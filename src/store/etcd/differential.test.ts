@@ -38,96 +38,101 @@ class Requests {
     this.#random = new SeededRandom(seed);
   }
 
-  below(limit: number): number {
+  randomBelow(limit: number): number {
     return Math.floor(this.#random.fraction() * limit);
   }
 
-  one<T>(...from: readonly T[]): T {
-    const chosen = from[this.below(from.length)];
+  pick<T>(...from: readonly T[]): T {
+    const chosen = from[this.randomBelow(from.length)];
     if (chosen === undefined) throw new Error("nothing to choose from");
     return chosen;
   }
 
-  some<T>(max: number, make: () => T): T[] {
-    return Array.from({ length: this.below(max + 1) }, make);
+  listOf<T>(max: number, make: () => T): T[] {
+    return Array.from({ length: this.randomBelow(max + 1) }, make);
   }
 
   key(): Uint8Array {
-    return bytes(this.one("a", "b", "c", "d", "da", "db"));
+    return bytes(this.pick("a", "b", "c", "d", "da", "db"));
   }
 
   range(): KeyRange {
-    if (this.below(2) === 0) return { key: this.key() };
+    if (this.randomBelow(2) === 0) return { key: this.key() };
     return { key: this.key(), end: this.key() };
   }
 
   wideRange(): KeyRange {
-    return this.one<KeyRange>(this.range(), everyKey, { key: this.key(), end: Uint8Array.of(0) });
+    return this.pick<KeyRange>(this.range(), everyKey, { key: this.key(), end: Uint8Array.of(0) });
   }
 
-  near(): number {
+  recentRevision(): number {
     // Occasionally a future revision.
-    return Math.max(0, this.revision - this.below(8) + (this.below(12) === 0 ? 2 : 0));
+    return Math.max(0, this.revision - this.randomBelow(8) + (this.randomBelow(12) === 0 ? 2 : 0));
   }
 
   lease(): bigint {
-    return BigInt(1 + this.below(3));
+    return BigInt(1 + this.randomBelow(3));
   }
 
   rangeRequest(): RangeRequest {
-    const may = (chance: number) => this.below(chance) === 0;
+    const oneIn = (chance: number) => this.randomBelow(chance) === 0;
     return {
       ...this.wideRange(),
-      ...(may(4) && { revision: this.near() }),
-      ...(may(3) && { limit: this.below(4) }),
-      ...(may(6) && { keysOnly: true }),
-      ...(may(6) && { countOnly: true }),
-      ...(may(3) && {
+      ...(oneIn(4) && { revision: this.recentRevision() }),
+      ...(oneIn(3) && { limit: this.randomBelow(4) }),
+      ...(oneIn(6) && { keysOnly: true }),
+      ...(oneIn(6) && { countOnly: true }),
+      ...(oneIn(3) && {
         sort: {
-          by: this.one("key", "version", "create", "mod", "value"),
-          order: this.one("ascend", "descend"),
+          by: this.pick("key", "version", "create", "mod", "value"),
+          order: this.pick("ascend", "descend"),
         },
       }),
-      ...(may(5) && { minModRevision: this.near() }),
-      ...(may(5) && { maxModRevision: this.near() }),
-      ...(may(5) && { minCreateRevision: this.near() }),
-      ...(may(5) && { maxCreateRevision: this.near() }),
+      ...(oneIn(5) && { minModRevision: this.recentRevision() }),
+      ...(oneIn(5) && { maxModRevision: this.recentRevision() }),
+      ...(oneIn(5) && { minCreateRevision: this.recentRevision() }),
+      ...(oneIn(5) && { maxCreateRevision: this.recentRevision() }),
     };
   }
 
   compare(): Compare {
-    const common = { ...this.wideRange(), result: this.one("=", "!=", "<", ">") } as const;
-    return this.one<() => Compare>(
-      () => ({ ...common, target: "version", operand: this.below(3) }),
-      () => ({ ...common, target: "create", operand: this.near() }),
-      () => ({ ...common, target: "mod", operand: this.near() }),
-      () => ({ ...common, target: "value", operand: bytes(String(this.below(3))) }),
-      () => ({ ...common, target: "lease", operand: BigInt(this.below(3)) }),
+    const common = { ...this.wideRange(), result: this.pick("=", "!=", "<", ">") } as const;
+    return this.pick<() => Compare>(
+      () => ({ ...common, target: "version", operand: this.randomBelow(3) }),
+      () => ({ ...common, target: "create", operand: this.recentRevision() }),
+      () => ({ ...common, target: "mod", operand: this.recentRevision() }),
+      () => ({ ...common, target: "value", operand: bytes(String(this.randomBelow(3))) }),
+      () => ({ ...common, target: "lease", operand: BigInt(this.randomBelow(3)) }),
     )();
   }
 
   operation(depth: number): Operation {
-    return this.one<() => Operation>(
+    return this.pick<() => Operation>(
       () => ({ type: "range", request: this.rangeRequest() }),
-      () => ({ type: "put", key: this.key(), value: bytes(String(this.below(4))), previous: this.below(2) === 0 }),
-      () => ({ type: "put", key: this.key(), value: bytes(String(this.below(4))) }),
+      () => ({
+        type: "put",
+        key: this.key(),
+        value: bytes(String(this.randomBelow(4))),
+        previous: this.randomBelow(2) === 0,
+      }),
+      () => ({ type: "put", key: this.key(), value: bytes(String(this.randomBelow(4))) }),
       () => ({ type: "put", key: this.key(), value: bytes("leased"), lease: this.lease() }),
       () => ({
         type: "put",
         key: this.key(),
         value: bytes(""),
-        ...this.one<object>({ ignoreValue: true }, { ignoreLease: true }, { ignoreValue: true, ignoreLease: true }),
+        ...this.pick<object>({ ignoreValue: true }, { ignoreLease: true }, { ignoreValue: true, ignoreLease: true }),
       }),
-      () => ({ type: "deleteRange", ...this.range(), previous: this.below(2) === 0 }),
+      () => ({ type: "deleteRange", ...this.range(), previous: this.randomBelow(2) === 0 }),
       () => (depth > 2 ? { type: "deleteRange", key: this.key() } : { type: "txn", request: this.txn(depth + 1) }),
     )();
   }
 
   txn(depth = 0): TxnRequest {
     return {
-      compare: this.some(2, () => this.compare()),
-      success: this.some(3, () => this.operation(depth)),
-      failure: this.some(3, () => this.operation(depth)),
+      compare: this.listOf(2, () => this.compare()),
+      success: this.listOf(3, () => this.operation(depth)),
+      failure: this.listOf(3, () => this.operation(depth)),
     };
   }
 }
@@ -135,17 +140,17 @@ class Requests {
 /** Awaits a request, and returns its response or error code in a form that can be compared. */
 async function outcome(work: Promise<unknown>): Promise<unknown> {
   try {
-    return plain(await work);
+    return normalize(await work);
   } catch (error) {
     if (error instanceof StoreError) return `refused: ${error.code}`;
     throw error;
   }
 }
 
-function plain(value: unknown): unknown {
+function normalize(value: unknown): unknown {
   if (value instanceof Uint8Array) return Buffer.from(value).toString("latin1");
   if (typeof value === "bigint") return `${value}n`;
-  if (Array.isArray(value)) return value.map(plain);
+  if (Array.isArray(value)) return value.map(normalize);
   if (typeof value !== "object" || value === null) return value;
   const entries = Object.entries(value).filter(([name, member]) => {
     // Ignore a transaction response's revision, which is redundant in nested transactions.
@@ -160,19 +165,19 @@ function plain(value: unknown): unknown {
         Reflect.get(value, name),
       ]),
     );
-    return plain(kv);
+    return normalize(kv);
   }
-  return Object.fromEntries(entries.map(([name, member]) => [name, plain(member)]));
+  return Object.fromEntries(entries.map(([name, member]) => [name, normalize(member)]));
 }
 
 async function history(store: Store, startRevision: number, upTo: number): Promise<unknown[]> {
-  const seen: unknown[] = [];
+  const batches: unknown[] = [];
   await new Promise<void>((resolve, reject) => {
     const watch = store.watch(
       { ...everyKey, startRevision, previous: true },
       {
         events: (revision, events) => {
-          seen.push(plain({ revision, events }));
+          batches.push(normalize({ revision, events }));
           if (revision < upTo) return;
           watch.cancel();
           resolve();
@@ -181,7 +186,7 @@ async function history(store: Store, startRevision: number, upTo: number): Promi
       },
     );
   });
-  return seen;
+  return batches;
 }
 
 for (const seed of [1, 2, 3])
@@ -192,51 +197,51 @@ for (const seed of [1, 2, 3])
       cleanups.push(() => etcd.dispose());
       const random = new SeededRandom(seed);
       const disk = new SimulatedDisk({ random });
-      const theirs = await openEtcdStore({ ...realEffects, endpoints: [etcd.url], name: "test", compaction: "off" });
-      cleanups.push(() => theirs.close());
-      const ours = await openEmbeddedStore({
+      const etcdStore = await openEtcdStore({ ...realEffects, endpoints: [etcd.url], name: "test", compaction: "off" });
+      cleanups.push(() => etcdStore.close());
+      const embeddedStore = await openEmbeddedStore({
         ...realEffects,
         clock: realClock,
         disk,
         directory: "/data",
         compaction: "off",
       });
-      cleanups.push(() => ours.close());
+      cleanups.push(() => embeddedStore.close());
       const requests = new Requests(seed);
       let compacted = 0;
       let rejected = 0;
-      const both = async (what: unknown, work: (store: Store) => Promise<unknown>) => {
-        const [a, b] = [await outcome(work(theirs)), await outcome(work(ours))];
-        expect({ what, answer: b }).toEqual({ what, answer: a });
+      const runOnBoth = async (context: unknown, work: (store: Store) => Promise<unknown>) => {
+        const [a, b] = [await outcome(work(etcdStore)), await outcome(work(embeddedStore))];
+        expect({ what: context, answer: b }).toEqual({ what: context, answer: a });
         if (typeof a === "string") rejected++;
-        requests.revision = ours.status().revision;
-        expect(theirs.status().revision).toBeLessThanOrEqual(requests.revision);
+        requests.revision = embeddedStore.status().revision;
+        expect(etcdStore.status().revision).toBeLessThanOrEqual(requests.revision);
         return a;
       };
       for (let step = 0; step < 600; step++) {
-        const kind = requests.below(20);
+        const kind = requests.randomBelow(20);
         if (kind < 12) {
           const request = requests.txn();
-          await both({ step, txn: plain(request) }, (store) => store.txn(request));
+          await runOnBoth({ step, txn: normalize(request) }, (store) => store.txn(request));
         } else if (kind < 16) {
           const request = requests.rangeRequest();
-          await both({ step, range: plain(request) }, (store) => store.range(request));
+          await runOnBoth({ step, range: normalize(request) }, (store) => store.range(request));
         } else if (kind === 16) {
           const id = requests.lease();
-          await both({ step, grant: `${id}` }, (store) => store.leaseGrant(3600, id));
+          await runOnBoth({ step, grant: `${id}` }, (store) => store.leaseGrant(3600, id));
         } else if (kind === 17) {
           const id = requests.lease();
-          await both({ step, revoke: `${id}` }, (store) => store.leaseRevoke(id));
+          await runOnBoth({ step, revoke: `${id}` }, (store) => store.leaseRevoke(id));
         } else if (kind === 18) {
           const id = requests.lease();
-          await both({ step, lease: `${id}` }, async (store) => {
+          await runOnBoth({ step, lease: `${id}` }, async (store) => {
             const { keys, grantedSeconds } = await store.leaseTimeToLive(id);
             return { grantedSeconds, keys: keys.map((key) => Buffer.from(key).toString()).sort() };
           });
-          await both({ step, leases: true }, (store) => store.leaseList());
-        } else if (requests.below(4) === 0) {
-          const revision = Math.max(1, requests.near() - 3);
-          if ((await both({ step, compact: revision }, (store) => store.compact(revision))) === undefined)
+          await runOnBoth({ step, leases: true }, (store) => store.leaseList());
+        } else if (requests.randomBelow(4) === 0) {
+          const revision = Math.max(1, requests.recentRevision() - 3);
+          if ((await runOnBoth({ step, compact: revision }, (store) => store.compact(revision))) === undefined)
             compacted = Math.max(compacted, revision);
         }
       }
@@ -249,7 +254,7 @@ for (const seed of [1, 2, 3])
         compare: [],
         success: [{ type: "put", key: bytes("z"), value: bytes("") }],
       } as const;
-      const [{ revision }] = [await theirs.txn(last), await ours.txn(last)];
-      expect(await history(ours, from, revision)).toEqual(await history(theirs, from, revision));
+      const [{ revision }] = [await etcdStore.txn(last), await embeddedStore.txn(last)];
+      expect(await history(embeddedStore, from, revision)).toEqual(await history(etcdStore, from, revision));
     },
   );

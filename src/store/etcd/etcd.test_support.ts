@@ -88,13 +88,13 @@ export class RealEtcd {
     const child = spawn("etcd", args, { stdio: ["ignore", "pipe", "pipe"] });
     this.#process = child;
     await new Promise<void>((resolve, reject) => {
-      const take = (chunk: Buffer) => {
+      const onOutput = (chunk: Buffer) => {
         this.#log = (this.#log + chunk.toString()).slice(-20_000);
         if (this.#log.includes("ready to serve client requests")) resolve();
       };
       this.#log = "";
-      child.stdout?.on("data", take);
-      child.stderr?.on("data", take);
+      child.stdout?.on("data", onOutput);
+      child.stderr?.on("data", onOutput);
       child.on("error", (cause) =>
         reject(new Error("Cannot start etcd: install it (Debian: apt-get install etcd-server)", { cause })),
       );
@@ -115,9 +115,9 @@ export class RealEtcd {
     const child = this.#process;
     this.#process = undefined;
     if (child?.pid === undefined || child.exitCode !== null || child.signalCode !== null) return;
-    const gone = new Promise<void>((resolve) => child.once("exit", () => resolve()));
+    const exited = new Promise<void>((resolve) => child.once("exit", () => resolve()));
     child.kill(signal);
-    await gone;
+    await exited;
   }
 
   async dispose(): Promise<void> {

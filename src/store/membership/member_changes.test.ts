@@ -23,9 +23,9 @@ describe("membership changes", () => {
       if (!first || !second || !third) throw new Error("three machines are expected");
       for (const machine of cluster.machines) machine.cutPower();
       // Restart the member that was promoted last, and one of the other two.
-      const back = seed % 2 === 0 ? first : second;
-      for (const machine of [back, third]) await cluster.wait(machine.start());
-      await cluster.wait(put(back.store, "a", "1"));
+      const otherVoter = seed % 2 === 0 ? first : second;
+      for (const machine of [otherVoter, third]) await cluster.wait(machine.start());
+      await cluster.wait(put(otherVoter.store, "a", "1"));
       await cluster.close();
     }
   });
@@ -34,12 +34,12 @@ describe("membership changes", () => {
     for (let seed = 1; seed <= 7; seed++) {
       cluster = await membersOf(3, seed);
       const leader = cluster.leader();
-      const [gone] = cluster.followers();
-      if (gone === undefined) throw new Error("there are followers");
+      const [removedMember] = cluster.followers();
+      if (removedMember === undefined) throw new Error("there are followers");
       const from = cluster.clock.monotonicMs();
-      await cluster.wait(gone.store.memberRemove(gone.store.status().memberId));
+      await cluster.wait(removedMember.store.memberRemove(removedMember.store.status().memberId));
       expect(cluster.clock.monotonicMs() - from).toBeLessThan(2000);
-      expect(leader.store.members().map(({ name }) => name)).not.toContain(gone.name);
+      expect(leader.store.members().map(({ name }) => name)).not.toContain(removedMember.name);
       await cluster.close();
     }
   });
@@ -73,12 +73,12 @@ describe("membership changes", () => {
 
   test("a newly elected leader can remove its dead predecessor", async () => {
     cluster = await membersOf(3);
-    const gone = cluster.leader();
+    const removedMember = cluster.leader();
     const [next] = cluster.followers();
     if (next === undefined) throw new Error("there are followers");
-    await cluster.wait(gone.store.moveLeader(next.store.status().memberId));
-    gone.kill();
-    await cluster.wait(next.store.memberRemove(idOf(next.store, gone.name)));
+    await cluster.wait(removedMember.store.moveLeader(next.store.status().memberId));
+    removedMember.kill();
+    await cluster.wait(next.store.memberRemove(idOf(next.store, removedMember.name)));
     expect(next.store.members().length).toBe(2);
   });
 
@@ -86,32 +86,32 @@ describe("membership changes", () => {
     test(`a member that was removed ${when} detects it, even after a restart`, async () => {
       cluster = await membersOf(3);
       const leader = cluster.leader();
-      const [gone, other] = cluster.followers();
-      if (gone === undefined || other === undefined) throw new Error("there are two followers");
-      const id = idOf(leader.store, gone.name);
-      expect(gone.store.wasRemoved()).toBe(false);
-      if (when === "while it was offline") gone.kill();
-      await cluster.wait((when === "by itself" ? gone : leader).store.memberRemove(id));
+      const [removedMember, other] = cluster.followers();
+      if (removedMember === undefined || other === undefined) throw new Error("there are two followers");
+      const id = idOf(leader.store, removedMember.name);
+      expect(removedMember.store.wasRemoved()).toBe(false);
+      if (when === "while it was offline") removedMember.kill();
+      await cluster.wait((when === "by itself" ? removedMember : leader).store.memberRemove(id));
       if (when !== "while it was offline") {
-        await cluster.until(() => gone.store.wasRemoved());
-        gone.kill();
+        await cluster.until(() => removedMember.store.wasRemoved());
+        removedMember.kill();
       }
       await cluster.clock.advance(2000);
       // Being rejected by a single peer does not prove that the member was removed, because that peer's member list may
       // be out of date.
       if (when === "while it was offline") {
         other.kill();
-        await cluster.wait(gone.start());
+        await cluster.wait(removedMember.start());
         await cluster.clock.advance(20_000);
-        expect(gone.store.wasRemoved()).toBe(false);
+        expect(removedMember.store.wasRemoved()).toBe(false);
         await cluster.wait(other.start());
-      } else await cluster.wait(gone.start());
-      await cluster.until(() => gone.store.wasRemoved());
+      } else await cluster.wait(removedMember.start());
+      await cluster.until(() => removedMember.store.wasRemoved());
       expect(leader.store.wasRemoved()).toBe(false);
 
       // Disaster recovery here would create a second cluster beside the healthy one.
       await cluster.clock.advance(10_000);
-      const error = await cluster.wait(gone.store.range({ key: new Uint8Array([0]) }).catch(String));
+      const error = await cluster.wait(removedMember.store.range({ key: new Uint8Array([0]) }).catch(String));
       expect(error).toContain("it has probably been removed from the cluster");
       expect(error).not.toContain("--recover");
     });
@@ -126,24 +126,24 @@ describe("membership changes", () => {
       for (let at = 0; at < 100; at++) await cluster.wait(put(store, `k${at}`, "x".repeat(20_000)));
       const newcomer = await cluster.machine();
       await cluster.wait(cluster.restart(newcomer));
-      let lackedItself = false;
+      let wasMissingFromOwnList = false;
       await cluster.until(() => {
         expect(newcomer.store.wasRemoved()).toBe(false);
         const names = newcomer.store.members().map(({ name }) => name);
-        lackedItself ||= names.length > 0 && !names.includes(newcomer.name);
+        wasMissingFromOwnList ||= names.length > 0 && !names.includes(newcomer.name);
         return names.includes(newcomer.name);
       });
-      expect(lackedItself).toBe(true);
+      expect(wasMissingFromOwnList).toBe(true);
     });
 
   test("a member rejoins after it is replaced by a new member with the same key", async () => {
     cluster = await membersOf(3);
     const old = cluster.leader();
-    const [via] = cluster.followers();
-    if (via === undefined) throw new Error("there are followers");
+    const [entryMember] = cluster.followers();
+    if (entryMember === undefined) throw new Error("there are followers");
     const { publicKeySha256: publicKey } = old.identity;
     const member = { name: old.name, publicKey, peerAddresses: [old.peerAddress], clientUrls: [] };
-    await cluster.wait(via.store.memberAdd({ ...member, role: "learner" }));
+    await cluster.wait(entryMember.store.memberAdd({ ...member, role: "learner" }));
     await cluster.until(() => {
       if (old.isUp) expect(old.store.wasRemoved()).toBe(false);
       return old.failure !== undefined;
@@ -185,36 +185,42 @@ describe("membership changes", () => {
   test("a member is removed, and a new one replaces it", async () => {
     cluster = await membersOf(3);
     const leader = cluster.leader();
-    const [gone] = cluster.followers();
-    if (gone === undefined) throw new Error("there are followers");
-    gone.kill();
-    await cluster.wait(leader.store.memberRemove(idOf(leader.store, gone.name)));
+    const [removedMember] = cluster.followers();
+    if (removedMember === undefined) throw new Error("there are followers");
+    removedMember.kill();
+    await cluster.wait(leader.store.memberRemove(idOf(leader.store, removedMember.name)));
     expect(leader.store.members().length).toBe(2);
-    const fresh = await cluster.machine();
-    await cluster.join(fresh);
-    await cluster.wait(put(fresh.store, "a", "1"));
+    const newMachine = await cluster.machine();
+    await cluster.join(newMachine);
+    await cluster.wait(put(newMachine.store, "a", "1"));
     expect(await cluster.wait(get(leader.store, "a"))).toBe("1");
   });
 
   test("an unresponsive learner is not promoted, because the cluster would lose quorum", async () => {
     cluster = await membersOf(1);
     const { store } = cluster.leader();
-    const fresh = await cluster.machine();
-    const { publicKeySha256: publicKey } = fresh.identity;
+    const newMachine = await cluster.machine();
+    const { publicKeySha256: publicKey } = newMachine.identity;
     const role = "learner";
-    const learner = { name: fresh.name, publicKey, peerAddresses: [fresh.peerAddress], clientUrls: [], role } as const;
+    const learner = {
+      name: newMachine.name,
+      publicKey,
+      peerAddresses: [newMachine.peerAddress],
+      clientUrls: [],
+      role,
+    } as const;
     const { id: memberId } = await cluster.wait(store.memberAdd(learner));
     expect(await cluster.wait(store.memberPromote(memberId)).catch(String)).toContain("it is not responding");
     await cluster.wait(put(store, "a", "1"));
 
-    await cluster.wait(fresh.start({ clusterId: store.status().clusterId, memberId, members: store.members() }));
-    await cluster.wait(fresh.store.ready);
-    fresh.kill();
+    await cluster.wait(newMachine.start({ clusterId: store.status().clusterId, memberId, members: store.members() }));
+    await cluster.wait(newMachine.store.ready);
+    newMachine.kill();
     await cluster.clock.advance(2000);
     expect(await cluster.wait(store.memberPromote(memberId)).catch(String)).toContain("it is not responding");
-    await cluster.wait(fresh.start());
+    await cluster.wait(newMachine.start());
     await cluster.wait(store.memberPromote(memberId));
-    await cluster.wait(put(fresh.store, "a", "2"));
+    await cluster.wait(put(newMachine.store, "a", "2"));
   });
 
   test("a restarted member accepts a leader that joined during its downtime", async () => {
@@ -223,24 +229,24 @@ describe("membership changes", () => {
     const [offline] = cluster.followers();
     if (offline === undefined) throw new Error("there are followers");
     offline.kill();
-    const fresh = await cluster.machine();
-    await cluster.join(fresh);
-    await cluster.wait(leader.store.moveLeader(fresh.store.status().memberId));
+    const newMachine = await cluster.machine();
+    await cluster.join(newMachine);
+    await cluster.wait(leader.store.moveLeader(newMachine.store.status().memberId));
     await cluster.wait(offline.start());
     await cluster.until(() => offline.store.members().length === 4);
     await cluster.wait(put(offline.store, "a", "1"));
-    expect(fresh.store.status().isLeader).toBe(true);
+    expect(newMachine.store.status().isLeader).toBe(true);
   });
 
   test("a removal is rejected if too few remaining members respond, even if they are connected", async () => {
     cluster = await membersOf(3);
     const leader = cluster.leader();
-    const [silent, gone] = cluster.followers();
-    if (silent === undefined || gone === undefined) throw new Error("there are two followers");
+    const [silent, removedMember] = cluster.followers();
+    if (silent === undefined || removedMember === undefined) throw new Error("there are two followers");
     silent.pause();
     await cluster.clock.advance(2000);
     expect(leader.store.connections().every(({ connected }) => connected)).toBe(true);
-    const removal = () => leader.store.memberRemove(idOf(leader.store, gone.name));
+    const removal = () => leader.store.memberRemove(idOf(leader.store, removedMember.name));
     expect(await cluster.wait(removal()).catch(String)).toContain(
       "only 1 of the 2 remaining members can be reached, which is not a quorum",
     );

@@ -59,9 +59,9 @@ export class MemberChanges {
       await this.#replica.propose({ type: "memberAdd", member: added });
     } catch (error) {
       // A concurrent request may have added the same key.
-      const same = members.byPublicKey(member.publicKey);
-      if (same === undefined) throw error;
-      return this.#addAgain(same, member);
+      const concurrentlyAdded = members.byPublicKey(member.publicKey);
+      if (concurrentlyAdded === undefined) throw error;
+      return this.#addAgain(concurrentlyAdded, member);
     }
     return added;
   }
@@ -86,15 +86,15 @@ export class MemberChanges {
       if (!(error instanceof StoreError) || error.code !== "InvalidArgument") throw error;
       throw new StoreError("Unavailable", error.message, { cause: error });
     }
-    const fresh = { ...member, id: randomId(this.#options.random) };
-    await this.#replica.propose({ type: "memberAdd", member: fresh });
-    return fresh;
+    const replacement = { ...member, id: randomId(this.#options.random) };
+    await this.#replica.propose({ type: "memberAdd", member: replacement });
+    return replacement;
   }
 
   async #replace(old: Member, member: NewMember): Promise<Member> {
-    const fresh = { ...member, id: randomId(this.#options.random) };
-    await this.#replica.propose({ type: "memberReplace", id: old.id, member: fresh });
-    return fresh;
+    const replacement = { ...member, id: randomId(this.#options.random) };
+    await this.#replica.propose({ type: "memberReplace", id: old.id, member: replacement });
+    return replacement;
   }
 
   async promote(id: bigint): Promise<void> {
@@ -115,11 +115,11 @@ export class MemberChanges {
   }
 
   /**
-   * Proposes a change. If the leader rejects it, retries for a short time while `mayChange` returns true. A new or
+   * Proposes a change. If the leader rejects it, retries for a short time while `shouldRetry` returns true. A new or
    * recently stalled leader has not heard from every member yet, so it rejects changes that it would allow a moment
    * later.
    */
-  async #proposeWithRetry(command: Command, mayChange: () => boolean): Promise<void> {
+  async #proposeWithRetry(command: Command, shouldRetry: () => boolean): Promise<void> {
     const { clock } = this.#options;
     const deadlineMs = clock.monotonicMs() + responseTimeoutMs;
     while (true) {
@@ -128,7 +128,7 @@ export class MemberChanges {
         return;
       } catch (error) {
         const isRejected = error instanceof StoreError && error.code === "InvalidArgument";
-        if (!isRejected || !mayChange() || clock.monotonicMs() >= deadlineMs) throw error;
+        if (!isRejected || !shouldRetry() || clock.monotonicMs() >= deadlineMs) throw error;
         await sleep(clock, 100);
       }
     }
@@ -150,13 +150,13 @@ export class MemberChanges {
    * Updates a member's addresses, then its name. The addresses are updated even if the new name is rejected, because
    * the other members must still be able to reach this member.
    */
-  async #update(known: Member, { name, peerAddresses, clientUrls }: MemberDetails): Promise<void> {
+  async #update(current: Member, { name, peerAddresses, clientUrls }: MemberDetails): Promise<void> {
     const { guardRename = (_renamed, write) => write() } = this.#options;
     const write = async (member: Member) => void (await this.#replica.propose({ type: "memberUpdate", member }));
-    const moved = { ...known, peerAddresses, clientUrls: urlsOf(known, clientUrls) };
+    const moved = { ...current, peerAddresses, clientUrls: urlsOf(current, clientUrls) };
     const addressesOf = (member: Member) => JSON.stringify([member.peerAddresses, member.clientUrls]);
-    if (addressesOf(moved) !== addressesOf(known)) await write(moved);
-    if (name !== known.name) await guardRename({ ...moved, name }, () => write({ ...moved, name }));
+    if (addressesOf(moved) !== addressesOf(current)) await write(moved);
+    if (name !== current.name) await guardRename({ ...moved, name }, () => write({ ...moved, name }));
   }
 
   // Leader-only requests
@@ -195,9 +195,9 @@ export class MemberChanges {
   }
 
   async #updateCaller(publicKey: string, details: MemberDetails): Promise<PeerResponse> {
-    const known = this.#replica.state.members.byPublicKey(publicKey);
-    if (known === undefined) throw new StoreError("InvalidArgument", "There is no member with this key");
-    await this.#update(known, details);
+    const current = this.#replica.state.members.byPublicKey(publicKey);
+    if (current === undefined) throw new StoreError("InvalidArgument", "There is no member with this key");
+    await this.#update(current, details);
     return { type: "done" };
   }
 
@@ -233,19 +233,19 @@ export class MemberChanges {
       const role = state.members.get(command.id)?.role;
       // Removing a learner is always safe. An unknown member is reported when the entry is applied.
       if (role === undefined || role === "learner") return;
-      const rest = state.members.list().filter(({ id, role }) => id !== command.id && role !== "learner");
+      const remainingVoters = state.members.list().filter(({ id, role }) => id !== command.id && role !== "learner");
       // Removing the last voter is rejected when the entry is applied.
-      if (rest.length === 0) return;
-      const alive = rest.filter(({ id }) => raft.isResponsive(id));
-      if (alive.length < Math.floor(rest.length / 2) + 1)
+      if (remainingVoters.length === 0) return;
+      const alive = remainingVoters.filter(({ id }) => raft.isResponsive(id));
+      if (alive.length < Math.floor(remainingVoters.length / 2) + 1)
         throw new StoreError(
           // A rejoining member retries on Unavailable.
           command.type === "memberReplace" ? "Unavailable" : "InvalidArgument",
-          `Cannot remove member ${state.members.nameOf(command.id)}: only ${alive.length} of the ${rest.length} remaining members can be reached, which is not a quorum. Start the others first`,
+          `Cannot remove member ${state.members.nameOf(command.id)}: only ${alive.length} of the ${remainingVoters.length} remaining members can be reached, which is not a quorum. Start the others first`,
         );
       // In a cluster with a witness, the member to remove may be the only one with up-to-date data. Removing it would
       // block writes until another member caught up.
-      const dataMembers = rest.filter(({ role }) => role === "voter");
+      const dataMembers = remainingVoters.filter(({ role }) => role === "voter");
       if (dataMembers.length > 0 && dataMembers.every(({ id }) => (lagOf(id) ?? 0) > maxLagEntries))
         throw new StoreError(
           command.type === "memberReplace" ? "Unavailable" : "InvalidArgument",

@@ -21,10 +21,10 @@ const put = ({ store }: StoreMachine, key: string, size = 400) =>
 const keys = 50;
 
 /** Makes `count` writes, cycling through the keys. */
-async function fill(cluster: StoreCluster, through: StoreMachine, count: number, size = 400): Promise<void> {
+async function fill(cluster: StoreCluster, writer: StoreMachine, count: number, size = 400): Promise<void> {
   for (let at = 0; at < count; at += 10)
     await cluster.wait(
-      Promise.all(Array.from({ length: 10 }, (_, more) => put(through, `k${(at + more) % keys}`, size))),
+      Promise.all(Array.from({ length: 10 }, (_, more) => put(writer, `k${(at + more) % keys}`, size))),
     );
 }
 
@@ -79,8 +79,10 @@ async function join(cluster: StoreCluster, machine: StoreMachine): Promise<void>
 async function restart(cluster: StoreCluster, machine: StoreMachine): Promise<void> {
   if (machine.disk.isDown) machine.disk.restore();
   const hasStore = await containsStore(machine.disk, directory);
-  const isIn = await startAndCatchUp(cluster, machine, () => (hasStore ? machine.start() : join(cluster, machine)));
-  expect(isIn).toBe(true);
+  const hasJoined = await startAndCatchUp(cluster, machine, () =>
+    hasStore ? machine.start() : join(cluster, machine),
+  );
+  expect(hasJoined).toBe(true);
 }
 
 /**
@@ -96,16 +98,16 @@ async function checkHealthy(cluster: StoreCluster, machine: StoreMachine): Promi
   const hashes = await cluster.wait(Promise.all(cluster.machines.map(({ store }) => store.hashKv(revision))));
   expect(new Set(hashes.map(({ hash }) => hash)).size).toBe(1);
   expect(new Set(cluster.machines.map(({ store }) => store.status().clusterId)).size).toBe(1);
-  const gone = cluster.machines.find((each) => each !== machine);
-  gone?.cutPower();
+  const otherMachine = cluster.machines.find((each) => each !== machine);
+  otherMachine?.cutPower();
   await cluster.wait(put(machine, "after"));
 }
 
 /** Runs a scenario with a power cut at each disk operation in turn. Returns the number of operations. */
-async function atEveryOperation(one: (cut: number) => Promise<boolean>): Promise<number> {
+async function atEveryOperation(runScenario: (cut: number) => Promise<boolean>): Promise<number> {
   for (let cut = 1; cut < 1000; cut++) {
     try {
-      if (await one(cut)) return cut - 1;
+      if (await runScenario(cut)) return cut - 1;
     } catch (error) {
       throw new Error(`cut at operation ${cut}: ${error}`, { cause: error });
     }
@@ -115,26 +117,26 @@ async function atEveryOperation(one: (cut: number) => Promise<boolean>): Promise
 
 describe("A power cut at any disk operation", () => {
   test("does not prevent a new member from joining the cluster", async () => {
-    let [empty, begun] = [0, 0];
+    let [withoutStoreCount, withStoreCount] = [0, 0];
     const operations = await atEveryOperation(async (cut) => {
       const cluster = await clusterOf(2, cut);
       await fill(cluster, cluster.leader(), keys);
       const machine = await cluster.machine();
       machine.disk.cutPowerAt = cut;
-      const isOver = await startAndCatchUp(cluster, machine, () => join(cluster, machine));
-      if (!isOver) {
+      const completed = await startAndCatchUp(cluster, machine, () => join(cluster, machine));
+      if (!completed) {
         machine.disk.restore();
-        if (await containsStore(machine.disk, directory)) begun++;
-        else empty++;
+        if (await containsStore(machine.disk, directory)) withStoreCount++;
+        else withoutStoreCount++;
         await restart(cluster, machine);
       }
       await checkHealthy(cluster, machine);
       await cluster.close();
-      return isOver;
+      return completed;
     });
     expect(operations).toBeGreaterThan(30);
-    expect(empty).toBeGreaterThan(3);
-    expect(begun).toBeGreaterThan(20);
+    expect(withoutStoreCount).toBeGreaterThan(3);
+    expect(withStoreCount).toBeGreaterThan(20);
   });
 
   test("does not prevent a member from installing a peer's snapshot", async () => {
@@ -148,15 +150,15 @@ describe("A power cut at any disk operation", () => {
       await fill(cluster, cluster.leader(), 4 * keys, 6000);
       machine.disk.operations = 0;
       machine.disk.cutPowerAt = cut;
-      const isOver = await startAndCatchUp(cluster, machine, () => machine.start());
-      if (!isOver) {
+      const completed = await startAndCatchUp(cluster, machine, () => machine.start());
+      if (!completed) {
         machine.disk.restore();
         if ((await machine.disk.list(directory)).some((name) => name.startsWith("incoming-"))) partial++;
         await restart(cluster, machine);
       }
       await checkHealthy(cluster, machine);
       await cluster.close();
-      return isOver;
+      return completed;
     });
     expect(operations).toBeGreaterThan(15);
     expect(partial).toBeGreaterThan(1);
@@ -172,11 +174,11 @@ describe("A power cut at any disk operation", () => {
       await damageLog(machine);
       machine.disk.operations = 0;
       machine.disk.cutPowerAt = cut;
-      const isOver = await startAndCatchUp(cluster, machine, () => machine.start());
-      if (!isOver) expect(await startAndCatchUp(cluster, machine, () => machine.start())).toBe(true);
+      const completed = await startAndCatchUp(cluster, machine, () => machine.start());
+      if (!completed) expect(await startAndCatchUp(cluster, machine, () => machine.start())).toBe(true);
       await checkHealthy(cluster, machine);
       await cluster.close();
-      return isOver;
+      return completed;
     });
     expect(operations).toBeGreaterThan(20);
   });
@@ -205,7 +207,7 @@ describe("Bit rot in members.json", () => {
   });
 
   test("never makes a member bootstrap a new cluster", async () => {
-    let [refused, waiting, back] = [0, 0, 0];
+    let [failedCount, waitingCount, rejoinedCount] = [0, 0, 0];
     const path = `${directory}/members.json`;
     for (let offset = 0; ; offset += 23) {
       const cluster = await clusterOf(3, offset + 1);
@@ -235,18 +237,18 @@ describe("Bit rot in members.json", () => {
       );
       await cluster.clock.advance(5000);
       if (end === "is back") {
-        back++;
+        rejoinedCount++;
         expect(machine.store.status().clusterId).toBe(clusterId);
         await cluster.wait(machine.store.ready);
         expect((await cluster.wait(machine.store.range(everything))).count).toBeGreaterThanOrEqual(keys);
-      } else if (end === "waits") waiting++;
+      } else if (end === "waits") waitingCount++;
       else {
         if (!(end instanceof StoreError)) throw end;
         expect(end.code).toBe("Corrupt");
-        refused++;
+        failedCount++;
       }
       await cluster.close();
     }
-    expect([refused > 0, back > 0, waiting > 0]).toEqual([true, true, true]);
+    expect([failedCount > 0, rejoinedCount > 0, waitingCount > 0]).toEqual([true, true, true]);
   });
 });

@@ -46,7 +46,7 @@ describe("a multi-member store", () => {
 
   test("replaces a killed leader within one second and an unreachable leader within seven", async () => {
     for (let seed = 1; seed <= 10; seed++)
-      for (const [how, limitMs] of [
+      for (const [fault, limitMs] of [
         ["kill", 1000],
         ["cutPower", 7000],
       ] as const) {
@@ -56,7 +56,7 @@ describe("a multi-member store", () => {
         const other = cluster.followers()[0];
         if (other === undefined) throw new Error("there are followers");
         const from = cluster.clock.monotonicMs();
-        leader[how]();
+        leader[fault]();
         await cluster.wait(put(other.store, "a", "2"));
         expect(cluster.clock.monotonicMs() - from).toBeLessThan(limitMs);
         await cluster.close();
@@ -66,14 +66,14 @@ describe("a multi-member store", () => {
   test("requests fail immediately once there has been no leader for longer than an election takes", async () => {
     cluster = await membersOf(3);
     const { clock } = cluster;
-    const [left, ...others] = cluster.machines;
-    if (left === undefined) throw new Error("there are three");
+    const [survivor, ...others] = cluster.machines;
+    if (survivor === undefined) throw new Error("there are three");
     for (const other of others) other.kill();
     await clock.advance(3000);
-    const waits = put(left.store, "a", "1");
+    const pendingWrites = put(survivor.store, "a", "1");
     await clock.advance(5000);
     const from = clock.monotonicMs();
-    const { store } = left;
+    const { store } = survivor;
     for (const request of [() => put(store, "b", "1"), () => get(store, "a"), () => store.leaseKeepAlive(1n)])
       await expect(cluster.wait<unknown>(request())).rejects.toThrow(
         /^There has been no leader for \d s, .*: 1 of 3 voting members is reachable, and quorum requires 2. Unreachable: (n\d \(8 s\)(, )?){2}\. .*--recover majority/,
@@ -82,13 +82,13 @@ describe("a multi-member store", () => {
     expect(await cluster.wait(get(store, "a", true))).toBeUndefined();
 
     for (const other of others) await cluster.wait(other.start());
-    await cluster.wait(waits);
+    await cluster.wait(pendingWrites);
     expect(await cluster.wait(get(store, "a"))).toBe("1");
   });
 
   test("a request made just as the leader is lost waits for the next leader", async () => {
     cluster = new StoreCluster({ clock: new VirtualClock(), random: new SeededRandom(1), log: silentLog });
-    let lost: (name: string) => void = () => {};
+    let onDisconnect: (name: string) => void = () => {};
     await cluster.bootstrap(3, (machine) => {
       machine.wrapLink = (link) => ({
         open: (options, handler) =>
@@ -98,7 +98,7 @@ describe("a multi-member store", () => {
             connected: (key) => handler.connected?.(key),
             disconnected: (key) => {
               handler.disconnected?.(key);
-              lost(machine.name);
+              onDisconnect(machine.name);
             },
           }),
       });
@@ -108,15 +108,15 @@ describe("a multi-member store", () => {
     await cluster.clock.advance(60_000);
     const [follower] = cluster.followers();
     if (follower === undefined) throw new Error("there are followers");
-    const asked = new Promise<string | undefined>((resolve, reject) => {
-      lost = (name) => {
+    const requester = new Promise<string | undefined>((resolve, reject) => {
+      onDisconnect = (name) => {
         if (name !== follower.name) return;
-        lost = () => {};
+        onDisconnect = () => {};
         get(follower.store, "a").then(resolve, reject);
       };
     });
     leader.kill();
-    expect(await cluster.wait(asked)).toBe("1");
+    expect(await cluster.wait(requester)).toBe("1");
   });
 
   test("a restarted follower syncs page-cached entries to disk before acknowledging them", async () => {
@@ -176,7 +176,7 @@ describe("a multi-member store", () => {
   test("a rejection sent before a follower's restart does not affect its later writes", async () => {
     const held: (() => void)[] = [];
     let isHeld = true;
-    const holding = (link: PeerLink): PeerLink => ({
+    const delayRejections = (link: PeerLink): PeerLink => ({
       open: async (options, handler) => {
         const network = await link.open(options, {
           ...handler,
@@ -204,7 +204,7 @@ describe("a multi-member store", () => {
     });
     const options = { clock: new VirtualClock(), random: new SeededRandom(1), log: silentLog };
     cluster = await new StoreCluster({ ...options, store: { segmentBytes: 8192 } }).bootstrap(3, (machine) => {
-      machine.wrapLink = holding;
+      machine.wrapLink = delayRejections;
     });
     const leader = cluster.leader();
     const [follower] = cluster.followers();
@@ -230,7 +230,7 @@ describe("a multi-member store", () => {
 
   test("resends a write that was lost when the connection to the leader dropped", async () => {
     let isLost = false;
-    const losing = (link: PeerLink): PeerLink => ({
+    const dropProposals = (link: PeerLink): PeerLink => ({
       open: async (opening, handler) => {
         const network = await link.open(opening, handler);
         return {
@@ -247,7 +247,7 @@ describe("a multi-member store", () => {
     });
     const options = { clock: new VirtualClock(), random: new SeededRandom(1), log: silentLog };
     cluster = await new StoreCluster(options).bootstrap(3, (machine) => {
-      machine.wrapLink = losing;
+      machine.wrapLink = dropProposals;
     });
     const [follower] = cluster.followers();
     if (follower === undefined) throw new Error("there are followers");
@@ -342,8 +342,8 @@ describe("a multi-member store", () => {
       return [value, Math.round(clock.monotonicMs() - from)];
     };
     expect(await timedRead()).toEqual(["1", 0]);
-    for (const how of ["pause", "suspend"] as const) {
-      leader[how]();
+    for (const fault of ["pause", "suspend"] as const) {
+      leader[fault]();
       await clock.advance(800);
       // The leader has not ticked since it was paused, so a lease measured in ticks would wrongly still be valid.
       const [value, afterMs] = await timedRead();
@@ -385,13 +385,13 @@ describe("a multi-member store", () => {
     const leader = cluster.leader();
     const [offline] = cluster.followers();
     if (offline === undefined) throw new Error("there are followers");
-    const seen: number[] = [];
+    const revisions: number[] = [];
     offline.store.watch(
       { key: Uint8Array.of(0), end: Uint8Array.of(0), startRevision: 2 },
-      { events: (revision) => seen.push(revision), ended: () => undefined },
+      { events: (revision) => revisions.push(revision), ended: () => undefined },
     );
-    const rest = cluster.machines.filter((machine) => machine !== offline).map(({ name }) => name);
-    cluster.network.partition([offline.name], rest);
+    const otherNames = cluster.machines.filter((machine) => machine !== offline).map(({ name }) => name);
+    cluster.network.partition([offline.name], otherNames);
     const value = "x".repeat(1000);
     for (let at = 0; at < 11_000; at += 100)
       await cluster.wait(
@@ -400,7 +400,7 @@ describe("a multi-member store", () => {
     cluster.network.heal();
     const target = leader.store.status().revision;
     await cluster.until(() => offline.store.status().revision === target);
-    expect(seen).toEqual(Array.from({ length: target - 1 }, (_, at) => at + 2));
+    expect(revisions).toEqual(Array.from({ length: target - 1 }, (_, at) => at + 2));
     const before = offline.store.status();
     offline.cutPower();
     await cluster.wait(offline.start());
@@ -424,10 +424,10 @@ describe("a multi-member store", () => {
     const { disk } = offline;
     const { open } = disk;
     const slow = Promise.withResolvers<void>();
-    let isMaking = false;
+    let isWritingSnapshot = false;
     disk.open = async (path, options) => {
       if (path.endsWith("/snapshot.tmp")) {
-        isMaking = true;
+        isWritingSnapshot = true;
         await slow.promise;
       }
       return open.call(disk, path, options);
@@ -436,18 +436,18 @@ describe("a multi-member store", () => {
     const { revision } = await cluster.wait(leader.store.txn({ compare: [], success: [all], failure: [] }));
     await cluster.wait(put(leader.store, "a", "1"));
     await cluster.wait(leader.store.compact(revision + 1));
-    await cluster.until(() => isMaking);
+    await cluster.until(() => isWritingSnapshot);
 
-    const rest = cluster.machines.filter((machine) => machine !== offline).map(({ name }) => name);
-    cluster.network.partition([offline.name], rest);
+    const otherNames = cluster.machines.filter((machine) => machine !== offline).map(({ name }) => name);
+    cluster.network.partition([offline.name], otherNames);
     for (let at = 0; at < 200; at++) {
       const written = await cluster.wait(put(leader.store, "a", `${at} ${"x".repeat(1000)}`));
       await cluster.wait(leader.store.compact(written.revision));
     }
     cluster.network.heal();
     const arrived = async () => (await disk.list("/store")).some((name) => name.startsWith("incoming"));
-    for (let turn = 0; !(await arrived()); turn++) {
-      expect(turn).toBeLessThan(600);
+    for (let attempt = 0; !(await arrived()); attempt++) {
+      expect(attempt).toBeLessThan(600);
       await cluster.clock.advance(100);
     }
     await cluster.clock.advance(1000);
@@ -534,9 +534,9 @@ describe("a multi-member store", () => {
       const [other] = cluster.followers();
       if (other === undefined) throw new Error("there are followers");
       const errors: string[] = [];
-      const note = (error: StoreError) => void errors.push(error.message);
+      const recordError = (error: StoreError) => void errors.push(error.message);
       await cluster.wait(
-        Promise.all(Array.from({ length: 40 }, () => put(other.store, "a", "v".repeat(1000)).catch(note))),
+        Promise.all(Array.from({ length: 40 }, () => put(other.store, "a", "v".repeat(1000)).catch(recordError))),
       );
       expect(errors[0]).toStartWith(`The disk of member ${full.name} is full`);
       await cluster.until(() => !full.store.status().isLeader, 5000);
@@ -554,27 +554,29 @@ describe("a multi-member store", () => {
     cluster = await membersOf(3, 1, { segmentBytes: 8192 });
     const { clock, machines } = cluster;
     const leader = cluster.leader();
-    const [one, two] = cluster.followers();
-    if (one === undefined || two === undefined) throw new Error("there are followers");
+    const [firstFollower, secondFollower] = cluster.followers();
+    if (firstFollower === undefined || secondFollower === undefined) throw new Error("there are followers");
     const write = (at: number) => put(leader.store, "a", `${at}`.padEnd(1000)).then(String, String);
     const full = () => machines.map(({ store }) => [...store.fullDisks().keys()].sort());
-    one.disk.capacityBytes = one.disk.usedBytes();
+    firstFollower.disk.capacityBytes = firstFollower.disk.usedBytes();
     for (let at = 0; at < 40; at++) await cluster.wait(write(at));
     await clock.advance(500);
-    expect(full()).toEqual(machines.map(() => [one.store.status().memberId]));
+    expect(full()).toEqual(machines.map(() => [firstFollower.store.status().memberId]));
 
-    two.disk.capacityBytes = two.disk.usedBytes();
-    const waits = Array.from({ length: 40 }, (_, at) => write(at));
+    secondFollower.disk.capacityBytes = secondFollower.disk.usedBytes();
+    const pendingWrites = Array.from({ length: 40 }, (_, at) => write(at));
     const from = clock.monotonicMs();
-    expect((await cluster.wait(Promise.all(waits))).at(-1)).toMatch(/The disks of members .* are full/);
+    expect((await cluster.wait(Promise.all(pendingWrites))).at(-1)).toMatch(/The disks of members .* are full/);
     expect(clock.monotonicMs() - from).toBeLessThan(3000);
-    const ids = [one, two].map(({ store }) => store.status().memberId).sort();
+    const ids = [firstFollower, secondFollower].map(({ store }) => store.status().memberId).sort();
     expect(full()).toEqual(machines.map(() => ids));
-    expect(await cluster.wait(write(0))).toMatch(new RegExp(`${one.name} .*${two.name}|${two.name} .*${one.name}`));
+    expect(await cluster.wait(write(0))).toMatch(
+      new RegExp(`${firstFollower.name} .*${secondFollower.name}|${secondFollower.name} .*${firstFollower.name}`),
+    );
     // Reads need no disk space.
     await cluster.wait(get(leader.store, "a"));
 
-    for (const { disk } of [one, two]) disk.capacityBytes = Number.POSITIVE_INFINITY;
+    for (const { disk } of [firstFollower, secondFollower]) disk.capacityBytes = Number.POSITIVE_INFINITY;
     await clock.advance(3000);
     expect(full()).toEqual(machines.map(() => []));
     await cluster.wait(put(leader.store, "a", "1"));
@@ -630,26 +632,28 @@ describe("a multi-member store", () => {
 
   test("a leadership transfer can be requested through any member", async () => {
     cluster = await membersOf(3);
-    const [target, asked] = cluster.followers();
-    if (target === undefined || asked === undefined) throw new Error("there are followers");
-    await cluster.wait(asked.store.moveLeader(idOf(asked.store, target.name)));
+    const [target, requester] = cluster.followers();
+    if (target === undefined || requester === undefined) throw new Error("there are followers");
+    await cluster.wait(requester.store.moveLeader(idOf(requester.store, target.name)));
     await cluster.until(() => target.store.status().isLeader);
   });
 
   test("leadership is not transferred to an unresponsive member, and writes continue", async () => {
-    for (const how of ["kill", "pause"] as const) {
+    for (const fault of ["kill", "pause"] as const) {
       cluster = await membersOf(3);
       const leader = cluster.leader();
-      const [target, asked] = cluster.followers();
-      if (target === undefined || asked === undefined) throw new Error("there are followers");
-      const id = idOf(asked.store, target.name);
-      target[how]();
+      const [target, requester] = cluster.followers();
+      if (target === undefined || requester === undefined) throw new Error("there are followers");
+      const id = idOf(requester.store, target.name);
+      target[fault]();
       // The first request comes before the leader has noticed the failure, and the second one after.
       for (const limitMs of [3500, 1000]) {
         const beganMs = cluster.clock.monotonicMs();
-        const refused = asked.store.moveLeader(id).then(() => "done", String);
+        const transferResult = requester.store.moveLeader(id).then(() => "done", String);
         await cluster.wait(put(leader.store, "a", "1"));
-        expect(await cluster.wait(refused)).toMatch(/Cannot transfer leadership to member .*: it is not responding/);
+        expect(await cluster.wait(transferResult)).toMatch(
+          /Cannot transfer leadership to member .*: it is not responding/,
+        );
         await cluster.wait(put(leader.store, "a", "2"));
         expect(cluster.clock.monotonicMs() - beganMs).toBeLessThan(limitMs);
       }

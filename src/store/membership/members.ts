@@ -45,15 +45,15 @@ export class Members {
   }
 
   conf(): ConfState {
-    const having = (...wanted: readonly Member["role"][]) =>
+    const withRole = (...wantedRoles: readonly Member["role"][]) =>
       this.list()
-        .filter(({ role }) => wanted.includes(role))
+        .filter(({ role }) => wantedRoles.includes(role))
         .map(({ id }) => id);
     return {
       ...noConf,
-      voters: having("voter", "witness"),
-      learners: having("learner"),
-      witnesses: having("witness"),
+      voters: withRole("voter", "witness"),
+      learners: withRole("learner"),
+      witnesses: withRole("witness"),
     };
   }
 
@@ -82,7 +82,7 @@ export class Members {
         this.#members.set(change.member.id, change.member);
         return;
       case "memberPromote": {
-        const member = this.#known(change.id, "promote");
+        const member = this.#requireMember(change.id, "promote");
         if (member.role !== "learner")
           throw new StoreError(
             "InvalidArgument",
@@ -92,7 +92,7 @@ export class Members {
         return;
       }
       case "memberRemove": {
-        const member = this.#known(change.id, "remove");
+        const member = this.#requireMember(change.id, "remove");
         if (member.role === "voter" && this.list().filter(({ role }) => role === "voter").length === 1)
           throw new StoreError(
             "InvalidArgument",
@@ -102,7 +102,7 @@ export class Members {
         return;
       }
       case "memberReplace": {
-        const old = this.#known(change.id, "replace");
+        const old = this.#requireMember(change.id, "replace");
         const role = old.role === "witness" ? "witness" : "learner";
         if (role !== change.member.role)
           throw new StoreError(
@@ -114,7 +114,7 @@ export class Members {
         return;
       }
       case "memberUpdate": {
-        const { role } = this.#known(change.member.id, "update");
+        const { role } = this.#requireMember(change.member.id, "update");
         this.#members.set(change.member.id, { ...change.member, role });
         return;
       }
@@ -126,17 +126,17 @@ export class Members {
    * data members first. With a single data member, a witness would only be another point of failure.
    */
   #checkWitness(): void {
-    const having = (role: Member["role"]) => this.list().filter((member) => member.role === role).length;
-    if (having("witness") > 0)
+    const withRole = (role: Member["role"]) => this.list().filter((member) => member.role === role).length;
+    if (withRole("witness") > 0)
       throw new StoreError("InvalidArgument", "Cannot add a witness: the cluster already has one. Remove it first");
-    if (having("voter") < 2)
+    if (withRole("voter") < 2)
       throw new StoreError(
         "InvalidArgument",
         "Cannot add a witness: it requires two voting members with data, and the cluster has only one. Join another server first",
       );
   }
 
-  #known(id: bigint, action: string): Member {
+  #requireMember(id: bigint, action: string): Member {
     const member = this.#members.get(id);
     if (member === undefined)
       throw new StoreError("InvalidArgument", `Cannot ${action} member ${idText(id)}: no such member`);

@@ -65,7 +65,7 @@ export class PeerDiscovery {
   /** The witness to which member lists are sent. Kept briefly after its removal. */
   #witness: Member | undefined;
   /** The member list before the last change. */
-  #before: readonly Member[] = [];
+  #previousMembers: readonly Member[] = [];
   /** The members that were just removed. They stay connected for `removalGraceMs`. */
   #leaving: readonly Member[] = [];
   #saving: Promise<void> = Promise.resolve();
@@ -109,7 +109,7 @@ export class PeerDiscovery {
       throw new StoreError("Unavailable", "Cannot listen for the other members", { cause: error });
     }
     if (isStopped()) return this.#peers.close();
-    this.#peers.setMembers(this.#known());
+    this.#peers.setMembers(this.#knownMembers());
     opened();
   }
 
@@ -133,14 +133,14 @@ export class PeerDiscovery {
    * Returns the applied members, plus any others from hints, peers' lists and recent removals. If an ID or key appears
    * twice, the applied member takes precedence.
    */
-  #known(): readonly Member[] {
+  #knownMembers(): readonly Member[] {
     const { members, index } = this.#options.state();
-    const receive = this.#received.index > index ? this.#received.members : [];
+    const receivedMembers = this.#received.index > index ? this.#received.members : [];
     const keys = new Set(members.map(({ publicKey }) => publicKey));
     const ids = new Set(members.map(({ id }) => id));
     const others = [
       ...this.#hints,
-      ...receive,
+      ...receivedMembers,
       ...this.#leaving,
       ...(this.#witness === undefined ? [] : [this.#witness]),
     ];
@@ -151,8 +151,8 @@ export class PeerDiscovery {
   caughtUp(): void {
     this.#isCaughtUp = true;
     this.#hints = [];
-    this.#before = this.#options.state().members;
-    this.#peers?.setMembers(this.#known());
+    this.#previousMembers = this.#options.state().members;
+    this.#peers?.setMembers(this.#knownMembers());
     this.notifyWitness();
     this.#saveInBackground();
   }
@@ -161,7 +161,7 @@ export class PeerDiscovery {
   changed(): void {
     this.#retainRemoved();
     this.notifyWitness();
-    this.#peers?.setMembers(this.#known());
+    this.#peers?.setMembers(this.#knownMembers());
     for (const { id, role } of this.#options.state().members) if (role !== "witness") this.announce(id);
     this.#saveInBackground();
   }
@@ -173,7 +173,7 @@ export class PeerDiscovery {
    * `notifyWitness`).
    */
   announce(id: bigint): void {
-    const role = this.#known().find((member) => member.id === id)?.role;
+    const role = this.#knownMembers().find((member) => member.id === id)?.role;
     if (role === undefined || role === "witness") return;
     this.#peers?.sendFrame(id, { kind: "members", ...this.#options.state() });
   }
@@ -182,20 +182,22 @@ export class PeerDiscovery {
   receive(members: readonly Member[], index: number): void {
     if (index <= Math.max(this.#received.index, this.#options.state().index)) return;
     this.#received = { members, index };
-    this.#peers?.setMembers(this.#known());
+    this.#peers?.setMembers(this.#knownMembers());
   }
 
   /** Keeps removed members connected briefly, so that a member that requested its own removal gets the response. */
   #retainRemoved(): void {
     const { clock, isStopped, state } = this.#options;
     const { members } = state();
-    const leaving = this.#before.filter(({ id, role }) => role !== "witness" && !members.some((now) => now.id === id));
-    this.#before = members;
+    const leaving = this.#previousMembers.filter(
+      ({ id, role }) => role !== "witness" && !members.some((current) => current.id === id),
+    );
+    this.#previousMembers = members;
     if (leaving.length === 0) return;
     this.#leaving = [...this.#leaving, ...leaving];
     clock.schedule(removalGraceMs, () => {
       this.#leaving = this.#leaving.filter((member) => !leaving.includes(member));
-      if (!isStopped()) this.#peers?.setMembers(this.#known());
+      if (!isStopped()) this.#peers?.setMembers(this.#knownMembers());
     });
   }
 
@@ -213,7 +215,7 @@ export class PeerDiscovery {
     if (members.some(({ role }) => role === "witness")) return;
     this.#options.clock.schedule(removalGraceMs, () => {
       if (this.#witness === previous) this.#witness = undefined;
-      if (!this.#options.isStopped()) this.#peers?.setMembers(this.#known());
+      if (!this.#options.isStopped()) this.#peers?.setMembers(this.#knownMembers());
     });
   }
 
@@ -225,7 +227,7 @@ export class PeerDiscovery {
 
   /** Saves all known members, including hints, before this member stops in order to rejoin. */
   saveKnown(): Promise<void> {
-    return this.#write(this.#known());
+    return this.#write(this.#knownMembers());
   }
 
   #write(members: readonly Member[]): Promise<void> {

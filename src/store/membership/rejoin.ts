@@ -15,7 +15,7 @@ const retryMs = 500;
  * grants the request. Throws InvalidArgument if the key no longer belongs to a member.
  */
 export async function requestMemberSlot(
-  known: KnownMembers,
+  knownMembers: KnownMembers,
   cluster: ClusterOptions,
   env: { readonly clock: Clock; readonly log: Log },
   role: "learner" | "witness" = "learner",
@@ -24,7 +24,7 @@ export async function requestMemberSlot(
   const peers = await Peers.open({
     ...env,
     link: cluster.link,
-    network: { listen: cluster.listen, identity: cluster.identity, clusterId: () => known.clusterId },
+    network: { listen: cluster.listen, identity: cluster.identity, clusterId: () => knownMembers.clusterId },
     publicKey: cluster.publicKey,
     inbox: {
       raft: () => undefined,
@@ -35,7 +35,7 @@ export async function requestMemberSlot(
     },
   });
   try {
-    peers.setMembers(known.members);
+    peers.setMembers(knownMembers.members);
     const member = { ...cluster.self, id: 0n, publicKey: cluster.publicKey, role };
     let hasWarned = false;
     while (true) {

@@ -50,17 +50,17 @@ export class Alarms {
    * Clears the CORRUPT alarms that a removed or replaced member may have caused. If a mismatch remains, the next
    * consistency check raises a new alarm.
    */
-  memberGone(id: bigint): void {
+  onMemberRemoved(id: bigint): void {
     this.#raised = this.#raised.filter(
       ({ alarm, member }) => alarm !== "CORRUPT" || (member !== id && member !== anyMember),
     );
   }
 
   /** Throws if an alarm forbids the request. NOSPACE still allows deletions, compactions and lease revocations. */
-  check(adds: boolean): void {
-    const wrong = this.#raised.find(({ alarm }) => alarm === "CORRUPT");
-    if (wrong !== undefined) throw new StoreError("Corrupt", corruptionMessage(wrong.member));
-    if (adds && this.has("NOSPACE"))
+  check(addsData: boolean): void {
+    const corruptAlarm = this.#raised.find(({ alarm }) => alarm === "CORRUPT");
+    if (corruptAlarm !== undefined) throw new StoreError("Corrupt", corruptionMessage(corruptAlarm.member));
+    if (addsData && this.has("NOSPACE"))
       throw new StoreError(
         "NoSpace",
         "The store is over its quota: delete keys, then compact. Writes then resume automatically",
@@ -70,10 +70,10 @@ export class Alarms {
 
 function corruptionMessage(member: bigint): string {
   const id = member.toString(16);
-  const again = "then stop that server, empty its data directory, and join it again";
+  const rejoinAdvice = "then stop that server, empty its data directory, and join it again";
   return member === anyMember
-    ? `The members' data is inconsistent, and it is not known which member is wrong. All writes are rejected. Choose a member to discard (the servers' logs may help), remove it (wherry member remove NAME), ${again}`
-    : `The members' data is inconsistent, and the data of member ${id} is wrong. All writes are rejected. Remove that member (wherry member remove ${id}), ${again}`;
+    ? `The members' data is inconsistent, and it is not known which member is wrong. All writes are rejected. Choose a member to discard (the servers' logs may help), remove it (wherry member remove NAME), ${rejoinAdvice}`
+    : `The members' data is inconsistent, and the data of member ${id} is wrong. All writes are rejected. Remove that member (wherry member remove ${id}), ${rejoinAdvice}`;
 }
 
 /**

@@ -23,7 +23,7 @@ export class AutoCompaction {
   readonly #clock: Clock;
   readonly #policy: CompactionPolicy;
   /** Samples of the current revision over time, about ten per `maxAgeMs`. */
-  readonly #marks: { readonly atMs: number; readonly revision: number }[] = [];
+  readonly #samples: { readonly atMs: number; readonly revision: number }[] = [];
 
   /** When `due` last returned a revision. */
   #dueAtMs = Number.NEGATIVE_INFINITY;
@@ -45,12 +45,12 @@ export class AutoCompaction {
     if (maxAgeMs > 0) {
       const now = this.#clock.monotonicMs();
       const step = maxAgeMs / 10;
-      if (this.#last !== undefined && now - this.#last.atMs >= step) this.#marks.push(this.#last);
-      const newest = this.#marks[this.#marks.length - 1];
-      if (newest === undefined || now - newest.atMs >= step) this.#marks.push({ atMs: now, revision });
+      if (this.#last !== undefined && now - this.#last.atMs >= step) this.#samples.push(this.#last);
+      const newest = this.#samples[this.#samples.length - 1];
+      if (newest === undefined || now - newest.atMs >= step) this.#samples.push({ atMs: now, revision });
       this.#last = { atMs: now, revision };
-      while (this.#marks.length > 1 && now - (this.#marks[1]?.atMs ?? now) >= maxAgeMs) this.#marks.shift();
-      const oldest = this.#marks[0];
+      while (this.#samples.length > 1 && now - (this.#samples[1]?.atMs ?? now) >= maxAgeMs) this.#samples.shift();
+      const oldest = this.#samples[0];
       if (oldest !== undefined && now - oldest.atMs >= maxAgeMs) target = Math.max(target, oldest.revision);
     }
     if (target <= compactRevision || target > revision) return undefined;

@@ -17,11 +17,11 @@ export class DeadlineHeap<T> {
     let at = items.length;
     items.push(entry);
     while (at > 0) {
-      const above = (at - 1) >> 1;
-      const parent = items[above];
+      const parentIndex = (at - 1) >> 1;
+      const parent = items[parentIndex];
       if (parent === undefined || parent.atMs <= atMs) break;
       items[at] = parent;
-      at = above;
+      at = parentIndex;
     }
     items[at] = entry;
   }
@@ -35,15 +35,15 @@ export class DeadlineHeap<T> {
     if (last === undefined || items.length === 0) return first.item;
     let at = 0;
     while (true) {
-      let below = 2 * at + 1;
-      const left = items[below];
-      const right = items[below + 1];
+      let childIndex = 2 * at + 1;
+      const left = items[childIndex];
+      const right = items[childIndex + 1];
       if (left === undefined) break;
-      if (right !== undefined && right.atMs < left.atMs) below++;
-      const child = items[below];
+      if (right !== undefined && right.atMs < left.atMs) childIndex++;
+      const child = items[childIndex];
       if (child === undefined || child.atMs >= last.atMs) break;
       items[at] = child;
-      at = below;
+      at = childIndex;
     }
     items[at] = last;
     return first.item;

@@ -21,7 +21,7 @@ test("finds the intervals containing a key after any sequence of additions and r
           index.remove(present);
         }
         const found: { low: string; high: string }[] = [];
-        index.holding(key, found);
+        index.collectContaining(key, found);
         const expected = [...model.values()]
           .filter((item) => item.low <= key && key < item.high)
           .sort((a, b) => (a.low < b.low || (a.low === b.low && a.high < b.high) ? -1 : 1));
@@ -48,7 +48,7 @@ test("a lookup among 10,000 intervals visits fewer than 100", () => {
   }
   for (const name of ["ns00000/", "ns04711/", "ns09999/", "x"]) {
     visits = 0;
-    index.holding(name, []);
+    index.collectContaining(name, []);
     expect(visits).toBeLessThan(100);
   }
 });

@@ -13,7 +13,7 @@ interface Node<T extends Interval> {
   reach: string;
 }
 
-function refresh<T extends Interval>(node: Node<T>): Node<T> {
+function updateReach<T extends Interval>(node: Node<T>): Node<T> {
   let reach = node.item.high;
   if (node.left !== undefined && node.left.reach > reach) reach = node.left.reach;
   if (node.right !== undefined && node.right.reach > reach) reach = node.right.reach;
@@ -61,43 +61,43 @@ export class IntervalIndex<T extends Interval> {
     this.#size++;
   }
 
-  #insert(at: Node<T> | undefined, node: Node<T>): Node<T> {
-    if (at === undefined) return node;
-    if (node.priority > at.priority) {
-      [node.left, node.right] = this.#split(at, node.item);
-      return refresh(node);
+  #insert(subtree: Node<T> | undefined, node: Node<T>): Node<T> {
+    if (subtree === undefined) return node;
+    if (node.priority > subtree.priority) {
+      [node.left, node.right] = this.#split(subtree, node.item);
+      return updateReach(node);
     }
-    if (isBefore(node.item, at.item)) at.left = this.#insert(at.left, node);
-    else at.right = this.#insert(at.right, node);
-    return refresh(at);
+    if (isBefore(node.item, subtree.item)) subtree.left = this.#insert(subtree.left, node);
+    else subtree.right = this.#insert(subtree.right, node);
+    return updateReach(subtree);
   }
 
   /** Splits a subtree into the intervals before `bound` and the rest. */
-  #split(at: Node<T> | undefined, bound: Interval): [Node<T> | undefined, Node<T> | undefined] {
-    if (at === undefined) return [undefined, undefined];
-    if (isBefore(at.item, bound)) {
-      const [left, right] = this.#split(at.right, bound);
-      at.right = left;
-      return [refresh(at), right];
+  #split(subtree: Node<T> | undefined, bound: Interval): [Node<T> | undefined, Node<T> | undefined] {
+    if (subtree === undefined) return [undefined, undefined];
+    if (isBefore(subtree.item, bound)) {
+      const [left, right] = this.#split(subtree.right, bound);
+      subtree.right = left;
+      return [updateReach(subtree), right];
     }
-    const [left, right] = this.#split(at.left, bound);
-    at.left = right;
-    return [left, refresh(at)];
+    const [left, right] = this.#split(subtree.left, bound);
+    subtree.left = right;
+    return [left, updateReach(subtree)];
   }
 
   remove(item: T): void {
-    this.#root = this.#without(this.#root, item);
+    this.#root = this.#removeFrom(this.#root, item);
   }
 
-  #without(at: Node<T> | undefined, item: T): Node<T> | undefined {
-    if (at === undefined) return undefined;
-    if (at.item === item) {
+  #removeFrom(subtree: Node<T> | undefined, item: T): Node<T> | undefined {
+    if (subtree === undefined) return undefined;
+    if (subtree.item === item) {
       this.#size--;
-      return this.#merge(at.left, at.right);
+      return this.#merge(subtree.left, subtree.right);
     }
-    if (isBefore(item, at.item)) at.left = this.#without(at.left, item);
-    else at.right = this.#without(at.right, item);
-    return refresh(at);
+    if (isBefore(item, subtree.item)) subtree.left = this.#removeFrom(subtree.left, item);
+    else subtree.right = this.#removeFrom(subtree.right, item);
+    return updateReach(subtree);
   }
 
   #merge(left: Node<T> | undefined, right: Node<T> | undefined): Node<T> | undefined {
@@ -105,22 +105,22 @@ export class IntervalIndex<T extends Interval> {
     if (right === undefined) return left;
     if (left.priority > right.priority) {
       left.right = this.#merge(left.right, right);
-      return refresh(left);
+      return updateReach(left);
     }
     right.left = this.#merge(left, right.left);
-    return refresh(right);
+    return updateReach(right);
   }
 
   /** Appends the intervals that contain `name` to `into`, in sorted order. */
-  holding(name: string, into: T[]): void {
+  collectContaining(name: string, into: T[]): void {
     collect(this.#root, name, into);
   }
 }
 
-function collect<T extends Interval>(at: Node<T> | undefined, name: string, into: T[]): void {
-  if (at === undefined || at.reach <= name) return;
-  collect(at.left, name, into);
-  if (at.item.low > name) return;
-  if (name < at.item.high) into.push(at.item);
-  collect(at.right, name, into);
+function collect<T extends Interval>(subtree: Node<T> | undefined, name: string, into: T[]): void {
+  if (subtree === undefined || subtree.reach <= name) return;
+  collect(subtree.left, name, into);
+  if (subtree.item.low > name) return;
+  if (name < subtree.item.high) into.push(subtree.item);
+  collect(subtree.right, name, into);
 }

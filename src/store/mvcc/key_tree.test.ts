@@ -8,7 +8,7 @@ interface Value {
 }
 
 /** A tree and a plain Map that receive the same changes. */
-class Pair {
+class TreeWithModel {
   readonly tree = new KeyTree<Value>((value) => value.live);
   readonly model = new Map<string, Value>();
 
@@ -41,7 +41,7 @@ class Pair {
   }
 }
 
-const top = "\u{ffff}";
+const maxKey = "\u{ffff}";
 
 describe("KeyTree", () => {
   test("agrees with a plain map over any sequence of changes", () => {
@@ -54,12 +54,12 @@ describe("KeyTree", () => {
         name,
         name,
         (all, removals, a, b) => {
-          const pair = new Pair();
+          const pair = new TreeWithModel();
           all.forEach(({ name, live, remove }, number) => {
             if (remove < removals) pair.remove(name);
             else pair.put(name, { number, live });
           });
-          pair.check("", top);
+          pair.check("", maxKey);
           pair.check(a, b);
           for (const { name } of all) expect(pair.tree.get(name)).toBe(pair.model.get(name));
         },
@@ -71,10 +71,10 @@ describe("KeyTree", () => {
   test("handles many keys inserted in ascending, descending or scattered order, and then removed", () => {
     const orders: ((at: number) => number)[] = [(at) => at, (at) => 9999 - at, (at) => (at * 7919) % 10_000];
     for (const order of orders) {
-      const pair = new Pair();
+      const pair = new TreeWithModel();
       const name = (at: number) => `key-${String(order(at)).padStart(5, "0")}`;
       for (let at = 0; at < 10_000; at++) pair.put(name(at), { number: at, live: at % 3 > 0 });
-      pair.check("", top);
+      pair.check("", maxKey);
       for (const [low, high] of [
         ["key-00100", "key-00101"],
         ["key-01000", "key-07777"],
@@ -83,9 +83,9 @@ describe("KeyTree", () => {
         pair.check(low, high);
       for (let at = 0; at < 10_000; at++) {
         pair.remove(name((at * 3) % 10_000));
-        if (at % 2500 === 2000) pair.check("key-02000", top);
+        if (at % 2500 === 2000) pair.check("key-02000", maxKey);
       }
-      pair.check("", top);
+      pair.check("", maxKey);
       expect(pair.tree.live).toBe(0);
     }
   });
@@ -93,26 +93,26 @@ describe("KeyTree", () => {
   test("can be modified after a bulk load", () => {
     for (const count of [0, 1, 47, 49, 3000]) {
       const names = Array.from({ length: count }, (_, at) => `key-${String(at).padStart(5, "0")}`);
-      const pair = new Pair();
+      const pair = new TreeWithModel();
       const values = names.map((name, number) => {
         const value = { number, live: number % 2 === 0 };
         pair.model.set(name, value);
         return value;
       });
       pair.tree.fill(names, values);
-      pair.check("", top);
+      pair.check("", maxKey);
       for (let at = 0; at < 500; at++)
         pair.put(`key-${String((at * 37) % 5000).padStart(5, "0")}x`, { number: at, live: true });
       for (const name of names.slice(0, 1000)) pair.remove(name);
-      pair.check("", top);
+      pair.check("", maxKey);
     }
   });
 
   test("stops a scan when the visitor returns false", () => {
-    const pair = new Pair();
+    const pair = new TreeWithModel();
     for (let at = 0; at < 1000; at++) pair.put(`k${at}`, { number: at, live: true });
-    let seen = 0;
-    pair.tree.scan("", top, () => ++seen < 100);
-    expect(seen).toBe(100);
+    let visited = 0;
+    pair.tree.scan("", maxKey, () => ++visited < 100);
+    expect(visited).toBe(100);
   });
 });

@@ -46,7 +46,7 @@ function slotOf(names: readonly string[], name: string): number {
   return low - 1;
 }
 
-function present<T>(value: T | undefined): T {
+function required<T>(value: T | undefined): T {
   if (value === undefined) throw new Error("A node of the tree has a gap");
   return value;
 }
@@ -87,15 +87,15 @@ export class KeyTree<V> {
       lowest.push(names[at] ?? "");
     }
     while (nodes.length > 1) {
-      const above: Node<V>[] = [];
-      const aboveLowest: string[] = [];
+      const parents: Node<V>[] = [];
+      const parentLowest: string[] = [];
       for (let at = 0; at < nodes.length; at += targetFill) {
         const children = nodes.slice(at, at + targetFill);
-        above.push({ names: lowest.slice(at, at + targetFill), children, live: sumLive(children) });
-        aboveLowest.push(lowest[at] ?? "");
+        parents.push({ names: lowest.slice(at, at + targetFill), children, live: sumLive(children) });
+        parentLowest.push(lowest[at] ?? "");
       }
-      nodes = above;
-      lowest = aboveLowest;
+      nodes = parents;
+      lowest = parentLowest;
     }
     this.#root = nodes[0] ?? this.#root;
     this.#size = names.length;
@@ -118,7 +118,7 @@ export class KeyTree<V> {
 
   get(name: string): V | undefined {
     let node = this.#root;
-    while (node.children !== undefined) node = present(node.children[slotOf(node.names, name)]);
+    while (node.children !== undefined) node = required(node.children[slotOf(node.names, name)]);
     const at = lowerBound(node.names, name);
     return node.names[at] === name ? node.values[at] : undefined;
   }
@@ -132,7 +132,7 @@ export class KeyTree<V> {
       this.#path[depth] = node;
       this.#slots[depth] = slot;
       depth++;
-      node = present(node.children[slot]);
+      node = required(node.children[slot]);
     }
     this.#depth = depth;
     this.#leaf = node;
@@ -143,10 +143,10 @@ export class KeyTree<V> {
 
   /** Sets the value of `name`, which must be the name last passed to `locate`. */
   setLocated(name: string, value: V): void {
-    const leaf = present(this.#leaf);
+    const leaf = required(this.#leaf);
     const before = this.#found ? leaf.values[this.#at] : undefined;
     const change = (this.#isLive(value) ? 1 : 0) - (before !== undefined && this.#isLive(before) ? 1 : 0);
-    if (change !== 0) this.#count(leaf, change);
+    if (change !== 0) this.#adjustLiveCounts(leaf, change);
     if (this.#found) {
       leaf.values[this.#at] = value;
       return;
@@ -160,19 +160,19 @@ export class KeyTree<V> {
 
   /** Removes the name last passed to `locate`, if it exists. */
   remove(): void {
-    const leaf = present(this.#leaf);
+    const leaf = required(this.#leaf);
     if (!this.#found) return;
-    const [gone] = leaf.values.splice(this.#at, 1);
+    const [removed] = leaf.values.splice(this.#at, 1);
     leaf.names.splice(this.#at, 1);
-    if (gone !== undefined && this.#isLive(gone)) this.#count(leaf, -1);
+    if (removed !== undefined && this.#isLive(removed)) this.#adjustLiveCounts(leaf, -1);
     this.#size--;
     this.#leaf = undefined;
     this.#shrink(leaf);
   }
 
-  #count(leaf: Leaf<V>, change: number): void {
+  #adjustLiveCounts(leaf: Leaf<V>, change: number): void {
     leaf.live += change;
-    for (let depth = 0; depth < this.#depth; depth++) present(this.#path[depth]).live += change;
+    for (let depth = 0; depth < this.#depth; depth++) required(this.#path[depth]).live += change;
   }
 
   /**
@@ -193,7 +193,7 @@ export class KeyTree<V> {
     let added = right;
     let lowest = right.names[0] ?? "";
     for (let depth = this.#depth - 1; depth >= 0; depth--) {
-      const branch = present(this.#path[depth]);
+      const branch = required(this.#path[depth]);
       const slot = (this.#slots[depth] ?? 0) + 1;
       branch.names.splice(slot, 0, lowest);
       branch.children.splice(slot, 0, added);
@@ -213,7 +213,7 @@ export class KeyTree<V> {
   #shrink(leaf: Leaf<V>): void {
     let node: Node<V> = leaf;
     for (let depth = this.#depth - 1; depth >= 0 && node.names.length < minFill; depth--) {
-      const branch = present(this.#path[depth]);
+      const branch = required(this.#path[depth]);
       const slot = this.#slots[depth] ?? 0;
       const left = branch.children[slot - 1];
       const right = branch.children[slot + 1];
@@ -251,11 +251,11 @@ export class KeyTree<V> {
     let live = 0;
     while (node.children !== undefined) {
       const slot = slotOf(node.names, name);
-      for (let at = 0; at < slot; at++) live += present(node.children[at]).live;
-      node = present(node.children[slot]);
+      for (let at = 0; at < slot; at++) live += required(node.children[at]).live;
+      node = required(node.children[slot]);
     }
     const end = lowerBound(node.names, name);
-    for (let at = 0; at < end; at++) if (this.#isLive(present(node.values[at]))) live++;
+    for (let at = 0; at < end; at++) if (this.#isLive(required(node.values[at]))) live++;
     return live;
   }
 }
@@ -287,12 +287,12 @@ function scanNode<V>(
   if (node.children !== undefined) {
     for (let slot = slotOf(node.names, low); slot < node.children.length; slot++) {
       if (slot > 0 && (node.names[slot] ?? "") >= high) return false;
-      if (!scanNode(present(node.children[slot]), low, high, visit)) return false;
+      if (!scanNode(required(node.children[slot]), low, high, visit)) return false;
     }
     return true;
   }
   const end = lowerBound(node.names, high);
   for (let at = lowerBound(node.names, low); at < end; at++)
-    if (visit(present(node.values[at]), node.names[at] ?? "") === false) return false;
+    if (visit(required(node.values[at]), node.names[at] ?? "") === false) return false;
   return end === node.names.length;
 }

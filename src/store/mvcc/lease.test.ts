@@ -6,15 +6,15 @@ function setup() {
   const clock = new VirtualClock();
   const revoked: { id: bigint; atMs: number }[] = [];
   const checkpoints: { id: bigint; remainingSeconds: number }[][] = [];
-  let refuse = false;
+  let failProposals = false;
   const leases: Leases = new Leases(clock, {
     revoke: async (id) => {
-      if (refuse) throw new Error("no room");
+      if (failProposals) throw new Error("no room");
       revoked.push({ id, atMs: clock.monotonicMs() });
       leases.revoke(id);
     },
     checkpoint: async (updates) => {
-      if (refuse) throw new Error("no room");
+      if (failProposals) throw new Error("no room");
       checkpoints.push([...updates]);
       for (const { id, remainingSeconds } of updates) leases.checkpoint(id, remainingSeconds);
     },
@@ -24,8 +24,8 @@ function setup() {
     leases,
     revoked,
     checkpoints,
-    refuse: (now: boolean) => {
-      refuse = now;
+    refuse: (shouldFail: boolean) => {
+      failProposals = shouldFail;
     },
   };
 }
@@ -56,9 +56,9 @@ describe("Leases", () => {
       await leases.keepAlive(2n);
     }
     await clock.advance(30_000);
-    const from = revoked.map(({ id, atMs }) => [id, Math.round(atMs / 1000)]);
+    const revocationTimes = revoked.map(({ id, atMs }) => [id, Math.round(atMs / 1000)]);
     const start = clock.monotonicMs() - 70_000;
-    expect(from).toEqual([
+    expect(revocationTimes).toEqual([
       [3n, Math.round((start + 20_000) / 1000)],
       [2n, Math.round((start + 45_000) / 1000)],
       [1n, Math.round((start + 60_000) / 1000)],
@@ -66,14 +66,14 @@ describe("Leases", () => {
   });
 
   test("are revoked only by the leader, which retries after a failure", async () => {
-    const { clock, leases, revoked, refuse } = setup();
+    const { clock, leases, revoked, refuse: failProposals } = setup();
     leases.grant(1n, 5);
     await clock.advance(20_000);
     expect(revoked).toEqual([]);
     leases.promote();
-    refuse(true);
+    failProposals(true);
     await clock.advance(10_000);
-    refuse(false);
+    failProposals(false);
     await clock.advance(1100);
     expect(revoked.map(({ id }) => id)).toEqual([1n]);
     leases.grant(2n, 5);
@@ -88,15 +88,15 @@ describe("Leases", () => {
   });
 
   test("change replicated state only through the log", async () => {
-    const { clock, leases, refuse, checkpoints } = setup();
+    const { clock, leases, refuse: failProposals, checkpoints } = setup();
     leases.promote();
     leases.grant(1n, 3600);
     await clock.advance(1_900_000);
     expect(checkpoints).toEqual([[{ id: 1n, remainingSeconds: 1800 }]]);
-    refuse(true);
+    failProposals(true);
     await expect(leases.keepAlive(1n)).rejects.toThrow("no room");
     expect(leases.list()[0]?.remainingSeconds).toBe(1800);
-    refuse(false);
+    failProposals(false);
     expect(await Promise.all([leases.keepAlive(1n), leases.keepAlive(1n)])).toEqual([3600, 3600]);
     expect(checkpoints.length).toBe(2);
     expect(leases.list()[0]?.remainingSeconds).toBe(0);

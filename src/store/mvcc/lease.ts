@@ -37,12 +37,12 @@ export interface LeaseProposals {
 const checkpointFromSeconds = 600;
 const retryMs = 1000;
 /**
- * This interval and `revocationsAtOnce` limit revocations to about 1,000 per second, as in etcd. Without a limit,
+ * This interval and `maxRevocationsPerCheck` limit revocations to about 1,000 per second, as in etcd. Without a limit,
  * thousands of leases expiring at once, such as after a partition, would delay all other requests.
  */
 const minCheckIntervalMs = 50;
-const revocationsAtOnce = 50;
-const checkpointsAtOnce = 1000;
+const maxRevocationsPerCheck = 50;
+const maxCheckpointsPerCheck = 1000;
 
 /**
  * The lease table. The leases and their keys are replicated state, so only the state machine calls `grant`, `revoke`,
@@ -53,7 +53,7 @@ export class Leases implements LeaseLookup {
   readonly #clock: Clock;
   readonly #proposals: LeaseProposals;
   readonly #leases = new Map<bigint, Lease>();
-  #leading = false;
+  #isLeader = false;
   readonly #due = new DeadlineHeap<Lease>();
   #timer: Timer | undefined;
   #wakesAtMs = Number.POSITIVE_INFINITY;
@@ -88,7 +88,7 @@ export class Leases implements LeaseLookup {
       resetting: undefined,
     };
     this.#leases.set(id, lease);
-    if (this.#leading) this.#start(lease, this.#clock.monotonicMs());
+    if (this.#isLeader) this.#start(lease, this.#clock.monotonicMs());
   }
 
   /** Replaces all leases with those of a snapshot. */
@@ -122,14 +122,14 @@ export class Leases implements LeaseLookup {
 
   /** Starts timing the leases when this member becomes the leader. */
   promote(): void {
-    this.#leading = true;
+    this.#isLeader = true;
     const now = this.#clock.monotonicMs();
     for (const lease of this.#leases.values()) this.#start(lease, now);
   }
 
   /** Stops the timers when this member loses leadership or shuts down. */
   demote(): void {
-    this.#leading = false;
+    this.#isLeader = false;
     this.#due.clear();
     for (const lease of this.#leases.values()) lease.checkAtMs = Number.POSITIVE_INFINITY;
     this.#timer?.cancel();
@@ -158,15 +158,15 @@ export class Leases implements LeaseLookup {
    * checked at its old deadline and rescheduled then.
    */
   #scheduleCheck(lease: Lease, atMs: number): void {
-    if (!this.#leading || atMs >= lease.checkAtMs) return;
+    if (!this.#isLeader || atMs >= lease.checkAtMs) return;
     lease.checkAtMs = atMs;
     this.#due.add(atMs, lease);
-    this.#wake();
+    this.#armTimer();
   }
 
-  #wake(): void {
+  #armTimer(): void {
     const atMs = Math.max(this.#due.nextMs, this.#lastCheckMs + minCheckIntervalMs);
-    if (!this.#leading || atMs >= this.#wakesAtMs || this.#due.size === 0) return;
+    if (!this.#isLeader || atMs >= this.#wakesAtMs || this.#due.size === 0) return;
     this.#timer?.cancel();
     this.#wakesAtMs = atMs;
     const delayMs = Math.max(0, atMs - this.#clock.monotonicMs());
@@ -182,7 +182,7 @@ export class Leases implements LeaseLookup {
     const checkpointed: Lease[] = [];
     const checkpoints: { id: bigint; remainingSeconds: number }[] = [];
     let revocations = 0;
-    while (revocations < revocationsAtOnce && checkpoints.length < checkpointsAtOnce) {
+    while (revocations < maxRevocationsPerCheck && checkpoints.length < maxCheckpointsPerCheck) {
       const lease = this.#due.take(now);
       if (lease === undefined) break;
       if (this.#leases.get(lease.id) !== lease) continue;
@@ -203,7 +203,7 @@ export class Leases implements LeaseLookup {
       const checkpointing = this.#proposals.checkpoint(checkpoints).catch(() => undefined);
       for (const lease of checkpointed) lease.checkpointing = checkpointing;
     }
-    this.#wake();
+    this.#armTimer();
   }
 
   #expire(lease: Lease): void {

@@ -79,7 +79,7 @@ const sizeOf = (version: Version) => version.name.length + version.value.length 
  * The number of versions that a compaction processes immediately (about 2 ms of work). Later calls to `cut` process the
  * remaining versions.
  */
-const cutAtOnce = 5000;
+const versionsPerCut = 5000;
 /** The number of keys that a frozen view reads from the tree at a time. */
 const frozenChunk = 256;
 
@@ -174,7 +174,7 @@ export class Mvcc {
       return complete;
     });
     const count = complete ? found.length : this.#count(span, at, newest);
-    if (filtered) found = found.filter((version) => passes(request, version));
+    if (filtered) found = found.filter((version) => matchesRevisionFilters(request, version));
     if (request.sort !== undefined && !byKey) found.sort(order(request.sort));
     const more = !complete || (limit > 0 && found.length > limit);
     if (limit > 0 && found.length > limit) found.length = limit;
@@ -223,19 +223,19 @@ export class Mvcc {
 
   /** Deletes the keys in the span, and returns their last versions in key order. */
   deleteRange(span: Span): Version[] {
-    const gone: Version[] = [];
+    const deletedHeads: Version[] = [];
     this.walk(span, (head) => {
-      if (!head.deleted) gone.push(head);
+      if (!head.deleted) deletedHeads.push(head);
       return true;
     });
-    for (const head of gone) {
+    for (const head of deletedHeads) {
       const version = new Version(head.name, noBytes, 0, this.revision + 1, 0, 0n, this.#changes.length, head);
       this.#heads.locate(head.name);
       this.#heads.setLocated(head.name, version);
       this.#changes.push(version);
       this.bytesInUse += sizeOf(version);
     }
-    return gone;
+    return deletedHeads;
   }
 
   /** Ends a transaction and returns its changes in order. If there are any, the revision increases. */
@@ -290,7 +290,7 @@ export class Mvcc {
     // The changes of the previous compaction revision were retained, and can now be freed.
     this.#cutAt = this.#historyStart;
     this.#cutPending = true;
-    this.cut(cutAtOnce);
+    this.cut(versionsPerCut);
   }
 
   /** Whether `cut` has compacted versions to free. */
@@ -302,11 +302,11 @@ export class Mvcc {
   cut(limit: number): void {
     if (!this.hasGarbage) return;
     const revision = this.compactRevision;
-    for (let seen = 0; ; seen++) {
+    for (let processed = 0; ; processed++) {
       const version = this.#history[this.#cutAt];
       if (version === undefined || version.modRevision > revision) break;
-      if (seen === limit) return;
-      this.#forgetBefore(version, revision);
+      if (processed === limit) return;
+      this.#unlinkOlderVersions(version, revision);
       // Keep the changes of the compaction revision itself, because a watch may start there.
       if (version.modRevision < revision) {
         if (version.deleted && this.#heads.locate(version.name) === version) {
@@ -330,7 +330,7 @@ export class Mvcc {
    * Unlinks the versions older than `version`. If a key was put and deleted within the compaction revision, both
    * versions are kept, because a watch may start at that revision.
    */
-  #forgetBefore(version: Version, compactRevision: number): void {
+  #unlinkOlderVersions(version: Version, compactRevision: number): void {
     let kept = version;
     while (kept.modRevision === compactRevision && kept.previous?.modRevision === compactRevision) kept = kept.previous;
     for (let old = kept.previous; old !== undefined; old = old.previous) this.bytesInUse -= sizeOf(old);
@@ -349,7 +349,7 @@ export class Mvcc {
         if (released) return;
         released = true;
         this.#readers--;
-        this.cut(cutAtOnce);
+        this.cut(versionsPerCut);
       },
     };
   }
@@ -420,7 +420,7 @@ export function versionAt(head: Version, revision: number): Version | undefined 
   return version === undefined || version.deleted ? undefined : version;
 }
 
-function passes(request: RangeRequest, version: Version): boolean {
+function matchesRevisionFilters(request: RangeRequest, version: Version): boolean {
   const within = (value: number, low: number | undefined, high: number | undefined) =>
     ((low ?? 0) <= 0 || value >= (low ?? 0)) && ((high ?? 0) <= 0 || value <= (high ?? 0));
   return (

@@ -10,18 +10,18 @@ const versionCost = 500;
 /**
  * Hashes every version up to `revision` that survives a compaction to `compactRevision`, sorted by key and then oldest
  * first. The result does not depend on how many compacted versions a member has freed so far, or on whether the member
- * started from a snapshot. Yields after hashing about `bytesAtOnce` bytes.
+ * started from a snapshot. Yields after hashing about `bytesPerSlice` bytes.
  */
 export function* hashFrozen(
   frozen: Frozen,
   { revision, compactRevision }: StatePoint,
-  bytesAtOnce: number,
+  bytesPerSlice: number,
 ): Generator<undefined, StateHash> {
   const writer = new ByteWriter(64 * 1024);
   let hash = 0;
-  let done = 0;
+  let bytesSinceYield = 0;
   for (const head of frozen.heads()) {
-    done += versionCost;
+    bytesSinceYield += versionCost;
     for (const version of chainOf(head, revision, compactRevision)) {
       writer.reset();
       writer.text(version.name);
@@ -33,14 +33,14 @@ export function* hashFrozen(
       hash = crc32(writer.view(), hash);
       // Hash the value in place, to avoid copying large values.
       hash = crc32(version.value, hash);
-      done += version.value.length + versionCost;
-      if (done >= bytesAtOnce) {
-        done = 0;
+      bytesSinceYield += version.value.length + versionCost;
+      if (bytesSinceYield >= bytesPerSlice) {
+        bytesSinceYield = 0;
         yield;
       }
     }
-    if (done >= bytesAtOnce) {
-      done = 0;
+    if (bytesSinceYield >= bytesPerSlice) {
+      bytesSinceYield = 0;
       yield;
     }
   }

@@ -22,7 +22,7 @@ const put = (key: string, value: string | Uint8Array, lease = 0n): Operation => 
 const remove = (key: string): Operation => ({ type: "deleteRange", key: bytes(key) });
 const txn = (...success: Operation[]): Command => ({ type: "txn", request: { compare: [], success, failure: [] } });
 
-class Machine {
+class TestStateMachine {
   readonly clock = new VirtualClock();
   readonly state = new StateMachine(this.clock, { revoke: async () => {}, checkpoint: async () => {} });
 
@@ -70,7 +70,7 @@ class Machine {
 }
 
 /** Applies a mix of changes, and compacts at the steps listed in `compactions`. */
-function fill(machine: Machine, compactions: readonly number[]): void {
+function fill(machine: TestStateMachine, compactions: readonly number[]): void {
   machine.apply({ type: "leaseGrant", id: 7n, ttlSeconds: 60 });
   for (let at = 0; at < 400; at++) {
     const key = `k${(at * 13) % 37}`;
@@ -83,25 +83,25 @@ function fill(machine: Machine, compactions: readonly number[]): void {
 
 describe("The state hash", () => {
   test("is not affected by restoring a snapshot or by unfreed compacted versions", async () => {
-    const one = new Machine();
-    fill(one, [100, 250, 399]);
-    const hash = await one.hash();
+    const machineA = new TestStateMachine();
+    fill(machineA, [100, 250, 399]);
+    const hash = await machineA.hash();
 
     // A frozen view keeps this state machine from freeing compacted versions.
-    const holding = new Machine();
-    holding.apply(txn(put("first", "1"), remove("none")));
-    const frozen = holding.state.mvcc.freeze();
-    const same = new Machine();
+    const withFrozenView = new TestStateMachine();
+    withFrozenView.apply(txn(put("first", "1"), remove("none")));
+    const frozen = withFrozenView.state.mvcc.freeze();
+    const same = new TestStateMachine();
     same.apply(txn(put("first", "1"), remove("none")));
-    for (const machine of [holding, same]) fill(machine, [100, 250, 399]);
+    for (const machine of [withFrozenView, same]) fill(machine, [100, 250, 399]);
     const expected = await same.hash();
-    expect(await holding.hash()).toBe(expected);
+    expect(await withFrozenView.hash()).toBe(expected);
     expect(expected).not.toBe(hash);
     frozen.release();
-    expect(await holding.hash()).toBe(expected);
-    expect(holding.state.mvcc.bytesInUse).toBe(same.state.mvcc.bytesInUse);
+    expect(await withFrozenView.hash()).toBe(expected);
+    expect(withFrozenView.state.mvcc.bytesInUse).toBe(same.state.mvcc.bytesInUse);
 
-    const restored = new Machine();
+    const restored = new TestStateMachine();
     restored.load(same.snapshot());
     expect(await restored.hash()).toBe(expected);
     const { revision, compactRevision } = same.state.mvcc;
@@ -122,7 +122,7 @@ describe("The state hash", () => {
       [],
     ];
     for (const commands of variants) {
-      const machine = new Machine();
+      const machine = new TestStateMachine();
       machine.apply({ type: "leaseGrant", id: 7n, ttlSeconds: 60 });
       for (const command of commands) machine.apply(command);
       hashes.add(await machine.hash());
@@ -131,7 +131,7 @@ describe("The state hash", () => {
   });
 
   test("cannot be computed at a compacted or future revision", async () => {
-    const machine = new Machine();
+    const machine = new TestStateMachine();
     for (let at = 0; at < 10; at++) machine.apply(txn(put("a", `${at}`)));
     machine.apply({ type: "compact", revision: 5 });
     for (const [revision, code] of [
@@ -149,7 +149,7 @@ describe("The state hash", () => {
 
 describe("A snapshot", () => {
   test("is a point-in-time view, even while writes and compactions continue", () => {
-    const machine = new Machine();
+    const machine = new TestStateMachine();
     for (let at = 0; at < 2000; at++) machine.apply(txn(put(`k${at % 700}`, "v".repeat(400))));
     machine.apply({ type: "compact", revision: 900 });
     const expected = machine.snapshot();
@@ -168,35 +168,35 @@ describe("A snapshot", () => {
   });
 
   test("differs between members at the same index only in its header", () => {
-    const [one, two] = [new Machine(), new Machine()];
-    for (const machine of [one, two]) fill(machine, [300]);
-    const [first, ...rest] = one.snapshot(1n);
-    const [other, ...same] = two.snapshot(2n);
+    const [machineA, machineB] = [new TestStateMachine(), new TestStateMachine()];
+    for (const machine of [machineA, machineB]) fill(machine, [300]);
+    const [first, ...firstBody] = machineA.snapshot(1n);
+    const [other, ...same] = machineB.snapshot(2n);
     expect(first).not.toEqual(other);
-    expect(rest).toEqual(same);
+    expect(firstBody).toEqual(same);
   });
 
   test("replaces all previous keys, leases, alarms and members when it is restored", () => {
-    const one = new Machine();
-    fill(one, [300]);
-    const two = new Machine();
-    two.apply({ type: "leaseGrant", id: 8n, ttlSeconds: 60 });
-    two.apply(txn(put("old", "1", 8n)));
-    two.apply({ type: "alarm", raised: true, alarm: "NOSPACE", member: 1n });
-    two.load(one.snapshot());
-    expect(two.snapshot()).toEqual(one.snapshot());
-    expect(two.state.leases.has(8n)).toBe(false);
-    expect(two.apply(txn(put("new", "1")))).toBe("txn");
-    two.apply({ type: "leaseRevoke", id: 7n });
-    one.apply(txn(put("new", "1")));
-    one.apply({ type: "leaseRevoke", id: 7n });
-    expect(two.contents()).toEqual(one.contents());
+    const machineA = new TestStateMachine();
+    fill(machineA, [300]);
+    const machineB = new TestStateMachine();
+    machineB.apply({ type: "leaseGrant", id: 8n, ttlSeconds: 60 });
+    machineB.apply(txn(put("old", "1", 8n)));
+    machineB.apply({ type: "alarm", raised: true, alarm: "NOSPACE", member: 1n });
+    machineB.load(machineA.snapshot());
+    expect(machineB.snapshot()).toEqual(machineA.snapshot());
+    expect(machineB.state.leases.has(8n)).toBe(false);
+    expect(machineB.apply(txn(put("new", "1")))).toBe("txn");
+    machineB.apply({ type: "leaseRevoke", id: 7n });
+    machineA.apply(txn(put("new", "1")));
+    machineA.apply({ type: "leaseRevoke", id: 7n });
+    expect(machineB.contents()).toEqual(machineA.contents());
   });
 });
 
 describe("A large compaction", () => {
   test("takes effect immediately, and frees memory incrementally without affecting reads", async () => {
-    const machine = new Machine();
+    const machine = new TestStateMachine();
     const { mvcc } = machine.state;
     for (let at = 0; at < 30_000; at++)
       machine.apply(at % 50 ? txn(put(`k${at % 100}`, "x".repeat(100))) : txn(remove(`k${at % 100}`)));
@@ -217,13 +217,13 @@ describe("A large compaction", () => {
     expect(machine.contents()).toEqual(second);
     expect(second).toEqual([...(Array.isArray(states) ? states.slice(1) : []), expect.anything()]);
     expect(mvcc.bytesInUse).toBeLessThan(before / 100);
-    const fresh = new Machine();
+    const fresh = new TestStateMachine();
     fresh.load(machine.snapshot());
     expect(mvcc.bytesInUse).toBe(fresh.state.mvcc.bytesInUse);
   });
 
   test("leaves only the live keys on the heap after many overwrites", async () => {
-    const machine = new Machine();
+    const machine = new TestStateMachine();
     const heap = () => {
       Bun.gc(true);
       return process.memoryUsage().heapUsed / 1e6;
@@ -247,7 +247,7 @@ describe("Alarms", () => {
   });
 
   test("NOSPACE rejects puts and lease grants, but allows deletions, compactions and revocations", () => {
-    const machine = new Machine();
+    const machine = new TestStateMachine();
     machine.apply({ type: "leaseGrant", id: 7n, ttlSeconds: 60 });
     machine.apply(txn(put("a", "1", 7n), put("b", "1")));
     machine.apply(alarm(true, "NOSPACE"));
@@ -266,10 +266,10 @@ describe("Alarms", () => {
   });
 
   test("CORRUPT rejects deletions too, and is stored in snapshots", () => {
-    const machine = new Machine();
+    const machine = new TestStateMachine();
     machine.apply(txn(put("a", "1")));
     machine.apply(alarm(true, "CORRUPT", anyMember));
-    const other = new Machine();
+    const other = new TestStateMachine();
     other.load(machine.snapshot());
     for (const each of [machine, other]) expect(each.apply(txn(remove("a")))).toBe("Corrupt");
     expect(other.state.alarms.list()).toEqual([{ alarm: "CORRUPT", member: anyMember }]);
@@ -284,7 +284,7 @@ describe("Alarms", () => {
       clientUrls: [],
       role: "learner",
     });
-    const machine = new Machine();
+    const machine = new TestStateMachine();
     for (const id of [1n, 2n, 3n]) machine.apply({ type: "memberAdd", member: member(id) });
     for (const id of [1n, 2n, 3n]) machine.apply(alarm(true, "CORRUPT", id));
     machine.apply({ type: "memberRemove", id: 1n });
@@ -296,7 +296,7 @@ describe("Alarms", () => {
   });
 
   test("NOSPACE is raised once, and cleared when usage is well below the quota", () => {
-    const machine = new Machine();
+    const machine = new TestStateMachine();
     const check = (bytesInUse: number, member = 1n) => {
       const changes = quotaChanges(machine.state.alarms, { bytesInUse, quotaBytes: 1000, member });
       for (const change of changes) machine.apply(change);
@@ -313,7 +313,7 @@ describe("Alarms", () => {
 
 describe("An entry", () => {
   test("is applied once and in order", () => {
-    const machine = new Machine();
+    const machine = new TestStateMachine();
     const data = encodeProposal({ session: 1n, number: 1, command: txn(put("a", "1")) });
     machine.state.apply({ index: 1, term: 1, type: "normal", data });
     for (const index of [1, 3])
@@ -332,7 +332,7 @@ describe("The hash of a large state", () => {
       "keys that have gone": Array.from({ length: 500 }, (_, at) => [put(`k${at}`, "x"), remove(`k${at}`)]).flat(),
     };
     for (const [name, operations] of Object.entries(states)) {
-      const machine = new Machine();
+      const machine = new TestStateMachine();
       for (const operation of operations) machine.apply(txn(operation));
       const { mvcc } = machine.state;
       const { revision, compactRevision } = mvcc;

@@ -35,9 +35,9 @@ export interface FrozenState {
 }
 
 /** The number of compacted versions to free per event-loop tick (about 2 ms of work). */
-const freedAtOnce = 5000;
+const versionsFreedPerTick = 5000;
 /** The number of bytes to hash per event-loop tick (at most about 2 ms of work). */
-const hashedAtOnce = 1024 * 1024;
+const bytesHashedPerTick = 1024 * 1024;
 
 /**
  * The replicated state machine: keys, leases, members and alarms, plus local watchers. `apply` is deterministic. It
@@ -115,7 +115,7 @@ export class StateMachine {
     this.mvcc.checkRevision(Math.max(1, point.compactRevision));
     const frozen = this.mvcc.freeze();
     try {
-      const hashing = hashFrozen(frozen, point, hashedAtOnce);
+      const hashing = hashFrozen(frozen, point, bytesHashedPerTick);
       while (true) {
         const step = hashing.next();
         if (step.done) return step.value;
@@ -132,7 +132,7 @@ export class StateMachine {
     if (!this.mvcc.hasGarbage) return;
     this.#freeing ??= this.#clock.schedule(0, () => {
       this.#freeing = undefined;
-      this.mvcc.cut(freedAtOnce);
+      this.mvcc.cut(versionsFreedPerTick);
       this.#onFreed();
       this.#freeGarbage();
     });
@@ -192,25 +192,27 @@ export class StateMachine {
       case "memberReplace":
       case "memberUpdate":
         this.members.apply(command);
-        if (command.type === "memberRemove" || command.type === "memberReplace") this.alarms.memberGone(command.id);
+        if (command.type === "memberRemove" || command.type === "memberReplace")
+          this.alarms.onMemberRemoved(command.id);
         return { type: "done" };
       case "alarm":
         // Ignore an alarm for a member that was removed or replaced while the corruption check was running.
-        if (command.raised && command.alarm === "CORRUPT" && !this.#mayBeWrong(command.member)) return { type: "done" };
+        if (command.raised && command.alarm === "CORRUPT" && !this.#isValidAlarmTarget(command.member))
+          return { type: "done" };
         this.alarms.apply(command);
         return { type: "done" };
     }
   }
 
-  #mayBeWrong(member: bigint): boolean {
+  #isValidAlarmTarget(member: bigint): boolean {
     return member === anyMember || this.members.get(member) !== undefined;
   }
 }
 
-function checkTerm(what: string, wanted: number | undefined, term: number): void {
-  if (wanted !== undefined && wanted !== term)
+function checkTerm(description: string, expectedTerm: number | undefined, term: number): void {
+  if (expectedTerm !== undefined && expectedTerm !== term)
     throw new StoreError(
       "Unavailable",
-      `${what} of term ${wanted} reached the log in term ${term}: another leader has taken over, and nothing was changed`,
+      `${description} of term ${expectedTerm} reached the log in term ${term}: another leader has taken over, and nothing was changed`,
     );
 }

@@ -134,30 +134,30 @@ interface Path {
  * effects of the earlier ones. If it throws a StoreError, nothing has changed.
  */
 export function applyTxn(mvcc: Mvcc, leases: LeaseLookup, request: TxnRequest): TxnResponse {
-  const path = choose(mvcc, request);
+  const path = choosePath(mvcc, request);
   check(mvcc, leases, request, path);
   return execute(mvcc, leases, request, path);
 }
 
-function choose(mvcc: Mvcc, request: TxnRequest): Path {
-  const succeeded = request.compare.every((compare) => holds(mvcc, compare));
+function choosePath(mvcc: Mvcc, request: TxnRequest): Path {
+  const succeeded = request.compare.every((compare) => evaluateCompare(mvcc, compare));
   const operations = succeeded ? request.success : request.failure;
   const nested = operations.map((operation) =>
-    operation.type === "txn" ? choose(mvcc, operation.request) : undefined,
+    operation.type === "txn" ? choosePath(mvcc, operation.request) : undefined,
   );
   return { succeeded, nested };
 }
 
-function holds(mvcc: Mvcc, compare: Compare): boolean {
-  let any = false;
-  let all = true;
+function evaluateCompare(mvcc: Mvcc, compare: Compare): boolean {
+  let foundKey = false;
+  let allMatch = true;
   mvcc.walk(spanOf(compare), (head) => {
     if (head.deleted) return true;
-    any = true;
-    all = matches(compare, head);
-    return all;
+    foundKey = true;
+    allMatch = matches(compare, head);
+    return allMatch;
   });
-  if (any) return all;
+  if (foundKey) return allMatch;
   // For a missing key, value comparisons fail and all numeric fields are 0.
   return compare.target === "value" ? false : matches(compare, undefined);
 }
@@ -200,19 +200,19 @@ function matches(compare: Compare, version: Version | undefined): boolean {
  * invalid.
  */
 function check(mvcc: Mvcc, leases: LeaseLookup, request: TxnRequest, path: Path): void {
-  checkChosen(request, path, (operation) => {
+  forEachChosen(request, path, (operation) => {
     if (operation.type === "put") checkPut(mvcc, leases, operation);
   });
-  checkChosen(request, path, (operation) => {
+  forEachChosen(request, path, (operation) => {
     if (operation.type === "range") mvcc.checkRevision(Math.max(0, operation.request.revision ?? 0));
   });
 }
 
-function checkChosen(request: TxnRequest, path: Path, visit: (operation: Operation) => void): void {
+function forEachChosen(request: TxnRequest, path: Path, visit: (operation: Operation) => void): void {
   const operations = path.succeeded ? request.success : request.failure;
   operations.forEach((operation, at) => {
     const nested = path.nested[at];
-    if (operation.type === "txn" && nested !== undefined) checkChosen(operation.request, nested, visit);
+    if (operation.type === "txn" && nested !== undefined) forEachChosen(operation.request, nested, visit);
     else visit(operation);
   });
 }
@@ -243,18 +243,22 @@ function perform(mvcc: Mvcc, leases: LeaseLookup, operation: Operation, nested: 
       return { type: "range", ...mvcc.range(operation.request) };
     case "put": {
       const name = keyText(operation.key);
-      const kept = operation.ignoreValue || operation.ignoreLease ? mvcc.newest(name) : undefined;
-      const value = operation.ignoreValue && kept !== undefined ? kept.value : operation.value;
-      const lease = operation.ignoreLease && kept !== undefined ? kept.lease : (operation.lease ?? 0n);
+      const existing = operation.ignoreValue || operation.ignoreLease ? mvcc.newest(name) : undefined;
+      const value = operation.ignoreValue && existing !== undefined ? existing.value : operation.value;
+      const lease = operation.ignoreLease && existing !== undefined ? existing.lease : (operation.lease ?? 0n);
       const before = mvcc.put(name, value, lease);
       const leaseBefore = before?.lease ?? 0n;
       if (leaseBefore !== lease) leases.move(name, leaseBefore, lease);
       return operation.previous && before !== undefined ? { type: "put", previous: before } : { type: "put" };
     }
     case "deleteRange": {
-      const gone = mvcc.deleteRange(spanOf(operation));
-      for (const version of gone) if (version.lease !== 0n) leases.move(version.name, version.lease, 0n);
-      return { type: "deleteRange", deleted: gone.length, previous: operation.previous ? gone : [] };
+      const deletedVersions = mvcc.deleteRange(spanOf(operation));
+      for (const version of deletedVersions) if (version.lease !== 0n) leases.move(version.name, version.lease, 0n);
+      return {
+        type: "deleteRange",
+        deleted: deletedVersions.length,
+        previous: operation.previous ? deletedVersions : [],
+      };
     }
     case "txn":
       if (nested === undefined) throw new Error("A nested transaction has no chosen path");

@@ -7,7 +7,7 @@ import { WatchHub } from "./watch_hub.ts";
 
 const value = Uint8Array.of(1);
 
-class Hub {
+class TestHub {
   readonly clock = new VirtualClock();
   mvcc = new Mvcc();
   readonly hub = new WatchHub(() => this.mvcc, this.clock);
@@ -19,23 +19,23 @@ class Hub {
   }
 
   watch(request: Partial<WatchRequest> & { from?: string; to?: string } = {}, more: Partial<WatchListener> = {}) {
-    const seen: string[] = [];
+    const received: string[] = [];
     const batches: (readonly WatchEvent[])[] = [];
-    const ends: StoreError[] = [];
+    const endReasons: StoreError[] = [];
     const { from = "\0", to = "\0", ...rest } = request;
     const watch = this.hub.watch(
       { key: keyBytes(from), end: keyBytes(to), ...rest },
       {
         events: (revision, events) => {
           batches.push(events);
-          seen.push(`${revision} ${events.map(({ kv }) => new TextDecoder().decode(kv.key)).join(",")}`);
+          received.push(`${revision} ${events.map(({ kv }) => new TextDecoder().decode(kv.key)).join(",")}`);
         },
-        progress: (revision) => seen.push(`progress ${revision}`),
-        ended: (reason) => ends.push(reason),
+        progress: (revision) => received.push(`progress ${revision}`),
+        ended: (reason) => endReasons.push(reason),
         ...more,
       },
     );
-    return { seen, batches, ends, watch };
+    return { seen: received, batches, ends: endReasons, watch };
   }
 }
 
@@ -45,7 +45,7 @@ const microtasks = async () => {
 
 describe("WatchHub", () => {
   test("delivers each event once to every matching watcher, batched by revision", async () => {
-    const hub = new Hub();
+    const hub = new TestHub();
     const all = hub.watch();
     const ab = hub.watch({ from: "a", to: "c" });
     const bc = hub.watch({ from: "b", to: "d" });
@@ -62,7 +62,7 @@ describe("WatchHub", () => {
   });
 
   test("shares event arrays between watchers of the same range", async () => {
-    const hub = new Hub();
+    const hub = new TestHub();
     const watchers = [hub.watch(), hub.watch(), hub.watch({ previous: true })];
     await microtasks();
     hub.put("a");
@@ -74,7 +74,7 @@ describe("WatchHub", () => {
   });
 
   test("replays a long history without gaps or duplicates while writes continue", async () => {
-    const hub = new Hub();
+    const hub = new TestHub();
     for (let at = 0; at < 60_000; at++) hub.put(`k${at % 7}`);
     const late = hub.watch({ startRevision: 2 });
     const later = hub.watch({ startRevision: 30_000, from: "k1", to: "k3" });
@@ -84,14 +84,14 @@ describe("WatchHub", () => {
     expect(late.seen.length).toBeGreaterThan(0);
     expect(late.seen.length).toBeLessThan(30_000);
     // Write once between every two slices of history.
-    let turns = 0;
+    let writeCount = 0;
     const write = () => {
-      hub.put(`k${turns++ % 7}`);
+      hub.put(`k${writeCount++ % 7}`);
       if (!late.seen.some((line) => line.startsWith("progress"))) hub.clock.schedule(0, write);
     };
     hub.clock.schedule(0, write);
     await hub.clock.advance(1);
-    expect(turns).toBeGreaterThan(2);
+    expect(writeCount).toBeGreaterThan(2);
     hub.put("k1");
     const revision = hub.mvcc.revision;
     const revisions = late.seen
@@ -107,11 +107,11 @@ describe("WatchHub", () => {
       return true;
     });
     expect(later.seen).toEqual(expected);
-    expect(present.seen.length).toBe(turns + 1);
+    expect(present.seen.length).toBe(writeCount + 1);
   });
 
   test("ends a watch with Compacted if a compaction overtakes it", async () => {
-    const hub = new Hub();
+    const hub = new TestHub();
     for (let at = 0; at < 60_000; at++) hub.put("k");
     const late = hub.watch({ startRevision: 2 });
     await microtasks();
@@ -125,7 +125,7 @@ describe("WatchHub", () => {
   });
 
   test("resumes watches from a restored snapshot unless their revision is compacted", async () => {
-    const hub = new Hub();
+    const hub = new TestHub();
     hub.put("a");
     const watcher = hub.watch();
     const ahead = hub.watch({ startRevision: 9 });
@@ -159,7 +159,7 @@ describe("WatchHub", () => {
   });
 
   test("allows listeners to create and cancel watches", async () => {
-    const hub = new Hub();
+    const hub = new TestHub();
     const inner: string[] = [];
     const other = hub.watch();
     const first = hub.watch(
@@ -182,7 +182,7 @@ describe("WatchHub", () => {
   });
 
   test("calls only the matching watcher out of 10,000", async () => {
-    const hub = new Hub();
+    const hub = new TestHub();
     let calls = 0;
     for (let at = 0; at < 10_000; at++) {
       const name = `ns${String(at).padStart(5, "0")}`;

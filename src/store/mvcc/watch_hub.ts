@@ -4,7 +4,7 @@ import { type Mvcc, spanOf, type Version } from "./mvcc.ts";
 import { type Watcher, type WatcherGroup, WatcherIndex } from "./watcher_index.ts";
 
 /** The number of versions and listener calls processed before yielding to the event loop. */
-const workAtOnce = 20_000;
+const maxWorkPerTick = 20_000;
 
 /**
  * Delivers changes to watchers: each change once, in revision order, with all changes of a revision in one call.
@@ -77,7 +77,7 @@ export class WatchHub {
 
   #catchUp(): void {
     const mvcc = this.#mvcc();
-    const late = new WatcherIndex();
+    const lagging = new WatcherIndex();
     let from = Number.POSITIVE_INFINITY;
     for (const watcher of [...this.#unsynced]) {
       if (watcher.next < mvcc.compactRevision) {
@@ -92,13 +92,13 @@ export class WatchHub {
         );
       } else if (watcher.next > mvcc.revision) this.#markSynced(watcher);
       else {
-        late.add(watcher);
+        lagging.add(watcher);
         from = Math.min(from, watcher.next);
       }
     }
-    if (late.size === 0) return;
-    const next = this.#sendHistory(mvcc, late, from);
-    for (const watcher of late.watchers()) {
+    if (lagging.size === 0) return;
+    const next = this.#sendHistory(mvcc, lagging, from);
+    for (const watcher of lagging.watchers()) {
       if (watcher.cancelled) continue;
       watcher.next = Math.max(watcher.next, next);
       if (watcher.next > mvcc.revision) this.#markSynced(watcher);
@@ -118,18 +118,18 @@ export class WatchHub {
   }
 
   /** Delivers one tick's worth of history starting at `from`. Returns the first revision that was not delivered. */
-  #sendHistory(mvcc: Mvcc, late: WatcherIndex, from: number): number {
+  #sendHistory(mvcc: Mvcc, lagging: WatcherIndex, from: number): number {
     let work = 0;
     let batch: Version[] = [];
     const flush = () => {
       const [first] = batch;
-      if (first !== undefined) work += publishTo(late, first.modRevision, batch, mvcc.compactRevision);
+      if (first !== undefined) work += publishTo(lagging, first.modRevision, batch, mvcc.compactRevision);
       batch = [];
     };
     const next = mvcc.changesFrom(from, (version) => {
       if (batch[0] !== undefined && batch[0].modRevision !== version.modRevision) flush();
       batch.push(version);
-      return ++work < workAtOnce;
+      return ++work < maxWorkPerTick;
     });
     flush();
     return next;

@@ -61,7 +61,7 @@ export class WatcherIndex {
     const groups: WatcherGroup[] = [];
     const group = this.#keys.get(name);
     if (group !== undefined) groups.push(group);
-    if (this.#index.size > 0) this.#index.holding(name, groups);
+    if (this.#index.size > 0) this.#index.collectContaining(name, groups);
     return groups;
   }
 

@@ -42,14 +42,14 @@ async function rejection(promise: Promise<unknown>): Promise<StoreError> {
 }
 
 /** Creates a store with snapshots and a multi-segment log. The last values in the log are nearly all zeros. */
-async function written(): Promise<{ disk: SimulatedDisk; content: RangeResponse }> {
+async function createPopulatedStore(): Promise<{ disk: SimulatedDisk; content: RangeResponse }> {
   const disk = new SimulatedDisk({ random: new SeededRandom(5) });
   const store = await open(disk);
   for (let at = 0; at < 12; at++) await put(store, `k${at % 4}`, bytes("v".repeat(150 + 50 * at)));
   await put(store, "zeros", new Uint8Array(1200));
-  const nearly = new Uint8Array(1200);
-  nearly[700] = 1;
-  await put(store, "nearly", nearly);
+  const almostZeros = new Uint8Array(1200);
+  almostZeros[700] = 1;
+  await put(store, "nearly", almostZeros);
   const content = await store.range(everything);
   await store.close();
   return { disk, content };
@@ -57,7 +57,7 @@ async function written(): Promise<{ disk: SimulatedDisk; content: RangeResponse 
 
 describe("Disk corruption", () => {
   test("in any byte of the log or a snapshot is either harmless or reported with its location", async () => {
-    const { disk, content } = await written();
+    const { disk, content } = await createPopulatedStore();
     const snapshots = ["/data/snapshot", "/data/snapshot.previous"];
     const paths = [...snapshots, ...(await disk.list("/data/wal")).map((name) => `/data/wal/${name}`)];
     expect(paths.length).toBeGreaterThanOrEqual(5);
@@ -87,7 +87,7 @@ describe("Disk corruption", () => {
   }, 240_000);
 
   test("is detected if a file is truncated at any point", async () => {
-    const { disk, content } = await written();
+    const { disk, content } = await createPopulatedStore();
     const paths = ["/data/snapshot", ...(await disk.list("/data/wal")).map((name) => `/data/wal/${name}`)];
     for (const path of paths) {
       const { length } = await disk.readFile(path);
@@ -107,7 +107,7 @@ describe("Disk corruption", () => {
   }, 120_000);
 
   test("leaves the files unchanged when it is detected", async () => {
-    const { disk } = await written();
+    const { disk } = await createPopulatedStore();
     const [name] = await disk.list("/data/wal");
     disk.flipBit(`/data/wal/${name}`, firstRecordOffset + 40, 3);
     const before = disk.bytesWritten;
@@ -116,7 +116,7 @@ describe("Disk corruption", () => {
   });
 
   test("is detected if the snapshot or the log is missing", async () => {
-    const { disk } = await written();
+    const { disk } = await createPopulatedStore();
     const withoutSnapshot = disk.copy(new SeededRandom(1));
     await withoutSnapshot.remove("/data/snapshot");
     await withoutSnapshot.remove("/data/snapshot.previous");
@@ -148,13 +148,16 @@ describe("A full disk", () => {
     expect(error?.code).toBe("NoSpace");
     expect(store.status().alarm).toBe("NOSPACE");
     // The same applies to concurrent writes: every accepted write must fit on the disk.
-    const many = await Promise.allSettled(
+    const concurrentWrites = await Promise.allSettled(
       Array.from({ length: 30 }, (_, at) => put(store, `m${at}`, bytes("w".repeat(400)))),
     );
-    const names = [...acknowledged, ...many.flatMap((result, at) => (result.status === "fulfilled" ? [`m${at}`] : []))];
-    const rejectedNames = many.flatMap((result, at) => (result.status === "rejected" ? [`m${at}`] : []));
+    const names = [
+      ...acknowledged,
+      ...concurrentWrites.flatMap((result, at) => (result.status === "fulfilled" ? [`m${at}`] : [])),
+    ];
+    const rejectedNames = concurrentWrites.flatMap((result, at) => (result.status === "rejected" ? [`m${at}`] : []));
     expect(rejectedNames.length).toBeGreaterThan(0);
-    for (const result of many) if (result.status === "rejected") expect(result.reason.code).toBe("NoSpace");
+    for (const result of concurrentWrites) if (result.status === "rejected") expect(result.reason.code).toBe("NoSpace");
     const keys = async (from: Store) =>
       (await from.range({ ...everything, keysOnly: true })).kvs.map((kv) => new TextDecoder().decode(kv.key));
     expect(await keys(store)).toEqual(["first", ...names].sort());
@@ -164,9 +167,9 @@ describe("A full disk", () => {
     expect(store.status().alarm).toBeUndefined();
     await put(store, "last", bytes("1"));
     await store.close();
-    const again = await open(disk);
-    expect(await keys(again)).toEqual(["first", "last", ...names].sort());
-    await again.close();
+    const reopened = await open(disk);
+    expect(await keys(reopened)).toEqual(["first", "last", ...names].sort());
+    await reopened.close();
   });
 
   test("limits concurrent writes to the space left in the last segment", async () => {
@@ -202,13 +205,13 @@ describe("A full disk", () => {
 
   test("is reported as NOSPACE when the quota is exceeded, and still allows deletes", async () => {
     const logged: string[] = [];
-    const note = (message: string) => logged.push(message);
+    const record = (message: string) => logged.push(message);
     const disk = new SimulatedDisk({ random: new SeededRandom(5) });
     const store = await openEmbeddedStore({
       disk,
       clock: new VirtualClock(),
       random: new SeededRandom(3),
-      log: { ...silentLog, error: note, info: note },
+      log: { ...silentLog, error: record, info: record },
       directory: "/data",
       quotaBytes: 5000,
     });
@@ -254,10 +257,10 @@ describe("A failed sync", () => {
     await store.close();
     disk.cutPower();
     disk.restore();
-    const again = await open(disk);
-    expect((await again.range({ key: bytes("a") })).count).toBe(1);
-    expect((await again.range({ key: bytes("c") })).count).toBe(0);
-    await again.close();
+    const reopened = await open(disk);
+    expect((await reopened.range({ key: bytes("a") })).count).toBe(1);
+    expect((await reopened.range({ key: bytes("c") })).count).toBe(0);
+    await reopened.close();
   });
 });
 

@@ -89,10 +89,10 @@ const untilPowerCut = async (work: () => Promise<void>) => {
  * Runs the store once for each entry of `cuts`, cutting the power at that disk operation, and checks the data after
  * each restart. Returns the number of operations in an uninterrupted run.
  */
-async function runWithCuts(seed: number, cuts: readonly number[], lies = false): Promise<number> {
+async function runWithCuts(seed: number, cuts: readonly number[], ignoresSyncs = false): Promise<number> {
   const random = new SeededRandom(seed);
   const disk = new SimulatedDisk({ random });
-  disk.syncsAreLies = lies;
+  disk.syncsAreLies = ignoresSyncs;
   const history: History = { next: 1, acknowledged: new Map(), tried: new Map(), revision: 1 };
   for (const cut of cuts) {
     disk.operations = 0;
@@ -171,13 +171,17 @@ describe("A power cut", () => {
       const cases = outcomes(count, 128, random);
       if (cases.length === 2 ** count) exhaustive++;
       cases.forEach((survives, at) => {
-        const then = {
+        const historyAtCut = {
           ...history,
           acknowledged: new Map(history.acknowledged),
           tried: new Map([...history.tried].map(([slot, tried]) => [slot, new Set(tried)])),
         };
         const image = disk.imageAfterPowerCut(survives, new SeededRandom(boundaries));
-        images.push({ image, history: then, what: `before operation ${boundaries}, case ${at} of ${count} things` });
+        images.push({
+          image,
+          history: historyAtCut,
+          what: `before operation ${boundaries}, case ${at} of ${count} things`,
+        });
       });
     };
     const store = await open(disk, random);
@@ -187,17 +191,17 @@ describe("A power cut", () => {
     expect(boundaries).toBeGreaterThan(70);
     // Usually so little is unsynced that every combination was tested.
     expect(exhaustive / boundaries).toBeGreaterThan(0.7);
-    for (const { image, history: then, what } of images) {
+    for (const { image, history: historyAtCut, what: description } of images) {
       try {
-        const again = await open(image, new SeededRandom(1));
-        await check(again, then);
-        await write(again, then, 3);
-        await again.close();
+        const reopened = await open(image, new SeededRandom(1));
+        await check(reopened, historyAtCut);
+        await write(reopened, historyAtCut, 3);
+        await reopened.close();
         const last = await open(image, new SeededRandom(2));
-        await check(last, then);
+        await check(last, historyAtCut);
         await last.close();
       } catch (error) {
-        throw new Error(`${what}: ${error}`, { cause: error });
+        throw new Error(`${description}: ${error}`, { cause: error });
       }
     }
     expect(images.length).toBeGreaterThan(2000);

@@ -35,28 +35,28 @@ async function writeForever(directory: string): Promise<never> {
   return Promise.race(Array.from({ length: 8 }, client));
 }
 
-const child = process.env.WHERRY_KILL_TEST;
-if (child !== undefined) await writeForever(child);
+const childDirectory = process.env.WHERRY_KILL_TEST;
+if (childDirectory !== undefined) await writeForever(childDirectory);
 
 test("SIGKILL in the middle of writes loses nothing that was acknowledged", async () => {
   const directory = mkdtempSync(join(tmpdir(), "wherry-kill-"));
   try {
     const acknowledged = new Set<number>();
     for (let run = 1; run <= 3; run++) {
-      const process_ = Bun.spawn([process.execPath, "test", import.meta.path], {
+      const writer = Bun.spawn([process.execPath, "test", import.meta.path], {
         env: { ...process.env, WHERRY_KILL_TEST: join(directory, "data") },
         stdout: "pipe",
         stderr: "ignore",
       });
       let tail = "";
       const before = acknowledged.size;
-      for await (const chunk of process_.stdout) {
+      for await (const chunk of writer.stdout) {
         const lines = (tail + new TextDecoder().decode(chunk)).split("\n");
         tail = lines.pop() ?? "";
         for (const line of lines) if (/^\d+$/.test(line)) acknowledged.add(Number(line));
-        if (acknowledged.size > before + 500) process_.kill("SIGKILL");
+        if (acknowledged.size > before + 500) writer.kill("SIGKILL");
       }
-      await process_.exited;
+      await writer.exited;
       expect(acknowledged.size).toBeGreaterThan(before + 500);
       const store = await open(join(directory, "data"));
       const { kvs } = await store.range({ key: Uint8Array.of(0), end: Uint8Array.of(0), keysOnly: true });

@@ -88,8 +88,8 @@ export function headsAt({ state, versions }: LoadedSnapshot, revision: number): 
   const heads: Version[] = [];
   for (const [at, version] of versions.entries()) {
     if (versions[at + 1]?.name === version.name) continue;
-    const then = versionAt(version, revision);
-    if (then !== undefined && (then.lease === 0n || leases.has(then.lease))) heads.push(then);
+    const oldVersion = versionAt(version, revision);
+    if (oldVersion !== undefined && (oldVersion.lease === 0n || leases.has(oldVersion.lease))) heads.push(oldVersion);
   }
   return heads;
 }

@@ -23,32 +23,34 @@ describe("rolling back a disk loses no acknowledged write", () => {
   async function rollBackLeader(seed: number, when: "before its election" | "in its term", how: "kill" | "power cut") {
     cluster = await membersOf(3, seed);
     const { clock, machines } = cluster;
-    const [old, up, lagging] = [...cluster.followers(), cluster.leader()];
-    if (old === undefined || up === undefined || lagging === undefined) throw new Error("there are three");
-    const image = () => old.disk.copy(new SeededRandom(seed));
-    await cluster.wait(put(old.store, "a", "0"));
-    const before = image();
-    await cluster.wait(old.store.moveLeader(old.store.status().memberId));
-    await cluster.wait(put(old.store, "a", "1"));
-    const within = image();
+    const [rolledBack, survivor, lagging] = [...cluster.followers(), cluster.leader()];
+    if (rolledBack === undefined || survivor === undefined || lagging === undefined) throw new Error("there are three");
+    const image = () => rolledBack.disk.copy(new SeededRandom(seed));
+    await cluster.wait(put(rolledBack.store, "a", "0"));
+    const imageBeforeElection = image();
+    await cluster.wait(rolledBack.store.moveLeader(rolledBack.store.status().memberId));
+    await cluster.wait(put(rolledBack.store, "a", "1"));
+    const imageInTerm = image();
     lagging.kill();
-    for (let at = 0; at < 5; at++) await cluster.wait(put(old.store, "last", `${at}`));
-    const fallen = how === "kill" ? [old] : [old, up];
-    for (const machine of fallen) how === "kill" ? machine.kill() : machine.cutPower();
-    old.disk.restoreFrom(when === "in its term" ? within : before);
+    for (let at = 0; at < 5; at++) await cluster.wait(put(rolledBack.store, "last", `${at}`));
+    const crashed = how === "kill" ? [rolledBack] : [rolledBack, survivor];
+    for (const machine of crashed) how === "kill" ? machine.kill() : machine.cutPower();
+    rolledBack.disk.restoreFrom(when === "in its term" ? imageInTerm : imageBeforeElection);
     // Restart any member that has stopped, as a service manager would.
     const start = (machine: StoreMachine) => void cluster?.restart(machine).catch(() => undefined);
-    const order = new SeededRandom(seed).chance(0.5) ? [old, lagging, up] : [lagging, old, up];
+    const order = new SeededRandom(seed).chance(0.5)
+      ? [rolledBack, lagging, survivor]
+      : [lagging, rolledBack, survivor];
     for (const machine of order) if (!machine.isRunning) start(machine);
-    const isHealthy = () => machines.every(({ isUp }) => isUp) && up.store.status().leaderId !== 0n;
+    const isHealthy = () => machines.every(({ isUp }) => isUp) && survivor.store.status().leaderId !== 0n;
     for (const endMs = clock.monotonicMs() + 60_000; clock.monotonicMs() < endMs; await clock.advance(200)) {
       for (const machine of machines) if (!machine.isRunning) start(machine);
       if (isHealthy() && clock.monotonicMs() > endMs - 50_000) break;
     }
     expect(isHealthy()).toBe(true);
     for (const { store } of machines) expect(await cluster.wait(get(store, "last"))).toBe("4");
-    expect(up.failure).toBeUndefined();
-    await cluster.wait(put(up.store, "after", "1"));
+    expect(survivor.failure).toBeUndefined();
+    await cluster.wait(put(survivor.store, "after", "1"));
     await cluster.close();
     cluster = undefined;
   }
@@ -62,35 +64,35 @@ describe("rolling back a disk loses no acknowledged write", () => {
   test("a member gets a new ID if its disk is rolled back to before the third member joined", async () => {
     cluster = await membersOf(2);
     const leader = cluster.leader();
-    const [old] = cluster.followers();
-    if (old === undefined) throw new Error("there are two");
-    const image = old.disk.copy(new SeededRandom(1));
+    const [rolledBack] = cluster.followers();
+    if (rolledBack === undefined) throw new Error("there are two");
+    const image = rolledBack.disk.copy(new SeededRandom(1));
     await cluster.join(await cluster.machine());
     await cluster.wait(put(leader.store, "last", "1"));
-    const { memberId } = old.store.status();
-    old.kill();
-    old.disk.restoreFrom(image);
-    await cluster.wait(old.start());
-    await cluster.until(() => old.failure !== undefined);
-    void old.start();
-    await cluster.until(() => old.isUp && old.store.status().memberId !== memberId);
-    expect(await cluster.wait(get(old.store, "last"))).toBe("1");
+    const { memberId } = rolledBack.store.status();
+    rolledBack.kill();
+    rolledBack.disk.restoreFrom(image);
+    await cluster.wait(rolledBack.start());
+    await cluster.until(() => rolledBack.failure !== undefined);
+    void rolledBack.start();
+    await cluster.until(() => rolledBack.isUp && rolledBack.store.status().memberId !== memberId);
+    expect(await cluster.wait(get(rolledBack.store, "last"))).toBe("1");
   });
 
   test("in a two-member cluster, a rolled-back member is resent the missing data", async () => {
     for (const isLeader of [true, false]) {
       cluster = await membersOf(2);
-      const [old, other] = isLeader ? cluster.machines : cluster.machines.toReversed();
-      if (old === undefined || other === undefined) throw new Error("there are two");
-      const image = old.disk.copy(new SeededRandom(1));
+      const [rolledBack, other] = isLeader ? cluster.machines : cluster.machines.toReversed();
+      if (rolledBack === undefined || other === undefined) throw new Error("there are two");
+      const image = rolledBack.disk.copy(new SeededRandom(1));
       await cluster.wait(cluster.leader().store.moveLeader(other.store.status().memberId));
-      if (isLeader) await cluster.wait(other.store.moveLeader(old.store.status().memberId));
-      await cluster.wait(put(old.store, "last", "1"));
-      old.kill();
-      old.disk.restoreFrom(image);
-      await cluster.wait(old.start());
-      for (const { store } of [old, other]) expect(await cluster.wait(get(store, "last"))).toBe("1");
-      await cluster.wait(put(old.store, "after", "1"));
+      if (isLeader) await cluster.wait(other.store.moveLeader(rolledBack.store.status().memberId));
+      await cluster.wait(put(rolledBack.store, "last", "1"));
+      rolledBack.kill();
+      rolledBack.disk.restoreFrom(image);
+      await cluster.wait(rolledBack.start());
+      for (const { store } of [rolledBack, other]) expect(await cluster.wait(get(store, "last"))).toBe("1");
+      await cluster.wait(put(rolledBack.store, "after", "1"));
       await cluster.close();
       cluster = undefined;
     }

@@ -41,7 +41,7 @@ async function contents(store: Store): Promise<string[]> {
 }
 
 /** The expected `contents` after the first `count` writes. */
-const after = (count: number) => {
+const expectedAfter = (count: number) => {
   const found: string[] = [];
   for (let slot = 0; slot < 10; slot++) {
     const last = count - ((((count - slot) % 10) + 10) % 10);
@@ -53,11 +53,11 @@ const after = (count: number) => {
 // The number of writes: enough to trigger two snapshots and leave some entries after the second.
 const writes = 77;
 
-async function written(): Promise<SimulatedDisk> {
+async function createPopulatedDisk(): Promise<SimulatedDisk> {
   const disk = new SimulatedDisk({ random: new SeededRandom(5) });
   const store = await open(disk);
   for (let number = 1; number <= writes; number++) await put(store, number);
-  expect(await contents(store)).toEqual(after(writes));
+  expect(await contents(store)).toEqual(expectedAfter(writes));
   await store.close();
   return disk;
 }
@@ -76,76 +76,76 @@ async function damageWrite(disk: SimulatedDisk, number: number): Promise<void> {
   throw new Error(`Write ${number} is not in the log`);
 }
 
-async function recovered(disk: SimulatedDisk): Promise<Recovery> {
+async function runRecovery(disk: SimulatedDisk): Promise<Recovery> {
   expect((await findDamage(disk, directory)).length).toBeGreaterThan(0);
   return recoverFromSnapshot(optionsOf(disk));
 }
 
 describe("A damaged single-member store", () => {
   test("loses nothing if only the newest snapshot is corrupt", async () => {
-    const disk = await written();
+    const disk = await createPopulatedDisk();
     const revision = (await readSnapshot(disk, directory))?.state.revision ?? 0;
     expect(revision).toBeGreaterThan(10);
     disk.flipBit(snapshotFiles[0], 500, 1);
     await expect(open(disk)).rejects.toThrow("damaged at byte");
     const store = await open(disk, "snapshot");
-    expect(await contents(store)).toEqual(after(writes));
+    expect(await contents(store)).toEqual(expectedAfter(writes));
     expect(store.status().revision).toBe(writes + 1);
     expect(await disk.list("/data")).toEqual(["store", "store.damaged-1"]);
     await put(store, writes + 1);
     await store.close();
-    const again = await open(disk);
-    expect(await contents(again)).toEqual(after(writes + 1));
-    await again.close();
+    const reopened = await open(disk);
+    expect(await contents(reopened)).toEqual(expectedAfter(writes + 1));
+    await reopened.close();
   });
 
   test("recovers the log entries before the damage and reports the lost entries", async () => {
-    const intact = await written();
+    const intact = await createPopulatedDisk();
     const { index } = (await readSnapshot(intact, directory))?.state ?? { index: 0 };
     for (const damagedWrite of [writes, writes - 1, writes - 2]) {
       const disk = intact.copy(new SeededRandom(1));
       await damageWrite(disk, damagedWrite);
       await expect(open(disk)).rejects.toThrow("damaged at byte");
-      const { lost, lastIndex, revision, damaged } = await recovered(disk);
+      const { lost, lastIndex, revision, damaged } = await runRecovery(disk);
       expect(lastIndex).toBeGreaterThanOrEqual(index);
       // Each write is one entry.
       const lastEntry = lastIndex + (writes - damagedWrite) + 1;
       expect(lost).toEqual({ from: lastIndex + 1, through: damagedWrite === writes ? undefined : lastEntry });
       expect(revision).toBeGreaterThan(100_000_000);
       const store = await open(disk);
-      expect(await contents(store)).toEqual(after(damagedWrite - 1));
+      expect(await contents(store)).toEqual(expectedAfter(damagedWrite - 1));
       // A watch from an older revision ends with Compacted.
-      const ends: StoreError[] = [];
+      const endReasons: StoreError[] = [];
       store.watch(
         { ...everything, startRevision: writes },
-        { events: () => undefined, ended: (end) => ends.push(end) },
+        { events: () => undefined, ended: (end) => endReasons.push(end) },
       );
       for (let turn = 0; turn < 10; turn++) await Promise.resolve();
-      expect(ends.map(({ code }) => code)).toEqual(["Compacted"]);
+      expect(endReasons.map(({ code }) => code)).toEqual(["Compacted"]);
       expect((await put(store, damagedWrite)).revision).toBeGreaterThan(revision);
       await store.close();
       // The damaged files are kept unchanged.
-      const aside = disk.copy(new SeededRandom(1));
-      await aside.rename(directory, "/data/other");
-      await aside.rename(damaged, directory);
-      await expect(open(aside)).rejects.toThrow("damaged at byte");
+      const damagedCopy = disk.copy(new SeededRandom(1));
+      await damagedCopy.rename(directory, "/data/other");
+      await damagedCopy.rename(damaged, directory);
+      await expect(open(damagedCopy)).rejects.toThrow("damaged at byte");
     }
   });
 
   test("loses nothing if the snapshot covers the damaged entries", async () => {
-    const disk = await written();
+    const disk = await createPopulatedDisk();
     const [oldest] = await segments(disk);
     if (oldest === undefined) throw new Error("there is a log");
     disk.flipBit(oldest, firstRecordOffset + 36, 1);
-    expect((await recovered(disk)).lost).toBeUndefined();
+    expect((await runRecovery(disk)).lost).toBeUndefined();
     const store = await open(disk);
-    expect(await contents(store)).toEqual(after(writes));
+    expect(await contents(store)).toEqual(expectedAfter(writes));
     expect(store.status().revision).toBe(writes + 1);
     await store.close();
   });
 
   test("does not reuse a term", async () => {
-    const disk = await written();
+    const disk = await createPopulatedDisk();
     // Each restart begins a new term.
     for (let run = 0; run < 3; run++) await (await open(disk)).close();
     const store = await open(disk);
@@ -153,17 +153,17 @@ describe("A damaged single-member store", () => {
     await put(store, writes + 1);
     await store.close();
     await damageWrite(disk, writes);
-    await recovered(disk);
-    const again = await open(disk);
-    expect(again.status().term).toBeGreaterThan(term);
-    await again.close();
+    await runRecovery(disk);
+    const reopened = await open(disk);
+    expect(reopened.status().term).toBeGreaterThan(term);
+    await reopened.close();
   });
 
   test("reports a missing log as data loss, and fails if no snapshot is intact", async () => {
-    const disk = await written();
+    const disk = await createPopulatedDisk();
     const withoutLog = disk.copy(new SeededRandom(1));
     for (const path of await segments(withoutLog)) await withoutLog.remove(path);
-    const { lost } = await recovered(withoutLog);
+    const { lost } = await runRecovery(withoutLog);
     expect(lost?.through).toBeUndefined();
     expect(lost?.from).toBeGreaterThan(1);
     const store = await open(withoutLog);
@@ -180,7 +180,7 @@ describe("A damaged single-member store", () => {
   });
 
   test("is left unchanged if its snapshot lists other voters", async () => {
-    const disk = await written();
+    const disk = await createPopulatedDisk();
     const snapshot = await readSnapshot(disk, directory);
     if (snapshot === undefined) throw new Error("there is a snapshot");
     const { state } = snapshot;
@@ -199,7 +199,7 @@ describe("A damaged single-member store", () => {
   });
 
   test("is recovered atomically if the power is cut during recovery", async () => {
-    const intact = await written();
+    const intact = await createPopulatedDisk();
     const disk = intact.copy(new SeededRandom(1));
     await damageWrite(disk, writes - 1);
     const trial = disk.copy(new SeededRandom(2));
@@ -208,20 +208,20 @@ describe("A damaged single-member store", () => {
     expect(operations).toBeGreaterThan(10);
     for (let cut = 1; cut <= operations; cut++) {
       for (const seed of [1, 2, 3, 4, 5, 6]) {
-        const unlucky = disk.copy(new SeededRandom(seed * 1000 + cut));
-        unlucky.cutPowerAt = cut;
-        await recoverFromSnapshot(optionsOf(unlucky)).catch((error: unknown) => {
+        const interruptedDisk = disk.copy(new SeededRandom(seed * 1000 + cut));
+        interruptedDisk.cutPowerAt = cut;
+        await recoverFromSnapshot(optionsOf(interruptedDisk)).catch((error: unknown) => {
           if (!(error instanceof DiskError || error instanceof StoreError)) throw error;
         });
-        unlucky.restore();
-        const store = await open(unlucky, "snapshot").catch((error: unknown) => {
+        interruptedDisk.restore();
+        const store = await open(interruptedDisk, "snapshot").catch((error: unknown) => {
           throw new Error(`cut at ${cut}, seed ${seed}`, { cause: error });
         });
-        expect([cut, seed, await contents(store)]).toEqual([cut, seed, after(writes - 2)]);
+        expect([cut, seed, await contents(store)]).toEqual([cut, seed, expectedAfter(writes - 2)]);
         await store.close();
-        const directories = await unlucky.list("/data");
+        const directories = await interruptedDisk.list("/data");
         expect([cut, seed, directories.includes("store.damaged-1")]).toEqual([cut, seed, true]);
-        expect(await findDamage(unlucky, directory)).toEqual([]);
+        expect(await findDamage(interruptedDisk, directory)).toEqual([]);
       }
     }
   }, 120_000);
@@ -229,13 +229,13 @@ describe("A damaged single-member store", () => {
 
 describe("An intact store", () => {
   test("reports no damage, and is not changed by recovery", async () => {
-    const disk = await written();
+    const disk = await createPopulatedDisk();
     expect(await findDamage(disk, directory)).toEqual([]);
     const before = disk.bytesWritten;
     await completeRecovery(disk, directory);
     expect(disk.bytesWritten).toBe(before);
     const store = await open(disk, "snapshot");
-    expect(await contents(store)).toEqual(after(writes));
+    expect(await contents(store)).toEqual(expectedAfter(writes));
     await store.close();
     expect(await disk.list("/data")).toEqual(["store"]);
     expect(await findDamage(new SimulatedDisk({ random: new SeededRandom(1) }), directory)).toEqual([]);

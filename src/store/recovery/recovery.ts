@@ -56,7 +56,7 @@ export const revisionsSkipped = 100_000_000;
 const bootstrapIndex = 1;
 
 const walDirectory = (directory: string) => `${directory}/wal`;
-export const recovering = (directory: string) => `${directory}.recovering`;
+export const recoveryDirectory = (directory: string) => `${directory}.recovering`;
 const parentOf = (directory: string) => directory.slice(0, Math.max(1, directory.lastIndexOf("/")));
 
 /**
@@ -64,7 +64,7 @@ const parentOf = (directory: string) => directory.slice(0, Math.max(1, directory
  */
 export async function findDamage(disk: Disk, directory: string): Promise<string[]> {
   const damage: string[] = [];
-  const checked = async <T>(read: () => Promise<T>): Promise<T | undefined> => {
+  const readOrRecordDamage = async <T>(read: () => Promise<T>): Promise<T | undefined> => {
     try {
       return await read();
     } catch (error) {
@@ -73,18 +73,18 @@ export async function findDamage(disk: Disk, directory: string): Promise<string[
       return undefined;
     }
   };
-  const newest = await checked(() => readSnapshotFile(disk, snapshotPath(directory), { versions: "check" }));
+  const newest = await readOrRecordDamage(() => readSnapshotFile(disk, snapshotPath(directory), { versions: "check" }));
   const previous = () => readSnapshotFile(disk, previousSnapshotPath(directory), { versions: "check" });
-  const snapshot = newest ?? (await checked(previous));
+  const snapshot = newest ?? (await readOrRecordDamage(previous));
   const path = walDirectory(directory);
   const logExists = await hasLog(disk, directory);
   if (logExists && snapshot === undefined && damage.length === 0)
     damage.push(`${directory} has a log but no snapshot: files are missing`);
   if (!logExists && snapshot !== undefined && snapshot.state.index > bootstrapIndex)
     damage.push(`${directory} has a snapshot but no log: files are missing`);
-  const log = logExists ? await checked(() => readSegments(disk, path)) : undefined;
+  const log = logExists ? await readOrRecordDamage(() => readSegments(disk, path)) : undefined;
   if (log !== undefined && snapshot !== undefined)
-    await checked(async () => joinBatches(log.segments, snapshot.state, path));
+    await readOrRecordDamage(async () => joinBatches(log.segments, snapshot.state, path));
   return damage;
 }
 
@@ -122,9 +122,9 @@ export async function recoverFromSnapshot(options: RecoveryOptions): Promise<Rec
   const revision = frozen.state.revision + (lost === undefined ? 0 : revisionsSkipped);
   const compactRevision = lost === undefined ? frozen.state.compactRevision : revision;
   const { index, term } = frozen.state;
-  const known = salvage.hardState.term >= term ? salvage.hardState : { term, vote: 0n };
+  const termAndVote = salvage.hardState.term >= term ? salvage.hardState : { term, vote: 0n };
   const damaged = await replaceStore(disk, directory, (target) =>
-    fillStore(options, target, { ...frozen.state, revision, compactRevision }, frozen.heads(), known),
+    fillStore(options, target, { ...frozen.state, revision, compactRevision }, frozen.heads(), termAndVote),
   );
   frozen.release();
   const recovery = { damaged, lastIndex: index, revision, lost };
@@ -193,7 +193,7 @@ export async function replaceStore(
   directory: string,
   fill: (target: string) => Promise<void>,
 ): Promise<string> {
-  const target = recovering(directory);
+  const target = recoveryDirectory(directory);
   await removeFiles(disk, target);
   await disk.makeDirectory(target);
   await fill(target);
@@ -206,8 +206,8 @@ export async function replaceStore(
 
 /** Finishes a `replaceStore` that was interrupted before its final rename. Call this before opening a store. */
 export async function completeRecovery(disk: Disk, directory: string): Promise<void> {
-  if ((await disk.exists(directory)) || !(await disk.exists(recovering(directory)))) return;
-  await disk.rename(recovering(directory), directory);
+  if ((await disk.exists(directory)) || !(await disk.exists(recoveryDirectory(directory)))) return;
+  await disk.rename(recoveryDirectory(directory), directory);
   await disk.syncDirectory(parentOf(directory));
 }
 

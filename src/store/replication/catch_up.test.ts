@@ -43,20 +43,20 @@ test("applying a large backlog yields to the event loop every 1,000 entries or 1
   };
   try {
     const opening = open();
-    let isOver = false;
+    let isOpen = false;
     void opening.then(() => {
-      isOver = true;
+      isOpen = true;
     });
     // Called after each event-loop tick, so it measures the work done without yielding.
-    const turn = () => {
+    const recordTick = () => {
       [peakEntries, peakBytes] = [Math.max(peakEntries, entries), Math.max(peakBytes, size)];
       [entries, size] = [0, 0];
-      return isOver;
+      return isOpen;
     };
-    await clock.runUntil(turn, 1000);
-    const again = await opening;
-    expect(again.status().revision).toBe(revision);
-    await again.close();
+    await clock.runUntil(recordTick, 1000);
+    const reopened = await opening;
+    expect(reopened.status().revision).toBe(revision);
+    await reopened.close();
   } finally {
     StateMachine.prototype.apply = apply;
   }

@@ -12,17 +12,17 @@ const put = (store: Store, key: string, value: string) =>
   store.txn({ compare: [], success: [{ type: "put", key: bytes(key), value: bytes(value) }], failure: [] });
 
 describe("Comparing hashes", () => {
-  const of = (...hashes: number[]) => new Map(hashes.map((hash, at) => [BigInt(at + 1), hash]));
+  const hashesOf = (...hashes: number[]) => new Map(hashes.map((hash, at) => [BigInt(at + 1), hash]));
 
   test("identifies the members that differ from the majority", () => {
-    expect(inconsistentMembers(of(7, 7, 7), 3)).toEqual([]);
-    expect(inconsistentMembers(of(7, 8, 7), 3)).toEqual([2n]);
-    expect(inconsistentMembers(of(7, 8), 2)).toEqual([0n]);
-    expect(inconsistentMembers(of(7, 8), 3)).toEqual([0n]);
-    expect(inconsistentMembers(of(7, 8, 9), 3)).toEqual([0n]);
-    expect(inconsistentMembers(of(7, 8, 8, 9, 8), 5)).toEqual([1n, 4n]);
-    expect(inconsistentMembers(of(7, 7, 8, 8), 4)).toEqual([0n]);
-    expect(inconsistentMembers(of(7), 3)).toEqual([]);
+    expect(inconsistentMembers(hashesOf(7, 7, 7), 3)).toEqual([]);
+    expect(inconsistentMembers(hashesOf(7, 8, 7), 3)).toEqual([2n]);
+    expect(inconsistentMembers(hashesOf(7, 8), 2)).toEqual([0n]);
+    expect(inconsistentMembers(hashesOf(7, 8), 3)).toEqual([0n]);
+    expect(inconsistentMembers(hashesOf(7, 8, 9), 3)).toEqual([0n]);
+    expect(inconsistentMembers(hashesOf(7, 8, 8, 9, 8), 5)).toEqual([1n, 4n]);
+    expect(inconsistentMembers(hashesOf(7, 7, 8, 8), 4)).toEqual([0n]);
+    expect(inconsistentMembers(hashesOf(7), 3)).toEqual([]);
   });
 
   test("raises an alarm on a mismatch and clears it once the hashes match", () => {
@@ -32,14 +32,14 @@ describe("Comparing hashes", () => {
         hashes,
         members,
       ).map(({ raised, member }) => `${raised ? "raise" : "clear"} ${member}`);
-    expect(changes([], of(7, 8, 7), 3)).toEqual(["raise 2"]);
-    expect(changes([2n], of(7, 8, 7), 3)).toEqual([]);
-    expect(changes([2n], of(7, 7, 7), 3)).toEqual(["clear 2"]);
-    expect(changes([3n], of(7, 7), 3)).toEqual([]);
-    expect(changes([0n], of(7, 7), 3)).toEqual([]);
-    expect(changes([0n], of(7, 7, 7), 3)).toEqual(["clear 0"]);
-    expect(changes([0n], of(7, 8, 7), 3)).toEqual(["raise 2", "clear 0"]);
-    expect(changes([2n], of(7, 8), 3)).toEqual(["raise 0"]);
+    expect(changes([], hashesOf(7, 8, 7), 3)).toEqual(["raise 2"]);
+    expect(changes([2n], hashesOf(7, 8, 7), 3)).toEqual([]);
+    expect(changes([2n], hashesOf(7, 7, 7), 3)).toEqual(["clear 2"]);
+    expect(changes([3n], hashesOf(7, 7), 3)).toEqual([]);
+    expect(changes([0n], hashesOf(7, 7), 3)).toEqual([]);
+    expect(changes([0n], hashesOf(7, 7, 7), 3)).toEqual(["clear 0"]);
+    expect(changes([0n], hashesOf(7, 8, 7), 3)).toEqual(["raise 2", "clear 0"]);
+    expect(changes([2n], hashesOf(7, 8), 3)).toEqual(["raise 0"]);
   });
 });
 
@@ -57,14 +57,14 @@ describe("the corruption check", () => {
         .map(({ alarm, member }) => `${alarm} ${member}`)
         .join(),
     );
-  const hashed = spyOn(StateMachine.prototype, "hashAt");
-  afterAll(() => hashed.mockRestore());
+  const hashSpy = spyOn(StateMachine.prototype, "hashAt");
+  afterAll(() => hashSpy.mockRestore());
   /** Returns a counter of the state hashes computed from now on. */
-  function hashings(): () => number {
-    const before = hashed.mock.calls.length;
-    return () => hashed.mock.calls.length - before;
+  function countHashes(): () => number {
+    const before = hashSpy.mock.calls.length;
+    return () => hashSpy.mock.calls.length - before;
   }
-  const everywhere = (alarm: string) => () => alarms()?.every((text) => text === alarm) ?? false;
+  const allMembersReport = (alarm: string) => () => alarms()?.every((text) => text === alarm) ?? false;
 
   async function writeError(store: Store): Promise<string> {
     const error: unknown = await cluster?.wait(put(store, "a", "9").catch((thrown: unknown) => thrown));
@@ -81,7 +81,7 @@ describe("the corruption check", () => {
     value.set([(value[0] ?? 0) ^ 1]);
   }
 
-  async function three(): Promise<[StoreCluster, StoreMachine, StoreMachine, StoreMachine]> {
+  async function startThreeMembers(): Promise<[StoreCluster, StoreMachine, StoreMachine, StoreMachine]> {
     cluster = await membersOf(3, 1, { compareStatesMs: 10_000 });
     for (let at = 0; at < 50; at++) await cluster.wait(put(cluster.leader().store, `k${at}`, "1"));
     const leader = cluster.leader();
@@ -92,61 +92,65 @@ describe("the corruption check", () => {
 
   test("blocks writes until a member with corrupt memory is replaced", async () => {
     for (const at of [1, 2]) {
-      const [all, leader, ...followers] = await three();
+      const [testCluster, leader, ...followers] = await startThreeMembers();
       const victim = [leader, ...followers][at - 1];
       if (victim === undefined) throw new Error("there are three");
       await flipBit(victim, "k7");
       const { memberId } = victim.store.status();
-      await all.until(everywhere(`CORRUPT ${memberId}`), 30_000);
+      await testCluster.until(allMembersReport(`CORRUPT ${memberId}`), 30_000);
       const text = await writeError(leader.store);
       expect(text).toStartWith("Corrupt: ");
       expect(text).toContain(`wherry member remove ${memberId.toString(16)}`);
       expect(await writeError(victim.store)).toBe(text);
 
-      await all.wait(followers[1]?.store.memberRemove(memberId) ?? Promise.reject(new Error("there are followers")));
+      await testCluster.wait(
+        followers[1]?.store.memberRemove(memberId) ?? Promise.reject(new Error("there are followers")),
+      );
       victim.kill();
-      const fresh = await all.machine();
-      all.machines.splice(all.machines.indexOf(victim), 1);
-      await all.join(fresh);
-      expect(await writeError(all.leader().store)).toBe("none");
-      const { revision } = all.leader().store.status();
-      await all.clock.advance(30_000);
+      const fresh = await testCluster.machine();
+      testCluster.machines.splice(testCluster.machines.indexOf(victim), 1);
+      await testCluster.join(fresh);
+      expect(await writeError(testCluster.leader().store)).toBe("none");
+      const { revision } = testCluster.leader().store.status();
+      await testCluster.clock.advance(30_000);
       expect(alarms()).toEqual(["", "", ""]);
-      const hashes = await all.wait(Promise.all(all.machines.map(({ store }) => store.hashKv(revision))));
+      const hashes = await testCluster.wait(
+        Promise.all(testCluster.machines.map(({ store }) => store.hashKv(revision))),
+      );
       expect(new Set(hashes.map(({ hash }) => hash)).size).toBe(1);
-      await all.close();
+      await testCluster.close();
     }
   });
 
   test("clears the alarm after a restart if the member's disk is intact", async () => {
-    const [all, , victim] = await three();
+    const [testCluster, , victim] = await startThreeMembers();
     await flipBit(victim, "k7");
-    await all.until(everywhere(`CORRUPT ${victim.store.status().memberId}`), 30_000);
+    await testCluster.until(allMembersReport(`CORRUPT ${victim.store.status().memberId}`), 30_000);
     victim.kill();
-    await all.wait(victim.start());
-    await all.wait(victim.store.ready);
-    await all.until(everywhere(""), 30_000);
+    await testCluster.wait(victim.start());
+    await testCluster.wait(victim.store.ready);
+    await testCluster.until(allMembersReport(""), 30_000);
     expect(await writeError(victim.store)).toBe("none");
   });
 
   test("identifies the faulty member only once a third member is available", async () => {
-    const [all, , victim, offline] = await three();
+    const [testCluster, , victim, offline] = await startThreeMembers();
     const { memberId } = victim.store.status();
     offline.kill();
-    all.machines.splice(all.machines.indexOf(offline), 1);
+    testCluster.machines.splice(testCluster.machines.indexOf(offline), 1);
     await flipBit(victim, "k7");
-    await all.until(everywhere("CORRUPT 0"), 30_000);
+    await testCluster.until(allMembersReport("CORRUPT 0"), 30_000);
     expect(await writeError(victim.store)).toContain("not known which member is wrong");
-    all.machines.push(offline);
-    await all.wait(offline.start());
-    await all.until(everywhere(`CORRUPT ${memberId}`), 60_000);
+    testCluster.machines.push(offline);
+    await testCluster.wait(offline.start());
+    await testCluster.until(allMembersReport(`CORRUPT ${memberId}`), 60_000);
   });
 
   test("raises no false alarm for a member that lags, compacts later or started from a snapshot", async () => {
     cluster = await membersOf(2, 1, { compareStatesMs: 300, snapshotBytes: 20_000 });
     cluster.network.slow("n1", "n2", [1, 400]);
     const leader = cluster.leader();
-    const compared = hashings();
+    const hashCount = countHashes();
     for (let at = 0; at < 400; at++) {
       await cluster.wait(put(leader.store, `k${at % 7}`, "x".repeat(100)));
       if (at % 20 === 19) await cluster.wait(leader.store.compact(leader.store.status().revision - 10));
@@ -156,18 +160,18 @@ describe("the corruption check", () => {
     await cluster.wait(put(leader.store, "a", "1"));
     await cluster.clock.advance(5000);
     expect(alarms()).toEqual(["", "", ""]);
-    expect(compared()).toBeGreaterThan(5);
+    expect(hashCount()).toBeGreaterThan(5);
   });
 
   test("does not run while nothing is written", async () => {
-    const [all] = await three();
-    const compared = hashings();
-    await all.clock.advance(60_000);
-    const before = compared();
-    await all.clock.advance(60 * 60_000);
-    expect(compared()).toBe(before);
-    await all.wait(put(all.leader().store, "a", "2"));
-    await all.clock.advance(60_000);
-    expect(compared()).toBe(before + 3);
+    const [testCluster] = await startThreeMembers();
+    const hashCount = countHashes();
+    await testCluster.clock.advance(60_000);
+    const before = hashCount();
+    await testCluster.clock.advance(60 * 60_000);
+    expect(hashCount()).toBe(before);
+    await testCluster.wait(put(testCluster.leader().store, "a", "2"));
+    await testCluster.clock.advance(60_000);
+    expect(hashCount()).toBe(before + 3);
   });
 });

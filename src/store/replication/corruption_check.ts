@@ -18,8 +18,8 @@ export function inconsistentMembers(hashes: ReadonlyMap<bigint, number>, members
   const groups = new Map<number, bigint[]>();
   for (const [id, hash] of hashes) groups.set(hash, [...(groups.get(hash) ?? []), id]);
   if (groups.size < 2) return [];
-  const right = [...groups.values()].find((group) => group.length * 2 > members);
-  return right === undefined ? [anyMember] : [...hashes.keys()].filter((id) => !right.includes(id));
+  const majority = [...groups.values()].find((group) => group.length * 2 > members);
+  return majority === undefined ? [anyMember] : [...hashes.keys()].filter((id) => !majority.includes(id));
 }
 
 /** The alarm changes to propose after a check. An alarm is cleared once its member reports a matching hash. */
@@ -110,11 +110,11 @@ export class CorruptionCheck {
   async #compare(view: () => CorruptionCheckView): Promise<void> {
     const { hash, requestHash, propose, log } = this.#options;
     const { memberId, point } = view();
-    const holders = () => view().members.flatMap(({ id, role }) => (role === "witness" ? [] : [id]));
+    const dataMemberIds = () => view().members.flatMap(({ id, role }) => (role === "witness" ? [] : [id]));
     const hashes = new Map<bigint, number>();
     // Query in parallel, so that each member hashes its state before it compacts further.
     await Promise.all(
-      holders().map(async (id) => {
+      dataMemberIds().map(async (id) => {
         try {
           const { hash: found } = await (id === memberId ? hash(point) : requestHash(id, point));
           hashes.set(id, found);
@@ -124,9 +124,9 @@ export class CorruptionCheck {
       }),
     );
     this.#comparedRevision = point.revision;
-    const present = holders();
-    for (const id of hashes.keys()) if (!present.includes(id)) hashes.delete(id);
-    for (const change of corruptAlarmChanges(view().alarms, hashes, present.length)) {
+    const currentIds = dataMemberIds();
+    for (const id of hashes.keys()) if (!currentIds.includes(id)) hashes.delete(id);
+    for (const change of corruptAlarmChanges(view().alarms, hashes, currentIds.length)) {
       const wrong = change.member === anyMember ? "unknown" : idText(change.member);
       const details = { revision: point.revision, wrong, hashes: hashText(hashes) };
       if (change.raised) log.error("the members' data is inconsistent; all writes are rejected", details);

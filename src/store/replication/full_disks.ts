@@ -31,7 +31,7 @@ export class FullDisks {
   }
 
   /** Resends this member's status to a peer that has connected and may have missed it. */
-  found(id: MemberId): void {
+  onPeerConnected(id: MemberId): void {
     const own = this.#statuses.get(this.#self);
     if (own !== undefined) this.#send(id, own);
   }
@@ -42,7 +42,7 @@ export class FullDisks {
   }
 
   /** Forgets a disconnected member's status, because the member may have space again when it reconnects. */
-  lost(id: MemberId): void {
+  onPeerDisconnected(id: MemberId): void {
     this.#statuses.delete(id);
   }
 
@@ -52,7 +52,7 @@ export class FullDisks {
   }
 
   /** Returns the voters whose full disks prevent a quorum. Returns an empty list if writes can still commit. */
-  stopping({ voters }: ConfState): readonly MemberId[] {
+  votersBlockingQuorum({ voters }: ConfState): readonly MemberId[] {
     const behind = voters.filter((id) => this.#statuses.get(id)?.state === "behind");
     return voters.length - behind.length > voters.length / 2 ? [] : behind;
   }

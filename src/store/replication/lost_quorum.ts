@@ -24,7 +24,7 @@ export function lostQuorumText(
 ): string {
   const voting = members.filter(({ role }) => role !== "learner");
   const needed = Math.floor(voting.length / 2) + 1;
-  const lost = voting.flatMap(({ id, name, role }) => {
+  const unreachable = voting.flatMap(({ id, name, role }) => {
     const connection = connections.find((other) => other.id === id);
     if (id === self || connection?.connected === true) return [];
     const { missing } = connection ?? {};
@@ -35,12 +35,12 @@ export function lostQuorumText(
     }
     return [`${name || id.toString(16)}${notes.length === 0 ? "" : ` (${notes.join(", ")})`}`];
   });
-  lost.sort();
-  const reached = voting.length - lost.length;
-  const counted = `${reached} of ${voting.length} voting members ${reached === 1 ? "is" : "are"} reachable, and quorum requires ${needed}`;
-  if (lost.length === 0) return `${counted}. A leader election is in progress`;
+  unreachable.sort();
+  const reached = voting.length - unreachable.length;
+  const summary = `${reached} of ${voting.length} voting members ${reached === 1 ? "is" : "are"} reachable, and quorum requires ${needed}`;
+  if (unreachable.length === 0) return `${summary}. A leader election is in progress`;
   return (
-    `${counted}. Unreachable: ${lost.join(", ")}. The cluster recovers automatically when you start them or restore the network. ` +
+    `${summary}. Unreachable: ${unreachable.join(", ")}. The cluster recovers automatically when you start them or restore the network. ` +
     'If they are permanently lost, restart this server with "wherry up --recover majority"'
   );
 }

@@ -43,7 +43,7 @@ const privilegedFrames: readonly PeerFrame[] = [
   { kind: "snapshotProgress", index: 5, offset: 0, state: "more" },
 ];
 
-async function peersOf(members: readonly Member[], handled?: Promise<void>) {
+async function openPeers(members: readonly Member[], handled?: Promise<void>) {
   let handler: PeerHandler | undefined;
   const sent: PeerFrame[] = [];
   const network: PeerNetwork = {
@@ -57,7 +57,7 @@ async function peersOf(members: readonly Member[], handled?: Promise<void>) {
     status: () => [],
     close: async () => undefined,
   };
-  const taken: unknown[] = [];
+  const delivered: unknown[] = [];
   const peers = await Peers.open({
     clock: new VirtualClock(),
     log: silentLog,
@@ -70,10 +70,10 @@ async function peersOf(members: readonly Member[], handled?: Promise<void>) {
     network: { listen: undefined, identity: { certificatePem: "", privateKeyPem: "" }, clusterId: () => 1n },
     publicKey: "key 1",
     inbox: {
-      raft: (message) => taken.push(message.type),
-      frame: (_id, { kind }) => taken.push(kind),
+      raft: (message) => delivered.push(message.type),
+      frame: (_id, { kind }) => delivered.push(kind),
       call: async (_key, { type }) => {
-        taken.push(type);
+        delivered.push(type);
         await handled;
         return { type: "done" };
       },
@@ -83,29 +83,37 @@ async function peersOf(members: readonly Member[], handled?: Promise<void>) {
   });
   peers.setMembers(members);
   const receive = (frame: PeerFrame) => handler?.received("key 3", encodeFrame(frame));
-  return { receive, taken, sent, connect: () => handler?.connected?.("key 3") };
+  return { receive, taken: delivered, sent, connect: () => handler?.connected?.("key 3") };
 }
 
 const nameOf = (frame: PeerFrame) =>
   frame.kind === "raft" ? frame.message.type : frame.kind === "call" ? frame.call.type : frame.kind;
 
 test("accepts only the permitted frames from a witness", async () => {
-  const { receive, taken, sent } = await peersOf([member(1n, "voter"), member(2n, "voter"), member(3n, "witness")]);
+  const {
+    receive,
+    taken: delivered,
+    sent,
+  } = await openPeers([member(1n, "voter"), member(2n, "voter"), member(3n, "witness")]);
   for (const frame of [...witnessFrames, ...privilegedFrames]) receive(frame);
   await Promise.resolve();
-  expect(taken).toEqual(witnessFrames.map(nameOf));
+  expect(delivered).toEqual(witnessFrames.map(nameOf));
   expect(sent.filter((frame) => frame.kind === "answer" && frame.number > 2)).toEqual([]);
 });
 
 test("accepts all frames from a data member", async () => {
-  const { receive, taken } = await peersOf([member(1n, "voter"), member(2n, "voter"), member(3n, "voter")]);
+  const { receive, taken: delivered } = await openPeers([
+    member(1n, "voter"),
+    member(2n, "voter"),
+    member(3n, "voter"),
+  ]);
   for (const frame of [...witnessFrames, ...privilegedFrames]) receive(frame);
-  expect(taken).toEqual([...witnessFrames, ...privilegedFrames].map(nameOf));
+  expect(delivered).toEqual([...witnessFrames, ...privilegedFrames].map(nameOf));
 });
 
 test("drops a response if the peer has reconnected since its call", async () => {
   const { promise, resolve } = Promise.withResolvers<void>();
-  const { receive, sent, connect } = await peersOf([member(1n, "voter"), member(3n, "voter")], promise);
+  const { receive, sent, connect } = await openPeers([member(1n, "voter"), member(3n, "voter")], promise);
   const call = { type: "hashState", revision: 1, compactRevision: 0 } as const;
   connect();
   receive({ kind: "call", number: 1, call });

@@ -70,7 +70,7 @@ export class Peers {
    * The keys of the witnesses. Witness hosts hold no cluster secret, so they may not write, read or act as the leader.
    */
   #witnesses: ReadonlySet<string> = new Set();
-  readonly #waiting = new Map<number, PendingCall>();
+  readonly #pendingCalls = new Map<number, PendingCall>();
   #nextCall = 1;
   /**
    * The disconnected peers, by key. Each entry has the time of the disconnection (monotonic clock), and whether the
@@ -78,7 +78,7 @@ export class Peers {
    */
   readonly #missing = new Map<string, { readonly sinceMs: number; readonly wasThere: boolean }>();
   /** How many times each peer has connected. */
-  readonly #connected = new Map<string, number>();
+  readonly #connectionCounts = new Map<string, number>();
 
   static async open(options: {
     readonly clock: Clock;
@@ -138,7 +138,7 @@ export class Peers {
     for (const { id, publicKey } of others) {
       this.#keys.set(id, publicKey);
       this.#ids.set(publicKey, id);
-      if (!this.#connected.has(publicKey) && !this.#missing.has(publicKey))
+      if (!this.#connectionCounts.has(publicKey) && !this.#missing.has(publicKey))
         this.#missing.set(publicKey, { sinceMs: this.#clock.monotonicMs(), wasThere: false });
     }
     this.#network.setPeers(
@@ -194,17 +194,17 @@ export class Peers {
     const number = this.#nextCall++;
     const { promise, resolve, reject } = Promise.withResolvers<PeerResponse>();
     const timer = this.#clock.schedule(timeoutMs, () => {
-      this.#waiting.delete(number);
+      this.#pendingCalls.delete(number);
       reject(new StoreError("Unavailable", `Member ${to} did not respond within ${timeoutMs} ms`));
     });
-    this.#waiting.set(number, { to, resolve, reject, timer });
-    if (!this.sendFrame(to, { kind: "call", number, call })) this.#end(number)?.reject(unreachable(to));
+    this.#pendingCalls.set(number, { to, resolve, reject, timer });
+    if (!this.sendFrame(to, { kind: "call", number, call })) this.#takePendingCall(number)?.reject(unreachable(to));
     return promise;
   }
 
-  #end(number: number): PendingCall | undefined {
-    const waiting = this.#waiting.get(number);
-    this.#waiting.delete(number);
+  #takePendingCall(number: number): PendingCall | undefined {
+    const waiting = this.#pendingCalls.get(number);
+    this.#pendingCalls.delete(number);
     waiting?.timer.cancel();
     return waiting;
   }
@@ -232,8 +232,8 @@ export class Peers {
     const id = this.#ids.get(from);
     if (id === undefined) return;
     // A witness must not be able to complete a call to another member.
-    if (frame.kind === "answer" && this.#witnesses.has(from) && this.#waiting.get(frame.number)?.to !== id) return;
-    if (frame.kind === "answer") this.#end(frame.number)?.resolve(frame.answer);
+    if (frame.kind === "answer" && this.#witnesses.has(from) && this.#pendingCalls.get(frame.number)?.to !== id) return;
+    if (frame.kind === "answer") this.#takePendingCall(frame.number)?.resolve(frame.answer);
     else if (frame.kind !== "raft") this.#inbox.frame(id, frame);
     else this.#inbox.raft(frame.message);
   }
@@ -243,9 +243,9 @@ export class Peers {
    * rejoined in a log entry that this member has not applied yet. A sender may never use another member's ID.
    */
   #acceptSenderId(key: string, id: bigint): boolean {
-    const known = this.#keys.get(id);
-    if (known !== undefined && known !== key) return false;
-    if (known === undefined) {
+    const ownerKey = this.#keys.get(id);
+    if (ownerKey !== undefined && ownerKey !== key) return false;
+    if (ownerKey === undefined) {
       if (!this.#ids.has(key)) return false;
       this.#keys.set(id, key);
     }
@@ -258,7 +258,7 @@ export class Peers {
    * reused the call number.
    */
   async #dispatch(from: string, number: number, call: PeerRequest): Promise<void> {
-    const connection = this.#connected.get(from);
+    const connection = this.#connectionCounts.get(from);
     let response: PeerResponse;
     try {
       response = await this.#inbox.call(from, call);
@@ -266,12 +266,12 @@ export class Peers {
       const cause = error instanceof StoreError ? error : new StoreError("Unavailable", describeError(error));
       response = { type: "error", error: cause };
     }
-    if (this.#connected.get(from) === connection)
+    if (this.#connectionCounts.get(from) === connection)
       this.#network.send(from, encodeFrame({ kind: "answer", number, answer: response }));
   }
 
   connected(publicKey: string): void {
-    this.#connected.set(publicKey, (this.#connected.get(publicKey) ?? 0) + 1);
+    this.#connectionCounts.set(publicKey, (this.#connectionCounts.get(publicKey) ?? 0) + 1);
     this.#missing.delete(publicKey);
     const id = this.#ids.get(publicKey);
     if (id !== undefined) this.#inbox.found(id);
@@ -281,14 +281,15 @@ export class Peers {
     this.#missing.set(publicKey, { sinceMs: this.#clock.monotonicMs(), wasThere: true });
     const id = this.#ids.get(publicKey);
     if (id === undefined) return;
-    for (const [number, { to }] of [...this.#waiting]) if (to === id) this.#end(number)?.reject(unreachable(id));
+    for (const [number, { to }] of [...this.#pendingCalls])
+      if (to === id) this.#takePendingCall(number)?.reject(unreachable(id));
     this.#inbox.lost(id);
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    for (const number of [...this.#waiting.keys()])
-      this.#end(number)?.reject(new StoreError("Unavailable", "The store is closed"));
+    for (const number of [...this.#pendingCalls.keys()])
+      this.#takePendingCall(number)?.reject(new StoreError("Unavailable", "The store is closed"));
     await this.#network.close();
   }
 }

@@ -88,15 +88,15 @@ export class Proposals {
    * Handles the rejection of an offer by the leader of `term`. The proposal fails if there is an `error`, and is
    * requeued otherwise.
    */
-  notTaken(offer: number, error: StoreError | undefined, term: number): void {
-    const proposal = this.#all.list().find((one) => one.offer === offer);
+  onOfferRejected(offer: number, error: StoreError | undefined, term: number): void {
+    const proposal = this.#all.list().find((candidate) => candidate.offer === offer);
     if (proposal === undefined) return;
     if (error === undefined) this.returned(proposal.number, term);
     else this.rejected(proposal.number, error, term);
   }
 
   /** The pending offers to the leader of `term`, for resending under the same numbers. */
-  sentFor(term: number): ForwardedProposal[] {
+  pendingOffers(term: number): ForwardedProposal[] {
     return this.#all
       .list()
       .filter((proposal) => proposal.term === term)
@@ -192,8 +192,8 @@ export class ProposalDeduplicator {
       offers = new Map();
       this.#offers.set(session, offers);
     }
-    const known = offers.get(offer);
-    if (known !== undefined) return known;
+    const decision = offers.get(offer);
+    if (decision !== undefined) return decision;
     offers.set(offer, "taken");
     if (offers.size > rememberedOffers)
       for (const oldest of offers.keys()) {

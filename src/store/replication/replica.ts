@@ -45,7 +45,7 @@ export interface ReplicaOptions {
   /** Validates a membership change on the leader before it is proposed. Throws a StoreError to reject it. */
   readonly checkChange: (command: Command) => void;
   /** Called whenever entries may have been applied. */
-  readonly onApplied: (leads: boolean) => void;
+  readonly onApplied: (isActiveLeader: boolean) => void;
   readonly onFailure: ((error: Error) => void) | undefined;
 }
 
@@ -99,7 +99,7 @@ const hashTimeoutMs = 10 * 60_000;
  * How long the disk must be full before the leader steps down. The delay gives a brief shortage time to clear, because
  * the WAL retries every 500 ms.
  */
-const fullForMs = 1000;
+const fullDiskGraceMs = 1000;
 /**
  * The minimum interval between leadership transfers caused by a full disk. The next leader's disk may be full too, and
  * leadership must not bounce back and forth.
@@ -133,7 +133,7 @@ export class Replica {
   readonly #forwarded = new ProposalDeduplicator();
   readonly #reads: Reads;
   /** Set only if lease reads are enabled. */
-  readonly #time: TickMonitor | undefined;
+  readonly #tickMonitor: TickMonitor | undefined;
   readonly #snapshots: SnapshotTransfer;
   readonly #versions: PeerVersions;
   /** Distinguishes this process's proposals from those of earlier processes and other members. */
@@ -147,7 +147,7 @@ export class Replica {
   #isMarkingRejoin = false;
   /** Whether the last replicated entries were dropped for lack of space, so that this member is falling behind. */
   #isDiskFull = false;
-  #hadSpaceMs: number;
+  #lastHadSpaceAtMs: number;
   readonly #fullDisks: FullDisks;
   #mayTransferFromMs = 0;
   #ticker: Timer | undefined;
@@ -171,7 +171,7 @@ export class Replica {
     this.#options = options;
     this.#log = options.log;
     this.#leaderlessSinceMs = options.clock.monotonicMs();
-    this.#hadSpaceMs = options.clock.monotonicMs();
+    this.#lastHadSpaceAtMs = options.clock.monotonicMs();
     this.clusterId = contents.clusterId;
     this.memberId = contents.memberId;
     this.wal = contents.wal;
@@ -180,7 +180,7 @@ export class Replica {
       checkAlive: () => this.checkAlive(),
       write: () => this.schedulePump(),
       appendInFlight: () => this.#appendInFlight,
-      fullDisk: () => this.#fullDisk(),
+      fullDisk: () => this.#fullDiskMessage(),
     });
     this.#session = randomId(options.random);
     this.state = new StateMachine(
@@ -196,7 +196,7 @@ export class Replica {
       () => this.schedulePump(),
     );
     this.state.restore(snapshot.state, snapshot.versions);
-    if (options.reads === "lease") this.#time = new TickMonitor(options.clock, tickMs);
+    if (options.reads === "lease") this.#tickMonitor = new TickMonitor(options.clock, tickMs);
     this.#reads = new Reads((context) => {
       this.#checkTime();
       return this.raft.readIndex(context);
@@ -238,8 +238,8 @@ export class Replica {
         raft: (message) => this.#receive(message),
         frame: (from, frame) => this.#receiveFrame(from, frame),
         call: (publicKey, call) => this.#handleCall(publicKey, call),
-        lost: (id) => this.#lost(id),
-        found: (id) => this.#found(id),
+        lost: (id) => this.#onPeerDisconnected(id),
+        found: (id) => this.#onPeerConnected(id),
       },
       state: () => ({ members: this.state.members.list(), index: this.state.appliedIndex }),
       isStopped: () => this.stopped !== undefined,
@@ -314,7 +314,7 @@ export class Replica {
   /** Throws Unavailable if there has been no leader for longer than an election takes, so that requests fail fast. */
   checkHasLeader(): void {
     this.checkAlive();
-    // `#leaderlessSinceMs` is stale until `#noteLeader` has seen the loss and cleared `#knownLeader`.
+    // `#leaderlessSinceMs` is stale until `#trackLeaderChange` has seen the loss and cleared `#knownLeader`.
     if (this.raft.leader !== noMember || this.#knownLeader !== noMember || this.#isAlone) return;
     if (this.#options.clock.monotonicMs() - this.#leaderlessSinceMs >= quorumLostAfterMs)
       throw new StoreError("Unavailable", this.noLeaderReason());
@@ -324,8 +324,8 @@ export class Replica {
   noLeaderReason(): string {
     if (this.peers?.isShutOut === true) return rejectedByPeersText;
     const forMs = this.#options.clock.monotonicMs() - this.#leaderlessSinceMs;
-    const reached = lostQuorumText(this.state.members.list(), this.peers?.connections() ?? [], this.memberId);
-    return `There has been no leader for ${roundedDuration(forMs)}, so writes and consistent reads fail: ${reached}`;
+    const quorumDetails = lostQuorumText(this.state.members.list(), this.peers?.connections() ?? [], this.memberId);
+    return `There has been no leader for ${roundedDuration(forMs)}, so writes and consistent reads fail: ${quorumDetails}`;
   }
 
   /**
@@ -340,7 +340,7 @@ export class Replica {
    * Returns the message for a full disk. It names this member, because the client may be connected to a different
    * member.
    */
-  #fullDisk(): string {
+  #fullDiskMessage(): string {
     const { directory } = this.#options;
     if (this.#isAlone) return `The disk of ${directory} is full`;
     return `The disk of member ${this.state.members.nameOf(this.memberId)} is full (${directory})`;
@@ -349,7 +349,7 @@ export class Replica {
   #diskFullError(): StoreError {
     return new StoreError(
       "Unavailable",
-      `${this.#fullDisk()}, so it is falling behind the others: free up disk space there, or use another server`,
+      `${this.#fullDiskMessage()}, so it is falling behind the others: free up disk space there, or use another server`,
     );
   }
 
@@ -372,7 +372,7 @@ export class Replica {
 
   /** Throws Unavailable if so many disks are full that nothing can commit. */
   #checkPeersSpace(): void {
-    const full = this.#fullDisks.stopping(this.raft.conf);
+    const full = this.#fullDisks.votersBlockingQuorum(this.raft.conf);
     if (full.length === 0) return;
     const where = full.map((id) => `${this.state.members.nameOf(id)} (${this.#fullDisks.list().get(id)})`);
     throw new StoreError(
@@ -396,8 +396,13 @@ export class Replica {
    * members have space.
    */
   #stepDownIfDiskFull(nowMs: number): void {
-    if (!this.wal.isFull) this.#hadSpaceMs = nowMs;
-    if (this.raft.role !== "leader" || nowMs - this.#hadSpaceMs < fullForMs || nowMs < this.#mayTransferFromMs) return;
+    if (!this.wal.isFull) this.#lastHadSpaceAtMs = nowMs;
+    if (
+      this.raft.role !== "leader" ||
+      nowMs - this.#lastHadSpaceAtMs < fullDiskGraceMs ||
+      nowMs < this.#mayTransferFromMs
+    )
+      return;
     if (!this.raft.handOver()) return;
     this.#mayTransferFromMs = nowMs + transferRetryMs;
     this.#log.warn("the disk is full; transferring leadership to another member");
@@ -457,7 +462,7 @@ export class Replica {
       this.#options.checkChange(decodeProposal(data).command);
     }
     if (this.raft.propose(data, change ? "confChange" : "normal") !== "appended") return false;
-    this.#admission.took(data.length + entryOverhead);
+    this.#admission.reserve(data.length + entryOverhead);
     return true;
   }
 
@@ -471,7 +476,7 @@ export class Replica {
     if (!this.#hasReconnected || leader === noMember) return;
     this.#hasReconnected = false;
     if (leader === this.memberId) return;
-    for (const proposal of this.#proposals.sentFor(term)) {
+    for (const proposal of this.#proposals.pendingOffers(term)) {
       const frame = { kind: "proposals", term, session: this.#session, proposals: [proposal] } as const;
       if (this.peers?.sendFrame(leader, frame) !== true) return;
     }
@@ -519,7 +524,7 @@ export class Replica {
    */
   async #takeForwarded(from: MemberId, { term, session, proposals }: ForwardedProposals): Promise<void> {
     for (const { number, change, data } of proposals) {
-      if (!this.#leads(term)) break;
+      if (!this.#isLeaderIn(term)) break;
       const known = this.#forwarded.take(session, term, number);
       if (known === "taken") continue;
       const rejection = known === "new" ? await this.#tryForwarded(term, change, data) : known;
@@ -535,7 +540,7 @@ export class Replica {
     try {
       const cost = data.length + entryOverhead;
       if (!this.#admission.hasSpace(cost)) await this.#admission.makeSpace(cost);
-      return this.#leads(term) && this.#offerToRaft(data, change) ? undefined : { error: undefined };
+      return this.#isLeaderIn(term) && this.#offerToRaft(data, change) ? undefined : { error: undefined };
     } catch (cause) {
       const error =
         cause instanceof StoreError ? cause : new StoreError("InvalidArgument", describeError(cause), { cause });
@@ -543,7 +548,7 @@ export class Replica {
     }
   }
 
-  #leads(term: number): boolean {
+  #isLeaderIn(term: number): boolean {
     return this.raft.role === "leader" && this.raft.term === term && this.stopped === undefined;
   }
 
@@ -600,8 +605,8 @@ export class Replica {
             this.#pump();
           });
       }
-      this.#noteLeader();
-      this.#noteLeadership();
+      this.#trackLeaderChange();
+      this.#trackOwnLeadership();
       this.#maintain();
     } catch (error) {
       this.#fail(error);
@@ -759,7 +764,7 @@ export class Replica {
         return;
       case "proposalRefused":
         if ((frame.session ?? this.#session) === this.#session)
-          this.#proposals.notTaken(frame.number, frame.error, frame.term);
+          this.#proposals.onOfferRejected(frame.number, frame.error, frame.term);
         return;
       case "snapshotOffer":
       case "snapshotChunk":
@@ -883,13 +888,13 @@ export class Replica {
       );
   }
 
-  #found(id: MemberId): void {
+  #onPeerConnected(id: MemberId): void {
     const { conf } = this.raft;
     if (this.stopped !== undefined) return;
     if (conf.witnesses.includes(id)) this.#discovery.notifyWitness();
     else {
-      this.#versions.found(id);
-      this.#fullDisks.found(id);
+      this.#versions.onPeerConnected(id);
+      this.#fullDisks.onPeerConnected(id);
       this.#discovery.announce(id);
     }
     this.raft.reportReachable(id);
@@ -897,10 +902,10 @@ export class Replica {
     this.schedulePump();
   }
 
-  #lost(id: MemberId): void {
+  #onPeerDisconnected(id: MemberId): void {
     if (this.stopped !== undefined) return;
     this.#snapshots.lost(id);
-    this.#fullDisks.lost(id);
+    this.#fullDisks.onPeerDisconnected(id);
     this.raft.leaderGone(id);
     this.raft.reportUnreachable(id);
     this.schedulePump();
@@ -921,7 +926,7 @@ export class Replica {
 
   /** Drops the leader lease if ticks have fallen behind real time. Must run before Raft can serve a read (§6.4.1). */
   #checkTime(): void {
-    if (this.#time?.slipped() === true) this.raft.forgetLease();
+    if (this.#tickMonitor?.slipped() === true) this.raft.forgetLease();
   }
 
   /**
@@ -946,7 +951,7 @@ export class Replica {
       this.#stepDownIfDiskFull(nowMs);
       this.#reportDiskState();
       this.raft.tick();
-      this.#time?.ticked();
+      this.#tickMonitor?.ticked();
       this.#snapshots.tick();
       if (this.#reads.waiting) this.#reads.tick(this.#ticks, readRetryTicks, nowMs);
       if (this.#proposals.size > 0) this.#proposals.expire(nowMs);
@@ -957,7 +962,7 @@ export class Replica {
     this.#pump();
   }
 
-  #noteLeader(): void {
+  #trackLeaderChange(): void {
     const { leader } = this.raft;
     if (leader === this.#knownLeader) return;
     this.#knownLeader = leader;
@@ -970,13 +975,13 @@ export class Replica {
     if (this.#proposals.hasUnsubmitted || this.#reads.waiting) this.schedulePump();
   }
 
-  #noteLeadership(): void {
-    const leads = this.raft.role === "leader" && this.state.appliedTerm === this.raft.term;
-    if (leads === this.#wasLeader) return;
-    this.#wasLeader = leads;
-    if (leads) this.state.leases.promote();
+  #trackOwnLeadership(): void {
+    const isActiveLeader = this.raft.role === "leader" && this.state.appliedTerm === this.raft.term;
+    if (isActiveLeader === this.#wasLeader) return;
+    this.#wasLeader = isActiveLeader;
+    if (isActiveLeader) this.state.leases.promote();
     else this.state.leases.demote();
-    for (const listener of this.#leadershipListeners) listener(leads ? this.raft.term : undefined);
+    for (const listener of this.#leadershipListeners) listener(isActiveLeader ? this.raft.term : undefined);
   }
 
   // Housekeeping, triggered only by writes

@@ -21,42 +21,42 @@ describe("leadership does not change", () => {
   /**
    * Writes continuously through the leader, and checks that leadership does not change. Returns the number of writes.
    */
-  async function undisturbed(
+  async function countWritesUnderFault(
     seed: number,
     forMs: number,
-    disturb: (cluster: StoreCluster) => () => Promise<void>,
+    injectFault: (cluster: StoreCluster) => () => Promise<void>,
   ): Promise<number> {
     cluster = await membersOf(3, seed);
     await cluster.clock.advance(3000);
     const leader = cluster.leader();
     const { term } = leader.store.status();
     const untilMs = cluster.clock.monotonicMs() + forMs;
-    const step = disturb(cluster);
-    let done = 0;
+    const step = injectFault(cluster);
+    let writeCount = 0;
     while (cluster.clock.monotonicMs() < untilMs) {
       await step();
-      await cluster.wait(put(leader.store, `k${done++ % 10}`));
+      await cluster.wait(put(leader.store, `k${writeCount++ % 10}`));
     }
     await cluster.clock.advance(5000);
     expect([seed, cluster.leader().name, leader.store.status().term]).toEqual([seed, leader.name, term]);
     await cluster.close();
-    return done;
+    return writeCount;
   }
 
   /** Repeatedly pauses a member (SIGSTOP) for `forMs`, then lets it run for a second. */
   const stalls =
-    (which: (cluster: StoreCluster) => StoreMachine, forMs = 1000) =>
-    (all: StoreCluster) => {
-      const machine = which(all);
+    (selectMachines: (cluster: StoreCluster) => StoreMachine, forMs = 1000) =>
+    (testCluster: StoreCluster) => {
+      const machine = selectMachines(testCluster);
       return async () => {
         machine.pause();
-        await all.clock.advance(forMs);
+        await testCluster.clock.advance(forMs);
         machine.resume();
-        await all.clock.advance(1000);
+        await testCluster.clock.advance(1000);
       };
     };
-  const follower = (all: StoreCluster) => {
-    const [first] = all.followers();
+  const follower = (testCluster: StoreCluster) => {
+    const [first] = testCluster.followers();
     if (first === undefined) throw new Error("there are followers");
     return first;
   };
@@ -64,57 +64,60 @@ describe("leadership does not change", () => {
   test("when the leader's event loop stalls for a second", async () => {
     for (let seed = 1; seed <= 10; seed++)
       expect(
-        await undisturbed(
+        await countWritesUnderFault(
           seed,
           20_000,
-          stalls((all) => all.leader()),
+          stalls((testCluster) => testCluster.leader()),
         ),
       ).toBeGreaterThan(8);
   });
 
   test("when a follower's event loop stalls for one or ten seconds", async () => {
     for (let seed = 1; seed <= 5; seed++)
-      expect(await undisturbed(seed, 40_000, stalls(follower, 10_000))).toBeGreaterThan(2);
-    for (let seed = 1; seed <= 10; seed++) expect(await undisturbed(seed, 20_000, stalls(follower))).toBeGreaterThan(8);
+      expect(await countWritesUnderFault(seed, 40_000, stalls(follower, 10_000))).toBeGreaterThan(2);
+    for (let seed = 1; seed <= 10; seed++)
+      expect(await countWritesUnderFault(seed, 20_000, stalls(follower))).toBeGreaterThan(8);
   });
 
-  const slowDisk = (which: (cluster: StoreCluster) => readonly StoreMachine[]) => (all: StoreCluster) => {
-    for (const { disk } of which(all)) disk.syncMs = [500, 500];
-    return async () => all.clock.advance(1);
-  };
+  const slowDisk =
+    (selectMachines: (cluster: StoreCluster) => readonly StoreMachine[]) => (testCluster: StoreCluster) => {
+      for (const { disk } of selectMachines(testCluster)) disk.syncMs = [500, 500];
+      return async () => testCluster.clock.advance(1);
+    };
 
   test("when syncs take half a second on the leader, a follower or all members", async () => {
     for (let seed = 1; seed <= 3; seed++) {
       expect(
-        await undisturbed(
+        await countWritesUnderFault(
           seed,
           10_000,
-          slowDisk((all) => [all.leader()]),
+          slowDisk((testCluster) => [testCluster.leader()]),
         ),
       ).toBeGreaterThan(12);
       expect(
-        await undisturbed(
+        await countWritesUnderFault(
           seed,
           3000,
-          slowDisk((all) => [follower(all)]),
+          slowDisk((testCluster) => [follower(testCluster)]),
         ),
       ).toBeGreaterThan(500);
       expect(
-        await undisturbed(
+        await countWritesUnderFault(
           seed,
           10_000,
-          slowDisk((all) => all.machines),
+          slowDisk((testCluster) => testCluster.machines),
         ),
       ).toBeGreaterThan(8);
     }
   });
 
   test("when the leader's links to both followers are slow", async () => {
-    const slowLink = (all: StoreCluster) => {
-      const leader = all.leader().name;
-      for (const { name } of all.followers()) all.network.slow(leader, name, [300, 600]);
-      return async () => all.clock.advance(1);
+    const slowLink = (testCluster: StoreCluster) => {
+      const leader = testCluster.leader().name;
+      for (const { name } of testCluster.followers()) testCluster.network.slow(leader, name, [300, 600]);
+      return async () => testCluster.clock.advance(1);
     };
-    for (let seed = 1; seed <= 5; seed++) expect(await undisturbed(seed, 30_000, slowLink)).toBeGreaterThan(20);
+    for (let seed = 1; seed <= 5; seed++)
+      expect(await countWritesUnderFault(seed, 30_000, slowLink)).toBeGreaterThan(20);
   });
 });

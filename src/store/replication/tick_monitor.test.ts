@@ -13,7 +13,7 @@ class ManualClock {
   }
 }
 
-function begin() {
+function setup() {
   const clock = new ManualClock();
   const monitor = new TickMonitor(clock, 100);
   const tick = (afterMs: number) => {
@@ -25,7 +25,7 @@ function begin() {
 
 describe("The tick monitor", () => {
   test("accepts ticks that are on time or slightly late", () => {
-    const { clock, monitor, tick } = begin();
+    const { clock, monitor, tick } = setup();
     for (let count = 0; count < 1000; count++) {
       tick(100);
       expect(monitor.slipped()).toBe(false);
@@ -36,7 +36,7 @@ describe("The tick monitor", () => {
   });
 
   test("reports a stall once, without waiting for the next tick", () => {
-    const { clock, monitor, tick } = begin();
+    const { clock, monitor, tick } = setup();
     tick(100);
     clock.pass(250);
     expect(monitor.slipped()).toBe(true);
@@ -46,7 +46,7 @@ describe("The tick monitor", () => {
   });
 
   test("accumulates the delays of late ticks", () => {
-    const { monitor, tick } = begin();
+    const { monitor, tick } = setup();
     let slips = 0;
     for (let count = 0; count < 100; count++) {
       tick(110);
@@ -57,7 +57,7 @@ describe("The tick monitor", () => {
   });
 
   test("detects a suspended host and clock changes", () => {
-    const { clock, monitor, tick } = begin();
+    const { clock, monitor, tick } = setup();
     tick(100);
     clock.wall += 5000;
     expect(monitor.slipped()).toBe(true);
@@ -70,32 +70,32 @@ describe("The tick monitor", () => {
 
   test("reports a slip whenever n ticks take longer than n + 2 tick periods", () => {
     let state = 12345;
-    const dice = () => {
+    const nextRandom = () => {
       state = (state * 1103515245 + 12345) % 2 ** 31;
       return state / 2 ** 31;
     };
     for (let run = 0; run < 300; run++) {
-      const { clock, monitor, tick } = begin();
+      const { clock, monitor, tick } = setup();
       let ticks = 0;
       let sinceTick = 0;
-      const late = dice() * 120;
-      let marks: { readonly ticks: number; readonly atMs: number }[] = [];
+      const late = nextRandom() * 120;
+      let heartbeats: { readonly ticks: number; readonly atMs: number }[] = [];
       for (let step = 0; step < 400; step++) {
-        if (dice() < 0.5 && sinceTick >= 100) {
+        if (nextRandom() < 0.5 && sinceTick >= 100) {
           tick(0);
           ticks++;
           sinceTick = 0;
         } else {
-          const ms = dice() < 0.02 ? late * 3 : Math.min(dice() * 60, 100 + late - sinceTick);
+          const ms = nextRandom() < 0.02 ? late * 3 : Math.min(nextRandom() * 60, 100 + late - sinceTick);
           clock.pass(Math.max(0, ms));
           sinceTick += Math.max(0, ms);
         }
-        if (dice() < 0.4) continue;
+        if (nextRandom() < 0.4) continue;
         // When the monitor reports a slip, earlier heartbeats no longer grant a lease.
-        if (monitor.slipped()) marks = [];
-        for (const mark of marks)
-          expect(clock.monotonic - mark.atMs).toBeLessThanOrEqual((ticks - mark.ticks + 2) * 100 + 10.001);
-        marks.push({ ticks, atMs: clock.monotonic });
+        if (monitor.slipped()) heartbeats = [];
+        for (const heartbeat of heartbeats)
+          expect(clock.monotonic - heartbeat.atMs).toBeLessThanOrEqual((ticks - heartbeat.ticks + 2) * 100 + 10.001);
+        heartbeats.push({ ticks, atMs: clock.monotonic });
       }
     }
   });

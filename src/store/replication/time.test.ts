@@ -188,16 +188,16 @@ describe("History", () => {
       const states = [];
       for (let at = compactRevision; at <= revision; at++)
         states.push(await store.range({ key: Uint8Array.of(0), end: Uint8Array.of(0), revision: at }));
-      const seen: string[] = [];
+      const watchedBatches: string[] = [];
       store.watch(
         { key: Uint8Array.of(0), end: Uint8Array.of(0), startRevision: compactRevision },
-        { events: (at, events) => seen.push(`${at} ${events.length}`), ended: () => {} },
+        { events: (at, events) => watchedBatches.push(`${at} ${events.length}`), ended: () => {} },
       );
       const plain = JSON.stringify(states, (name, field) =>
         typeof field === "bigint" ? String(field) : name === "previous" ? undefined : field,
       );
       await Promise.resolve();
-      contents.push([revision, compactRevision, plain, seen]);
+      contents.push([revision, compactRevision, plain, watchedBatches]);
       await store.close();
     }
     expect(contents[0]).toEqual(contents[1]);

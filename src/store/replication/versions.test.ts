@@ -19,7 +19,7 @@ const put = (store: Store, key: string) =>
 
 /** Pretend that compaction was introduced in version 2. */
 const since = (kind: string) => (kind === "compact" ? 2 : 1);
-const [old, fresh]: EntryVersions[] = [1, 2].map((version) => ({ version, since }));
+const [oldRelease, newRelease]: EntryVersions[] = [1, 2].map((version) => ({ version, since }));
 
 describe("a new entry kind", () => {
   let cluster: StoreCluster | undefined;
@@ -28,9 +28,9 @@ describe("a new entry kind", () => {
     cluster = undefined;
   });
 
-  async function three(): Promise<[StoreCluster, StoreMachine, StoreMachine, StoreMachine]> {
-    if (fresh === undefined) throw new Error("there are two versions");
-    const options: Partial<EmbeddedStoreOptions> = { versions: fresh, compaction: "off" };
+  async function startThreeMembers(): Promise<[StoreCluster, StoreMachine, StoreMachine, StoreMachine]> {
+    if (newRelease === undefined) throw new Error("there are two versions");
+    const options: Partial<EmbeddedStoreOptions> = { versions: newRelease, compaction: "off" };
     cluster = await membersOf(3, 1, options);
     const leader = cluster.leader();
     const [second, third] = cluster.followers();
@@ -39,15 +39,19 @@ describe("a new entry kind", () => {
     return [cluster, leader, second, third];
   }
 
-  async function startAs(all: StoreCluster, machine: StoreMachine, versions: EntryVersions | undefined): Promise<void> {
+  async function startAs(
+    testCluster: StoreCluster,
+    machine: StoreMachine,
+    versions: EntryVersions | undefined,
+  ): Promise<void> {
     if (versions === undefined) throw new Error("there are two versions");
     machine.overrides = { versions };
-    await all.wait(machine.start());
-    await all.wait(machine.store.ready);
+    await testCluster.wait(machine.start());
+    await testCluster.wait(machine.store.ready);
   }
 
-  const compacted = async (all: StoreCluster, { store }: StoreMachine, revision: number) => {
-    const error = await all.wait(
+  const tryCompact = async (testCluster: StoreCluster, { store }: StoreMachine, revision: number) => {
+    const error = await testCluster.wait(
       store.compact(revision).then(
         () => undefined,
         (thrown: unknown) => thrown,
@@ -57,35 +61,35 @@ describe("a new entry kind", () => {
   };
 
   test("is rejected until all members support it", async () => {
-    const [all, leader, second, third] = await three();
-    expect(await compacted(all, leader, 2)).toBe("done");
+    const [testCluster, leader, second, third] = await startThreeMembers();
+    expect(await tryCompact(testCluster, leader, 2)).toBe("done");
     third.kill();
-    await startAs(all, third, old);
+    await startAs(testCluster, third, oldRelease);
     const before = leader.store.status().appliedIndex;
-    for (const machine of all.machines) {
-      const text = await compacted(all, machine, 4);
+    for (const machine of testCluster.machines) {
+      const text = await tryCompact(testCluster, machine, 4);
       expect(text).toStartWith(`Unavailable: Member ${third.name} does not support "compact" yet`);
-      await all.wait(put(machine.store, "a"));
+      await testCluster.wait(put(machine.store, "a"));
     }
     // Only the three writes were applied.
     expect(leader.store.status().appliedIndex).toBe(before + 3);
     third.kill();
-    await startAs(all, third, fresh);
-    expect(await compacted(all, second, 4)).toBe("done");
+    await startAs(testCluster, third, newRelease);
+    expect(await tryCompact(testCluster, second, 4)).toBe("done");
   });
 
   test("is rejected if an offline member has not reported its version to the leader", async () => {
-    const [all, leader, second, third] = await three();
+    const [testCluster, leader, second, third] = await startThreeMembers();
     third.kill();
     leader.kill();
-    await all.wait(leader.start());
-    await all.wait(leader.store.ready);
-    await all.clock.advance(5000);
-    await all.wait(leader.store.moveLeader(leader.store.status().memberId));
-    expect(await compacted(all, leader, 2)).toContain(`Member ${third.name} does not support`);
-    await startAs(all, third, fresh);
-    await all.clock.advance(1000);
-    expect(await compacted(all, second, 2)).toBe("done");
+    await testCluster.wait(leader.start());
+    await testCluster.wait(leader.store.ready);
+    await testCluster.clock.advance(5000);
+    await testCluster.wait(leader.store.moveLeader(leader.store.status().memberId));
+    expect(await tryCompact(testCluster, leader, 2)).toContain(`Member ${third.name} does not support`);
+    await startAs(testCluster, third, newRelease);
+    await testCluster.clock.advance(1000);
+    expect(await tryCompact(testCluster, second, 2)).toBe("done");
   });
 });
 
@@ -122,12 +126,12 @@ test("a restarted member joins the quorum even if older peers ignore its recover
 });
 
 test("a member's version is requested again if its report may have been lost", () => {
-  if (fresh === undefined) throw new Error("there are two versions");
+  if (newRelease === undefined) throw new Error("there are two versions");
   const sent: PeerFrame[] = [];
-  const versions = new PeerVersions(fresh, (_, frame) => sent.push(frame) > 0);
+  const versions = new PeerVersions(newRelease, (_, frame) => sent.push(frame) > 0);
   const members = [1n, 2n].map((id) => ({ ...unknownMember(id), name: `n${id}` }));
   const entry = encodeProposal({ session: 1n, number: 1, command: { type: "compact", revision: 3 } });
-  versions.found(2n);
+  versions.onPeerConnected(2n);
   for (const count of [2, 3]) {
     expect(() => versions.check(entry, members, 1n)).toThrow("Member n2 does not support");
     expect(sent).toEqual(Array.from({ length: count }, () => ({ kind: "version", version: 2, asks: true })));
@@ -136,7 +140,7 @@ test("a member's version is requested again if its report may have been lost", (
   expect(sent.at(-1)).toEqual({ kind: "version", version: 2, asks: false });
   versions.check(entry, members, 1n);
   // After reconnecting, the peer may be running a different release.
-  versions.found(2n);
+  versions.onPeerConnected(2n);
   expect(() => versions.check(entry, members, 1n)).toThrow("Member n2 does not support");
   // A witness reads no entries.
   versions.check(

@@ -22,7 +22,7 @@ export const ownVersions: EntryVersions = { version: commandsVersion, since: (ki
 export class PeerVersions {
   readonly #own: EntryVersions;
   readonly #send: (to: MemberId, frame: PeerFrame) => boolean;
-  readonly #known = new Map<MemberId, number>();
+  readonly #reportedVersions = new Map<MemberId, number>();
 
   constructor(own: EntryVersions, send: (to: MemberId, frame: PeerFrame) => boolean) {
     this.#own = own;
@@ -30,13 +30,13 @@ export class PeerVersions {
   }
 
   /** Requests the version of a peer that has connected, because it may have been upgraded. */
-  found(id: MemberId): void {
-    this.#known.delete(id);
+  onPeerConnected(id: MemberId): void {
+    this.#reportedVersions.delete(id);
     this.#sendVersion(id, true);
   }
 
   received(from: MemberId, { version, asks }: Extract<PeerFrame, { readonly kind: "version" }>): void {
-    this.#known.set(from, version);
+    this.#reportedVersions.set(from, version);
     if (asks) this.#sendVersion(from, false);
   }
 
@@ -55,7 +55,7 @@ export class PeerVersions {
     const since = this.#own.since(kind);
     if (since <= 1) return;
     for (const { id, name, role } of members) {
-      if (id === self || role === "witness" || (this.#known.get(id) ?? 0) >= since) continue;
+      if (id === self || role === "witness" || (this.#reportedVersions.get(id) ?? 0) >= since) continue;
       // Ask again, in case the member's report was lost.
       this.#sendVersion(id, true);
       throw new StoreError(

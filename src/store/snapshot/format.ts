@@ -128,11 +128,11 @@ export function* encodeSnapshot(state: SnapshotState, heads: Iterable<Version>):
  */
 export class SnapshotDecoder {
   readonly #path: string;
-  readonly #keep: boolean;
+  readonly #keepVersions: boolean;
   readonly #hash: Hash = createHash("sha256");
   /** The bytes of an incomplete frame. */
-  #rest: Uint8Array = new Uint8Array(0);
-  /** The file offset of `#rest`. */
+  #partialFrame: Uint8Array = new Uint8Array(0);
+  /** The file offset of `#partialFrame`. */
   #offset = 0;
   #version = 0;
   #memberId = 0n;
@@ -145,7 +145,7 @@ export class SnapshotDecoder {
 
   constructor(path: string, options: { readonly versions: "keep" | "check" } = { versions: "keep" }) {
     this.#path = path;
-    this.#keep = options.versions === "keep";
+    this.#keepVersions = options.versions === "keep";
   }
 
   /** The contents of the first frame, or undefined until it has been decoded. */
@@ -153,16 +153,16 @@ export class SnapshotDecoder {
     return this.#state;
   }
 
-  #corrupt(offset: number, what: string): StoreError {
-    return new StoreError("Corrupt", `${this.#path} is damaged at byte ${offset}: ${what}. ${corruptionAdvice}`);
+  #corrupt(offset: number, problem: string): StoreError {
+    return new StoreError("Corrupt", `${this.#path} is damaged at byte ${offset}: ${problem}. ${corruptionAdvice}`);
   }
 
   push(bytes: Uint8Array): void {
     let data = bytes;
-    if (this.#rest.length > 0) {
-      data = new Uint8Array(this.#rest.length + bytes.length);
-      data.set(this.#rest);
-      data.set(bytes, this.#rest.length);
+    if (this.#partialFrame.length > 0) {
+      data = new Uint8Array(this.#partialFrame.length + bytes.length);
+      data.set(this.#partialFrame);
+      data.set(bytes, this.#partialFrame.length);
     }
     let at = this.#readHeader(data);
     while (this.#version > 0 && data.length - at >= frameHeaderBytes) {
@@ -173,14 +173,14 @@ export class SnapshotDecoder {
       const frame = data.subarray(at, at + frameHeaderBytes + length);
       if (frameChecksum(this.#frames, frame) !== view.getUint32(4, true))
         throw this.#corrupt(this.#offset, "a frame has a wrong checksum");
-      if (this.#last !== undefined) this.#take(this.#last);
+      if (this.#last !== undefined) this.#decodeFrame(this.#last);
       this.#last = frame;
       this.#frames++;
       at += frame.length;
       this.#offset += frame.length;
     }
     // Copy, so that the caller can reuse its buffer.
-    this.#rest = data.slice(at);
+    this.#partialFrame = data.slice(at);
     this.#last = this.#last?.slice();
   }
 
@@ -207,12 +207,12 @@ export class SnapshotDecoder {
   }
 
   /** Decodes a frame other than the trailer. */
-  #take(frame: Uint8Array): void {
+  #decodeFrame(frame: Uint8Array): void {
     this.#hash.update(frame);
     const reader = new ByteReader(frame, frameHeaderBytes);
     try {
       if (this.#state === undefined) this.#state = readState(reader, this.#version, this.#memberId);
-      else if (this.#keep) readVersions(reader, this.#versions);
+      else if (this.#keepVersions) readVersions(reader, this.#versions);
     } catch (error) {
       throw this.#corrupt(
         this.#offset - frame.length,
@@ -225,7 +225,7 @@ export class SnapshotDecoder {
   finish(): LoadedSnapshot {
     const frame = this.#last;
     const state = this.#state;
-    if (this.#rest.length > 0 || frame === undefined || state === undefined)
+    if (this.#partialFrame.length > 0 || frame === undefined || state === undefined)
       throw this.#corrupt(this.#offset, "it is truncated, or a frame extends past the end of the file");
     const trailer = this.#offset - frame.length;
     const reader = new ByteReader(frame, frameHeaderBytes);
@@ -237,7 +237,7 @@ export class SnapshotDecoder {
       if (reader.remaining !== digestBytes || compareBytes(digest, written) !== 0)
         throw this.#corrupt(trailer, "its SHA-256 does not match its frames: frames are missing or were replaced");
     }
-    if (this.#keep && this.#count !== this.#versions.length)
+    if (this.#keepVersions && this.#count !== this.#versions.length)
       throw this.#corrupt(trailer, `it has ${this.#versions.length} versions, but ${this.#count} were written`);
     return { state, versions: this.#versions, bytes, digest: this.#version > 1 ? digest.toString("hex") : "" };
   }

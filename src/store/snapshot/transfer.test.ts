@@ -65,11 +65,11 @@ class Exchange {
       onCorrupt: () => this.corruptReports++,
       received: () => undefined,
     });
-    this.receiving = this.begin();
+    this.receiving = this.createReceiver();
   }
 
   /** Creates a new receiver on the same disk, as after a restart. */
-  begin(): SnapshotTransfer {
+  createReceiver(): SnapshotTransfer {
     return new SnapshotTransfer({
       disk: this.target,
       log: { ...silentLog, warn: (text) => this.warnings.push(text) },
@@ -134,7 +134,7 @@ describe("A snapshot from a peer", () => {
         if (exchange.received > 0) await exchange.receiving.install(index).catch(() => undefined);
         target.restore();
         if ((await readSnapshot(target, directory)) === undefined) {
-          exchange.receiving = exchange.begin();
+          exchange.receiving = exchange.createReceiver();
           exchange.received = 0;
           await exchange.run();
           await exchange.receiving.install(index);
@@ -172,20 +172,20 @@ describe("A snapshot from a peer", () => {
   });
 
   test("is offered again after five seconds if the receiver's final reply is lost", async () => {
-    for (const refuses of [false, true]) {
+    for (const receiverFails of [false, true]) {
       const exchange = new Exchange(await senderDisk(), await receiverDisk(1));
-      let lost = 0;
+      let lostReplies = 0;
       exchange.intercept = (frame) => {
         const isLast = frame.kind === "snapshotProgress" && frame.state !== "more";
-        return isLast && lost++ === 0 ? undefined : frame;
+        return isLast && lostReplies++ === 0 ? undefined : frame;
       };
-      if (refuses) exchange.target.failSyncs(1);
+      if (receiverFails) exchange.target.failSyncs(1);
       exchange.sending.offer(message);
-      await settle(() => lost > 0);
+      await settle(() => lostReplies > 0);
       await settle(() => false);
       for (let tick = 0; tick < 50; tick++) exchange.sending.tick();
       await settle(() => exchange.sent.length > 0);
-      expect([refuses, exchange.sent, exchange.received > 0]).toEqual([refuses, [true], true]);
+      expect([receiverFails, exchange.sent, exchange.received > 0]).toEqual([receiverFails, [true], true]);
     }
   });
 
@@ -198,7 +198,7 @@ describe("A snapshot from a peer", () => {
     await settle(() => exchange.chunkBytes > length / 2);
     await settle(() => false);
     exchange.target.killProcess();
-    exchange.receiving = exchange.begin();
+    exchange.receiving = exchange.createReceiver();
     exchange.intercept = (frame) => frame;
     await exchange.run();
     expect(exchange.received).toBe(1);

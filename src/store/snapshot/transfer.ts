@@ -83,7 +83,7 @@ export class SnapshotTransfer {
       const file = await this.#options.disk.open(snapshotPath(this.#options.directory));
       const length = await file.size();
       this.#outgoing.set(to, { message, file, length, next: 0, silentTicks: 0, offeredAgain: false });
-      if (!this.#sendOffer(message, length)) await this.#failed(to);
+      if (!this.#sendOffer(message, length)) await this.#failOutgoing(to);
     });
   }
 
@@ -93,8 +93,8 @@ export class SnapshotTransfer {
 
   receive(from: MemberId, self: MemberId, frame: Offer | Chunk | Progress): void {
     void this.#enqueue(async () => {
-      if (frame.kind === "snapshotProgress") await this.#progress(from, frame);
-      else await this.#take(from, self, frame);
+      if (frame.kind === "snapshotProgress") await this.#handleProgress(from, frame);
+      else await this.#handleIncoming(from, self, frame);
     });
   }
 
@@ -102,10 +102,10 @@ export class SnapshotTransfer {
    * Handles an offer or a chunk. Any failure, such as a full disk, is reported to the sender, which then repeats its
    * offer.
    */
-  async #take(from: MemberId, self: MemberId, frame: Offer | Chunk): Promise<void> {
+  async #handleIncoming(from: MemberId, self: MemberId, frame: Offer | Chunk): Promise<void> {
     try {
-      if (frame.kind === "snapshotOffer") await this.#offered(from, self, frame);
-      else await this.#chunk(from, frame);
+      if (frame.kind === "snapshotOffer") await this.#handleOffer(from, self, frame);
+      else await this.#handleChunk(from, frame);
     } catch (error) {
       const index = frame.kind === "snapshotOffer" ? frame.snapshot.index : frame.index;
       this.#options.send(from, { kind: "snapshotProgress", index, offset: 0, state: "refused" });
@@ -120,7 +120,7 @@ export class SnapshotTransfer {
       // The receiver needs time to verify a complete file. Repeat the offer meanwhile, in case its reply was lost.
       const mayWait = outgoing.next === outgoing.length && outgoing.silentTicks < 10 * resendTicks;
       if (mayWait && this.#sendOffer(outgoing.message, outgoing.length)) outgoing.offeredAgain = true;
-      else void this.#enqueue(() => this.#failed(to));
+      else void this.#enqueue(() => this.#failOutgoing(to));
     }
   }
 
@@ -141,18 +141,18 @@ export class SnapshotTransfer {
 
   /** Fails the transfer to a disconnected member. Raft offers the snapshot again later. */
   lost(id: MemberId): void {
-    if (this.#outgoing.has(id)) void this.#enqueue(() => this.#failed(id));
+    if (this.#outgoing.has(id)) void this.#enqueue(() => this.#failOutgoing(id));
   }
 
   // Sending
 
-  async #progress(from: MemberId, { index, offset, state }: Progress): Promise<void> {
+  async #handleProgress(from: MemberId, { index, offset, state }: Progress): Promise<void> {
     const outgoing = this.#outgoing.get(from);
     if (outgoing === undefined || outgoing.message.snapshot.index !== index) return;
     outgoing.silentTicks = 0;
     if (state !== "more") {
       await this.#closeOutgoing(from);
-      if (state === "refused") await this.#checkOwn();
+      if (state === "refused") await this.#verifyLocalSnapshot();
       this.#options.sent(from, state === "done");
       return;
     }
@@ -164,13 +164,13 @@ export class SnapshotTransfer {
       const at = outgoing.next;
       const bytes = await outgoing.file.read(at, Math.min(chunkBytes, outgoing.length - at));
       const chunk: Chunk = { kind: "snapshotChunk", index, offset: at, checksum: crc32(bytes, at >>> 0), bytes };
-      if (!this.#options.send(from, chunk)) return this.#failed(from);
+      if (!this.#options.send(from, chunk)) return this.#failOutgoing(from);
       outgoing.next += bytes.length;
     }
   }
 
   /** Verifies the local snapshot after a rejection, because a corrupt file would be resent and rejected forever. */
-  async #checkOwn(): Promise<void> {
+  async #verifyLocalSnapshot(): Promise<void> {
     const { disk, directory, log, onCorrupt } = this.#options;
     try {
       await readSnapshotFile(disk, snapshotPath(directory), { versions: "check" });
@@ -180,7 +180,7 @@ export class SnapshotTransfer {
     }
   }
 
-  async #failed(to: MemberId): Promise<void> {
+  async #failOutgoing(to: MemberId): Promise<void> {
     await this.#closeOutgoing(to);
     this.#options.sent(to, false);
   }
@@ -193,12 +193,12 @@ export class SnapshotTransfer {
 
   // Receiving
 
-  async #offered(from: MemberId, self: MemberId, { snapshot, term, length }: Offer): Promise<void> {
+  async #handleOffer(from: MemberId, self: MemberId, { snapshot, term, length }: Offer): Promise<void> {
     const { disk, directory } = this.#options;
     const { index } = snapshot;
     const message: Install = { type: "installSnapshot", from, to: self, term, snapshot };
     const arrived = this.#arrived;
-    if (arrived?.index === index && arrived.loaded.bytes === length) return this.#done(message);
+    if (arrived?.index === index && arrived.loaded.bytes === length) return this.#deliverToRaft(message);
     await this.#incoming?.file.close();
     this.#incoming = undefined;
     const name = `${incomingPrefix}${from}-${index}-${snapshot.term}-${length}`;
@@ -212,7 +212,7 @@ export class SnapshotTransfer {
     else this.#options.send(from, { kind: "snapshotProgress", index, offset, state: "more" });
   }
 
-  async #chunk(from: MemberId, { index, offset, checksum, bytes }: Chunk): Promise<void> {
+  async #handleChunk(from: MemberId, { index, offset, checksum, bytes }: Chunk): Promise<void> {
     const incoming = this.#incoming;
     if (incoming === undefined || incoming.from !== from || incoming.message.snapshot.index !== index) return;
     if (offset !== incoming.offset) return;
@@ -253,10 +253,10 @@ export class SnapshotTransfer {
     }
     this.#loggedFailure = "";
     this.#arrived = { path, index, loaded };
-    this.#done(message);
+    this.#deliverToRaft(message);
   }
 
-  #done(message: Install): void {
+  #deliverToRaft(message: Install): void {
     this.#options.received(message);
     const { index } = message.snapshot;
     this.#options.send(message.from, { kind: "snapshotProgress", index, offset: 0, state: "done" });

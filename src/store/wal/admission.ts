@@ -35,7 +35,7 @@ export class Admission {
   }
 
   /** Reserves space for an entry that has been proposed. */
-  took(cost: number): void {
+  reserve(cost: number): void {
     this.#outstandingBytes += cost;
   }
 

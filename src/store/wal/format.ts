@@ -94,7 +94,7 @@ function headerChecksum(header: Uint8Array, salt: number, offset: number): numbe
 }
 
 /** Whether the record has at least two non-zero bytes in every sector. */
-function survivesTearing(record: Uint8Array, offset: number): boolean {
+function hasDataInEverySector(record: Uint8Array, offset: number): boolean {
   // Skip the first sector. It holds the header, which has its own checksum and many non-zero bytes.
   let at = sectorBytes - (offset % sectorBytes);
   while (at < record.length) {
@@ -120,7 +120,7 @@ export function finishRecord(writer: ByteWriter, sequence: number, salt: number,
   let mask = 0;
   // Find a mask that leaves two non-zero bytes in every sector. A sector rules out a mask only if nearly all of its
   // bytes equal that mask, so only a crafted value could rule out all masks.
-  while (mask < 255 && !survivesTearing(record, offset)) {
+  while (mask < 255 && !hasDataInEverySector(record, offset)) {
     const next = mask + 1;
     for (let at = 0; at < payload.length; at++) payload[at] = (payload[at] ?? 0) ^ mask ^ next;
     mask = next;

@@ -35,10 +35,10 @@ export function segmentPath(directory: string, number: number): string {
 }
 
 /** The error for damage that a power failure cannot explain. */
-function corrupt(path: string, offset: number, what: string): StoreError {
+function corrupt(path: string, offset: number, problem: string): StoreError {
   return new StoreError(
     "Corrupt",
-    `${path} is damaged at byte ${offset}: ${what}. A power failure cannot cause this; the disk or another process changed the file. ${corruptionAdvice}`,
+    `${path} is damaged at byte ${offset}: ${problem}. A power failure cannot cause this; the disk or another process changed the file. ${corruptionAdvice}`,
   );
 }
 
@@ -78,7 +78,7 @@ export async function readSegments(
   const segments: RecoveredSegment[] = [];
   let sequence: number | undefined;
   /** The apparent end of the log. If a later segment has a record, this is not the real end. */
-  let ended: { readonly path: string; readonly offset: number; readonly rest: Uint8Array } | undefined;
+  let logEnd: { readonly path: string; readonly offset: number; readonly rest: Uint8Array } | undefined;
   for (const number of numbers.slice(Math.max(0, from))) {
     const path = segmentPath(directory, number);
     const bytes = await disk.readFile(path);
@@ -92,13 +92,13 @@ export async function readSegments(
       throw corrupt(path, 24, "it belongs to a different member than the preceding segments");
     const segment = readSegment(path, bytes, header, sequence);
     if (segment.lastSequence !== undefined) {
-      if (ended !== undefined && !isZero(ended.rest))
-        throw corrupt(ended.path, ended.offset, `a record is corrupt, and ${path} holds later records`);
+      if (logEnd !== undefined && !isZero(logEnd.rest))
+        throw corrupt(logEnd.path, logEnd.offset, `a record is corrupt, and ${path} holds later records`);
       sequence = segment.lastSequence;
     }
     const rest = bytes.subarray(segment.end);
-    if (segment.lastSequence !== undefined || ended === undefined || isZero(ended.rest))
-      ended = { path, offset: segment.end, rest };
+    if (segment.lastSequence !== undefined || logEnd === undefined || isZero(logEnd.rest))
+      logEnd = { path, offset: segment.end, rest };
     else if (!isZero(rest)) throw corrupt(path, segment.end, "it should be empty");
     segments.push(segment);
   }
@@ -109,14 +109,14 @@ export async function readSegments(
       "Corrupt",
       `The log in ${directory} holds no record, and its first segment is number ${oldest.header.number}: segments are missing. ${corruptionAdvice}`,
     );
-  return { segments, leftovers, torn: tornTail(ended) };
+  return { segments, leftovers, torn: tornTail(logEnd) };
 }
 
-function tornTail(ended: { path: string; offset: number; rest: Uint8Array } | undefined): TornTail | undefined {
-  if (ended === undefined || isZero(ended.rest)) return undefined;
-  let bytes = ended.rest.length;
-  while (bytes > 0 && ended.rest[bytes - 1] === 0) bytes--;
-  return { path: ended.path, offset: ended.offset, bytes };
+function tornTail(logEnd: { path: string; offset: number; rest: Uint8Array } | undefined): TornTail | undefined {
+  if (logEnd === undefined || isZero(logEnd.rest)) return undefined;
+  let bytes = logEnd.rest.length;
+  while (bytes > 0 && logEnd.rest[bytes - 1] === 0) bytes--;
+  return { path: logEnd.path, offset: logEnd.offset, bytes };
 }
 
 /**
@@ -210,18 +210,18 @@ export function joinBatches(
   let hardState: HardState = { term: 0, vote: 0n, commit: 0 };
   let entries: Entry[] = [];
   let first = snapshot.index + 1;
-  let agrees = true;
+  let matchesSnapshot = true;
   for (const { batches } of segments) {
     for (const batch of batches) {
       hardState = batch.hardState;
       if (batch.restartAfter !== undefined) {
         entries = [];
-        agrees = true;
+        matchesSnapshot = true;
         first = Math.max(batch.restartAfter, snapshot.index) + 1;
       }
       for (const entry of batch.entries) {
         if (entry.index <= snapshot.index) {
-          agrees = entry.index < snapshot.index || entry.term === snapshot.term;
+          matchesSnapshot = entry.index < snapshot.index || entry.term === snapshot.term;
           entries.length = 0;
           continue;
         }
@@ -241,5 +241,5 @@ export function joinBatches(
       "Corrupt",
       `The log in ${directory} begins after entry ${first - 1}, and the snapshot ends with ${snapshot.index}. ${corruptionAdvice}`,
     );
-  return { hardState, entries: agrees ? entries : [] };
+  return { hardState, entries: matchesSnapshot ? entries : [] };
 }

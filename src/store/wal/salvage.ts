@@ -26,7 +26,7 @@ export interface Salvage {
   readonly endIsBroken: boolean;
 }
 
-interface Found {
+interface IntactRecord {
   readonly sequence: number;
   readonly batch: Batch;
 }
@@ -40,7 +40,7 @@ export async function salvageLog(
   directory: string,
   snapshot: { readonly index: number },
 ): Promise<Salvage> {
-  const records: Found[] = [];
+  const records: IntactRecord[] = [];
   let clusterId: bigint | undefined;
   let memberId: bigint | undefined;
   let endIsBroken = false;
@@ -58,7 +58,7 @@ export async function salvageLog(
   }
   // A member that has ever run has written at least one record. If none was found, all records were lost.
   if (records.length === 0) endIsBroken = true;
-  return { clusterId, memberId, endIsBroken, ...join(records, snapshot.index) };
+  return { clusterId, memberId, endIsBroken, ...joinRecords(records, snapshot.index) };
 }
 
 async function segmentNumbers(disk: Disk, directory: string): Promise<number[]> {
@@ -75,8 +75,8 @@ async function segmentNumbers(disk: Disk, directory: string): Promise<number[]> 
 }
 
 /** Returns a segment's intact records. `hasTrailingData` is true if there are non-zero bytes after the last one. */
-function intactRecords(bytes: Uint8Array, salt: number): { records: Found[]; hasTrailingData: boolean } {
-  const records: Found[] = [];
+function intactRecords(bytes: Uint8Array, salt: number): { records: IntactRecord[]; hasTrailingData: boolean } {
+  const records: IntactRecord[] = [];
   let end = firstRecordOffset;
   for (let at = firstRecordOffset; at < bytes.length; ) {
     const record = readIntactRecord(bytes, at, salt);
@@ -97,19 +97,22 @@ function intactRecords(bytes: Uint8Array, salt: number): { records: Found[]; has
   return { records, hasTrailingData: bytes.subarray(end).some((byte) => byte !== 0) };
 }
 
-function join(records: readonly Found[], snapshotIndex: number): Pick<Salvage, "entries" | "hardState" | "lastSeen"> {
+function joinRecords(
+  records: readonly IntactRecord[],
+  snapshotIndex: number,
+): Pick<Salvage, "entries" | "hardState" | "lastSeen"> {
   const entries: Entry[] = [];
   let hardState: HardState = { term: 0, vote: 0n, commit: 0 };
   let lastSeen = 0;
-  let before: number | undefined;
+  let previousSequence: number | undefined;
   let broken = false;
   for (const { sequence, batch } of records) {
     if (batch.hardState.term >= hardState.term) hardState = batch.hardState;
     const first = batch.entries[0];
     const last = batch.entries[batch.entries.length - 1];
     lastSeen = Math.max(lastSeen, batch.hardState.commit, last?.index ?? 0);
-    const follows = before === undefined || sequence === before + 1;
-    before = sequence;
+    const follows = previousSequence === undefined || sequence === previousSequence + 1;
+    previousSequence = sequence;
     // A gap is harmless only if the snapshot covers the missing records.
     if (!follows && entries.length > 0) broken = true;
     if (broken || first === undefined) continue;

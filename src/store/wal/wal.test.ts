@@ -44,17 +44,17 @@ describe("The WAL", () => {
       // Fill the segment, so that the next record starts a new one.
       for (; index < 5; ) await wal.append({ hardState: hardState(index), entries: [entry(++index)] });
       disk.syncMs = [10, 10];
-      const under = wal.append({ hardState: hardState(index), entries: [entry(index + 1)] }).catch(() => undefined);
+      const appending = wal.append({ hardState: hardState(index), entries: [entry(index + 1)] }).catch(() => undefined);
       const released = wal.release(index).catch(() => undefined);
       await clock.advance(5);
       disk.cutPower();
       await clock.advance(100);
-      await Promise.all([under, released]);
+      await Promise.all([appending, released]);
       disk.restore();
       disk.syncMs = [0, 0];
-      const again = await open({ index, term: 3 });
-      expect([seed, again.hardState.term, again.hardState.vote]).toEqual([seed, 3, 9n]);
-      await again.wal.close();
+      const reopened = await open({ index, term: 3 });
+      expect([seed, reopened.hardState.term, reopened.hardState.vote]).toEqual([seed, 3, 9n]);
+      await reopened.wal.close();
     }
   });
 
@@ -69,9 +69,9 @@ describe("The WAL", () => {
     await wal.release(index);
     expect((await disk.list(directory)).length).toBe(2);
     await wal.close();
-    const again = await open({ index, term: 3 });
-    expect([again.entries.length, again.hardState.vote]).toEqual([0, 9n]);
-    await again.wal.close();
+    const reopened = await open({ index, term: 3 });
+    expect([reopened.entries.length, reopened.hardState.vote]).toEqual([0, 9n]);
+    await reopened.wal.close();
   });
 
   test("fails to open if the segment with the newest records is missing", async () => {
@@ -83,13 +83,13 @@ describe("The WAL", () => {
     const names = await disk.list(directory);
     const current = names.at(-2);
     await disk.remove(`${directory}/${current}`);
-    const left = await disk.list(directory);
+    const remainingFiles = await disk.list(directory);
     const error = await open().catch((thrown: unknown) => thrown);
     expect(error instanceof StoreError && [error.code, error.message]).toEqual([
       "Corrupt",
       expect.stringContaining("are missing"),
     ]);
-    expect(await disk.list(directory)).toEqual(left);
+    expect(await disk.list(directory)).toEqual(remainingFiles);
   });
 
   test("reports the count, size and duration of its syncs, including one in progress", async () => {

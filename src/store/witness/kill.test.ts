@@ -59,8 +59,8 @@ async function runMember({ name, role, directory, port, identity, run, slot: tex
     self: { name, peerAddresses: [addressOf(port)], clientUrls: [] },
   };
   if (role === "witness") {
-    const isBack = await containsWitness(realDisk, directory);
-    await startWitness({ ...effects, cluster, ...(slot === undefined || isBack ? {} : { slot: slot }) });
+    const isRestart = await containsWitness(realDisk, directory);
+    await startWitness({ ...effects, cluster, ...(slot === undefined || isRestart ? {} : { slot: slot }) });
     report("ready");
     return new Promise(() => undefined);
   }
@@ -101,8 +101,8 @@ async function runMember({ name, role, directory, port, identity, run, slot: tex
   await Promise.race(Array.from({ length: 4 }, client));
 }
 
-const given = process.env.WHERRY_WITNESS_TEST;
-if (given !== undefined) await runMember(ChildOptions.parse(JSON.parse(given)));
+const childOptionsJson = process.env.WHERRY_WITNESS_TEST;
+if (childOptionsJson !== undefined) await runMember(ChildOptions.parse(JSON.parse(childOptionsJson)));
 
 class MemberProcess {
   readonly options: ChildOptions;
@@ -184,8 +184,8 @@ test("no acknowledged write is lost when each data member is killed in turn", as
   const acknowledged = new Set<string>();
   const member = async (name: string, role: ChildOptions["role"]) => {
     const identity = await pki.createPeerIdentity(name);
-    const at = { name, role, directory: join(directory, name), port: await freePort(), identity };
-    const started = new MemberProcess(at, acknowledged);
+    const processOptions = { name, role, directory: join(directory, name), port: await freePort(), identity };
+    const started = new MemberProcess(processOptions, acknowledged);
     cleanup.push(() => started.kill());
     return started;
   };
@@ -203,39 +203,39 @@ test("no acknowledged write is lost when each data member is killed in turn", as
         },
       }),
     );
-  const record = () => statSync(witnessFilePath(w.options.directory)).mtimeMs;
+  const recordMtime = () => statSync(witnessFilePath(w.options.directory)).mtimeMs;
   /** Waits until the leader stops writing to the witness, which shows that the follower is in sync. */
-  const settled = async () => {
-    const [written, counted] = [record(), acknowledged.size];
-    await until(() => acknowledged.size > counted + 300 && Date.now() - record() > 1000, "the witness's rest");
-    expect(record()).toBeGreaterThanOrEqual(written);
+  const untilWitnessIdle = async () => {
+    const [written, counted] = [recordMtime(), acknowledged.size];
+    await until(() => acknowledged.size > counted + 300 && Date.now() - recordMtime() > 1000, "the witness's rest");
+    expect(recordMtime()).toBeGreaterThanOrEqual(written);
   };
 
   await a.start(1);
   await b.start(1, await slotFor(b));
   await w.start(1, await slotFor(w));
   await until(() => a.count > 200 && b.count > 200, "writes through both");
-  await settled();
+  await untilWitnessIdle();
 
-  const untouched = record();
+  const untouched = recordMtime();
   await a.kill();
   const killedAt = Date.now();
   const before = b.count;
   await until(() => b.count > before + 200, "writes without a");
   expect(Date.now() - killedAt).toBeLessThan(8000);
-  expect(record()).toBeGreaterThan(untouched);
+  expect(recordMtime()).toBeGreaterThan(untouched);
 
   await a.start(2);
   await until(() => a.count > 100, "writes through a, which is back");
-  await settled();
+  await untilWitnessIdle();
   await b.kill();
-  const then = a.count;
-  await until(() => a.count > then + 200, "writes without b");
+  const countBeforeKill = a.count;
+  await until(() => a.count > countBeforeKill + 200, "writes without b");
 
   // The witness may also fail while both data members are up.
   await b.start(3);
   await until(() => b.count > 100, "writes through b, which is back");
-  await settled();
+  await untilWitnessIdle();
   await w.kill();
   const last = b.count;
   await until(() => b.count > last + 200, "writes without the witness");

@@ -13,7 +13,7 @@ import { MemoryRegister } from "./register.test_support.ts";
 import { type RegisterUnderTest, witnessRegisterContract } from "./register_contract.ts";
 
 const identity = { clusterId: 5n, memberId: 9n };
-const at = (term: number, lastIndex: number): WitnessRecord => ({ term, vote: 7n, lastTerm: term, lastIndex });
+const recordAt = (term: number, lastIndex: number): WitnessRecord => ({ term, vote: 7n, lastTerm: term, lastIndex });
 
 async function fileOn(disk: Disk, directory: string, dispose: () => void): Promise<RegisterUnderTest<number>> {
   await disk.makeDirectory(directory);
@@ -47,10 +47,10 @@ witnessRegisterContract("A witness's record in memory", async () => {
 });
 
 describe("A witness's record on a disk", () => {
-  const written = async (disk: SimulatedDisk) => {
+  const createUpdatedFile = async (disk: SimulatedDisk) => {
     await disk.makeDirectory("/w");
     const file = await WitnessFile.create(disk, "/w", identity);
-    for (let count = 1; count <= 3; count++) await file.swap((await file.read()).version, at(count, 10 * count));
+    for (let count = 1; count <= 3; count++) await file.swap((await file.read()).version, recordAt(count, 10 * count));
     return file;
   };
   const codeOf = (promise: Promise<unknown>) =>
@@ -63,12 +63,12 @@ describe("A witness's record on a disk", () => {
     for (let seed = 1; seed <= 40; seed++)
       for (let cut = 1; cut <= 12; cut++) {
         const disk = new SimulatedDisk({ random: new SeededRandom(seed) });
-        const file = await written(disk);
+        const file = await createUpdatedFile(disk);
         let acknowledged = 3;
         disk.cutPowerAt = disk.operations + cut;
         try {
           for (let next = 4; next <= 9; next++)
-            if (await file.swap((await file.read()).version, at(next, 10 * next))) acknowledged = next;
+            if (await file.swap((await file.read()).version, recordAt(next, 10 * next))) acknowledged = next;
         } catch {
           // The power is cut.
         }
@@ -86,15 +86,15 @@ describe("A witness's record on a disk", () => {
     for (let byte = 0; byte < 65; byte++)
       for (const copy of [0, secondCopyOffset]) {
         const disk = new SimulatedDisk({ random: new SeededRandom(byte) });
-        await (await written(disk)).close();
+        await (await createUpdatedFile(disk)).close();
         disk.flipBit(witnessFilePath("/w"), copy + byte, byte % 8);
         const repaired = await WitnessFile.open(disk, "/w");
-        expect(repaired.record).toEqual(at(3, 30));
+        expect(repaired.record).toEqual(recordAt(3, 30));
         expect(repaired.repaired).toBe(true);
         await repaired.close();
         // The repair makes it safe to corrupt the other copy.
         disk.flipBit(witnessFilePath("/w"), secondCopyOffset - copy + byte, byte % 8);
-        expect((await WitnessFile.open(disk, "/w")).record).toEqual(at(3, 30));
+        expect((await WitnessFile.open(disk, "/w")).record).toEqual(recordAt(3, 30));
         for (const each of [0, secondCopyOffset]) disk.flipBit(witnessFilePath("/w"), each + byte, byte % 8);
         expect(await codeOf(WitnessFile.open(disk, "/w"))).toBe("Corrupt");
       }
@@ -108,19 +108,19 @@ describe("A witness's record on a disk", () => {
 
   test("rejects all calls after a failed sync", async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(1) });
-    const file = await written(disk);
+    const file = await createUpdatedFile(disk);
     const { version } = await file.read();
     disk.failSyncs(1);
-    expect(await codeOf(file.swap(version, at(4, 40)))).toBe("Unavailable");
-    expect(await codeOf(file.swap(version, at(4, 40)))).toBe("Unavailable");
+    expect(await codeOf(file.swap(version, recordAt(4, 40)))).toBe("Unavailable");
+    expect(await codeOf(file.swap(version, recordAt(4, 40)))).toBe("Unavailable");
     expect(await codeOf(file.read())).toBe("Unavailable");
   });
 
   test("is updated with two small writes and one sync, without growing", async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(1) });
-    const file = await written(disk);
+    const file = await createUpdatedFile(disk);
     const [writtenBefore, syncsBefore, usedBefore] = [disk.bytesWritten, disk.syncs, disk.usedBytes()];
-    await file.swap((await file.read()).version, at(4, 40));
+    await file.swap((await file.read()).version, recordAt(4, 40));
     expect(disk.bytesWritten - writtenBefore).toBe(130);
     expect(disk.syncs - syncsBefore).toBe(1);
     expect(disk.usedBytes()).toBe(usedBefore);

@@ -78,9 +78,9 @@ function decodeCopy(bytes: Uint8Array): Copy | undefined {
 
 function encodeBoth(copy: Copy): Uint8Array {
   const bytes = new Uint8Array(witnessFileBytes);
-  const one = encodeCopy(copy);
-  bytes.set(one, 0);
-  bytes.set(one, secondCopyOffset);
+  const encoded = encodeCopy(copy);
+  bytes.set(encoded, 0);
+  bytes.set(encoded, secondCopyOffset);
   return bytes;
 }
 
@@ -114,20 +114,20 @@ export class WitnessFile implements WitnessRegister<number> {
   /** Opens an existing record. Throws Corrupt if no copy is intact. The witness must then rejoin with a new ID. */
   static async open(disk: Disk, directory: string): Promise<WitnessFile> {
     const path = witnessFilePath(directory);
-    const lost = (reason: string, cause?: unknown) =>
+    const lostRecordError = (reason: string, cause?: unknown) =>
       new StoreError("Corrupt", `The witness's record ${path} is lost: ${reason}`, { cause });
     let file: DiskFile;
     try {
       file = await disk.open(path);
     } catch (error) {
-      if (error instanceof DiskError && error.code === "ENOENT") throw lost("there is no such file", error);
+      if (error instanceof DiskError && error.code === "ENOENT") throw lostRecordError("there is no such file", error);
       throw error;
     }
     try {
       const copies: (Copy | undefined)[] = [];
       for (const offset of [0, secondCopyOffset]) copies.push(decodeCopy(await file.read(offset, copyBytes)));
       const [newest] = copies.flatMap((copy) => copy ?? []).sort((a, b) => b.sequence - a.sequence);
-      if (newest === undefined) throw lost("both copies are corrupt");
+      if (newest === undefined) throw lostRecordError("both copies are corrupt");
       const opened = new WitnessFile(file, newest, copies.includes(undefined));
       // Rewrite the record, because the previous process may not have synced it, and one copy may be corrupt.
       await opened.#write(newest);

@@ -17,7 +17,7 @@ export interface RegisterUnderTest<Version> {
 export function witnessRegisterContract<Version>(name: string, open: () => Promise<RegisterUnderTest<Version>>): void {
   describe(name, () => {
     let opened: RegisterUnderTest<Version> | undefined;
-    const begin = async () => {
+    const openRegister = async () => {
       opened = await open();
       return opened;
     };
@@ -28,7 +28,7 @@ export function witnessRegisterContract<Version>(name: string, open: () => Promi
     const record = (term: number, lastIndex: number): WitnessRecord => ({ term, vote: 7n, lastTerm: term, lastIndex });
 
     test("starts empty, and stores what is swapped in", async () => {
-      const { register, reopen } = await begin();
+      const { register, reopen } = await openRegister();
       const empty = await register.read();
       expect(empty.record).toEqual(emptyWitnessRecord);
       expect(await register.swap(empty.version, record(3, 2 ** 40))).toBe(true);
@@ -37,7 +37,7 @@ export function witnessRegisterContract<Version>(name: string, open: () => Promi
     });
 
     test("rejects a swap that is based on an older version", async () => {
-      const { register } = await begin();
+      const { register } = await openRegister();
       const { version } = await register.read();
       expect(await register.swap(version, record(1, 1))).toBe(true);
       expect(await register.swap(version, record(2, 2))).toBe(false);
@@ -49,7 +49,7 @@ export function witnessRegisterContract<Version>(name: string, open: () => Promi
     });
 
     test("lets exactly one of two concurrent swaps succeed", async () => {
-      const { register } = await begin();
+      const { register } = await openRegister();
       for (let round = 1; round <= 20; round++) {
         const { version } = await register.read();
         const won = await Promise.all([
@@ -62,7 +62,7 @@ export function witnessRegisterContract<Version>(name: string, open: () => Promi
     });
 
     test("grants only one vote when two members request votes concurrently", async () => {
-      const { register } = await begin();
+      const { register } = await openRegister();
       const vote = (from: bigint, lastIndex: number): Message => ({
         type: "requestVote",
         from,

@@ -12,7 +12,7 @@ const put = (store: Store, key: string, value: string) =>
   store.txn({ compare: [], success: [{ type: "put", key: bytes(key), value: bytes(value) }], failure: [] });
 const get = async (store: Store, key: string) => text((await store.range({ key: bytes(key) })).kvs[0]?.value);
 
-interface Trio {
+interface ClusterWithWitness {
   readonly cluster: StoreCluster;
   readonly leader: StoreMachine;
   readonly follower: StoreMachine;
@@ -26,7 +26,7 @@ describe("two data members and a witness", () => {
     cluster = undefined;
   });
 
-  async function trio(seed = 1): Promise<Trio> {
+  async function startClusterWithWitness(seed = 1): Promise<ClusterWithWitness> {
     cluster = await membersOf(2, seed, { requestTimeoutMs: 5000 });
     const witness = await cluster.addWitness();
     const { clock } = cluster;
@@ -48,7 +48,7 @@ describe("two data members and a witness", () => {
     );
 
   test("the witness writes nothing while both members are healthy", async () => {
-    const { cluster, leader, follower, witness } = await trio();
+    const { cluster, leader, follower, witness } = await startClusterWithWitness();
     const before = [witness.disk.operations, witness.disk.bytesWritten];
     for (let count = 0; count < 200; count++)
       await cluster.wait(put(count % 2 ? leader.store : follower.store, "a", "1"));
@@ -63,16 +63,16 @@ describe("two data members and a witness", () => {
     ).toEqual(["voter", "voter", "witness"]);
   });
 
-  for (const [how, limitMs] of [
+  for (const [fault, limitMs] of [
     ["kill", 1500],
     ["cutPower", 8000],
   ] as const)
-    test(`if the leader is lost (${how}), the follower continues with the witness`, async () => {
+    test(`if the leader is lost (${fault}), the follower continues with the witness`, async () => {
       for (let seed = 1; seed <= 10; seed++) {
-        const { cluster, leader, follower } = await trio(seed);
+        const { cluster, leader, follower } = await startClusterWithWitness(seed);
         await cluster.wait(put(leader.store, "a", "1"));
         const from = cluster.clock.monotonicMs();
-        leader[how]();
+        leader[fault]();
         const writeUntilDone = async (): Promise<void> => {
           try {
             await cluster.wait(put(follower.store, "a", "2"));
@@ -88,7 +88,7 @@ describe("two data members and a witness", () => {
     });
 
   test("if the follower or the witness is lost, the leader continues", async () => {
-    const { cluster, leader, follower, witness } = await trio();
+    const { cluster, leader, follower, witness } = await startClusterWithWitness();
     follower.kill();
     await cluster.wait(put(leader.store, "a", "1"));
     expect(witness.witness.record.lastIndex).toBeGreaterThan(0);
@@ -102,7 +102,7 @@ describe("two data members and a witness", () => {
 
   test("a member is not elected if it lacks entries acknowledged by the witness", async () => {
     for (let seed = 1; seed <= 10; seed++) {
-      const { cluster, leader: first, follower: second, witness } = await trio(seed);
+      const { cluster, leader: first, follower: second, witness } = await startClusterWithWitness(seed);
       await cluster.wait(put(first.store, "a", "1"));
       first.kill();
       await cluster.until(() => second.store.status().isLeader);
@@ -131,32 +131,32 @@ describe("two data members and a witness", () => {
   });
 
   test("a witness rejoins with a new ID after losing its record", async () => {
-    const { cluster, leader, follower, witness } = await trio();
+    const { cluster, leader, follower, witness } = await startClusterWithWitness();
     const before = witness.witness.memberId;
     follower.kill();
     await cluster.wait(put(leader.store, "a", "1"));
     witness.kill();
     for (const copy of [0, secondCopyOffset]) witness.disk.flipBit(witnessFilePath("/witness"), copy + 30, 1);
-    const back = witness.start();
-    back.catch(() => undefined);
+    const restarting = witness.start();
+    restarting.catch(() => undefined);
     await cluster.clock.advance(20_000);
     // The leader cannot replace the witness on its own, because the witness's earlier votes and acknowledgements are
     // unknown.
     expect(witness.isUp).toBe(false);
     await cluster.wait(follower.start());
-    await cluster.wait(back);
+    await cluster.wait(restarting);
     expect(witness.witness.memberId).not.toBe(before);
     expect(witness.witness.record.lastIndex).toBe(0);
     await cluster.clock.advance(5000);
-    const lost = cluster.leader();
-    lost.kill();
-    const left = lost === leader ? follower : leader;
-    await cluster.until(() => left.store.status().isLeader);
-    expect(await cluster.wait(get(left.store, "a"))).toBe("1");
+    const killedLeader = cluster.leader();
+    killedLeader.kill();
+    const survivor = killedLeader === leader ? follower : leader;
+    await cluster.until(() => survivor.store.status().isLeader);
+    expect(await cluster.wait(get(survivor.store, "a"))).toBe("1");
   });
 
   test("a witness tracks the member list and reports its new address after a restart", async () => {
-    const { cluster, leader, follower, witness } = await trio();
+    const { cluster, leader, follower, witness } = await startClusterWithWitness();
     const third = await cluster.machine();
     await cluster.join(third);
     await cluster.until(() => witness.witness.members().length === 4);
@@ -173,7 +173,7 @@ describe("two data members and a witness", () => {
   });
 
   test("a witness does not mistake a new member's empty list for its own removal", async () => {
-    const { cluster, leader, follower, witness } = await trio();
+    const { cluster, leader, follower, witness } = await startClusterWithWitness();
     const newcomer = await cluster.machine();
     const { clusterId } = leader.store.status();
     const { id: memberId } = await cluster.wait(
@@ -197,7 +197,7 @@ describe("two data members and a witness", () => {
   });
 
   test("a removed witness stops, and the two members continue", async () => {
-    const { cluster, leader, follower, witness } = await trio();
+    const { cluster, leader, follower, witness } = await startClusterWithWitness();
     await cluster.wait(leader.store.memberRemove(witness.witness.memberId));
     await cluster.until(() => witness.failure !== undefined);
     expect(witness.failure?.message).toContain("was removed from the cluster");
@@ -207,7 +207,7 @@ describe("two data members and a witness", () => {
   });
 
   test("removing the leader waits until the follower has the newest data", async () => {
-    const { cluster, leader, follower } = await trio();
+    const { cluster, leader, follower } = await startClusterWithWitness();
     follower.disk.syncMs = [60_000, 60_000];
     await cluster.wait(put(leader.store, "a", "1"));
     const { memberId } = leader.store.status();
@@ -232,14 +232,14 @@ describe("two data members and a witness", () => {
     };
     expect(await add("k1", "witness")).toBe("InvalidArgument");
     await cluster.close();
-    const { cluster: three, witness } = await trio();
+    const { cluster: three, witness } = await startClusterWithWitness();
     expect(await add("k2", "witness")).toBe("InvalidArgument");
     expect(await add(witness.identity.publicKeySha256, "learner")).toBe("InvalidArgument");
     expect(await add(three.machines[1]?.identity.publicKeySha256 ?? "", "witness")).toBe("InvalidArgument");
   });
 
   test("re-adding a witness with the same key gives it a new ID", async () => {
-    const { cluster, leader, follower, witness } = await trio();
+    const { cluster, leader, follower, witness } = await startClusterWithWitness();
     const before = witness.witness.memberId;
     const { publicKeySha256: publicKey } = witness.identity;
     const request = {

@@ -82,19 +82,19 @@ export async function startWitness(options: WitnessOptions): Promise<Witness> {
   const { disk, directory, slot, log, cluster } = options;
   await disk.makeDirectory(directory);
   if (slot !== undefined) return WitnessProcess.start(options, await initializeWitness(disk, directory, slot), slot);
-  const known = await readMembersFile(disk, directory);
-  if (known === undefined)
+  const knownMembers = await readMembersFile(disk, directory);
+  if (knownMembers === undefined)
     throw new StoreError("InvalidArgument", `There is no witness in ${directory}: it has to join a cluster first`);
-  const file = await openOwn(disk, directory, known).catch((error: unknown) => {
+  const file = await openRecordFile(disk, directory, knownMembers).catch((error: unknown) => {
     if (!(error instanceof StoreError && error.code === "Corrupt")) throw error;
     log.error("the witness's record is unusable; rejoining with a new member ID", { error: describeError(error) });
   });
-  if (file !== undefined) return WitnessProcess.start(options, file, known);
-  const again = await requestMemberSlot(known, cluster, options, "witness");
-  return WitnessProcess.start(options, await initializeWitness(disk, directory, again), again);
+  if (file !== undefined) return WitnessProcess.start(options, file, knownMembers);
+  const newSlot = await requestMemberSlot(knownMembers, cluster, options, "witness");
+  return WitnessProcess.start(options, await initializeWitness(disk, directory, newSlot), newSlot);
 }
 
-async function openOwn(disk: Disk, directory: string, { clusterId }: KnownMembers): Promise<WitnessFile> {
+async function openRecordFile(disk: Disk, directory: string, { clusterId }: KnownMembers): Promise<WitnessFile> {
   if (await isRejoinRequired(disk, directory))
     throw new StoreError(
       "Corrupt",
@@ -128,7 +128,7 @@ class WitnessProcess implements Witness {
   #members: readonly Member[];
   /** The log index of `#members`. */
   #index = 0;
-  #waiting: Message[] = [];
+  #queue: Message[] = [];
   #work: Promise<void> | undefined;
   #saving: Promise<void> = Promise.resolve();
   /** Set while the witness is reporting a changed address or name. */
@@ -139,8 +139,8 @@ class WitnessProcess implements Witness {
   #isNameRejected = false;
   #isStopped = false;
 
-  static async start(options: WitnessOptions, file: WitnessFile, known: KnownMembers): Promise<WitnessProcess> {
-    const witness = new WitnessProcess(options, file, known.members);
+  static async start(options: WitnessOptions, file: WitnessFile, knownMembers: KnownMembers): Promise<WitnessProcess> {
+    const witness = new WitnessProcess(options, file, knownMembers.members);
     if (file.repaired) options.log.warn("one of the two copies of the witness's record was damaged; rewriting it");
     try {
       await witness.#open();
@@ -217,18 +217,18 @@ class WitnessProcess implements Witness {
       return;
     }
     this.#foreignIdSinceMs = undefined;
-    if (this.#waiting.length < maxQueuedMessages) this.#waiting.push(message);
+    if (this.#queue.length < maxQueuedMessages) this.#queue.push(message);
     this.#work ??= this.#processQueue();
   }
 
   /** Processes queued messages in batches with one write each. Replies are sent only after the record is durable. */
   async #processQueue(): Promise<void> {
     try {
-      while (this.#waiting.length > 0 && !this.#isStopped) {
+      while (this.#queue.length > 0 && !this.#isStopped) {
         const { record: before, version } = await this.#file.read();
         let record = before;
         const replies: Message[] = [];
-        for (const message of this.#waiting.splice(0)) {
+        for (const message of this.#queue.splice(0)) {
           const step = stepWitness(this.memberId, record, message);
           record = step.record;
           if (step.reply !== undefined) replies.push(step.reply);
@@ -276,7 +276,7 @@ class WitnessProcess implements Witness {
     if (own === undefined) {
       // If this witness's key is listed under another ID, the list may predate the current ID. `#onForeignId` handles a
       // real replacement.
-      if (!members.some((member) => member.publicKey === publicKey)) this.#removed();
+      if (!members.some((member) => member.publicKey === publicKey)) this.#stopAsRemoved();
       return;
     }
     this.#index = index;
@@ -290,9 +290,9 @@ class WitnessProcess implements Witness {
   /** Saves the member list as a hint for the next start. */
   #saveMembers(): void {
     const { disk, directory, log } = this.#options;
-    const known = { clusterId: this.clusterId, members: this.#members };
+    const knownMembers = { clusterId: this.clusterId, members: this.#members };
     this.#saving = this.#saving
-      .then(() => writeMembersFile(disk, directory, known))
+      .then(() => writeMembersFile(disk, directory, knownMembers))
       .catch((error: unknown) => log.debug("cannot save the member list", { error: describeError(error) }));
   }
 
@@ -334,7 +334,7 @@ class WitnessProcess implements Witness {
     this.#isNameRejected = true;
   }
 
-  #removed(): void {
+  #stopAsRemoved(): void {
     this.#fail(new WitnessRemoved("This witness was removed from the cluster"));
   }
 
@@ -362,8 +362,8 @@ class WitnessProcess implements Witness {
   }
 }
 
-function sameMembers(one: readonly Member[], other: readonly Member[]): boolean {
+function sameMembers(listA: readonly Member[], listB: readonly Member[]): boolean {
   const text = (members: readonly Member[]) =>
     JSON.stringify(members.map(({ id, ...rest }) => ({ ...rest, id: id.toString(16) })));
-  return text(one) === text(other);
+  return text(listA) === text(listB);
 }

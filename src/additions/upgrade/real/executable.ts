@@ -50,8 +50,8 @@ function extract(archive: string, output: number | "pipe") {
  * Returns the architecture of an executable, or of the executable in an archive. Returns undefined if it is unknown.
  */
 export async function architectureIn(archive: string): Promise<string | undefined> {
-  const own = await architectureOfFile(archive);
-  if (own !== undefined) return own;
+  const fileArchitecture = await architectureOfFile(archive);
+  if (fileArchitecture !== undefined) return fileArchitecture;
   const { tar, finished } = extract(archive, "pipe");
   let header = Buffer.alloc(0);
   tar.stdout?.on("data", (chunk: Buffer) => {
@@ -115,7 +115,7 @@ export async function isSameFile(...paths: [string, string]): Promise<boolean> {
 }
 
 /** Creates `to` durably, as a hard link if that is possible. `from` may be /proc/self/exe. */
-export async function keepCopy(from: string, to: string): Promise<void> {
+export async function linkOrCopy(from: string, to: string): Promise<void> {
   await link(from, to).catch(() => copy(from, to));
   await syncPath(to);
   await realDisk.syncDirectory(dirname(to));
@@ -147,21 +147,22 @@ const copiedAttributes = ["security.selinux", "security.capability", "system.pos
 
 /** Gives `to` the owner, mode, SELinux label, capabilities and ACL of `from`. */
 export async function copyAttributes(from: string, to: string): Promise<void> {
-  const [wanted, present] = [await stat(from), await stat(to)];
+  const [sourceStats, targetStats] = [await stat(from), await stat(to)];
   // Change the owner first, because chown clears the set-ID bits and the capabilities.
-  if (wanted.uid !== present.uid || wanted.gid !== present.gid) await chown(to, wanted.uid, wanted.gid);
-  await chmod(to, wanted.mode & 0o7777);
+  if (sourceStats.uid !== targetStats.uid || sourceStats.gid !== targetStats.gid)
+    await chown(to, sourceStats.uid, sourceStats.gid);
+  await chmod(to, sourceStats.mode & 0o7777);
   const libc = await loadLibc();
-  const text = (value: string) => Buffer.from(`${value}\0`);
+  const cString = (value: string) => Buffer.from(`${value}\0`);
   const read = (path: string, name: string) => {
     const value = Buffer.alloc(65_536);
-    const length = libc.getxattr(text(path), text(name), value, value.length);
+    const length = libc.getxattr(cString(path), cString(name), value, value.length);
     return length > 0 ? value.subarray(0, length) : undefined;
   };
   for (const name of copiedAttributes) {
     const value = read(from, name);
     if (value === undefined || read(to, name)?.equals(value) === true) continue;
-    if (libc.setxattr(text(to), text(name), value, value.length, 0) < 0)
+    if (libc.setxattr(cString(to), cString(name), value, value.length, 0) < 0)
       throw new Error(`cannot copy the extended attribute ${name} from ${from}; replace the executable manually`);
   }
 }

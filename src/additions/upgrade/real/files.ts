@@ -13,7 +13,7 @@ import { formatBytes } from "../../../lib/byte_size.ts";
 import { type EarlierVersion, readRecord, updateRecord } from "../../installation/record.ts";
 import { NodeStatus } from "../node_protocol.ts";
 import { type ArchiveChunk, type ArchiveInfo, chunkBytes, UpgradeBackup } from "../status.ts";
-import { architectureIn, copyAttributes, isSameFile, keepCopy, replace, unpack, versionOf } from "./executable.ts";
+import { architectureIn, copyAttributes, isSameFile, linkOrCopy, replace, unpack, versionOf } from "./executable.ts";
 
 const Attempt = NodeStatus.shape.attempt
   .unwrap()
@@ -93,7 +93,7 @@ export class UpgradeFiles {
     if (staged?.source === source) return staged;
     await rm(dirname(this.next), { recursive: true, force: true });
     await mkdir(dirname(this.next), { recursive: true, mode: 0o700 });
-    if (archive === undefined) await keepCopy(this.#previous, this.next);
+    if (archive === undefined) await linkOrCopy(this.#previous, this.next);
     else await this.#unpack(archive);
     const executable = { version: await versionOf(this.next), source };
     await writeJson(`${this.next}.json`, executable);
@@ -117,13 +117,13 @@ export class UpgradeFiles {
   /** Saves the running executable, so that a rollback is possible even if `install` never runs on this node. */
   async keepOutgoing(running: string, version: string): Promise<void> {
     if ((await readJson(`${this.#outgoing}.json`, Executable))?.version !== version)
-      await this.#keep(running, version, this.#outgoing);
+      await this.#saveCopy(running, version, this.#outgoing);
   }
 
-  async #keep(executable: string, version: string, path: string): Promise<void> {
+  async #saveCopy(executable: string, version: string, path: string): Promise<void> {
     await rm(dirname(path), { recursive: true, force: true });
     await mkdir(dirname(path), { mode: 0o700 });
-    await keepCopy(executable, path);
+    await linkOrCopy(executable, path);
     await writeJson(`${path}.json`, { version });
     await realDisk.syncDirectory(this.directory);
   }
@@ -135,7 +135,7 @@ export class UpgradeFiles {
       // Ignore errors: the rollback has succeeded, and the next start also deletes the previous executable.
       return this.discardPrevious().catch(() => undefined);
     }
-    await replace(executable, this.next, () => this.#keep(executable, version, this.#previous));
+    await replace(executable, this.next, () => this.#saveCopy(executable, version, this.#previous));
   }
 
   /** Finishes an installation. The new version calls this at its first start. */
@@ -156,7 +156,8 @@ export class UpgradeFiles {
    * installation, because the saved executable then belongs to an earlier upgrade.
    */
   async previous(version: string): Promise<EarlierVersion | undefined> {
-    const latest = (await this.#unrecorded()) ?? (await readRecord(realDisk, this.#dataDir))?.earlierVersions?.[0];
+    const latest =
+      (await this.#unrecordedPrevious()) ?? (await readRecord(realDisk, this.#dataDir))?.earlierVersions?.[0];
     return latest?.replacedBy === version && latest.executable !== undefined && existsSync(this.#previous)
       ? latest
       : undefined;
@@ -166,12 +167,12 @@ export class UpgradeFiles {
    * Returns the previous version if it is not in the installation record yet. It is read from the metadata file that
    * every release writes next to the replaced executable. Earlier releases write only that file.
    */
-  async #unrecorded(): Promise<EarlierVersion | undefined> {
-    const note = await readJson(`${this.#previous}.json`, Executable);
-    if (note === undefined) return undefined;
+  async #unrecordedPrevious(): Promise<EarlierVersion | undefined> {
+    const metadata = await readJson(`${this.#previous}.json`, Executable);
+    if (metadata === undefined) return undefined;
     const attempt = await this.attempt();
     const installed = attempt?.phase === "failed" ? undefined : attempt;
-    const { version } = note;
+    const { version } = metadata;
     return { version, executable: this.#previous, replacedBy: installed?.version, backup: installed?.backup };
   }
 
@@ -180,7 +181,7 @@ export class UpgradeFiles {
    * same version as the running one.
    */
   async recordPrevious(executable: string, version: string): Promise<void> {
-    const added = await this.#unrecorded();
+    const added = await this.#unrecordedPrevious();
     if (added !== undefined && added.version !== version) {
       await updateRecord(realDisk, this.#dataDir, (record) => {
         const others = (record.earlierVersions ?? []).filter((earlier) => earlier.version !== added.version);
@@ -214,7 +215,7 @@ export class UpgradeFiles {
   }
 }
 
-const withoutExecutable = ({ executable: _, ...rest }: EarlierVersion): EarlierVersion => rest;
+const withoutExecutable = ({ executable: _, ...otherFields }: EarlierVersion): EarlierVersion => otherFields;
 
 /**
  * Reads a JSON file. Returns undefined if it is missing or damaged, because that must never prevent a node from

@@ -41,8 +41,8 @@ const attemptFile = () => join(dataDir(), "upgrade", "attempt.json");
 const script = (version: string, body = "") =>
   `#!/bin/sh\n[ "$1" != version ] || exec echo '{"clientVersion":{"version":"${version}"}}'\n${body}\n`;
 /** Returns a shell command that marks the upgrade attempt as confirmed. */
-const confirms = () => `sed -i s/trying/confirmed/ ${attemptFile()}`;
-const oldScript = () => script("0.2.0", confirms());
+const confirmCommand = () => `sed -i s/trying/confirmed/ ${attemptFile()}`;
+const oldScript = () => script("0.2.0", confirmCommand());
 
 beforeEach(() => {
   directory = realpathSync(mkdtempSync(join(tmpdir(), "wherry-installation-")));
@@ -96,9 +96,9 @@ const cutPowerIn = (phase: string) =>
   writeFileSync(attemptFile(), readFileSync(attemptFile(), "utf8").replace("requested", phase));
 
 test("installs a confirmed executable, and can restore the previous executable once", async () => {
-  await requestTrial(confirms());
+  await requestTrial(confirmCommand());
   await boot("0.2.0");
-  expect([executed, readFileSync(executable, "utf8")]).toEqual([[executable], script("0.3.0", confirms())]);
+  expect([executed, readFileSync(executable, "utf8")]).toEqual([[executable], script("0.3.0", confirmCommand())]);
   const { node, attempt } = await boot("0.3.0");
   expect(attempt?.phase).toBe("installed");
 
@@ -167,7 +167,7 @@ test("an executable installed by the Debian package cannot be replaced", async (
 test.skipIf(process.getuid?.() !== 0)("uploads and trial runs fail on a full disk (needs root)", async () => {
   execFileSync("mount", ["-t", "tmpfs", "-o", "size=600m", "tmpfs", dataDir()]);
   try {
-    await requestTrial(confirms());
+    await requestTrial(confirmCommand());
     execFileSync("mount", ["-o", "remount,size=64k", dataDir()]);
     expect(() => writeFileSync(join(dataDir(), "filler"), Buffer.alloc(65_536))).toThrow("ENOSPC");
     const { node, exitCode, attempt } = await boot("0.2.0");
@@ -192,7 +192,7 @@ function installManually(content: string): void {
 /** Upgrades to 0.3.0 without starting it. If the old version is started again, it runs the shell code `oldBody`. */
 async function upgrade(oldBody = "echo ready now; exec sleep 60"): Promise<void> {
   writeFileSync(executable, script("0.2.0", oldBody));
-  await requestTrial(confirms());
+  await requestTrial(confirmCommand());
   await boot("0.2.0");
   await updateRecord(realDisk, dataDir(), (record) => ({ ...record, executable, version: "0.3.0" }));
   executed = [];
@@ -213,7 +213,7 @@ describe("a version on probation", () => {
       stop(node);
     }
   }
-  const expectNewVersion = () => expect([executed, installedText()]).toEqual([[], script("0.3.0", confirms())]);
+  const expectNewVersion = () => expect([executed, installedText()]).toEqual([[], script("0.3.0", confirmCommand())]);
 
   test("is rolled back after three crashes, and the reason is reported", async () => {
     await upgrade();

@@ -13,7 +13,7 @@ import type { Installation, NodeRequest, NodeStatus } from "../node_protocol.ts"
 import { soakWithinMs } from "../status.ts";
 import { isSameFile, versionOf } from "./executable.ts";
 import { type Attempt, UpgradeFiles } from "./files.ts";
-import { type Next, Probation } from "./probation.ts";
+import { type NextAction, Probation } from "./probation.ts";
 import { runTrial } from "./trial.ts";
 
 export interface InstallationOptions {
@@ -39,7 +39,7 @@ export interface InstallationOptions {
 }
 
 /** How long to delay a shutdown, so that the response reaches the leader first. */
-const responseMs = 200;
+const shutdownDelayMs = 200;
 
 export class NodeInstallation implements Installation {
   readonly #options: InstallationOptions;
@@ -88,8 +88,8 @@ export class NodeInstallation implements Installation {
       this.#stopWithParent(process.ppid);
       return undefined;
     }
-    let next: Next = "start";
-    if (attempt !== undefined && isOpen(attempt)) next = await this.#locked(() => this.#continue(attempt));
+    let next: NextAction = "start";
+    if (attempt !== undefined && isInProgress(attempt)) next = await this.#locked(() => this.#continue(attempt));
     if (next === "start") {
       await this.#files.recordPrevious(executable, version).catch(() => undefined);
       if (await this.#probation.load()) next = await this.#locked(() => this.#probation.beforeStart());
@@ -101,7 +101,7 @@ export class NodeInstallation implements Installation {
   /**
    * Runs `action` under a lock, so that a second "wherry up" does not mistake a running trial for an interrupted one.
    */
-  async #locked(action: () => Promise<Next>): Promise<Next> {
+  async #locked(action: () => Promise<NextAction>): Promise<NextAction> {
     const unlock = await this.#options.lock(this.#files.directory).catch((error: unknown) => {
       if (error instanceof Error && "code" in error && error.code === "ENOSPC") return async () => {};
       throw error;
@@ -127,7 +127,7 @@ export class NodeInstallation implements Installation {
     this.#probation.markStopped();
   }
 
-  async #continue(attempt: Attempt): Promise<Next> {
+  async #continue(attempt: Attempt): Promise<NextAction> {
     const { version, executable, args, clock, print } = this.#options;
     const files = this.#files;
     if (attempt.version === version) {
@@ -199,7 +199,7 @@ export class NodeInstallation implements Installation {
   async #perform(request: Exclude<NodeRequest, { type: "status" }>): Promise<string | undefined> {
     const files = this.#files;
     const attempt = this.#attempt;
-    const isBusy = attempt !== undefined && isOpen(attempt);
+    const isBusy = attempt !== undefined && isInProgress(attempt);
     if (request.type === "read") return files.readChunk(request.sha256, request.offset);
     if (request.type === "inspect") return files.architectureOf(request.sha256);
     if (request.type === "discard") return void (isBusy || (await files.discard()));
@@ -207,7 +207,7 @@ export class NodeInstallation implements Installation {
       if (!this.#isTrial || attempt?.id !== request.id) throw new Error("this node is not trying that upgrade");
       const nowMs = this.#options.clock.monotonicMs();
       if (request.isSoaked === true || nowMs - (this.#readySinceMs ?? nowMs) >= soakWithinMs(attempt.timeoutMs))
-        await this.#stopAfter({ ...attempt, phase: "confirmed", backup: request.backup });
+        await this.#saveAttemptAndStop({ ...attempt, phase: "confirmed", backup: request.backup });
       return undefined;
     }
     if (request.type === "try" && attempt?.id === request.id) return undefined;
@@ -218,8 +218,8 @@ export class NodeInstallation implements Installation {
       const { id, version, timeoutMs } = request;
       if ((await files.staged())?.version !== version) throw new Error(`version ${version} is not staged`);
       const replacement = await this.#replacementVersion();
-      if (replacement !== undefined && replacement !== version) throw new Error(this.#wasReplaced());
-      await this.#stopAfter({ id, version, timeoutMs, phase: "requested" });
+      if (replacement !== undefined && replacement !== version) throw new Error(this.#replacedMessage());
+      await this.#saveAttemptAndStop({ id, version, timeoutMs, phase: "requested" });
       this.#isRestarting = true;
       return undefined;
     }
@@ -237,9 +237,9 @@ export class NodeInstallation implements Installation {
     const { version } = await this.#files.stage(archive);
     const tooOld = await whyTooOld(realDisk, this.#options.dataDir, version);
     if (tooOld !== undefined) throw new Error(tooOld);
-    const { executable, running, version: own } = this.#options;
-    if (archive === undefined || version === own) return;
-    await this.#files.keepOutgoing((await isSameFile(executable, running)) ? executable : running, own);
+    const { executable, running, version: runningVersion } = this.#options;
+    if (archive === undefined || version === runningVersion) return;
+    await this.#files.keepOutgoing((await isSameFile(executable, running)) ? executable : running, runningVersion);
   }
 
   /**
@@ -249,22 +249,22 @@ export class NodeInstallation implements Installation {
   async #replacementVersion(): Promise<string | undefined> {
     const { executable, running, version } = this.#options;
     if (await isSameFile(executable, running)) return undefined;
-    const found = await stat(executable).catch(() => undefined);
-    const file = `${found?.ino} ${found?.ctimeMs}`;
+    const fileStats = await stat(executable).catch(() => undefined);
+    const file = `${fileStats?.ino} ${fileStats?.ctimeMs}`;
     if (this.#replacement?.file !== file)
       this.#replacement = { file, version: versionOf(executable).catch(() => "unknown") };
     const installed = await this.#replacement.version;
     return installed === version ? undefined : installed;
   }
 
-  #wasReplaced(): string {
+  #replacedMessage(): string {
     return `${this.#options.executable} was replaced after Wherry started; restart Wherry there first`;
   }
 
-  async #stopAfter(attempt: Attempt): Promise<void> {
+  async #saveAttemptAndStop(attempt: Attempt): Promise<void> {
     await this.#files.saveAttempt(attempt);
     this.#attempt = attempt;
-    this.#options.clock.schedule(responseMs, () => this.#stopping.resolve(0));
+    this.#options.clock.schedule(shutdownDelayMs, () => this.#stopping.resolve(0));
   }
 
   async #status(): Promise<NodeStatus> {
@@ -275,7 +275,7 @@ export class NodeInstallation implements Installation {
       version,
       isReady: this.#readySinceMs !== undefined,
       architecture: processArchitecture(),
-      blocker: replacement === undefined ? blocker : this.#wasReplaced(),
+      blocker: replacement === undefined ? blocker : this.#replacedMessage(),
       replacement,
       staged: (await this.#files.staged())?.version,
       previous: (await this.#files.previous(version))?.version,
@@ -285,4 +285,4 @@ export class NodeInstallation implements Installation {
   }
 }
 
-const isOpen = ({ phase }: Attempt) => phase !== "installed" && phase !== "failed";
+const isInProgress = ({ phase }: Attempt) => phase !== "installed" && phase !== "failed";

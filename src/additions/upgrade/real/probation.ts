@@ -22,7 +22,7 @@ const marginMs = 5000;
 const readyTimeoutMs = 180_000;
 
 /** The process's next action: start the node, execute the installed file, or exit. */
-export type Next = "start" | "execute" | "exit";
+export type NextAction = "start" | "execute" | "exit";
 
 const State = z.object({
   version: z.string(),
@@ -34,8 +34,8 @@ const State = z.object({
 type State = z.infer<typeof State>;
 
 /** A marker file that exists while the node runs. A clean stop deletes the file, which works even on a full disk. */
-const Run = z.object({ bootId: z.string(), startedMs: z.number(), wasReady: z.boolean() });
-type Run = z.infer<typeof Run>;
+const RunMarker = z.object({ bootId: z.string(), startedMs: z.number(), wasReady: z.boolean() });
+type RunMarker = z.infer<typeof RunMarker>;
 
 export interface ProbationOptions {
   readonly dataDir: string;
@@ -60,7 +60,7 @@ export class Probation {
   readonly #statePath: string;
   readonly #runPath: string;
   #state: State | undefined;
-  #run: Run | undefined;
+  #run: RunMarker | undefined;
 
   constructor(files: UpgradeFiles, options: ProbationOptions) {
     this.#files = files;
@@ -88,13 +88,13 @@ export class Probation {
   }
 
   /** Counts a crash of the last run, and rolls back after too many. */
-  async beforeStart(): Promise<Next> {
+  async beforeStart(): Promise<NextAction> {
     const { dataDir, lock, uptimeMs } = this.#options;
     const unlock = await lock(dataDir).catch(() => undefined);
     // Another process still holds the lock, so this one will fail to start anyway.
     if (unlock === undefined || this.#state === undefined) return "start";
     await unlock();
-    const [last, bootId] = [await readJson(this.#runPath, Run), await this.#options.bootId()];
+    const [last, bootId] = [await readJson(this.#runPath, RunMarker), await this.#options.bootId()];
     await rm(this.#runPath, { force: true }).catch(() => undefined);
     if (last?.bootId === bootId) {
       const crash = { afterMs: Math.min(uptimeMs() - last.startedMs, probationMs), wasReady: last.wasReady };
@@ -121,7 +121,7 @@ export class Probation {
     this.#removeRun();
   }
 
-  async #rollBack(state: State): Promise<Next> {
+  async #rollBack(state: State): Promise<NextAction> {
     const { dataDir, version, executable, args, clock, print } = this.#options;
     const { crashes } = state;
     const reason = `version ${version} crashed ${crashes.length} times soon after it started`;
@@ -166,7 +166,7 @@ export class Probation {
     await writeJson(this.#statePath, state).catch(() => undefined);
   }
 
-  async #saveRun(run: Run): Promise<void> {
+  async #saveRun(run: RunMarker): Promise<void> {
     this.#run = run;
     await writeJson(this.#runPath, run).catch(() => undefined);
     // The node was stopped during the write.

@@ -18,23 +18,25 @@ export async function stagePrevious(files: UpgradeFiles, dataDir: string, versio
     throw new Error(
       `there is nothing to roll back: ${dataDir} has no executable that wherry upgrade replaced with ${version}`,
     );
-  await rejectIfTooOld(files, dataDir, version);
+  await throwIfTooOld(files, dataDir, version);
   await files.discard();
   const staged = (await files.stage(undefined)).version;
   if (staged !== previous) throw new Error(`the saved executable is ${staged}, not ${previous}; install it manually`);
   return previous;
 }
 
-async function rejectIfTooOld(files: UpgradeFiles, dataDir: string, version: string): Promise<void> {
+async function throwIfTooOld(files: UpgradeFiles, dataDir: string, version: string): Promise<void> {
   const { version: previous = version, backup } = (await files.previous(version)) ?? {};
   const tooOld = await whyTooOld(realDisk, dataDir, previous);
-  const where = backup === undefined ? "" : `. The backup from before the upgrade is ${backup.path} on ${backup.node}`;
-  if (tooOld !== undefined) throw new Error(tooOld + where);
+  const backupHint =
+    backup === undefined ? "" : `. The backup from before the upgrade is ${backup.path} on ${backup.node}`;
+  if (tooOld !== undefined) throw new Error(tooOld + backupHint);
   // Only servers record which formats the cluster has used.
-  const [unknown] = Object.entries(storedFormats).find(([, release]) => isOlderRelease(previous, release)) ?? [];
-  if (unknown !== undefined && (await realDisk.exists(`${dataDir}/${agentStateFile}`)))
+  const [unsupportedFormat] =
+    Object.entries(storedFormats).find(([, release]) => isOlderRelease(previous, release)) ?? [];
+  if (unsupportedFormat !== undefined && (await realDisk.exists(`${dataDir}/${agentStateFile}`)))
     throw new Error(
-      `Wherry ${previous} does not understand ${unknown}, and an agent cannot tell whether the cluster uses it; roll back the cluster with "wherry upgrade --rollback"`,
+      `Wherry ${previous} does not understand ${unsupportedFormat}, and an agent cannot tell whether the cluster uses it; roll back the cluster with "wherry upgrade --rollback"`,
     );
 }
 
@@ -49,7 +51,7 @@ interface Rollback {
 /** Installs the executable that `stagePrevious` staged. */
 export async function installPrevious(files: UpgradeFiles, { dataDir, version, executable, reason }: Rollback) {
   // Check again, because a server that has run since the staging may have recorded a newer stored format.
-  await rejectIfTooOld(files, dataDir, version);
+  await throwIfTooOld(files, dataDir, version);
   // Stage again: older releases delete the staged file when the leader requests it, even while running from that file.
   await files.stage(undefined);
   await files.install(executable, version);

@@ -12,7 +12,7 @@ export interface TrialResult {
   readonly outcome: string;
   /** True if this process received SIGTERM or SIGINT during the trial. */
   readonly isInterrupted: boolean;
-  /** True if the child became ready, and ran for `provingMs`. */
+  /** True if the child became ready, and ran for `requiredUptimeMs`. */
   readonly isProven: boolean;
 }
 
@@ -22,12 +22,14 @@ export async function runTrial(
   timeoutMs: number,
   clock: Clock,
   /** How long the child must run, from its start, to pass the trial. Set only if no leader will confirm the trial. */
-  provingMs?: number,
+  requiredUptimeMs?: number,
 ): Promise<TrialResult> {
   const ended = Promise.withResolvers<string>();
-  let [isInterrupted, isLate, isProven] = [false, false, false];
+  let [isInterrupted, hasTimedOut, isProven] = [false, false, false];
   const startedMs = clock.monotonicMs();
-  const child = spawn(executable, args, { stdio: ["ignore", provingMs === undefined ? "inherit" : "pipe", "inherit"] });
+  const child = spawn(executable, args, {
+    stdio: ["ignore", requiredUptimeMs === undefined ? "inherit" : "pipe", "inherit"],
+  });
   child.on("error", (error) => ended.resolve(`could not be started (${describeError(error)})`));
   child.on("exit", (code, signal) => ended.resolve(signal ? `was killed by ${signal}` : `exited with code ${code}`));
   const stop = () => {
@@ -36,21 +38,21 @@ export async function runTrial(
   };
   const timers = [
     clock.schedule(timeoutMs, () => {
-      isLate = true;
+      hasTimedOut = true;
       stop();
     }),
   ];
   // Detect readiness from the "ready" line, because every release prints it, including those that predate trials.
-  if (provingMs !== undefined && child.stdout !== null)
+  if (requiredUptimeMs !== undefined && child.stdout !== null)
     createInterface({ input: child.stdout }).on("line", (line) => {
       console.log(line);
-      if (!line.startsWith("ready ") || isLate) return;
+      if (!line.startsWith("ready ") || hasTimedOut) return;
       timers[0]?.cancel();
       const pass = () => {
         isProven = true;
         stop();
       };
-      timers.push(clock.schedule(Math.max(0, startedMs + provingMs - clock.monotonicMs()), pass));
+      timers.push(clock.schedule(Math.max(0, startedMs + requiredUptimeMs - clock.monotonicMs()), pass));
     });
   const interrupt = () => {
     isInterrupted = true;
@@ -63,5 +65,5 @@ export async function runTrial(
   child.stdout?.destroy();
   for (const timer of timers) timer.cancel();
   if (isInterrupted) return { outcome: "was stopped before it was confirmed", isInterrupted, isProven: false };
-  return { outcome: isLate ? `was not healthy within ${timeoutMs / 1000} s` : outcome, isInterrupted, isProven };
+  return { outcome: hasTimedOut ? `was not healthy within ${timeoutMs / 1000} s` : outcome, isInterrupted, isProven };
 }

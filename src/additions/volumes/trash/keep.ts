@@ -1,7 +1,7 @@
 /**
  * Uses the gate (inventory/gate.ts) to decide whether a trash entry may expire, and how early it may be purged. Pure.
  */
-import { type Destruction, type KeepReason, whyKeep } from "../../inventory/gate.ts";
+import { type KeepReason, type PlannedDeletion, whyKeep } from "../../inventory/gate.ts";
 import { backupStatusOf } from "../../wherry_api/storage/volume_backup.ts";
 import { replacedOf } from "./marks.ts";
 import { poolStorage, type TrashEntry } from "./trash.ts";
@@ -35,7 +35,7 @@ export function displacementOf(entry: TrashEntry): Pick<TrashEntry, "replacement
   return (entry.reason === "deleted" || isPart(entry) ? replacedOf(entry.volume) : undefined) ?? entry;
 }
 
-function destructionOf(entry: TrashEntry, { isEmpty, holder }: Evidence): Destruction {
+function destructionOf(entry: TrashEntry, { isEmpty, holder }: Evidence): PlannedDeletion {
   const target = { timeMs: entry.trashedAtMs, isGood: true };
   const replacedBy = (timeMs: number, descends: boolean) => ({
     target,

@@ -3,10 +3,10 @@ import type { HostDiagnostics } from "../../../env/host_inspector.ts";
 import { SimulatedPki } from "../../../sim/devices/pki.ts";
 import { type CliTestOptions, nowMs, type Responder, wherry } from "../../cluster.test_support.ts";
 
-const at = (minutesAgo: number) => `${new Date(nowMs - minutesAgo * 60_000).toISOString().slice(0, 19)}Z`;
+const timeMinutesAgo = (minutesAgo: number) => `${new Date(nowMs - minutesAgo * 60_000).toISOString().slice(0, 19)}Z`;
 const ready = (status = "True") => ({ type: "Ready", status });
 const node = (name: string, conditions: readonly object[] = [ready()]) => ({
-  metadata: { name, creationTimestamp: at(999) },
+  metadata: { name, creationTimestamp: timeMinutesAgo(999) },
   spec: {},
   status: { conditions },
 });
@@ -22,7 +22,7 @@ const member = (name: string, connected = true) => ({
 /** The objects of a healthy three-server cluster. `healthyHost` is the host of one of the servers. */
 const lists: Readonly<Record<string, readonly object[]>> = {
   nodes: [node("a"), node("b"), node("c")],
-  leases: ["a", "b", "c"].map((name) => ({ metadata: { name }, spec: { renewTime: at(0) } })),
+  leases: ["a", "b", "c"].map((name) => ({ metadata: { name }, spec: { renewTime: timeMinutesAgo(0) } })),
 };
 const healthyHost: HostDiagnostics = {
   hostName: "a",
@@ -46,13 +46,19 @@ interface Fault {
   readonly backup?: object | "none";
 }
 
-function withFault(fault: Fault, more: CliTestOptions = {}): CliTestOptions {
+function withFault(fault: Fault, overrides: CliTestOptions = {}): CliTestOptions {
   const respond: Responder = ({ path }) => {
     if (path === "/version") return { gitVersion: "v1.35.0" };
     if (path === "/wherry/v1/members")
       return { members: fault.members ?? [member("a"), member("b"), member("c")], tolerates: 1, hasQuorum: true };
     if (path.endsWith("/configmaps/wherry-backup")) {
-      const data = { set: at(90), to: "/mnt/backups", due: at(-600), last: at(60), ...(fault.backup as object) };
+      const data = {
+        set: timeMinutesAgo(90),
+        to: "/mnt/backups",
+        due: timeMinutesAgo(-600),
+        last: timeMinutesAgo(60),
+        ...(fault.backup as object),
+      };
       return fault.backup === "none" ? undefined : { metadata: {}, data };
     }
     const kind = /\/([a-z]+)\?/.exec(path)?.[1] ?? "";
@@ -66,15 +72,15 @@ function withFault(fault: Fault, more: CliTestOptions = {}): CliTestOptions {
       inspect: async () => ({ ...healthyHost, ...fault.host }),
       run: () => Promise.reject(new Error("no command is expected")),
     },
-    ...more,
+    ...overrides,
   };
 }
 
-const pod = (more: object) => ({
-  metadata: { name: "web-1", namespace: "shop", creationTimestamp: at(60) },
+const pod = (overrides: object) => ({
+  metadata: { name: "web-1", namespace: "shop", creationTimestamp: timeMinutesAgo(60) },
   spec: { containers: [{ name: "app", image: "shop:1", ports: [{ containerPort: 80, hostPort: 80 }] }] },
   status: { phase: "Running", conditions: [ready()], containerStatuses: [] },
-  ...more,
+  ...overrides,
 });
 
 const faults: readonly (readonly [name: string, fault: Fault, id: string, command: string])[] = [
@@ -87,7 +93,7 @@ const faults: readonly (readonly [name: string, fault: Fault, id: string, comman
   ["a clock without NTP", { host: { clockSynchronised: false } }, "ClockFree", "timedatectl set-ntp true"],
   [
     "a server whose clock is off",
-    { lists: { leases: [{ metadata: { name: "b" }, spec: { renewTime: at(-2) } }] } },
+    { lists: { leases: [{ metadata: { name: "b" }, spec: { renewTime: timeMinutesAgo(-2) } }] } },
     "ClockOff",
     "timedatectl set-ntp true",
   ],
@@ -143,7 +149,7 @@ const faults: readonly (readonly [name: string, fault: Fault, id: string, comman
       lists: {
         persistentvolumeclaims: [
           {
-            metadata: { name: "data", namespace: "shop", creationTimestamp: at(60) },
+            metadata: { name: "data", namespace: "shop", creationTimestamp: timeMinutesAgo(60) },
             spec: {},
             status: { phase: "Lost" },
           },
@@ -204,12 +210,12 @@ test("doctor checks the host even if the API is unreachable", async () => {
 });
 
 test("doctor --fix runs only the fixes that the user confirms", async () => {
-  const ran: string[] = [];
+  const executedCommands: string[] = [];
   const fault = { host: { clockSynchronised: false, inotify: { used: 126, limit: 128 } } };
   const hostInspector = {
     inspect: async () => ({ ...healthyHost, ...fault.host }),
     run: async (line: string) => {
-      ran.push(line);
+      executedCommands.push(line);
       return 0;
     },
   };
@@ -217,11 +223,11 @@ test("doctor --fix runs only the fixes that the user confirms", async () => {
     ["doctor", "--fix"],
     withFault(fault, { hostInspector, terminal: true, input: "no\nyes\n" }),
   );
-  expect([ran, interactive.code]).toEqual([["timedatectl set-ntp true"], 1]);
+  expect([executedCommands, interactive.code]).toEqual([["timedatectl set-ntp true"], 1]);
   expect((await wherry(["doctor", "--fix"], withFault(fault, { hostInspector }))).err).toContain("add --yes");
-  expect(ran.length).toBe(1);
+  expect(executedCommands.length).toBe(1);
   expect((await wherry(["doctor", "--fix", "--yes"], withFault(fault, { hostInspector }))).code).toBe(0);
-  expect(ran.length).toBe(3);
+  expect(executedCommands.length).toBe(3);
 });
 
 test("doctor --bundle writes the cluster's state without secrets", async () => {
@@ -232,9 +238,14 @@ test("doctor --bundle writes the cluster's state without secrets", async () => {
     args: [`--key=${secret}`],
     env: [{ name: "PASSWORD", value: secret }],
   };
-  const metadata = { name: "web-1", namespace: "shop", creationTimestamp: at(60), annotations: { note: secret } };
+  const metadata = {
+    name: "web-1",
+    namespace: "shop",
+    creationTimestamp: timeMinutesAgo(60),
+    annotations: { note: secret },
+  };
   const event = {
-    metadata: { creationTimestamp: at(1) },
+    metadata: { creationTimestamp: timeMinutesAgo(1) },
     involvedObject: { kind: "Pod", name: "web-1", namespace: "shop" },
     message: `cannot reach postgres://shop:${secret}@db/shop with password=${secret}`,
   };
@@ -261,13 +272,13 @@ test("doctor reports expired and expiring certificates of the node and of applic
   const clock = { now: () => nowMs, monotonicMs: () => 0, schedule: () => ({ cancel: () => undefined }) };
   const pki = new SimulatedPki(clock);
   const ca = await pki.createCa("boat", 3650);
-  const valid = async (validDays: number) =>
+  const issueCertificate = async (validDays: number) =>
     (await pki.issue(ca, { commonName: "shop", usages: ["server"], validDays })).certificatePem;
   const tls = {
     metadata: { name: "tls", namespace: "shop" },
-    data: { "tls.crt": Buffer.from(await valid(5)).toString("base64") },
+    data: { "tls.crt": Buffer.from(await issueCertificate(5)).toString("base64") },
   };
-  const files = { "/var/lib/wherry": "", "/var/lib/wherry/pki/apiserver.crt": await valid(-3) };
+  const files = { "/var/lib/wherry": "", "/var/lib/wherry/pki/apiserver.crt": await issueCertificate(-3) };
   const { out } = await wherry(["doctor"], withFault({ lists: { secrets: [tls] } }, { files }));
   expect(out).toContain("HIGH    the API server's certificate expired on 2026-11-20\n");
   expect(out).toContain("MEDIUM  the certificate in the Secret shop/tls expires on 2026-11-28, in 5 days\n");
@@ -308,16 +319,19 @@ test("doctor reports transparent huge pages only if they are always on and memor
 test("doctor --before-install --fix applies the fixes, and then checks the host again", async () => {
   const memory = { totalBytes: 1e9, availableBytes: 7e8, swapBytes: 0, freeSwapBytes: 0, hugePagesAlways: true };
   const fix = async (after: Partial<HostDiagnostics>) => {
-    const ran: string[] = [];
+    const executedCommands: string[] = [];
     const hostInspector = {
-      inspect: async () => ({ ...healthyHost, ...(ran.length === 0 ? { memory, missingPrograms: ["nft"] } : after) }),
+      inspect: async () => ({
+        ...healthyHost,
+        ...(executedCommands.length === 0 ? { memory, missingPrograms: ["nft"] } : after),
+      }),
       run: async (line: string) => {
-        ran.push(line);
+        executedCommands.push(line);
         return 0;
       },
     };
     const { code } = await wherry(["doctor", "--before-install", "--fix", "--yes"], withFault({}, { hostInspector }));
-    return { code, ran };
+    return { code, ran: executedCommands };
   };
   expect(await fix({})).toEqual({ code: 0, ran: ["apt-get install -y nftables", expect.stringContaining("madvise")] });
   expect((await fix({ missingPrograms: ["nft"] })).code).toBe(1);
@@ -325,16 +339,16 @@ test("doctor --before-install --fix applies the fixes, and then checks the host 
 
 test("doctor --before-install lowers Docker's GOGC, and restarts Docker only if no container is running", async () => {
   const fixes = async (runningContainers: number, dockerSetsGogc: boolean | undefined) => {
-    const ran: string[] = [];
+    const executedCommands: string[] = [];
     const hostInspector = {
       inspect: async () => ({ ...healthyHost, dockerSetsGogc, docker: { ...healthyHost.docker, runningContainers } }),
       run: async (line: string) => {
-        ran.push(line);
+        executedCommands.push(line);
         return 0;
       },
     };
     await wherry(["doctor", "--before-install", "--fix", "--yes"], withFault({}, { hostInspector }));
-    return ran;
+    return executedCommands;
   };
   expect(await fixes(0, false)).toEqual([expect.stringMatching(/GOGC=25.*try-restart/)]);
   expect(await fixes(1, false)).toEqual([expect.not.stringContaining("try-restart")]);

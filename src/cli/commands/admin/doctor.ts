@@ -67,7 +67,7 @@ export function define(cli: Cli) {
           : [...localAgentFindings(agent), ...(hostInfo === undefined ? [] : hostFindings(hostInfo))]),
         ...(await tokenFindings(cli.env.disk, dataDir)),
         ...(apps?.findings ?? []),
-        ...(report instanceof StatusError ? [appsUnchecked(report)] : []),
+        ...(report instanceof StatusError ? [appsNotCheckedFinding(report)] : []),
         // The host checks already report current disk usage, so keep only the forecasts if the host was inspected.
         ...disks.filter(({ id }) => id === "DiskFills" || hostInfo === undefined),
         ...closedRouteFindings(closedRoutes),
@@ -76,7 +76,7 @@ export function define(cli: Cli) {
       // If an app is down, its finding already covers its failing pods, so the text output omits the per-pod findings.
       // The JSON output keeps them, because existing scripts read them.
       const findings = apps === undefined ? all : all.filter((finding) => !isPodFinding(finding));
-      if (output === "json") await cli.print(JSON.stringify(all.map(withEarlierNames), null, 4));
+      if (output === "json") await cli.print(JSON.stringify(all.map(withLegacyFieldNames), null, 4));
       else {
         const width = textWidth(cli.env.terminal);
         for (const finding of findings) await cli.print(`${findingText(finding, width)}\n`);
@@ -124,30 +124,30 @@ async function inspectLocalHost(cli: Cli, dataDir: string, dockerHost?: string):
   return (await cli.env.disk.exists(dataDir)) ? inspect(cli, dataDir, dockerHost) : undefined;
 }
 
-async function inspect({ env }: Cli, dataDir: string, given: string | undefined): Promise<HostDiagnostics> {
-  const { dockerHost } = await findLocalNode(env, { dataDir, dockerHost: given });
+async function inspect({ env }: Cli, dataDir: string, dockerHostFlag: string | undefined): Promise<HostDiagnostics> {
+  const { dockerHost } = await findLocalNode(env, { dataDir, dockerHost: dockerHostFlag });
   return env.hostInspector.inspect({ dataDir, dockerHost });
 }
 
-async function dataDirectory({ env }: Cli, named: string | undefined): Promise<string> {
-  return absolutePath(env.workingDirectory, named ?? (await findLocalNode(env)).dataDir);
+async function dataDirectory({ env }: Cli, dataDirFlag: string | undefined): Promise<string> {
+  return absolutePath(env.workingDirectory, dataDirFlag ?? (await findLocalNode(env)).dataDir);
 }
 
 function allFindings(
   hostInfo: HostDiagnostics | undefined,
   cluster: ClusterSnapshot | string,
-  own: ClusterSnapshot["certificates"],
+  localCertificates: ClusterSnapshot["certificates"],
 ): Finding[] {
   return [
     ...(typeof cluster === "string"
-      ? [unreachable(cluster, hostInfo)]
-      : clusterFindings({ ...cluster, certificates: [...own, ...cluster.certificates] })),
+      ? [apiUnreachableFinding(cluster, hostInfo)]
+      : clusterFindings({ ...cluster, certificates: [...localCertificates, ...cluster.certificates] })),
     ...(hostInfo === undefined ? [] : hostFindings(hostInfo, typeof cluster === "string" ? [] : sharedPorts(cluster))),
   ];
 }
 
 /** Adds `gravity` and `mends`, the legacy names of `severity` and `autoFixable`, which existing scripts still read. */
-function withEarlierNames(finding: Finding) {
+function withLegacyFieldNames(finding: Finding) {
   return { ...finding, gravity: finding.severity, mends: finding.autoFixable };
 }
 
@@ -155,7 +155,7 @@ function bySeverity(found: readonly Finding[]): Finding[] {
   return severities.flatMap((severity) => found.filter((finding) => finding.severity === severity));
 }
 
-function unreachable(cause: string, hostInfo: HostDiagnostics | undefined): Finding {
+function apiUnreachableFinding(cause: string, hostInfo: HostDiagnostics | undefined): Finding {
   return {
     id: "ApiAway",
     severity: "high",
@@ -166,7 +166,7 @@ function unreachable(cause: string, hostInfo: HostDiagnostics | undefined): Find
   };
 }
 
-function appsUnchecked({ message }: StatusError): Finding {
+function appsNotCheckedFinding({ message }: StatusError): Finding {
   return {
     id: "AppsNotChecked",
     severity: "low",

@@ -2,7 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import { z } from "zod";
 import type { Cli } from "../../cli.ts";
 
-const Rotated = z.object({ rewritten: z.number() });
+const RotationResponse = z.object({ rewritten: z.number() });
 
 export function define(cli: Cli) {
   return new Command()
@@ -11,6 +11,6 @@ export function define(cli: Cli) {
     .action(async () => {
       const { api } = await cli.session();
       const response = await api.json({ method: "POST", path: "/wherry/v1/encryption-keys" });
-      await cli.print(`encryption key rotated, ${Rotated.parse(response).rewritten} objects re-encrypted`);
+      await cli.print(`encryption key rotated, ${RotationResponse.parse(response).rewritten} objects re-encrypted`);
     });
 }

@@ -13,10 +13,10 @@ export function define(cli: Cli) {
     .option("--path", "Print only the path of the file")
     .addHelpText("after", "\nExample:\n  wherry kubeconfig > ~/.kube/config")
     .action(async ({ dataDir, path }) => {
-      const given = cli.flags.kubeconfig;
+      const kubeconfigFlag = cli.flags.kubeconfig;
       const candidates =
-        given !== undefined
-          ? [given]
+        kubeconfigFlag !== undefined
+          ? [kubeconfigFlag]
           : dataDir !== undefined
             ? [`${dataDir}/kubeconfig.yaml`]
             : [

@@ -29,11 +29,11 @@ function remove(volumes: object) {
 }
 
 test("member remove lists the server's local volumes on standard error only", async () => {
-  const without = await remove({ items: [] });
-  expect([without.code, without.err]).toEqual([0, ""]);
+  const noVolumes = await remove({ items: [] });
+  expect([noVolumes.code, noVolumes.err]).toEqual([0, ""]);
   const items = [volume("db", "b", "Bound"), volume("old", "b", "Released"), volume("other", "a", "Bound")];
   const { code, out, err } = await remove({ items });
-  expect([code, out]).toEqual([0, without.out]);
+  expect([code, out]).toEqual([0, noVolumes.out]);
   expect(err).toContain("  shop/db  2Gi  /srv/db\n  old (no claim)  2Gi  /srv/old\n");
   expect(err).not.toContain("/srv/other");
 });

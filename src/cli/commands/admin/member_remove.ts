@@ -22,15 +22,15 @@ export function define(cli: Cli) {
       const { api } = await cli.session();
       // The member list is only used for the advice printed below. Ignore errors here, because the DELETE request
       // reports them too.
-      const known = await readMembers(api).catch(() => undefined);
+      const membership = await readMembers(api).catch(() => undefined);
       const removed =
-        (known?.hasQuorum === false ? [] : await readAgents(api))
+        (membership?.hasQuorum === false ? [] : await readAgents(api))
           .map(({ name }) => ({ name, role: "agent" }))
           .find(({ name }) => name === member) ??
-        known?.members.find(({ id, name }) => id === member || name === member);
+        membership?.members.find(({ id, name }) => id === member || name === member);
       // List the node's volumes before removing it, because this command may be connected to the server being removed.
       const warning =
-        removed?.role === "witness" || known?.hasQuorum === false
+        removed?.role === "witness" || membership?.hasQuorum === false
           ? undefined
           : await volumeWarning(cli, removed?.name ?? member);
       await api.json({ method: "DELETE", path: `/wherry/v1/members/${encodeURIComponent(member)}` });
@@ -48,11 +48,11 @@ async function volumeWarning(cli: Cli, node: string): Promise<string | undefined
   try {
     const cluster = await volumeCluster(cli);
     const input = await readInventoryInput(cluster.client);
-    const held = (input.volumes ?? []).filter((volume) => replicaRecordOf(volume)?.holder === node);
-    const nodes = held.length === 0 ? [] : (await cluster.client.list(nodeKind)).items;
+    const volumesOnNode = (input.volumes ?? []).filter((volume) => replicaRecordOf(volume)?.holder === node);
+    const nodes = volumesOnNode.length === 0 ? [] : (await cluster.client.list(nodeKind)).items;
     const others = nodes.map(({ metadata }) => metadata.name).filter((name) => name !== node);
     const copiesOn = async (other: string) =>
-      ((await readOtherCopies(cluster, other, others, held)) ?? []).flatMap(({ volume, ageMs, ownAgeMs }) =>
+      ((await readOtherCopies(cluster, other, others, volumesOnNode)) ?? []).flatMap(({ volume, ageMs, ownAgeMs }) =>
         ownAgeMs === undefined ? [] : [{ node: other, volume, ageMs: ageMs ?? ownAgeMs, isMixed: ageMs === undefined }],
       );
     const copies = (await Promise.all(others.map(copiesOn))).flat();

@@ -158,7 +158,7 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
         lines.push(
           `Node ${node.metadata.name}:\t${state}, ${address}, ${runtime}, age ${ageOf(node.metadata.creationTimestamp, now)}${wherry === undefined ? "" : `, wherry ${wherry}`}`,
         );
-        const condition = (type: string) => node.status.conditions?.find((one) => one.type === type);
+        const condition = (type: string) => node.status.conditions?.find((candidate) => candidate.type === type);
         const ports = condition("IngressReady");
         const network = condition("NetworkProblem");
         const { podCIDR } = node.spec;
@@ -189,7 +189,7 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
       report.pods = { ready, completed, notReady: pods.length - ready - completed };
       lines.push(
         `Pods:\t${ready} ready, ${completed} completed, ${pods.length - ready - completed} not ready`,
-        `Workloads:\t${counted(deployments.length, "deployment")}, ${counted(services.length, "service")}`,
+        `Workloads:\t${pluralize(deployments.length, "deployment")}, ${pluralize(services.length, "service")}`,
       );
       const [apps, disks, sources] = await Promise.all([
         readClosedRoutes(cli).then((closedRoutes) => readApps(cli, { pods, services, closedRoutes }, probes)),
@@ -254,7 +254,7 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
     });
 }
 
-const counted = (count: number, noun: string) => `${count} ${noun}${count === 1 ? "" : "s"}`;
+const pluralize = (count: number, noun: string) => `${count} ${noun}${count === 1 ? "" : "s"}`;
 
 /** Returns the reason for each failed /readyz check. Returns an empty list if the API is ready. */
 async function readinessProblems(cli: Cli): Promise<string[]> {

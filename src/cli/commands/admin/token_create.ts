@@ -4,7 +4,7 @@ import { joinRoles } from "../../../additions/wherry_api/cluster/bootstrap_token
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 
-const Granted = z.object({ token: z.string(), expiresAt: z.string() });
+const TokenResponse = z.object({ token: z.string(), expiresAt: z.string() });
 const units: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3600, d: 86_400 };
 
 export function define(cli: Cli) {
@@ -31,7 +31,7 @@ export function define(cli: Cli) {
         );
       const { api } = await cli.session();
       const body = { ttlSeconds, description, role };
-      const { token } = Granted.parse(await api.json({ method: "POST", path: "/wherry/v1/tokens", body }));
+      const { token } = TokenResponse.parse(await api.json({ method: "POST", path: "/wherry/v1/tokens", body }));
       await cli.print(token);
     });
 }

@@ -27,15 +27,19 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry uninstall --yes")
     .action(async ({ dataDir, dockerHost, yes, keepProgram }) => {
       const { uninstall, environment, terminal, workingDirectory, disk } = cli.env;
-      const named = dataDir ?? (environment.WHERRY_DATA_DIR || undefined);
+      const requestedDataDir = dataDir ?? (environment.WHERRY_DATA_DIR || undefined);
       // Ignore a node that runs in the foreground, because it may not be the installed one.
       const local = await findLocalNode(
         { disk, environment },
-        { dataDir: named && absolutePath(workingDirectory, named), dockerHost },
+        { dataDir: requestedDataDir && absolutePath(workingDirectory, requestedDataDir), dockerHost },
       );
-      if (named === "") throw new UsageError("--data-dir is empty: specify the node's data directory");
+      if (requestedDataDir === "") throw new UsageError("--data-dir is empty: specify the node's data directory");
       const directory = local.dataDir;
-      const node = { dataDir: directory, dockerHost: local.dockerHost, program: !keepProgram && named === undefined };
+      const node = {
+        dataDir: directory,
+        dockerHost: local.dockerHost,
+        program: !keepProgram && requestedDataDir === undefined,
+      };
       const warning = await describeUnrecognizedEntries(disk, directory);
       if (warning !== undefined) await cli.warn(`Warning: ${warning}`);
       const found = await uninstall.survey(node);

@@ -49,7 +49,7 @@ export function define(cli: Cli) {
     )
     .action(async (files, options) => {
       const { sha256, rollback, local, dataDir, timeout = 180_000, soak, skipBackup, status, wait, output } = options;
-      if ([files[0], rollback, status, wait].filter((given) => given !== undefined).length !== 1)
+      if ([files[0], rollback, status, wait].filter((argument) => argument !== undefined).length !== 1)
         throw new UsageError("specify an archive, or one of --rollback, --status and --wait");
       if (output !== undefined && status !== true) throw new UsageError("--output requires --status");
       if (timeout < 10_000 || timeout > 3_600_000) throw new UsageError("--timeout must be between 10s and 1h");
@@ -59,28 +59,34 @@ export function define(cli: Cli) {
       if (dataDir !== undefined && local !== true) throw new UsageError("--data-dir requires --rollback --local");
       if (local === true) return rollBackHost(cli, dataDir);
       const archives = await verifiedArchives(cli, files, sha256);
-      const last = await readUpgrade(cli).catch((error: unknown) => {
+      const latestUpgrade = await readUpgrade(cli).catch((error: unknown) => {
         if (rollback !== true || (error instanceof StatusError && error.code < 500)) throw error;
         throw new Error(
           `${describeError(error)}\nTo roll back without the API, run "wherry upgrade --rollback --local" on each host`,
         );
       });
-      if (output === "json") return cli.print(goJson({ ...(last && { upgrade: last }) }, "  "));
+      if (output === "json") return cli.print(goJson({ ...(latestUpgrade && { upgrade: latestUpgrade }) }, "  "));
       if (status === true || wait === true) {
-        if (last === undefined) return cli.print("No upgrade has run in this cluster.");
-        if (wait === true) return followUpgrade(cli, last);
-        const state = `State: ${last.phase}${last.error === undefined ? "" : `: ${last.error}`}`;
-        return cli.print([...upgradeLines(last), state].join("\n"));
+        if (latestUpgrade === undefined) return cli.print("No upgrade has run in this cluster.");
+        if (wait === true) return followUpgrade(cli, latestUpgrade);
+        const state = `State: ${latestUpgrade.phase}${latestUpgrade.error === undefined ? "" : `: ${latestUpgrade.error}`}`;
+        return cli.print([...upgradeLines(latestUpgrade), state].join("\n"));
       }
-      const isSame = rollback ? last?.archive === undefined : archives.some((a) => a.sha256 === last?.archive?.sha256);
-      if (last !== undefined && isRunning(last) && isSame) return followUpgrade(cli, last);
+      const isSameUpgrade = rollback
+        ? latestUpgrade?.archive === undefined
+        : archives.some((a) => a.sha256 === latestUpgrade?.archive?.sha256);
+      if (latestUpgrade !== undefined && isRunning(latestUpgrade) && isSameUpgrade)
+        return followUpgrade(cli, latestUpgrade);
       const [timeoutSeconds, soakSeconds] = [timeout, soak].map((ms) => ms && Math.ceil(ms / 1000));
-      await followUpgrade(cli, await start(cli, archives, { rollback, skipBackup, timeoutSeconds, soakSeconds }));
+      await followUpgrade(
+        cli,
+        await startUpgrade(cli, archives, { rollback, skipBackup, timeoutSeconds, soakSeconds }),
+      );
     });
 }
 
-async function verifiedArchives(cli: Cli, given: readonly string[], sha256: string | undefined) {
-  const files = await findArchives(cli, given);
+async function verifiedArchives(cli: Cli, argument: readonly string[], sha256: string | undefined) {
+  const files = await findArchives(cli, argument);
   if (sha256 !== undefined && files.length > 1)
     throw new UsageError("--sha256 applies to one archive: list several in a SHA256SUMS file beside them");
   const archives: LocalArchive[] = [];
@@ -90,7 +96,7 @@ async function verifiedArchives(cli: Cli, given: readonly string[], sha256: stri
   return archives.sort((a, b) => isAmd64(a) - isAmd64(b));
 }
 
-async function start(cli: Cli, archives: readonly LocalArchive[], settings: object): Promise<Upgrade> {
+async function startUpgrade(cli: Cli, archives: readonly LocalArchive[], settings: object): Promise<Upgrade> {
   const { api } = await cli.session();
   const node = await uploadArchives(cli, archives);
   const [main, ...others] = archives.map(({ sha256, size }) => ({ sha256, size })).reverse();
@@ -99,20 +105,21 @@ async function start(cli: Cli, archives: readonly LocalArchive[], settings: obje
     try {
       return Upgrade.parse(await api.json({ method: "POST", path: upgradePath, body }));
     } catch (error) {
-      const unknown = error instanceof StatusError ? /Unrecognized key.*/.exec(error.message)?.[0] : undefined;
-      if (unknown?.includes("soakSeconds"))
+      const unknownFieldError =
+        error instanceof StatusError ? /Unrecognized key.*/.exec(error.message)?.[0] : undefined;
+      if (unknownFieldError?.includes("soakSeconds"))
         throw new UsageError(`${api.server} runs a release without --soak: omit the flag`);
-      if (unknown !== undefined && otherArchives !== undefined) return post(undefined);
+      if (unknownFieldError !== undefined && otherArchives !== undefined) return post(undefined);
       throw error;
     }
   };
   return post(others.length === 0 ? undefined : others);
 }
 
-async function rollBackHost(cli: Cli, given: string | undefined): Promise<void> {
+async function rollBackHost(cli: Cli, argument: string | undefined): Promise<void> {
   const { env } = cli;
   if (env.rollBackLocally === undefined) throw new Error("--local is not available in this build");
-  const flags = { dataDir: given === undefined ? undefined : absolutePath(env.workingDirectory, given) };
+  const flags = { dataDir: argument === undefined ? undefined : absolutePath(env.workingDirectory, argument) };
   const found = [];
   for (const kind of [nodeService, witnessService]) found.push({ kind, ...(await findLocalNode(env, flags, kind)) });
   const node = found.find(({ record }) => record !== undefined) ?? found[0];

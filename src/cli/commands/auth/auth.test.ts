@@ -106,7 +106,7 @@ describe("auth reconcile", () => {
     subjects: names.map((name) => ({ apiGroup: "rbac.authorization.k8s.io", kind: "User", name })),
   });
   /** Runs `auth reconcile` with `desired` in a file, against a server that has `existing`. */
-  async function reconciled(desired: object, existing: object | undefined, ...args: string[]) {
+  async function runReconcile(desired: object, existing: object | undefined, ...args: string[]) {
     const respond: Responder = ({ method, body }) => (method === "GET" ? existing : (body ?? {}));
     const files = { "/home/me/rbac.json": JSON.stringify(desired) };
     const { code, out, err, requests } = await wherry(["auth", "reconcile", "-f", "rbac.json", ...args], {
@@ -118,7 +118,7 @@ describe("auth reconcile", () => {
   }
 
   test("creates a missing role and its namespace", async () => {
-    const { out, err, writes, body } = await reconciled(role(rule("get", "list")), undefined);
+    const { out, err, writes, body } = await runReconcile(role(rule("get", "list")), undefined);
     expect(out).toBe("role.rbac.authorization.k8s.io/r reconciled\n");
     expect(err).toBe(
       "\treconciliation required create\n\tmissing rules added:\n" +
@@ -129,37 +129,41 @@ describe("auth reconcile", () => {
 
   test("adds missing rules, and removes extra rules only with --remove-extra-permissions", async () => {
     const existing = role(rule("list", "watch"));
-    const more = await reconciled(role(rule("get", "list")), existing);
-    expect([more.writes, more.body]).toEqual([["PUT"], role(rule("list", "watch"), rule("get"))]);
-    const exact = await reconciled(role(rule("get", "list")), existing, "--remove-extra-permissions");
+    const merged = await runReconcile(role(rule("get", "list")), existing);
+    expect([merged.writes, merged.body]).toEqual([["PUT"], role(rule("list", "watch"), rule("get"))]);
+    const exact = await runReconcile(role(rule("get", "list")), existing, "--remove-extra-permissions");
     expect(exact.body).toEqual(role(rule("get", "list")));
     expect(exact.err).toContain("\textra rules removed:\n\t\t{Verbs:[watch] ");
-    expect(await reconciled(role(rule("get")), role(rule("*")))).toMatchObject({ writes: [], err: "" });
-    const dry = await reconciled(role(rule("get")), existing, "--dry-run=client");
+    expect(await runReconcile(role(rule("get")), role(rule("*")))).toMatchObject({ writes: [], err: "" });
+    const dry = await runReconcile(role(rule("get")), existing, "--dry-run=client");
     expect([dry.out, dry.writes]).toEqual(["role.rbac.authorization.k8s.io/r reconciled (dry run)\n", []]);
   });
 
   test("merges a binding's subjects, and re-creates the binding if its roleRef changes", async () => {
-    const both = await reconciled(binding("view", "ann"), binding("view", "joe"));
-    expect([both.writes, both.body]).toEqual([["PUT"], binding("view", "joe", "ann")]);
-    const only = await reconciled(binding("view", "ann"), binding("view", "joe"), "--remove-extra-subjects");
-    expect(only.body).toEqual(binding("view", "ann"));
-    const other = await reconciled(binding("edit", "ann"), binding("view", "joe"));
-    expect([other.writes, other.body]).toEqual([["DELETE", "POST"], binding("edit", "ann")]);
-    expect(other.err).toBe("\treconciliation required recreate\n");
+    const mergedSubjects = await runReconcile(binding("view", "ann"), binding("view", "joe"));
+    expect([mergedSubjects.writes, mergedSubjects.body]).toEqual([["PUT"], binding("view", "joe", "ann")]);
+    const replacedSubjects = await runReconcile(
+      binding("view", "ann"),
+      binding("view", "joe"),
+      "--remove-extra-subjects",
+    );
+    expect(replacedSubjects.body).toEqual(binding("view", "ann"));
+    const changedRole = await runReconcile(binding("edit", "ann"), binding("view", "joe"));
+    expect([changedRole.writes, changedRole.body]).toEqual([["DELETE", "POST"], binding("edit", "ann")]);
+    expect(changedRole.err).toBe("\treconciliation required recreate\n");
   });
 
   test("skips objects with autoupdate: false, and objects that are not RBAC", async () => {
     const existing = role(rule("get"));
     const annotations = { "rbac.authorization.kubernetes.io/autoupdate": "false" };
-    const skipped = await reconciled(role(rule("list")), {
+    const skipped = await runReconcile(role(rule("list")), {
       ...existing,
       metadata: { ...existing.metadata, annotations },
     });
     expect(skipped.writes).toEqual([]);
     expect(skipped.err).toContain("required update, but object opted out");
     const settings = { apiVersion: "v1", kind: "ConfigMap", metadata: { name: "settings" } };
-    expect(await reconciled(settings, undefined)).toEqual({ code: 0, out: "", err: "", writes: [], body: undefined });
+    expect(await runReconcile(settings, undefined)).toEqual({ code: 0, out: "", err: "", writes: [], body: undefined });
   });
 });
 

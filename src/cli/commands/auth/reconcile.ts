@@ -28,8 +28,8 @@ export function define(cli: Cli) {
     .action(async ({ filename, recursive, dryRun = "none", output, ...removals }) => {
       if (filename === undefined) throw new UsageError("must specify -f FILE (or - for standard input)");
       if (dryRun === "server") throw new UsageError("--dry-run=server for command reconcile is not supported yet");
-      const { manifests, broken } = await readManifestsAndErrors(cli, { filename, recursive });
-      const failed = [...broken];
+      const { manifests, broken: manifestErrors } = await readManifestsAndErrors(cli, { filename, recursive });
+      const failed = [...manifestErrors];
       let isFirst = true;
       for (const manifest of manifests) {
         if (manifest.kind.group !== "rbac.authorization.k8s.io") continue;

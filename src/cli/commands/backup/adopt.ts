@@ -18,24 +18,24 @@ export function define(cli: Cli) {
       "after",
       "\nDo not run this in a restore drill: the backups of the original cluster would be pruned.\n\nExamples:\n  wherry backup adopt\n  wherry backup adopt wherry-20261123T120000Z.tar.gz.age",
     )
-    .action(async (given) => {
+    .action(async (fileArguments) => {
       const { api } = await cli.session();
       const schedule = await findSchedule(api);
       if (schedule === undefined)
         throw new UsageError("the cluster has no backup schedule: see wherry backup schedule --help");
-      const files = given.map((file) => backupNameIn(cli, schedule.to, file));
+      const files = fileArguments.map((file) => backupNameIn(cli, schedule.to, file));
       const { clusterId: incarnation } = Incarnation.parse(
         await api.json({ method: "GET", path: "/wherry/v1/members" }),
       );
-      const before = schedule.adopted?.incarnation === incarnation ? schedule.adopted : undefined;
+      const previouslyAdopted = schedule.adopted?.incarnation === incarnation ? schedule.adopted : undefined;
       const adopted = {
         incarnation,
-        until: files.length === 0 ? rfc3339(cli.env.clock.now()) : before?.until,
-        files: [...new Set([...(before?.files ?? []), ...files])],
+        until: files.length === 0 ? rfc3339(cli.env.clock.now()) : previouslyAdopted?.until,
+        files: [...new Set([...(previouslyAdopted?.files ?? []), ...files])],
       };
       await writeSchedule(api, { ...schedule, adopted });
-      const which = files.length === 0 ? "this cluster's earlier scheduled backups" : files.join(", ");
-      await cli.print(`Adopted in ${schedule.to}: ${which}`);
+      const adoptedText = files.length === 0 ? "this cluster's earlier scheduled backups" : files.join(", ");
+      await cli.print(`Adopted in ${schedule.to}: ${adoptedText}`);
       await cli.print(
         `After the next backup, all but ${describeRetention(schedule)} are deleted. Failed backups do not count, and each item's last good backup is kept.`,
       );

@@ -17,13 +17,13 @@ export function define(cli: Cli) {
     .argument("[destination]", "Local directory or s3://BUCKET/PREFIX (default: the schedule's destination)")
     .option("--volumes", "List only the cluster's volumes, with the age of each one's last good backup")
     .addHelpText("after", "\nExample:\n  wherry backup list /mnt/backups")
-    .action(async (given, { volumes }) => {
-      const ages = async () => volumeAges((await volumeCluster(cli)).client, cli.env.clock.now());
-      if (volumes && given !== undefined)
+    .action(async (destinationArgument, { volumes }) => {
+      const readVolumeAges = async () => volumeAges((await volumeCluster(cli)).client, cli.env.clock.now());
+      if (volumes && destinationArgument !== undefined)
         throw new UsageError("--volumes lists the cluster's volumes, in any destination: omit the destination");
-      if (volumes) return cli.print((await ages()) ?? "The cluster has no volumes.");
-      const schedule = given === undefined ? await findSchedule((await cli.session()).api) : undefined;
-      const to = given ?? schedule?.to;
+      if (volumes) return cli.print((await readVolumeAges()) ?? "The cluster has no volumes.");
+      const schedule = destinationArgument === undefined ? await findSchedule((await cli.session()).api) : undefined;
+      const to = destinationArgument ?? schedule?.to;
       if (to === undefined)
         throw new UsageError(
           "no destination given, and the cluster has no backup schedule: use wherry backup list DIRECTORY",
@@ -40,9 +40,9 @@ export function define(cli: Cli) {
       if (kept !== undefined) await cli.warn(`\n${kept}`);
       // Show the volumes' backup ages only for the schedule's destination, because listing an explicit destination must
       // work without a cluster. Print them to stderr, because scripts parse stdout.
-      const table = given === undefined ? await ages() : undefined;
+      const table = destinationArgument === undefined ? await readVolumeAges() : undefined;
       if (table !== undefined) await cli.warn(`\n${table}`);
-      else if (given !== undefined && cli.env.terminal.outputIsTerminal)
+      else if (destinationArgument !== undefined && cli.env.terminal.outputIsTerminal)
         await cli.warn("\nFor the age of each volume's last good backup, run: wherry backup list --volumes");
     });
 }

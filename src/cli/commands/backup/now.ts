@@ -4,7 +4,7 @@ import { saveBackup } from "../../../additions/backup/save.ts";
 import { checkDestination } from "../../../additions/volumes/backup/destination_history.ts";
 import { formatFileSize } from "../../../lib/byte_size.ts";
 import { bucketHelp, isBucket, openDestination, resolveLocation, s3AccessOf } from "../../backup/destination.ts";
-import { readEncryptionKey, withinMemory } from "../../backup/keys.ts";
+import { adaptEncryptionToMemory, readEncryptionKey } from "../../backup/keys.ts";
 import { commandLimitOption, dumpLimitOption, memoryLimitOption, prepareVolumeData } from "../../backup/volume_data.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, UsageError } from "../../errors.ts";
@@ -45,7 +45,11 @@ export function define(cli: Cli) {
       const { api } = await cli.session();
       const destination = await openDestination(cli, to);
       await destination.list();
-      const encryption = await withinMemory(await readEncryptionKey(cli, flags), cli.env.memoryBytes, cli.warn);
+      const encryption = await adaptEncryptionToMemory(
+        await readEncryptionKey(cli, flags),
+        cli.env.memoryBytes,
+        cli.warn,
+      );
       await checkDestination((await volumeCluster(cli)).client, destination, { acceptMissing });
       const settings = { bindMounts: bindMounts ?? true, commandLimitMs, dumpLimitBytes };
       const target = {

@@ -82,7 +82,7 @@ export function define(cli: Cli) {
     .option("--recover-key", "If the backup's .restic-key file is lost, use the copy of that key in the archive")
     .addOption(new Option("--starting", "Set by wherry up --restore").hideHelp())
     .addHelpText("after", examples)
-    .action(async (given, flags) => {
+    .action(async (sourceArgument, flags) => {
       const { env } = cli;
       const { volume, dump, revision, inPlace = false } = flags;
       const scope = scopeOf(cli, flags);
@@ -90,14 +90,14 @@ export function define(cli: Cli) {
       if (scope === "cluster") {
         const dataDir = absolutePath(env.workingDirectory, flags.dataDir ?? (await findLocalNode(env)).dataDir);
         await checkEmpty(env.disk, dataDir);
-        return restoreCluster(cli, await openSource(cli, given, flags), { ...flags, dataDir });
+        return restoreCluster(cli, await openSource(cli, sourceArgument, flags), { ...flags, dataDir });
       }
       // Fail on a bad kubeconfig before prompting for a passphrase.
       const { namespace } = await cli.session();
       const context = await restoreContext(cli);
       const { source, data } = await openData(
         context,
-        await openSource(cli, given, flags, await readClusterUid(context.client)),
+        await openSource(cli, sourceArgument, flags, await readClusterUid(context.client)),
         namespace,
         flags,
       );

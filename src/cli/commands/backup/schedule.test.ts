@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { BackupSchedule, scheduleKey } from "../../../additions/backup/schedule.ts";
 import { type Responder, wherry } from "../../cluster.test_support.ts";
 
-const manual = "wherry-20261101T030000Z.tar.gz.age";
+const manualBackup = "wherry-20261101T030000Z.tar.gz.age";
 
 /** Creates a fake cluster that stores the schedule's Secret, and a fake S3 bucket that is empty. */
 function cluster(initial?: BackupSchedule) {
@@ -15,15 +15,19 @@ function cluster(initial?: BackupSchedule) {
     stored = method === "DELETE" ? undefined : (body as { stringData: Record<string, string> }).stringData[scheduleKey];
     return {};
   };
-  const run = (args: string[], more: Record<string, string> = {}) =>
+  const run = (args: string[], extraEnvironment: Record<string, string> = {}) =>
     wherry(["backup", ...args], {
       respond,
-      environment: { KUBECONFIG: "/home/me/config", WHERRY_BACKUP_PASSPHRASE: "a long phrase for a test", ...more },
+      environment: {
+        KUBECONFIG: "/home/me/config",
+        WHERRY_BACKUP_PASSPHRASE: "a long phrase for a test",
+        ...extraEnvironment,
+      },
     });
   return { run, schedule: () => BackupSchedule.parse(JSON.parse(stored ?? "")) };
 }
 
-const withoutId: BackupSchedule = {
+const legacySchedule: BackupSchedule = {
   version: 1,
   set: "2026-01-01T00:00:00Z",
   schedule: "@daily",
@@ -33,23 +37,23 @@ const withoutId: BackupSchedule = {
 };
 
 test("a schedule keeps its ID when changed, and gets a new ID after --off", async () => {
-  const { run, schedule } = cluster(withoutId);
+  const { run, schedule } = cluster(legacySchedule);
   for (const keep of ["3", "2"]) await run(["schedule", "@hourly", "--to", "/backups", "--keep", keep]);
-  expect(schedule()).toMatchObject({ id: withoutId.set, keep: 2 });
+  expect(schedule()).toMatchObject({ id: legacySchedule.set, keep: 2 });
   await run(["schedule", "--off"]);
   await run(["schedule", "@hourly", "--to", "/backups"]);
   expect(schedule().id).toMatch(/^[\da-f-]{36}$/);
 });
 
 test("backup adopt applies only to the current cluster incarnation and destination", async () => {
-  const { run, schedule } = cluster({ ...withoutId, adopted: { incarnation: "c0", files: ["inherited"] } });
-  expect((await run(["adopt", `/elsewhere/${manual}`])).err).toContain("is not in the schedule's destination");
+  const { run, schedule } = cluster({ ...legacySchedule, adopted: { incarnation: "c0", files: ["inherited"] } });
+  expect((await run(["adopt", `/elsewhere/${manualBackup}`])).err).toContain("is not in the schedule's destination");
   expect((await run(["adopt", "notes.txt"])).err).toContain("is not the name of a backup");
-  await run(["adopt", `/backups/${manual}`]);
-  expect(schedule().adopted).toEqual({ incarnation: "c1", files: [manual] });
+  await run(["adopt", `/backups/${manualBackup}`]);
+  expect(schedule().adopted).toEqual({ incarnation: "c1", files: [manualBackup] });
   await run(["adopt"]);
   await run(["schedule", "@hourly", "--to", "/backups"]);
-  expect(schedule().adopted).toEqual({ incarnation: "c1", until: "2026-11-23T12:00:00Z", files: [manual] });
+  expect(schedule().adopted).toEqual({ incarnation: "c1", until: "2026-11-23T12:00:00Z", files: [manualBackup] });
   await run(["schedule", "@hourly", "--to", "/other"]);
   expect(schedule().adopted).toBeUndefined();
 });
@@ -75,7 +79,7 @@ test("reads the S3 settings from the standard AWS environment variables", async 
 });
 
 test("a schedule from an earlier release saves volumes only after --volumes is given", async () => {
-  const { run, schedule } = cluster(withoutId);
+  const { run, schedule } = cluster(legacySchedule);
   const args = ["schedule", "@hourly", "--to", "/backups"];
   expect((await run(args)).err).toContain("does not save volume data");
   expect(schedule().volumes).toBeUndefined();
@@ -83,7 +87,7 @@ test("a schedule from an earlier release saves volumes only after --volumes is g
   await run(["schedule", "--volumes", "--memory-limit", "1Gi"]);
   await run([...args, "--keep-monthly", "6"]);
   const retention = { last: 7, monthly: 6 };
-  expect(schedule()).toMatchObject({ id: withoutId.set, volumes: { memoryLimitBytes: 1024 ** 3 }, retention });
+  expect(schedule()).toMatchObject({ id: legacySchedule.set, volumes: { memoryLimitBytes: 1024 ** 3 }, retention });
   await run(["schedule", "--no-volumes"]);
   expect(schedule().volumes).toBe(false);
   await run(["schedule", "--off"]);
@@ -91,8 +95,8 @@ test("a schedule from an earlier release saves volumes only after --volumes is g
   expect(schedule().volumes).toEqual({ bindMounts: true });
 });
 
-const complete: BackupSchedule = {
-  ...withoutId,
+const fullSchedule: BackupSchedule = {
+  ...legacySchedule,
   id: "nightly",
   to: "s3://harbour/a",
   keep: 1e6,
@@ -101,7 +105,7 @@ const complete: BackupSchedule = {
   seal: { recipients: ["age1one"] },
   s3: { endpoint: "https://store.test", region: "eu-west-1", accessKeyId: "key", secretAccessKey: "s", caPem: "CA" },
 };
-const [retention, volumes] = [complete.retention, complete.volumes || {}];
+const [retention, volumes] = [fullSchedule.retention, fullSchedule.volumes || {}];
 
 test.each<[string, object]>([
   ["@hourly", { schedule: "@hourly" }],
@@ -120,28 +124,28 @@ test.each<[string, object]>([
   ["--dump-limit 2Mi", { volumes: { ...volumes, dumpLimitBytes: 2 ** 21 } }],
   ["--recipient age1two", { seal: { recipients: ["age1two"] } }],
 ])("schedule %s leaves the other settings unchanged", async (args, changed) => {
-  const { run, schedule } = cluster(complete);
+  const { run, schedule } = cluster(fullSchedule);
   expect(await run(["schedule", ...args.split(" ")])).toMatchObject({ code: 0, out: expect.stringContaining("kept") });
-  expect(schedule()).toEqual({ ...complete, ...changed, set: expect.any(String) });
+  expect(schedule()).toEqual({ ...fullSchedule, ...changed, set: expect.any(String) });
 });
 
 test("volume settings are restored after --no-volumes and --volumes", async () => {
-  const { run, schedule } = cluster(complete);
+  const { run, schedule } = cluster(fullSchedule);
   for (const flag of ["--no-volumes", "--keep=2", "--volumes"]) await run(["schedule", flag]);
   expect(schedule().volumes).toEqual(volumes);
 });
 
 test("new S3 credentials for the same endpoint keep the stored region and CA", async () => {
-  const { run, schedule } = cluster(complete);
+  const { run, schedule } = cluster(fullSchedule);
   const keys = { AWS_ENDPOINT_URL: "https://store.test", AWS_ACCESS_KEY_ID: "new", AWS_SECRET_ACCESS_KEY: "t" };
-  await run(["schedule", "--to", complete.to], keys);
-  expect<unknown>(schedule().s3).toEqual({ ...complete.s3, accessKeyId: "new", secretAccessKey: "t" });
+  await run(["schedule", "--to", fullSchedule.to], keys);
+  expect<unknown>(schedule().s3).toEqual({ ...fullSchedule.s3, accessKeyId: "new", secretAccessKey: "t" });
 });
 
 test("WHERRY_BACKUP_PASSPHRASE replaces the passphrase only if both the schedule and --to are given", async () => {
-  const { run, schedule } = cluster(withoutId);
+  const { run, schedule } = cluster(legacySchedule);
   await run(["schedule", "--keep", "3"]);
-  expect(schedule().seal).toEqual(withoutId.seal);
+  expect(schedule().seal).toEqual(legacySchedule.seal);
   expect((await run(["schedule", "@daily", "--to", "/backups"])).err).toContain("the key has changed");
   expect(schedule().seal).toEqual({ passphrase: "a long phrase for a test" });
 });

@@ -82,7 +82,7 @@ export function define(cli: Cli) {
         commandLimitMs: flags.commandLimit,
         dumpLimitBytes: flags.dumpLimit,
       };
-      const others = [
+      const otherFlags = [
         flags.to,
         flags.volumes,
         flags.passphraseFile,
@@ -90,16 +90,16 @@ export function define(cli: Cli) {
         flags.release,
         flags.acceptMissing,
       ];
-      const given = [schedule, ...others, ...Object.values(retention), ...Object.values(volumeSettings)];
-      if (given.every((value) => value === undefined)) return show(cli, client);
+      const specified = [schedule, ...otherFlags, ...Object.values(retention), ...Object.values(volumeSettings)];
+      if (specified.every((value) => value === undefined)) return show(cli, client);
       checkValues(schedule, retention);
-      const before = await findReplacedSchedule(client);
-      if (before === undefined && schedule === undefined)
+      const previous = await findReplacedSchedule(client);
+      if (previous === undefined && schedule === undefined)
         throw new UsageError("the cluster has no backup schedule: see wherry backup schedule --help");
-      if (before === undefined && flags.to === undefined)
+      if (previous === undefined && flags.to === undefined)
         throw new UsageError("--to is required: specify a directory or s3://BUCKET/PREFIX for the backups");
       const to = flags.to === undefined ? undefined : resolveLocation(cli, flags.to);
-      const s3 = to !== undefined && isBucket(to) ? await checkedBucketAccess(cli, to, before) : undefined;
+      const s3 = to !== undefined && isBucket(to) ? await checkedBucketAccess(cli, to, previous) : undefined;
       const change: ScheduleChange = {
         schedule,
         to,
@@ -107,27 +107,27 @@ export function define(cli: Cli) {
         retention,
         volumes: flags.volumes,
         volumeSettings,
-        seal: await newKey(cli, flags, before, schedule !== undefined && to !== undefined),
+        seal: await newKey(cli, flags, previous, schedule !== undefined && to !== undefined),
       };
-      const settings = await plannedSettings(client, before, change).catch((error: unknown) => {
+      const settings = await plannedSettings(client, previous, change).catch((error: unknown) => {
         throw error instanceof BackupError ? new UsageError(error.message) : error;
       });
       const state = flags.release === undefined ? undefined : await findBackupState(client);
       const release = flags.release?.map((file) => keptBackupName(cli, settings.to, state, file));
       const actions = { release, acceptMissing: flags.acceptMissing };
-      const stored = await setSchedule({ ...cli.env, client }, before, settings, actions);
+      const stored = await setSchedule({ ...cli.env, client }, previous, settings, actions);
       await printSettings(cli, stored);
-      if (before !== undefined && JSON.stringify(before.seal) !== JSON.stringify(stored.seal))
+      if (previous !== undefined && JSON.stringify(previous.seal) !== JSON.stringify(stored.seal))
         await cli.warn("note: the key has changed. Keep the old one, because earlier backups need it");
-      if (before !== undefined && !isSameDestination(before.to, stored.to))
-        await cli.warn(`note: the backups in ${before.to} stay there, and are no longer pruned`);
+      if (previous !== undefined && !isSameDestination(previous.to, stored.to))
+        await cli.warn(`note: the backups in ${previous.to} stay there, and are no longer pruned`);
       if (s3?.sessionToken !== undefined)
         await cli.warn(
           "warning: AWS_SESSION_TOKEN is set. Scheduled backups fail when these temporary credentials expire: use a long-lived key",
         );
       if (release !== undefined) await cli.print(`Deleted after the next backup: ${release.join(", ")}`);
-      const which = before === undefined ? "first" : "next";
-      await cli.print(`The ${which} backup starts within a minute. To check the result, run: wherry backup schedule`);
+      const ordinal = previous === undefined ? "first" : "next";
+      await cli.print(`The ${ordinal} backup starts within a minute. To check the result, run: wherry backup schedule`);
     });
 }
 
@@ -144,18 +144,19 @@ function checkValues(schedule: string | undefined, retention: Readonly<Record<st
  * Reads the S3 settings from the environment, and lists the bucket so that a mistake is reported before the first
  * backup. There is no such check for a directory destination, because the directory is on the servers.
  */
-async function checkedBucketAccess(cli: Cli, to: string, before: BackupSchedule | undefined) {
-  const given = await s3AccessOf(cli);
+async function checkedBucketAccess(cli: Cli, to: string, previous: BackupSchedule | undefined) {
+  const specified = await s3AccessOf(cli);
   const { AWS_REGION, AWS_DEFAULT_REGION, AWS_S3_ADDRESSING_STYLE } = cli.env.environment;
-  const known = before?.s3?.endpoint === given?.endpoint ? before?.s3 : undefined;
-  // `given` fills unset variables with defaults. For those variables, prefer the schedule's stored settings.
-  const access = given && {
-    ...given,
-    region: AWS_REGION || AWS_DEFAULT_REGION ? given.region : (known?.region ?? given.region),
-    addressingStyle: AWS_S3_ADDRESSING_STYLE || known === undefined ? given.addressingStyle : known.addressingStyle,
-    caPem: given.caPem ?? known?.caPem,
+  const storedAccess = previous?.s3?.endpoint === specified?.endpoint ? previous?.s3 : undefined;
+  // `specified` fills unset variables with defaults. For those variables, prefer the schedule's stored settings.
+  const access = specified && {
+    ...specified,
+    region: AWS_REGION || AWS_DEFAULT_REGION ? specified.region : (storedAccess?.region ?? specified.region),
+    addressingStyle:
+      AWS_S3_ADDRESSING_STYLE || storedAccess === undefined ? specified.addressingStyle : storedAccess.addressingStyle,
+    caPem: specified.caPem ?? storedAccess?.caPem,
   };
-  await (await openDestination(cli, to, access ?? before?.s3)).list();
+  await (await openDestination(cli, to, access ?? previous?.s3)).list();
   return access;
 }
 
@@ -164,10 +165,10 @@ async function checkedBucketAccess(cli: Cli, to: string, before: BackupSchedule 
  * other commands. So it replaces the key only if the current key is a passphrase and the command line gives both the
  * schedule and the destination (`isRestated`).
  */
-async function newKey(cli: Cli, flags: EncryptionFlags, before: BackupSchedule | undefined, isRestated: boolean) {
+async function newKey(cli: Cli, flags: EncryptionFlags, previous: BackupSchedule | undefined, isRestated: boolean) {
   const hasFlag = flags.passphraseFile !== undefined || flags.recipient !== undefined;
   const hasVariable = isRestated && Boolean(cli.env.environment[passphraseVariable]);
-  if (before !== undefined && !hasFlag && !(hasVariable && "passphrase" in before.seal)) {
+  if (previous !== undefined && !hasFlag && !(hasVariable && "passphrase" in previous.seal)) {
     if (hasVariable)
       await cli.warn(
         `note: ${passphraseVariable} does not replace the schedule's key. To replace it, use --passphrase-file`,

@@ -26,7 +26,7 @@ const metadataOnlyAccept = "application/json;as=PartialObjectMetadataList;v=v1;g
  */
 export function define(cli: Cli) {
   return new Command().argument("[word...]").action(async () => {
-    const words = (cli.afterDash ?? []).filter((word, at, all) => word !== "=" || at === all.length - 1);
+    const words = (cli.afterDash ?? []).filter((word, index, all) => word !== "=" || index === all.length - 1);
     const prefix = words.at(-1) === "=" ? "" : (words.at(-1) ?? "");
     // Ignore errors, because they would garble the shell prompt. The user sees them when running the completed command.
     const found = await candidates(cli, words.slice(0, -1), prefix).catch(() => []);
@@ -57,7 +57,7 @@ async function candidates(cli: Cli, before: readonly string[], prefix: string): 
   if (entry === undefined) return args.length > 0 ? [] : [...subcommandNames, ...otherCommands.map(({ name }) => name)];
   const slash = prefix.indexOf("/");
   const target = slash > 0 ? cli.kinds.byName(prefix.slice(0, slash)) : undefined;
-  switch (entry.takes) {
+  switch (entry.completes) {
     case "types":
       return args.length === 0 ? types(cli) : [];
     case "contexts":
@@ -107,9 +107,9 @@ async function parseLine(cli: Cli, words: readonly string[]): Promise<ParsedLine
       pendingFlag = undefined;
     } else if (word.startsWith("-")) {
       const [name = "", value] = word.split("=");
-      const known = (await optionsOf(cli, entry)).find(({ long, short }) => long === name || short === name);
-      const long = known?.long ?? (name === "-n" ? "--namespace" : name);
-      const takesValue = known?.required === true || globalValueFlags.includes(long);
+      const option = (await optionsOf(cli, entry)).find(({ long, short }) => long === name || short === name);
+      const long = option?.long ?? (name === "-n" ? "--namespace" : name);
+      const takesValue = option?.required === true || globalValueFlags.includes(long);
       if (value !== undefined) flags.set(long, value);
       else if (takesValue) pendingFlag = long;
     } else {

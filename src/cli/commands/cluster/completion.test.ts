@@ -1,13 +1,13 @@
 import { describe, expect, test } from "bun:test";
 import { type Responder, wherry } from "../../cluster.test_support.ts";
 
-const listed = (...names: string[]) => ({ items: names.map((name) => ({ metadata: { name } })) });
+const listOf = (...names: string[]) => ({ items: names.map((name) => ({ metadata: { name } })) });
 const respond: Responder = ({ path }) => {
-  if (path.startsWith("/api/v1/namespaces?")) return listed("default", "harbour");
-  if (path.startsWith("/api/v1/namespaces/harbour/pods?")) return listed("tug");
-  if (path.startsWith("/api/v1/namespaces/default/pods?")) return listed("web-1", "web-2", "db");
-  if (path.startsWith("/apis/apps/v1/namespaces/default/deployments?")) return listed("web");
-  return path.startsWith("/api/v1/nodes?") ? listed("boat") : undefined;
+  if (path.startsWith("/api/v1/namespaces?")) return listOf("default", "harbour");
+  if (path.startsWith("/api/v1/namespaces/harbour/pods?")) return listOf("tug");
+  if (path.startsWith("/api/v1/namespaces/default/pods?")) return listOf("web-1", "web-2", "db");
+  if (path.startsWith("/apis/apps/v1/namespaces/default/deployments?")) return listOf("web");
+  return path.startsWith("/api/v1/nodes?") ? listOf("boat") : undefined;
 };
 /** Returns the completions of the last word. */
 const complete = async (...words: string[]) =>
@@ -59,9 +59,9 @@ describe("completion", () => {
       expect((await wherry(["completion", shell])).out).toContain("__complete --");
     expect((await wherry(["completion", "tcsh"])).err).toContain('unsupported shell "tcsh"');
     const { out } = await wherry(["completion", "bash"]);
-    const typed =
+    const testScript =
       "wherry() { printf '%s\\n' \"$#:$*\"; }; COMP_WORDS=(wherry get ''); COMP_CWORD=2; _wherry; echo \"$COMPREPLY\"";
-    const { stdout, stderr } = Bun.spawnSync(["bash", "-c", `${out}\n${typed}`]);
+    const { stdout, stderr } = Bun.spawnSync(["bash", "-c", `${out}\n${testScript}`]);
     expect(stderr.toString()).toBe("");
     expect(stdout.toString()).toBe("4:__complete -- get \n");
   });

@@ -24,15 +24,18 @@ export function define(cli: Cli) {
       "\nExample:\n  wherry connect root@192.0.2.7\n  wherry connect root@192.0.2.7 --server https://api.example.com:6443",
     )
     .action(async (target, { name = hostOf(target) }) => {
-      const routes = routesTo(target, cli.flags.server);
+      const addresses = candidateAddresses(target, cli.flags.server);
       const output = await readOutput(
         runOverSsh(cli, target, 'echo "$SSH_CONNECTION"; $S wherry kubeconfig'),
         `read the kubeconfig of ${target}`,
       );
       const { path, content } = await readUserKubeconfig(cli);
-      const merge = (route: Route) => mergeRemoteKubeconfig(content, output, { name, target, path, ...route });
-      const { route, failure } = await chooseRoute(cli, routes, (one) => connectionTo(cli, path, merge(one).file));
-      const changed = merge(route);
+      const merge = (address: ServerAddress) =>
+        mergeRemoteKubeconfig(content, output, { name, target, path, ...address });
+      const { route: address, failure } = await chooseAddress(cli, addresses, (candidate) =>
+        connectionTo(cli, path, merge(candidate).file),
+      );
+      const changed = merge(address);
       await cli.env.disk.makeDirectory(directoryOf(path));
       const text = goYaml(sortedKubeconfig(changed.file));
       await cli.env.disk.writeFileAtomic(path, new TextEncoder().encode(text), { mode: 0o600 });
@@ -45,13 +48,13 @@ export function define(cli: Cli) {
     });
 }
 
-type Route = Pick<MergeOptions, "host" | "port" | "serverName">;
+type ServerAddress = Pick<MergeOptions, "host" | "port" | "serverName">;
 
 /**
  * Returns the API server addresses to try, in order. Without --server, these are the SSH host and then the address that
  * the server reports, because the SSH host may be an alias that only ssh can resolve.
  */
-function routesTo(target: string, server: string | undefined): Route[] {
+function candidateAddresses(target: string, server: string | undefined): ServerAddress[] {
   const bare = (host: string) => host.replace(/^\[|\]$/g, "").toLowerCase();
   if (server === undefined) return [...[bare(hostOf(target))].filter(isCertificateName).map((host) => ({ host })), {}];
   if (!server.startsWith("https://") || !URL.canParse(server))
@@ -71,42 +74,42 @@ async function connectionTo({ env }: Cli, path: string, content: Kubeconfig): Pr
  * Returns the first address that reaches the API server. If the servers' certificates do not cover its hostname, adds
  * the hostname to them.
  */
-async function chooseRoute(
+async function chooseAddress(
   cli: Cli,
-  routes: readonly Route[],
-  connect: (route: Route) => Promise<ApiConnection>,
-): Promise<{ readonly route: Route; readonly failure?: string | undefined }> {
-  const failureOf = (route: Route) =>
-    connect(route)
+  addresses: readonly ServerAddress[],
+  connect: (address: ServerAddress) => Promise<ApiConnection>,
+): Promise<{ readonly route: ServerAddress; readonly failure?: string | undefined }> {
+  const failureOf = (address: ServerAddress) =>
+    connect(address)
       .then((api) => api.json({ method: "GET", path: "/version" }))
       .then(() => undefined, describeError);
   let failure: string | undefined;
-  for (const route of routes) {
+  for (const address of addresses) {
     // Every server certificate is valid for "kubernetes". With that TLS server name, the connection can be verified
     // against the CA even if the certificate does not cover the host yet.
-    const renamed = { ...route, serverName: "kubernetes" };
-    const failures = await Promise.all([failureOf(route), failureOf(renamed)]);
+    const withKubernetesName = { ...address, serverName: "kubernetes" };
+    const failures = await Promise.all([failureOf(address), failureOf(withKubernetesName)]);
     failure = failures[0];
-    if (failure === undefined) return { route };
+    if (failure === undefined) return { route: address };
     if (failures[1] !== undefined) continue;
-    const verified = await connect(renamed);
+    const verified = await connect(withKubernetesName);
     const host = new URL(verified.server).hostname.replace(/^\[|\]$/g, "");
     try {
       await addCertificateName(verified, host);
     } catch (error) {
       await cli.warn(`Warning: cannot add ${host} to the API server's certificate: ${describeError(error)}`);
-      return { route: renamed };
+      return { route: withKubernetesName };
     }
     for (let attempt = 0; attempt < 20; attempt++) {
       await sleep(cli.env.clock, 250);
-      if ((await failureOf(route)) !== undefined) continue;
+      if ((await failureOf(address)) !== undefined) continue;
       await cli.print(`Added ${host} to the API server's certificate.`);
-      return { route };
+      return { route: address };
     }
     // The certificate did not change, as happens with older servers. Keep using "kubernetes" as the TLS server name.
-    return { route: renamed };
+    return { route: withKubernetesName };
   }
-  return { route: routes.at(-1) ?? {}, failure };
+  return { route: addresses.at(-1) ?? {}, failure };
 }
 
 const timeoutMs = 10_000;

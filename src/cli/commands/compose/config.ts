@@ -10,11 +10,11 @@ import { projectFiles } from "../../compose/files.ts";
 import { composeCommand } from "../../compose/project_flags.ts";
 import { absolutePath } from "../../path.ts";
 
-const resolved = "Wherry prints only the resolved project";
+const onlyResolvedReason = "Wherry prints only the resolved project";
 const unsupported = {
   ...Object.fromEntries(
     ["no-interpolate", "no-normalize", "no-path-resolution", "no-env-resolution", "no-consistency", "variables"].map(
-      (name) => [`--${name}`, resolved],
+      (name) => [`--${name}`, onlyResolvedReason],
     ),
   ),
   "--hash <services>": "Wherry compares objects, not hashes. To see what would change, use up --dry-run",
@@ -41,30 +41,33 @@ export function define(cli: Cli) {
     .option("--images", "Print the names of the images")
     .option("--environment", "Print the variables that are used for interpolation")
     .addHelpText("after", "\nExample:\n  wherry compose --env-file prod.env config")
-    .action(async (wanted, flags) => {
+    .action(async (serviceArguments, flags) => {
       const definition = await requireDefinition(cli, flags);
-      const project = await definition.enabled(wanted);
+      const project = await definition.enabled(serviceArguments);
       const files = projectFiles(cli);
-      const names = withDependencies(project, wanted.length > 0 ? wanted : Object.keys(project.services));
+      const names = withDependencies(
+        project,
+        serviceArguments.length > 0 ? serviceArguments : Object.keys(project.services),
+      );
       if (names.length > 0) await composedObjects(project, { files, directories: anyFiles }, { isLenient: true });
       for (const note of project.notes) await cli.warn(`note: ${note}`);
       if (flags.quiet) return;
-      const form = await canonicalForm(project, files, names);
+      const canonical = await canonicalForm(project, files, names);
       const { fullProject } = definition;
       const list = [
         flags.services && names,
-        flags.volumes && Object.keys(form.volumes ?? {}),
-        flags.networks && Object.keys(form.networks ?? {}),
+        flags.volumes && Object.keys(canonical.volumes ?? {}),
+        flags.networks && Object.keys(canonical.networks ?? {}),
         flags.profiles &&
           [...new Set(Object.keys(fullProject.services).flatMap((name) => profilesOf(fullProject, name)))].sort(),
         flags.images && names.map((name) => imageOf({ project }, name, serviceSpec(project, name))),
         flags.environment && Object.entries(project.environment).map(([name, value]) => `${name}=${value}`),
-      ].find((one) => one !== undefined);
+      ].find((lines) => lines !== undefined);
       const { stringify } = await import("yaml");
       const document =
         flags.format === "json"
-          ? `${JSON.stringify(form, null, 2)}\n`
-          : stringify(form, { version: "1.1", lineWidth: 0, aliasDuplicateObjects: false });
+          ? `${JSON.stringify(canonical, null, 2)}\n`
+          : stringify(canonical, { version: "1.1", lineWidth: 0, aliasDuplicateObjects: false });
       // Escape "$" as "$$", because the output is itself a Compose file, where "$" starts a variable.
       const text = list?.map((line) => `${line}\n`).join("") ?? document.replaceAll("$", () => "$$");
       if (flags.output === undefined) return cli.env.terminal.write(text);

@@ -55,16 +55,16 @@ export function define(cli: Cli) {
           `standard input can be copied to only one container of ${service}. Choose it with --index`,
         );
       const dockerFlags = [...(flags.archive ? ["--archive"] : []), ...(flags.followLink ? ["--follow-link"] : [])];
-      const areLocal = await Promise.all(containers.map((one) => isInLocalDocker(cli, one)));
+      const areLocal = await Promise.all(containers.map((candidate) => isInLocalDocker(cli, candidate)));
       if (dockerFlags[0] !== undefined && areLocal.includes(false))
         throw new Error(
           `${dockerFlags[0]} needs Docker, so nothing was copied. Run the command as root on the node ${containers[areLocal.indexOf(false)]?.pod.spec.nodeName}`,
         );
-      for (const [at, container] of containers.entries()) {
+      for (const [index, container] of containers.entries()) {
         // Make the container path absolute. Docker resolves a relative path from "/", but tar would resolve it from the
         // container's working directory.
         const transfer = { container, isUpload, local, remote: remote.replace(/^\/?/, "/") };
-        await (areLocal[at] ? copyWithDocker(cli, transfer, dockerFlags) : copyWithTar(cli, transfer));
+        await (areLocal[index] ? copyWithDocker(cli, transfer, dockerFlags) : copyWithTar(cli, transfer));
       }
     });
 }
@@ -99,8 +99,9 @@ async function copyWithTar(cli: Cli, { container, isUpload, local, remote }: Tra
   const flags = { container: container.name, preserve: true, copiesContents };
   if (isUpload) {
     // Copying a file to "DIRECTORY/" requires that directory to exist.
-    const isInto = remote.endsWith("/") && (await files.kindOf(absolutePath(workingDirectory, local))) === "file";
-    const to = isInto ? absolutePath(path, baseName(local)) : path;
+    const copiesIntoDirectory =
+      remote.endsWith("/") && (await files.kindOf(absolutePath(workingDirectory, local))) === "file";
+    const to = copiesIntoDirectory ? absolutePath(path, baseName(local)) : path;
     return copyIn(cli, local, { namespace, pod, path: to }, flags);
   }
   // Append "/." so that tar follows a symbolic link to a directory, and fails if the path is a file.

@@ -36,9 +36,9 @@ export function define(cli: Cli) {
       "after",
       "\nExamples:\n  wherry compose exec db psql -U shop\n  wherry compose exec -T db pg_dump shop >shop.sql",
     );
-  return command.action(async (service, given, flags) => {
+  return command.action(async (service, commandArguments, flags) => {
     const { terminal, environment, hostInspector } = cli.env;
-    const args = given[0] === "--" ? given.slice(1) : given;
+    const args = commandArguments[0] === "--" ? commandArguments.slice(1) : commandArguments;
     if (args.length === 0) throw new UsageError("specify the command to run after the service's name");
     const target = await findTarget(cli, flags);
     const [container] = await runningContainers(cli, target, service, flags.index);

@@ -14,10 +14,12 @@ export function define(cli: Cli) {
     .addOption(new Option("--format <format>", "Output format").choices(["table", "json"]).default("table"))
     .option("-q, --quiet", "Print only the image IDs")
     .addHelpText("after", "\nExample:\n  wherry compose images")
-    .action(async (wanted, flags) => {
+    .action(async (serviceArguments, flags) => {
       const target = await findTarget(cli, flags);
-      const { selected } = await findServices(cli, target, wanted);
-      const containers = (await listContainers(cli, target)).filter((one) => selected.has(one.name) && one.imageId);
+      const { selected } = await findServices(cli, target, serviceArguments);
+      const containers = (await listContainers(cli, target)).filter(
+        (candidate) => selected.has(candidate.name) && candidate.imageId,
+      );
       const shortId = (id: string) => id.replace(/^.*sha256:/, "");
       const needsDocker = containers.some(({ imageId }) => !flags.quiet || imageId.includes("@"));
       const hosts = needsDocker ? await reachableHosts(cli) : [];

@@ -50,22 +50,24 @@ export function define(cli: Cli) {
       "after",
       "\nThe files are taken from the containers' labels unless you name them. Docker's containers and volumes are kept.\n\nExample:\n  wherry compose import shop",
     )
-    .action(async (given, flags) => {
-      if (given !== undefined && (flags.projectName ?? given) !== given)
+    .action(async (projectArgument, flags) => {
+      if (projectArgument !== undefined && (flags.projectName ?? projectArgument) !== projectArgument)
         throw new UsageError("name the project only once");
       const [dataDir, nodeName] = [await cli.env.runningNode(), await localNodeName(cli)];
       if (dataDir === undefined || nodeName === undefined)
         throw new Error(
           "no node runs on this host. Run the command as root on the host of the project, after installing Wherry there",
         );
-      const name = checkedProjectName(given ?? flags.projectName ?? (await requireDefinition(cli, flags)).name);
-      const isAllowed = async (lines: readonly string[]) => {
+      const name = checkedProjectName(
+        projectArgument ?? flags.projectName ?? (await requireDefinition(cli, flags)).name,
+      );
+      const confirmPlan = async (lines: readonly string[]) => {
         for (const line of lines) await cli.print(line);
         if (flags.dryRun) return false;
         if (flags.yes || (await isConfirmed(cli))) return true;
         throw new Error("the import was not confirmed, so nothing was changed");
       };
-      if (flags.cancel) return cancel(cli, await findTarget(cli, { projectName: name }), isAllowed);
+      if (flags.cancel) return cancelImport(cli, await findTarget(cli, { projectName: name }), confirmPlan);
       const containers = await projectContainers(cli, name);
       const target = await findSource(cli, name, flags, containers);
       const store = new RecordStore(cli, target);
@@ -82,12 +84,12 @@ export function define(cli: Cli) {
       const isPresent = await exists(cli, target);
       if (record?.phase === "starting" && (await importedClaims(cli, target, record.claims)).length >= record.copies) {
         if (
-          !(await isAllowed([
+          !(await confirmPlan([
             `The volumes of ${name} are already copied, and are kept. Finish the import by starting the services.`,
           ]))
         )
           return;
-        await finish(cli, target, record, containers, options);
+        await finishImport(cli, target, record, containers, options);
         await store.write({ ...record, phase: "done" });
         return printResult(cli, target, record);
       }
@@ -97,7 +99,7 @@ export function define(cli: Cli) {
       if (isInterrupted) {
         await checkUnused(cli, target, record);
         if (
-          !(await isAllowed([
+          !(await confirmPlan([
             `An import of ${name} was interrupted. Undo it, which starts the original containers, and import again.`,
           ]))
         )
@@ -111,7 +113,7 @@ export function define(cli: Cli) {
       // After undoing an interrupted import, do not ask again: the user has already agreed to import again, and
       // standard input can be read only once.
       if (isInterrupted) for (const line of describePlan(plan)) await cli.print(line);
-      else if (!(await isAllowed(describePlan(plan)))) return;
+      else if (!(await confirmPlan(describePlan(plan)))) return;
       // The first signal aborts the import. Later signals have no effect, so that they cannot interrupt the rollback
       // that restarts the original containers.
       const stopListening = cli.env.onSignal?.(["SIGINT", "SIGTERM", "SIGHUP"], () => interrupt.abort());
@@ -153,7 +155,7 @@ async function findSource(
  * Finishes an import that was interrupted after its volumes were copied, by starting the services. It never copies or
  * reverts data, because the services may have been running for days since the interruption.
  */
-async function finish(
+async function finishImport(
   cli: Cli,
   target: DefinedTarget,
   record: ImportRecord,
@@ -183,17 +185,17 @@ async function checkUnused(cli: Cli, target: Target, { phase }: ImportRecord): P
     );
 }
 
-async function cancel(cli: Cli, target: Target, isAllowed: (lines: readonly string[]) => Promise<boolean>) {
+async function cancelImport(cli: Cli, target: Target, confirmPlan: (lines: readonly string[]) => Promise<boolean>) {
   const store = new RecordStore(cli, target);
   const record = await store.read();
   if (record === undefined) throw new Error(`there is no import of ${target.name} to cancel`);
   const present = await projectContainers(cli, target.name);
-  const isMissing = record.containers.some(({ id }) => !present.some((one) => one.id === id));
+  const isMissing = record.containers.some(({ id }) => !present.some((container) => container.id === id));
   const isOnlyCopy =
     record.phase === "done" ? isMissing || record.containers.length === 0 : isMissing && record.phase === "starting";
   if (isOnlyCopy) throw new Error(`the original containers of ${target.name} no longer exist, so nothing was changed`);
   const plan = `Remove ${target.name} from Wherry, move its volumes to the trash, and start the original containers. They have the data from before the import.`;
-  if (await isAllowed([plan])) await revertImport(cli, store, target, { ...record, phase: "reverting" });
+  if (await confirmPlan([plan])) await revertImport(cli, store, target, { ...record, phase: "reverting" });
 }
 
 async function printResult(

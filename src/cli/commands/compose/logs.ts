@@ -31,10 +31,10 @@ export function define(cli: Cli) {
     .option("--no-color", "Do not colour the prefixes")
     .option("--no-log-prefix", "Do not prefix the lines with their service")
     .addHelpText("after", "\nExample:\n  wherry compose logs -f --tail 50 web")
-    .action(async (wanted, flags) => {
+    .action(async (serviceArguments, flags) => {
       const { clock, terminal, environment } = cli.env;
       const target = await findTarget(cli, flags);
-      const services = await findServices(cli, target, wanted);
+      const services = await findServices(cli, target, serviceArguments);
       const printer = new LogPrinter(cli, target, services, {
         hasPrefix: flags.logPrefix,
         hasColor: flags.color && flags.ansi !== "never" && terminal.outputIsTerminal && !environment.NO_COLOR,

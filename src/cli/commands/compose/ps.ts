@@ -32,7 +32,7 @@ export function define(cli: Cli) {
     .option("--orphans", "List services that are no longer in the Compose file; --orphans=false hides them", true)
     .addOption(new Option("--no-orphans").hideHelp())
     .addHelpText("after", "\nExample:\n  wherry compose ps --format json")
-    .action(async (wanted, flags) => {
+    .action(async (serviceArguments, flags) => {
       const filters = [
         ...(flags.status ?? []),
         ...(flags.filter === undefined ? [] : [flags.filter.replace(/^status=/, "")]),
@@ -45,21 +45,23 @@ export function define(cli: Cli) {
         throw new UsageError(`--format must be table, json or a template such as {{.Name}}, not "${format}"`);
       const target = await findTarget(cli, flags);
       const { api } = await cli.session();
-      const services = await findServices(cli, target, wanted, { isLimitedToFile: !flags.orphans });
+      const services = await findServices(cli, target, serviceArguments, { isLimitedToFile: !flags.orphans });
       const published = await readList(api, serviceKind, target.namespace, {
         labelSelector: projectSelector(target.name),
       });
       const view = { target, services, published, nowMs: cli.env.clock.now(), isShortened: flags.trunc };
       const containers = [...(await listContainers(cli, target)), ...(flags.all ? await listOneOffs(cli, target) : [])];
       const isListed = ({ State, Service }: Row) =>
-        (services.selected.has(objectName(Service)) || (wanted.length === 0 && flags.orphans)) &&
+        (services.selected.has(objectName(Service)) || (serviceArguments.length === 0 && flags.orphans)) &&
         (filters.length > 0 ? filters.includes(State) : flags.all || State !== "exited");
-      const rows = [...containers.map((one) => containerRow(view, one)), ...stoppedRows(view, containers)]
+      const rows = [...containers.map((container) => containerRow(view, container)), ...stoppedRows(view, containers)]
         .filter(isListed)
         .sort((a, b) => a.Service.localeCompare(b.Service));
       let lines: string[];
       if (flags.quiet)
-        lines = containers.filter((one) => one.id && isListed(containerRow(view, one))).map(({ id }) => id);
+        lines = containers
+          .filter((container) => container.id && isListed(containerRow(view, container)))
+          .map(({ id }) => id);
       else if (flags.services) lines = [...new Set(rows.map(({ Service }) => Service))];
       else if (format === "json") lines = rows.map((row) => JSON.stringify(row));
       else if (format.startsWith("table ")) lines = [tableOf(format.slice("table ".length), rows)];

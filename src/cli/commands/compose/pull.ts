@@ -26,9 +26,9 @@ export function define(cli: Cli) {
       collect,
     )
     .addHelpText("after", "\nExample:\n  wherry compose pull && wherry compose up -d")
-    .action(async (wanted, flags) => {
-      const project = await (await requireDefinition(cli, flags)).enabled(wanted);
-      const chosen = wanted.length > 0 ? wanted : Object.keys(project.services);
+    .action(async (serviceArguments, flags) => {
+      const project = await (await requireDefinition(cli, flags)).enabled(serviceArguments);
+      const chosen = serviceArguments.length > 0 ? serviceArguments : Object.keys(project.services);
       const images: string[] = [];
       const required = new Set<string>();
       for (const name of flags.includeDeps ? withDependencies(project, chosen) : chosen) {

@@ -15,10 +15,11 @@ export function define(cli: Cli) {
     .addOption(stopTimeoutOption)
     .addOption(allowOption)
     .addHelpText("after", "\nExample:\n  wherry compose restart web")
-    .action(async (given, flags) => {
+    .action(async (requested, flags) => {
       const target = await findTarget(cli, flags);
-      const wanted = flags.deps && target.definition ? withDependents(target.definition.fullProject, given) : given;
-      const services = await findServices(cli, target, wanted, { isLimitedToFile: true });
+      const toRestart =
+        flags.deps && target.definition ? withDependents(target.definition.fullProject, requested) : requested;
+      const services = await findServices(cli, target, toRestart, { isLimitedToFile: true });
       await noteSharedPods(cli, services);
       const { timeout: graceSeconds, allow } = flags;
       const workloads = services.selectedWorkloads;
@@ -27,8 +28,8 @@ export function define(cli: Cli) {
 }
 
 /** Returns the given services, plus all services that directly or indirectly depend on them with `restart: true`. */
-function withDependents({ services }: Project, given: readonly string[]): string[] {
-  const found = new Set(given);
+function withDependents({ services }: Project, requested: readonly string[]): string[] {
+  const found = new Set(requested);
   for (const name of found)
     for (const [other, service] of Object.entries(services))
       if (fieldOf(service, "depends_on", name, "restart") === true) found.add(other);

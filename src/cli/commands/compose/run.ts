@@ -80,13 +80,13 @@ function runCommand() {
 
 export function define(cli: Cli) {
   const command = runCommand();
-  return command.action(async (service, given, flags) => {
+  return command.action(async (service, specified, flags) => {
     const { terminal, environment, workingDirectory, random } = cli.env;
-    const args = given[0] === "--" ? given.slice(1) : given;
+    const args = specified[0] === "--" ? specified.slice(1) : specified;
     const resolve = (path: string) => resolvePath(workingDirectory, path, environment.HOME);
     const { entrypoint, env, label: labels, volume: volumes, publish: ports } = flags;
     const tree = longForm({ entrypoint, environment: env, labels, volumes, ports }, "run", resolve);
-    const own = readService(service, tree, () => undefined);
+    const serviceFlags = readService(service, tree, () => undefined);
     const target = await findDefinedTarget(cli, flags);
     const project = await target.definition.enabled([service]);
     const spec = serviceSpec(project, service);
@@ -97,11 +97,11 @@ export function define(cli: Cli) {
       Object.assign(variables, parseEnvFile(text, path, project.environment));
     }
     // For `-e NAME` without a value, take the value from the user's environment.
-    for (const [name, given] of Object.entries(own.environment ?? {})) {
-      const value = given ?? project.environment[name];
+    for (const [name, specified] of Object.entries(serviceFlags.environment ?? {})) {
+      const value = specified ?? project.environment[name];
       if (value !== undefined) variables[name] = value;
     }
-    if (own.ports?.some(({ published }) => !published))
+    if (serviceFlags.ports?.some(({ published }) => !published))
       throw new UsageError(
         "--publish needs the port on the node too, as in 8080:80, because Wherry does not choose one",
       );
@@ -109,8 +109,8 @@ export function define(cli: Cli) {
       ...{ service, build: flags.build, pull: flags.pull, quietPull: flags.quietPull, allow: flags.allow },
       startsDependencies: flags.deps,
       isCopy: args.length === 0 && entrypoint === undefined,
-      volumes: own.volumes ?? [],
-      ports: ((flags.servicePorts ? spec.ports : own.ports) ?? []).filter(({ published }) => published),
+      volumes: serviceFlags.volumes ?? [],
+      ports: ((flags.servicePorts ? spec.ports : serviceFlags.ports) ?? []).filter(({ published }) => published),
       prunes: flags.removeOrphans,
     });
     const container = objectName(service);
@@ -120,9 +120,9 @@ export function define(cli: Cli) {
     const tty = flags.tty !== false && stdin && terminal.inputIsTerminal && terminal.outputIsTerminal;
     const overrides = {
       ...{ name, variables, ...placement, command: args, workdir: flags.workdir },
-      entrypoint: own.entrypoint ?? undefined,
+      entrypoint: serviceFlags.entrypoint ?? undefined,
       hasNoEntrypoint: spec.entrypoint?.join("") === "",
-      labels: Object.fromEntries(Object.entries(own.labels ?? {}).map(([key, value]) => [key, value ?? ""])),
+      labels: Object.fromEntries(Object.entries(serviceFlags.labels ?? {}).map(([key, value]) => [key, value ?? ""])),
       user: typeof user === "string" ? user : undefined,
       capAdd: flags.capAdd ?? [],
       capDrop: flags.capDrop ?? [],
@@ -131,8 +131,10 @@ export function define(cli: Cli) {
     const { namespace } = target;
     const pod = oneOffPod(workload, container, overrides);
     await createOneOff(cli, namespace, pod, policy && oneOffPolicy(policy, overrides));
-    const shown = flags.quiet ? { ...cli, env: { ...cli.env, terminal: { ...terminal, write: async () => {} } } } : cli;
-    await supervise(shown, { kind: podKind, namespace, name, container }, overrides.attach, flags.rm === true);
+    const outputCli = flags.quiet
+      ? { ...cli, env: { ...cli.env, terminal: { ...terminal, write: async () => {} } } }
+      : cli;
+    await supervise(outputCli, { kind: podKind, namespace, name, container }, overrides.attach, flags.rm === true);
   });
 }
 

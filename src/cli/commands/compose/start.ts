@@ -14,9 +14,11 @@ export function define(cli: Cli) {
     .option("--wait-timeout <seconds>", "How long --wait waits (default: no limit)", parseCount)
     .addOption(allowOption)
     .addHelpText("after", "\nExample:\n  wherry compose start worker")
-    .action(async (wanted, flags) => {
+    .action(async (serviceArguments, flags) => {
       const target = await findTarget(cli, flags);
-      const { workloads, selectedWorkloads } = await findServices(cli, target, wanted, { isLimitedToFile: true });
+      const { workloads, selectedWorkloads } = await findServices(cli, target, serviceArguments, {
+        isLimitedToFile: true,
+      });
       if (selectedWorkloads.length === 0)
         throw new Error(`the project ${target.name} has no container to start. Create them with: wherry compose up -d`);
       const needed = new Set(selectedWorkloads);

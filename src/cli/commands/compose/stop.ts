@@ -10,9 +10,9 @@ export function define(cli: Cli) {
     .argument("[service...]", "Services to stop (default: all)")
     .addOption(stopTimeoutOption)
     .addHelpText("after", "\nExample:\n  wherry compose stop worker")
-    .action(async (wanted, flags) => {
+    .action(async (serviceArguments, flags) => {
       const target = await findTarget(cli, flags);
-      const services = await findServices(cli, target, wanted, { isLimitedToFile: true });
+      const services = await findServices(cli, target, serviceArguments, { isLimitedToFile: true });
       await noteSharedPods(cli, services);
       const workloads = services.selectedWorkloads;
       await changeServices(cli, target, { action: "stop", workloads, graceSeconds: flags.timeout });

@@ -11,17 +11,17 @@ export function define(cli: Cli) {
   return composeCommand("List the processes of the running containers. Needs access to the Docker of their nodes")
     .argument("[service...]", "Services to list (default: all)")
     .addHelpText("after", "\nExample:\n  wherry compose top web")
-    .action(async (wanted, flags) => {
+    .action(async (serviceArguments, flags) => {
       const target = await findTarget(cli, flags);
-      const { selected, nameOf } = await findServices(cli, target, wanted);
+      const { selected, nameOf } = await findServices(cli, target, serviceArguments);
       const containers = [...(await listContainers(cli, target)), ...(await listOneOffs(cli, target))].filter(
-        ({ name, state }) => state === "running" && (wanted.length === 0 || selected.has(name)),
+        ({ name, state }) => state === "running" && (serviceArguments.length === 0 || selected.has(name)),
       );
       const hosts = containers.length === 0 ? [] : await reachableHosts(cli);
       const lines: string[] = [];
       const unreachable = new Set<string | undefined>();
       for (const { name, index, id, pod } of containers) {
-        const host = hosts.find((one) => one.name === pod.spec.nodeName);
+        const host = hosts.find((candidate) => candidate.name === pod.spec.nodeName);
         if (host === undefined) {
           unreachable.add(pod.spec.nodeName);
           continue;

@@ -5,7 +5,7 @@ import { withDependencies } from "../../../additions/compose/selection.ts";
 import { isStopped } from "../../../additions/deploy/execute/stopped.ts";
 import type { Manifest } from "../../../additions/deploy/manifest.ts";
 import type { Cli } from "../../cli.ts";
-import { renewalOf } from "../../compose/anonymous_volumes.ts";
+import { planAnonymousVolumeRenewal } from "../../compose/anonymous_volumes.ts";
 import { runAttached } from "../../compose/attached.ts";
 import { listContainers } from "../../compose/containers.ts";
 import { checkServices } from "../../compose/definition.ts";
@@ -47,7 +47,7 @@ function parseScale(text: string, before: ReadonlyMap<string, number> | undefine
 }
 
 /** Builds an option that is valid only in attached mode, that is, without --detach and --wait. */
-const whileAttached = <Flags extends string>(flags: Flags, description: string) =>
+const attachedModeOption = <Flags extends string>(flags: Flags, description: string) =>
   new Option(flags, description).conflicts(["detach", "wait"]);
 
 const noAttachOption = new Option(
@@ -88,16 +88,19 @@ function upCommand() {
     .option("--scale <service=number>", "Number of replicas, until the next up; repeatable", parseScale)
     .addOption(allowOption)
     .option("--dry-run", "Print what would change, and change nothing")
-    .addOption(whileAttached("--abort-on-container-exit", "Stop all services when a container exits"))
-    .addOption(whileAttached("--abort-on-container-failure", "Stop all services when a container fails"))
+    .addOption(attachedModeOption("--abort-on-container-exit", "Stop all services when a container exits"))
+    .addOption(attachedModeOption("--abort-on-container-failure", "Stop all services when a container fails"))
     .addOption(
-      whileAttached("--exit-code-from <service>", "Like --abort-on-container-exit, and exit with this service's code"),
+      attachedModeOption(
+        "--exit-code-from <service>",
+        "Like --abort-on-container-exit, and exit with this service's code",
+      ),
     )
     .addOption(
-      whileAttached("--attach <service>", "Print the logs of only this service; repeatable").argParser(collect),
+      attachedModeOption("--attach <service>", "Print the logs of only this service; repeatable").argParser(collect),
     )
     .addOption(noAttachOption)
-    .addOption(whileAttached("--attach-dependencies", "Also print the logs of the dependencies"))
+    .addOption(attachedModeOption("--attach-dependencies", "Also print the logs of the dependencies"))
     .option("--timestamps", "Print each log line's timestamp")
     .option("--no-color", "Do not colour the prefixes of log lines")
     .option("--no-log-prefix", "Do not prefix log lines with their service")
@@ -110,26 +113,30 @@ function upCommand() {
 
 export function define(cli: Cli) {
   const command = upCommand();
-  return command.action(async (wanted, flags) => {
+  return command.action(async (serviceArguments, flags) => {
     const { terminal, environment } = cli.env;
-    const hidden = z.array(z.string()).default([]).parse(command.getOptionValue("noAttach"));
+    const unloggedServices = z.array(z.string()).default([]).parse(command.getOptionValue("noAttach"));
     if (flags.waitTimeout !== undefined && !flags.wait) throw new UsageError("--wait-timeout needs --wait");
     const target = await findDefinedTarget(cli, flags);
-    const enabled = await target.definition.enabled(wanted);
+    const enabled = await target.definition.enabled(serviceArguments);
     const all = Object.keys(enabled.services);
-    const named = wanted.length > 0 ? wanted : all;
-    const services = flags.deps ? withDependencies(enabled, named) : named;
-    const shown = Array.isArray(flags.attach) ? flags.attach : flags.attachDependencies ? services : named;
-    checkServices([...(flags.scale?.keys() ?? []), ...hidden], all);
-    checkServices([...shown, ...(flags.exitCodeFrom === undefined ? [] : [flags.exitCodeFrom])], services);
+    const requestedServices = serviceArguments.length > 0 ? serviceArguments : all;
+    const services = flags.deps ? withDependencies(enabled, requestedServices) : requestedServices;
+    const loggedServices = Array.isArray(flags.attach)
+      ? flags.attach
+      : flags.attachDependencies
+        ? services
+        : requestedServices;
+    checkServices([...(flags.scale?.keys() ?? []), ...unloggedServices], all);
+    checkServices([...loggedServices, ...(flags.exitCodeFrom === undefined ? [] : [flags.exitCodeFrom])], services);
     const project = withReplicas(enabled, flags.scale ?? new Map());
     const planned = await planDeployment(cli, target, project, services);
-    const present = await listObjects(cli, target, workloadKinds);
+    const existingWorkloads = await listObjects(cli, target, workloadKinds);
     const names = planned.workloads.map(({ name }) => name);
-    const isKept = (name: string) => !flags.recreate && present.some((one) => one.name === name);
+    const isKept = (name: string) => !flags.recreate && existingWorkloads.some((workload) => workload.name === name);
     const deployment: Deployment = { ...planned, workloads: planned.workloads.filter(({ name }) => !isKept(name)) };
     const declared = Object.keys(target.definition.fullProject.services).map(objectName);
-    const orphans = present.filter(({ name }) => !declared.includes(name));
+    const orphans = existingWorkloads.filter(({ name }) => !declared.includes(name));
     const removesOrphans = flags.removeOrphans ?? /^(1|true)$/i.test(environment.COMPOSE_REMOVE_ORPHANS ?? "");
 
     const options = {
@@ -141,8 +148,9 @@ export function define(cli: Cli) {
       planned.workloads
         .filter(({ object }) => chosen.some((service) => serviceNamesIn(object).includes(objectName(service))))
         .map(({ name }) => name);
-    const renewed = flags.renewAnonVolumes ? workloadsOf(flags.alwaysRecreateDeps ? services : named) : [];
-    const renewal = renewed.length > 0 ? await renewalOf(cli, deployment, renewed, flags.allow) : undefined;
+    const renewed = flags.renewAnonVolumes ? workloadsOf(flags.alwaysRecreateDeps ? services : requestedServices) : [];
+    const renewal =
+      renewed.length > 0 ? await planAnonymousVolumeRenewal(cli, deployment, renewed, flags.allow) : undefined;
     const printNotes = async () => {
       for (const note of planned.composed.notes) await cli.warn(`note: ${note}`);
       if (cli.flags.namespace === undefined && target.namespace !== planned.composed.ownNamespace)
@@ -158,7 +166,9 @@ export function define(cli: Cli) {
     await checkHost(cli, deployment);
     // With --no-recreate, existing workloads are not applied, so the apply does not start those that are stopped.
     // Resume them separately.
-    const stopped = present.filter(({ name, object }) => names.includes(name) && isKept(name) && isStopped(object));
+    const stopped = existingWorkloads.filter(
+      ({ name, object }) => names.includes(name) && isKept(name) && isStopped(object),
+    );
     const resumption = { action: "resume", workloads: stopped, allow: flags.allow } as const;
     await checkServiceChange(cli, target, resumption);
     if (flags.dryRun) {
@@ -171,7 +181,9 @@ export function define(cli: Cli) {
       return;
     }
 
-    const forced = services.filter((name) => (named.includes(name) ? flags.forceRecreate : flags.alwaysRecreateDeps));
+    const forced = services.filter((name) =>
+      requestedServices.includes(name) ? flags.forceRecreate : flags.alwaysRecreateDeps,
+    );
     const recreated = new Set([...workloadsOf(forced), ...renewed]);
     const prepare = async () => {
       await printNotes();
@@ -204,14 +216,16 @@ export function define(cli: Cli) {
       return;
     }
     const isExit = flags.abortOnContainerExit || flags.exitCodeFrom !== undefined;
-    const isShown = (name: string) => !hidden.includes(name) && project.services[name]?.attach !== false;
+    const isShown = (name: string) => !unloggedServices.includes(name) && project.services[name]?.attach !== false;
     const hasColor = flags.color && flags.ansi !== "never" && terminal.outputIsTerminal && !environment.NO_COLOR;
     await runAttached(
       cli,
       target,
       {
         services: names,
-        attached: [...shown.filter(isShown), ...(flags.exitCodeFrom ? [flags.exitCodeFrom] : [])].map(objectName),
+        attached: [...loggedServices.filter(isShown), ...(flags.exitCodeFrom ? [flags.exitCodeFrom] : [])].map(
+          objectName,
+        ),
         logs: { hasPrefix: flags.logPrefix, hasColor, hasTimestamps: flags.timestamps === true },
         abortOn: flags.abortOnContainerFailure ? "failure" : isExit ? "exit" : undefined,
         exitCodeFrom: flags.exitCodeFrom && objectName(flags.exitCodeFrom),

@@ -22,11 +22,11 @@ export function define(cli: Cli) {
       parseCount,
     )
     .addHelpText("after", "\nExample:\n  wherry compose wait migrate")
-    .action(async (wanted, flags) => {
+    .action(async (serviceArguments, flags) => {
       const target = await findTarget(cli, flags);
-      const { selected } = await findServices(cli, target, wanted);
+      const { selected } = await findServices(cli, target, serviceArguments);
       const all = [...(await listContainers(cli, target)), ...(await listOneOffs(cli, target))].filter(
-        ({ name }) => wanted.length === 0 || selected.has(name),
+        ({ name }) => serviceArguments.length === 0 || selected.has(name),
       );
       const active = all.filter(({ state }) => state !== "exited");
       const containers = active.length > 0 ? active : all.toSorted((a, b) => a.sinceMs - b.sinceMs);

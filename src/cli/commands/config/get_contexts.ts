@@ -11,9 +11,9 @@ export function define(cli: Cli) {
     .option("--no-headers", "Do not print column headers")
     .addOption(new Option("-o, --output <format>", "Output format").choices(["name"] as const))
     .addHelpText("after", "\nExample:\n  wherry config get-contexts")
-    .action(async (wanted, { headers, output }) => {
+    .action(async (requestedName, { headers, output }) => {
       const file = sortedKubeconfig((await openKubeconfig(cli)).file);
-      const shown = file.contexts.filter(({ name }) => wanted === undefined || name === wanted);
+      const shown = file.contexts.filter(({ name }) => requestedName === undefined || name === requestedName);
       if (output === "name") for (const { name } of shown) await cli.print(name);
       else {
         const rows = shown.map(({ name, context: { cluster, user, namespace = "" } }) => [
@@ -26,9 +26,9 @@ export function define(cli: Cli) {
         if (headers) rows.unshift(["CURRENT", "NAME", "CLUSTER", "AUTHINFO", "NAMESPACE"]);
         if (rows.length > 0) await cli.print(alignTabs(rows.map((row) => row.join("\t")).join("\n"), tableStops));
       }
-      if (wanted !== undefined && shown.length === 0) {
+      if (requestedName !== undefined && shown.length === 0) {
         const names = file.contexts.map(({ name }) => name);
-        throw new Error(`context ${wanted} not found${didYouMean(wanted, names)}`);
+        throw new Error(`context ${requestedName} not found${didYouMean(requestedName, names)}`);
       }
     });
 }

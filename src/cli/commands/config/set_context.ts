@@ -11,11 +11,13 @@ export function define(cli: Cli) {
     .option("--cluster <name>", "Cluster entry in the kubeconfig")
     .option("--user <name>", "User entry in the kubeconfig")
     .addHelpText("after", "\nExample:\n  wherry config set-context --current --namespace=harbour")
-    .action(async (given, { current, cluster, user }) => {
-      if (given && current === true) throw new UsageError("you cannot specify both a context name and --current");
-      if (!given && current !== true) throw new UsageError("you must specify a non-empty context name or --current");
+    .action(async (nameArgument, { current, cluster, user }) => {
+      if (nameArgument && current === true)
+        throw new UsageError("you cannot specify both a context name and --current");
+      if (!nameArgument && current !== true)
+        throw new UsageError("you must specify a non-empty context name or --current");
       const opened = await openKubeconfig(cli);
-      const name = given || opened.file["current-context"];
+      const name = nameArgument || opened.file["current-context"];
       if (name === "") throw new Error("no current context is set");
       const before = opened.file.contexts.find((context) => context.name === name);
       const { namespace = before?.context.namespace } = cli.flags;

@@ -8,7 +8,7 @@ const input = ["web", "db"]
   .map((app) => JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", metadata: { name: app, labels: { app } } }))
   .join("\n---\n");
 
-async function posted(line: string) {
+async function runAndGetPosts(line: string) {
   const { code, err, requests } = await wherry(line.split(" "), { respond, input });
   expect({ code, err }).toEqual({ code: 0, err: "" });
   return requests.filter(({ method }) => method === "POST");
@@ -38,29 +38,33 @@ test.each([
   "create serviceaccount x",
   "autoscale deployment x --max=2",
 ])("%s writes the last-applied annotation only with --save-config", async (line) => {
-  expect(JSON.stringify(await posted(line))).not.toContain(lastAppliedAnnotation);
-  expect(JSON.stringify(await posted(`${line} --save-config`))).toContain(lastAppliedAnnotation);
+  expect(JSON.stringify(await runAndGetPosts(line))).not.toContain(lastAppliedAnnotation);
+  expect(JSON.stringify(await runAndGetPosts(`${line} --save-config`))).toContain(lastAppliedAnnotation);
 });
 
 test("create -l creates only matching objects, and sends --field-manager", async () => {
-  expect(await posted("create -f - -l app=db --field-manager=ci")).toMatchObject([
+  expect(await runAndGetPosts("create -f - -l app=db --field-manager=ci")).toMatchObject([
     { path: expect.stringContaining("fieldManager=ci&"), body: { metadata: { name: "db" } } },
   ]);
 });
 
 test("create deployment -r sets the replicas", async () => {
-  expect(await posted("create deployment x --image=x -r 3")).toMatchObject([{ body: { spec: { replicas: 3 } } }]);
+  expect(await runAndGetPosts("create deployment x --image=x -r 3")).toMatchObject([
+    { body: { spec: { replicas: 3 } } },
+  ]);
 });
 
 test("create service loadbalancer creates a LoadBalancer Service", async () => {
   const spec = { type: "LoadBalancer", selector: { app: "x" }, ports: [{ port: 8080, targetPort: 80 }] };
-  expect(await posted("create service loadbalancer x --tcp=8080:80")).toMatchObject([{ body: { spec } }]);
+  expect(await runAndGetPosts("create service loadbalancer x --tcp=8080:80")).toMatchObject([{ body: { spec } }]);
 });
 
 test("run --overrides merges a JSON object into the pod, and rejects invalid overrides", async () => {
   const spec = { nodeName: "n1", containers: [{ image: "x" }] };
   const overrides = '{"apiVersion":"v1","spec":{"nodeName":"n1"}}';
-  expect(await posted(`run x --image=x --overrides=${overrides}`)).toMatchObject([{ body: { kind: "Pod", spec } }]);
+  expect(await runAndGetPosts(`run x --image=x --overrides=${overrides}`)).toMatchObject([
+    { body: { kind: "Pod", spec } },
+  ]);
   for (const invalid of ["{", "[]", '{"metadata":{"name":"y"}}'])
     expect(await wherry(["run", "x", "--image=x", "--overrides", invalid])).toMatchObject({ code: 2, requests: [] });
 });

@@ -16,7 +16,7 @@ const info = (ID: string, Architecture = "x86_64", driver = "extfs") =>
   JSON.stringify({ ID, Architecture, DriverStatus: [["driver-type", driver]] });
 const containerdInfo = info("node", "x86_64", "io.containerd.snapshotter.v1");
 
-interface Started {
+interface StartedCommand {
   readonly line: string;
   readonly files: string[];
 }
@@ -26,7 +26,7 @@ interface Started {
  * base layer of that image.
  */
 function fakeDockers(overrides: readonly (readonly [RegExp, string | Uint8Array])[] = []) {
-  const started: Started[] = [];
+  const started: StartedCommand[] = [];
   const image = (layers: readonly string[]) => [
     {
       Id: layers.join(),
@@ -82,7 +82,7 @@ clusters: [{name: work, cluster: {server: "https://work"}}]
 users: [{name: work, user: {token: w}}]
 `;
 /** A kubeconfig as `connect` writes it. */
-const connected = `
+const connectedKubeconfig = `
 current-context: boat
 contexts: [{name: boat, context: {cluster: boat, user: boat, extensions: [{name: wherry.io/ssh, extension: {target: root@boat}}]}}]
 clusters: [{name: boat, cluster: {server: "https://192.0.2.11:6443"}}]
@@ -136,7 +136,7 @@ test.each([
 });
 
 const push = (programs: CommandRunner, name = "shop:2") => wherry(["push", name, "--to", "root@boat"], { programs });
-const linesWith = (started: readonly Started[], text: string) =>
+const linesWith = (started: readonly StartedCommand[], text: string) =>
   started.map(({ line }) => line).filter((line) => line.includes(text));
 
 test("push sends only the latest tag if the image name has no tag", async () => {
@@ -201,7 +201,7 @@ test("push copies to every ready node, using the SSH user saved by wherry connec
     programs,
     respond,
     environment,
-    files: { "/home/me/.kube/config": connected },
+    files: { "/home/me/.kube/config": connectedKubeconfig },
   });
   expect(out.match(/^shop:2 is on \w+/gm)).toEqual(["shop:2 is on a", "shop:2 is on b"]);
   expect(err).toStartWith("warning: skipping c because it is not ready");
@@ -250,11 +250,11 @@ test("images list shows each image's nodes and container count", async () => {
 
 test("apply --build builds and pushes images, and restarts outdated pods", async () => {
   const { programs } = fakeDockers();
-  const ran: string[] = [];
+  const executedCommands: string[] = [];
   const hostInspector = {
     inspect: () => Promise.reject(new Error("no host in this test")),
     run: async (line: string) => {
-      ran.push(line);
+      executedCommands.push(line);
       return 0;
     },
   };
@@ -266,10 +266,10 @@ test("apply --build builds and pushes images, and restarts outdated pods", async
     hostInspector,
     respond,
     environment,
-    files: { "/home/me/.kube/config": connected, "/home/me/compose.yaml": compose },
+    files: { "/home/me/.kube/config": connectedKubeconfig, "/home/me/compose.yaml": compose },
   });
   expect(code).toBe(0);
-  expect(ran).toEqual([
+  expect(executedCommands).toEqual([
     "BUILDX_NO_DEFAULT_ATTESTATIONS=1 'docker' 'build' '--tag' 'shop:2' '--build-arg' 'A=b c' '/home/me/app'",
   ]);
   const patches = requests.filter(({ method }) => method === "PATCH").map(({ body }) => JSON.stringify(body));
@@ -279,7 +279,7 @@ test("apply --build builds and pushes images, and restarts outdated pods", async
 test.each([
   [{}, ["linux/amd64"]],
   [{ DOCKER_DEFAULT_PLATFORM: "linux/386" }, []],
-])("builds for the node's platform unless DOCKER_DEFAULT_PLATFORM is set: %j", async (more, expected) => {
+])("builds for the node's platform unless DOCKER_DEFAULT_PLATFORM is set: %j", async (extraEnvironment, expected) => {
   const platforms: string[] = [];
   const run = async (line: string) => {
     platforms.push(...(/'--platform' '(\S+)'/.exec(line)?.slice(1) ?? []));
@@ -290,8 +290,8 @@ test.each([
     programs: fakeDockers([[/^docker info/, info("laptop", "aarch64")]]).programs,
     hostInspector: { inspect: () => Promise.reject(new Error("no host in this test")), run },
     respond: storedObjects({ "/api/v1/nodes/n1": { metadata: { name: "n1" } } }).respond,
-    environment: { ...environment, ...more },
-    files: { "/home/me/.kube/config": connected, "/home/me/compose.yaml": compose },
+    environment: { ...environment, ...extraEnvironment },
+    files: { "/home/me/.kube/config": connectedKubeconfig, "/home/me/compose.yaml": compose },
   });
   expect([code, platforms]).toEqual([0, expected]);
 });

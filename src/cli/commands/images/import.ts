@@ -31,9 +31,11 @@ export function define(cli: Cli) {
           const { host, images, architecture } = destination;
           // Send the file unchanged, including its compression, unless its manifest must be rewritten for the node's
           // platform.
-          const isSuitable = replacementManifest(contents, images) === undefined;
-          const size = isSuitable ? entry.size : [...contents.sizes.values()].reduce((sum, one) => sum + one, 0);
-          const archive = isSuitable ? entry.read() : verifiedArchive(read(), { architecture });
+          const canSendUnchanged = replacementManifest(contents, images) === undefined;
+          const size = canSendUnchanged
+            ? entry.size
+            : [...contents.sizes.values()].reduce((sum, fileSize) => sum + fileSize, 0);
+          const archive = canSendUnchanged ? entry.read() : verifiedArchive(read(), { architecture });
           const sent = withProgress(cli, host.name, size, archive);
           const output = await loadArchive(destination, sent, `import ${file} on ${host.name}`);
           for (const line of output.trim().split("\n")) await cli.print(`${host.name}: ${line}`);

@@ -35,20 +35,20 @@ export function define(cli: Cli) {
         [...(spec.initContainers ?? []), ...spec.containers].map(({ image }) => image),
       );
       const rows = new Map<string, Row>();
-      const present = await Promise.all(nodes.map(({ metadata }) => currentImages(cli, metadata.name)));
-      for (const [at, { metadata, status }] of nodes.entries())
-        for (const { names = [], sizeBytes = 0 } of present[at] ?? status.images ?? []) {
+      const liveImages = await Promise.all(nodes.map(({ metadata }) => currentImages(cli, metadata.name)));
+      for (const [index, { metadata, status }] of nodes.entries())
+        for (const { names = [], sizeBytes = 0 } of liveImages[index] ?? status.images ?? []) {
           // Prefer a tag, which is more readable than a digest.
           const image = names.find((name) => !name.includes("@")) ?? names[0];
           if (image === undefined) continue;
-          const before = rows.get(image)?.nodes ?? [];
-          const count = used.filter((one) => one !== undefined && sameImage(one, image)).length;
-          rows.set(image, { image, sizeBytes: Number(sizeBytes), nodes: [...before, metadata.name], pods: count });
+          const nodesSoFar = rows.get(image)?.nodes ?? [];
+          const count = used.filter((usedImage) => usedImage !== undefined && sameImage(usedImage, image)).length;
+          rows.set(image, { image, sizeBytes: Number(sizeBytes), nodes: [...nodesSoFar, metadata.name], pods: count });
         }
       const sorted = [...rows.values()].sort((a, b) => (a.image < b.image ? -1 : 1));
       if (output === "json") return cli.print(JSON.stringify(sorted, null, 4));
-      const lines = sorted.map(({ image, sizeBytes, nodes: on, pods: count }) =>
-        [image, `${megabytes(sizeBytes)} MB`, on.join(","), String(count)].join("\t"),
+      const lines = sorted.map(({ image, sizeBytes, nodes: nodeNames, pods: count }) =>
+        [image, `${megabytes(sizeBytes)} MB`, nodeNames.join(","), String(count)].join("\t"),
       );
       await cli.print(alignTabs(["IMAGE\tSIZE\tNODES\tCONTAINERS", ...lines].join("\n"), tableStops));
     });

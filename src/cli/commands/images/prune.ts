@@ -34,7 +34,7 @@ export function define(cli: Cli) {
       let hasFailed = false;
       for (const host of await nodeDockerHosts(cli, to))
         try {
-          const images = await unusedOn(cli, host, names);
+          const images = await findUnusedImages(cli, host, names);
           for (const image of images)
             await cli.print(`${host.name}: ${image.names[0] ?? image.id}, ${megabytes(image.sizeBytes)} MB`);
           if (images.length > 0) found.push({ host, ids: new Set(images.map(({ id }) => id)) });
@@ -46,7 +46,7 @@ export function define(cli: Cli) {
       if (found.length > 0 && yes !== true && !(await isConfirmed(cli))) return cli.print("Nothing was removed.");
       for (const { host, ids } of found) {
         // Tags and workloads may have changed while the prompt was open.
-        const images = (await unusedOn(cli, host, await referencedImages(cli))).filter(({ id }) => ids.has(id));
+        const images = (await findUnusedImages(cli, host, await referencedImages(cli))).filter(({ id }) => ids.has(id));
         let count = 0;
         for (const image of images) if (await remove(host, image)) count++;
         await cli.print(`${host.name}: removed ${count} ${count === 1 ? "image" : "images"}.`);
@@ -76,20 +76,20 @@ async function isConfirmed({ env: { terminal } }: Cli): Promise<boolean> {
 }
 
 /** Returns the name of the Node at an SSH target. Used if the host did not report its node name. */
-async function nodeAt(cli: Cli, target: string): Promise<string> {
+async function nodeNameOfSshTarget(cli: Cli, target: string): Promise<string> {
   const nodes = await readList((await cli.session()).api, nodeKind, undefined);
-  const wanted = target.slice(target.lastIndexOf("@") + 1);
+  const hostName = target.slice(target.lastIndexOf("@") + 1);
   const node = nodes.find(
     ({ metadata, status }) =>
-      nodes.length === 1 || metadata.name === wanted || status.addresses?.some(({ address }) => address === wanted),
+      nodes.length === 1 || metadata.name === hostName || status.addresses?.some(({ address }) => address === hostName),
   );
   if (node !== undefined) return node.metadata.name;
   throw new Error("it is not known which node this host is. Use the node's address, or run wherry images prune on it");
 }
 
-async function unusedOn(cli: Cli, host: DockerHost, names: readonly string[]): Promise<NodeImage[]> {
+async function findUnusedImages(cli: Cli, host: DockerHost, names: readonly string[]): Promise<NodeImage[]> {
   const { name, docker } = host;
-  const images = await listNodeImages(cli, host.nodeName ?? (await nodeAt(cli, name)));
+  const images = await listNodeImages(cli, host.nodeName ?? (await nodeNameOfSshTarget(cli, name)));
   if (images.some(({ isRemovable }) => isRemovable === undefined))
     throw new Error("its version of Wherry does not report which images can be pulled again. Upgrade the node");
   const lines = async (args: readonly string[]) =>
@@ -98,7 +98,7 @@ async function unusedOn(cli: Cli, host: DockerHost, names: readonly string[]): P
   const ids = new Set(
     containers.length === 0 ? [] : await lines(["container", "inspect", "--format", "{{.Image}}", ...containers]),
   );
-  for (const reference of names.filter((one) => one.includes("sha256:")))
+  for (const reference of names.filter((imageName) => imageName.includes("sha256:")))
     ids.add((await inspectImage(host, reference))?.Id ?? reference);
   return unusedImages(images, { ids, names });
 }

@@ -97,10 +97,10 @@ describe("drain", () => {
     expect(requests.some(({ method }) => method === "POST")).toBe(false);
   });
 
-  const all = ["drain", "boat", "--force", "--ignore-daemonsets", "--delete-emptydir-data"];
+  const drainAllArguments = ["drain", "boat", "--force", "--ignore-daemonsets", "--delete-emptydir-data"];
 
   test("evicts each pod by its uid and waits until it is gone", async () => {
-    const { code, out, requests } = await wherry([...all, "--grace-period=3"], { respond: cluster() });
+    const { code, out, requests } = await wherry([...drainAllArguments, "--grace-period=3"], { respond: cluster() });
     expect(code).toBe(0);
     expect(out.split("\n").sort()).toEqual(
       [
@@ -119,13 +119,15 @@ describe("drain", () => {
   });
 
   test("retries an eviction that a PodDisruptionBudget blocks", async () => {
-    const { code, err } = await wherry(all, { respond: cluster(2) });
+    const { code, err } = await wherry(drainAllArguments, { respond: cluster(2) });
     expect(code).toBe(0);
     expect(err.match(/will retry after 5s\): not now/g)).toHaveLength(2);
   });
 
   test("fails after --timeout, and lists the remaining pods", async () => {
-    const { code, err } = await wherry([...all, "--timeout=1s"], { respond: cluster(Number.POSITIVE_INFINITY) });
+    const { code, err } = await wherry([...drainAllArguments, "--timeout=1s"], {
+      respond: cluster(Number.POSITIVE_INFINITY),
+    });
     expect(code).toBe(1);
     const message = 'error when evicting pods/"web" -n "default": global timeout reached: 1s';
     expect(err).toContain('There are pending pods in node "boat" when an error occurred: [');
@@ -134,7 +136,7 @@ describe("drain", () => {
   });
 
   test("--dry-run prints the evictions without sending them", async () => {
-    const { out, requests } = await wherry([...all, "--dry-run=client"], { respond: cluster() });
+    const { out, requests } = await wherry([...drainAllArguments, "--dry-run=client"], { respond: cluster() });
     expect(out).toContain("evicting pod default/web (dry run)\n");
     expect(out).toEndWith("node/boat drained (dry run)\n");
     expect(requests.some(({ method }) => method === "POST")).toBe(false);

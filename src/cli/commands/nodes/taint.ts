@@ -21,7 +21,7 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry taint node boat disk=slow:NoSchedule")
     .action(async (args, flags) => {
       const { targets, changes } = splitChanges(args, /[=:]|-$/);
-      const wanted = parseTaintChanges(changes);
+      const taintChanges = parseTaintChanges(changes);
       await patchEach(cli, targets, "taint", flags, "kubectl-taint", (object, kind) => {
         if (kind !== nodeKind)
           throw new UsageError(`invalid resource type ${kind.plural}, only node types are supported`);
@@ -30,7 +30,7 @@ export function define(cli: Cli) {
         const { taints, operation } = taintChange(
           object.metadata?.name ?? "",
           spec?.taints ?? [],
-          wanted,
+          taintChanges,
           flags.overwrite === true,
         );
         return { contentType: "application/strategic-merge-patch+json", patch: { spec: { taints } }, operation };

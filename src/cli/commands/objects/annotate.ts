@@ -28,9 +28,9 @@ export function define(cli: Cli) {
     .action(async (args, flags) => {
       const { targets, changes } =
         flags.filename === undefined ? splitChanges(args) : { targets: [], changes: [...args] };
-      const wanted = parseMetadataChanges(changes);
+      const annotationChanges = parseMetadataChanges(changes);
       await patchEach(cli, targets, "annotate", flags, "kubectl-annotate", (object) =>
-        metadataChange(object, "annotations", wanted, flags.overwrite === true),
+        metadataChange(object, "annotations", annotationChanges, flags.overwrite === true),
       );
     });
 }

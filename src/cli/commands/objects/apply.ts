@@ -65,7 +65,7 @@ export function define(cli: Cli) {
       const errorText = (error: unknown) =>
         error instanceof ApplyFailed ? formatError(error.cause, error.doing) : formatError(error);
       const isText = (await outputFormat(cli, { output })).type === "text";
-      const shown: AnyObject[] = [];
+      const objectsToPrint: AnyObject[] = [];
       const converted = new Set<unknown>();
       const onConverted = (object: unknown) => void converted.add(object);
       let project: Deployment | undefined;
@@ -74,11 +74,11 @@ export function define(cli: Cli) {
         project = deployment;
       };
       const manifestOnlyFlag = flags.prune ? "--prune" : undefined;
-      const { manifests, broken } = await readManifestsAndErrors(cli, {
+      const { manifests, broken: manifestErrors } = await readManifestsAndErrors(cli, {
         ...{ filename, recursive, isOffline, selector: flags.selector },
         compose: { profiles: profile, manifestOnlyFlag, isOffline, onLocated, onConverted },
       });
-      if (project === undefined && converted.size === 0 && broken.length === 0)
+      if (project === undefined && converted.size === 0 && manifestErrors.length === 0)
         for (const [flag, isGiven] of Object.entries({ "--build": flags.build, "--profile": profile.length > 0 }))
           if (isGiven) await cli.warn(`Warning: ${flag} has no effect without a Compose file`);
       const isConverted = ({ given }: Manifest) => converted.has(given);
@@ -90,16 +90,16 @@ export function define(cli: Cli) {
               resetsVariables: !manifests.includes(manifest),
             });
       const show = async ({ object, operation }: Applied) => {
-        if (isText) shown.push(object);
+        if (isText) objectsToPrint.push(object);
         else await printChange(cli, object, flags.serverSide ? "serverside-applied" : operation, { output, dryRun });
       };
-      let failed = broken.length > 0;
+      let failed = manifestErrors.length > 0;
       const applied: LiveObject[] = [];
-      const applyOthers = async () => {
+      const applyManifests = async () => {
         for (const manifest of manifests)
           try {
             // Objects converted from a Compose file are only printed here, so no server is needed.
-            if (isText && isConverted(manifest)) shown.push(manifest.object);
+            if (isText && isConverted(manifest)) objectsToPrint.push(manifest.object);
             else {
               const result = await write(manifest);
               applied.push({ ...manifest, object: result.object });
@@ -112,7 +112,7 @@ export function define(cli: Cli) {
       };
       if (project === undefined) {
         if (converted.size === 0) await cli.session();
-        await applyOthers();
+        await applyManifests();
       } else {
         const { applyProject } = await import("../../compose/apply.ts");
         const options = {
@@ -121,14 +121,20 @@ export function define(cli: Cli) {
           allow: flags.allow,
           others: manifests,
         };
-        if (!(await applyProject(cli, project, { ...options, applyOthers, write, show }))) failed = true;
+        if (!(await applyProject(cli, project, { ...options, applyOthers: applyManifests, write, show })))
+          failed = true;
       }
-      for (const error of broken) await cli.warn(formatError(error));
+      for (const error of manifestErrors) await cli.warn(formatError(error));
       if (failed) throw new ExitError(1);
-      const [only] = shown;
+      const [firstObject] = objectsToPrint;
       // As in kubectl, a single object is printed on its own, and several are wrapped in a List.
-      if (only !== undefined)
-        await printChange(cli, shown.length === 1 ? only : { ...asList(shown), metadata: {} }, "", { output, dryRun });
+      if (firstObject !== undefined)
+        await printChange(
+          cli,
+          objectsToPrint.length === 1 ? firstObject : { ...asList(objectsToPrint), metadata: {} },
+          "",
+          { output, dryRun },
+        );
       if (!flags.prune) return;
       const deletion = { grace: flags.gracePeriod ?? -1, cascade: flags.cascade, dryRun };
       for await (const target of objectsToPrune(cli, prunedKinds, flags.selector, applied)) {

@@ -84,9 +84,12 @@ test("apply prints several objects in one list, as kubectl does", async () => {
   const several = { "/home/me/a.yaml": `${manifest("a")}---\n${manifest("b")}` };
   const { out } = await wherry(["apply", "-f", "a.yaml", "-o", "json"], { files: several, respond: cluster().respond });
   expect(JSON.parse(out)).toMatchObject({ kind: "List", metadata: {}, items: [{ kind: "ConfigMap" }, {}] });
-  const one = { "/home/me/a.yaml": manifest("a") };
-  const alone = await wherry(["apply", "-f", "a.yaml", "-o", "json"], { files: one, respond: cluster().respond });
-  expect(JSON.parse(alone.out).kind).toBe("ConfigMap");
+  const singleManifest = { "/home/me/a.yaml": manifest("a") };
+  const singleResult = await wherry(["apply", "-f", "a.yaml", "-o", "json"], {
+    files: singleManifest,
+    respond: cluster().respond,
+  });
+  expect(JSON.parse(singleResult.out).kind).toBe("ConfigMap");
 });
 
 test("a client dry run of ordinary manifests still requires a kubeconfig", async () => {
@@ -112,7 +115,7 @@ test("a bind mount pins the service to the local node", async () => {
   const node = (name: string, bootID: string) => ({ metadata: { name }, status: { nodeInfo: { bootID } } });
   const respond: Responder = ({ path }) =>
     path.startsWith("/api/v1/nodes") ? { items: [node("a", "1-1"), node("b", "2-2")] } : undefined;
-  const shown = async (volume: string) => {
+  const dryRunWithVolume = async (volume: string) => {
     const service = `services: {web: {image: a, volumes: ["${volume}"]}}\nvolumes: {data: }`;
     const argv = ["apply", "-f", "compose.yaml", "--dry-run=client", "-o", "yaml"];
     return wherry(argv, {
@@ -121,27 +124,27 @@ test("a bind mount pins the service to the local node", async () => {
       runningNode: "/var/lib/wherry",
     });
   };
-  expect((await shown("./state:/state")).out).toContain("kubernetes.io/hostname: b\n");
-  expect((await shown("data:/state")).requests).toEqual([]);
+  expect((await dryRunWithVolume("./state:/state")).out).toContain("kubernetes.io/hostname: b\n");
+  expect((await dryRunWithVolume("data:/state")).requests).toEqual([]);
 });
 
 test("accepts hundreds of YAML aliases, and an override file without services", async () => {
-  const services = Array.from({ length: 150 }, (_, at) => `  s${at}: *all`).join("\n");
-  const many = {
+  const services = Array.from({ length: 150 }, (_, index) => `  s${index}: *all`).join("\n");
+  const aliasFiles = {
     "/home/me/a.yaml": `x-env: &env {A: b}\nx-all: &all {image: a, restart: always, read_only: true, environment: *env, volumes: ["data:/data"]}\nservices:\n${services}\n`,
     "/home/me/b.yaml": "volumes:\n  data:\n",
   };
   const argv = ["apply", "-f", "a.yaml", "-f", "b.yaml", "--dry-run=client", "-o", "yaml"];
-  const { out, err } = await wherry(argv, { files: many, environment: {} });
+  const { out, err } = await wherry(argv, { files: aliasFiles, environment: {} });
   expect([err, out.match(/kind: Deployment/g)?.length]).toEqual(["", 150]);
 });
 
 test("COMPOSE_PROJECT_NAME does not take over a project deployed under another name", async () => {
-  const both = { ...files, "/home/me/.env": "COMPOSE_PROJECT_NAME=fromenv" };
+  const filesWithEnv = { ...files, "/home/me/.env": "COMPOSE_PROJECT_NAME=fromenv" };
   const projectOf = ({ stored }: ReturnType<typeof cluster>) =>
     JSON.stringify(stored.get("/apis/apps/v1/namespaces/default/deployments/db")).match(/project":"(\w+)"/)?.[1];
   const [fresh, old] = [cluster(), cluster()];
-  await wherry(["apply", "-f", "compose.yaml"], { files: both, respond: fresh.respond });
+  await wherry(["apply", "-f", "compose.yaml"], { files: filesWithEnv, respond: fresh.respond });
   expect(projectOf(fresh)).toBe("fromenv");
   await wherry(["apply", "-f", "compose.yaml"], { files, respond: old.respond });
   const before = JSON.stringify([...old.stored]);
@@ -151,7 +154,7 @@ test("COMPOSE_PROJECT_NAME does not take over a project deployed under another n
     "compose up -d",
     "compose down -v",
   ]) {
-    const { code, err } = await wherry(line.split(" "), { files: both, respond: old.respond });
+    const { code, err } = await wherry(line.split(" "), { files: filesWithEnv, respond: old.respond });
     expect([code, err]).toEqual([2, expect.stringContaining(".env names the project fromenv")]);
   }
   expect(JSON.stringify([...old.stored])).toBe(before);
@@ -188,8 +191,8 @@ test("compose and apply commands find each other's projects", async () => {
   for (const [first = "", second = ""] of [commands, commands.toReversed()])
     for (const removal of ["compose down -v", "delete -f compose.yaml --volumes"]) {
       const { respond, stored } = cluster();
-      const own = { "/home/me/compose.yaml": text.replace("name: shop", "name: My.Shop") };
-      const run = async (line: string) => (await wherry(line.split(" "), { files: own, respond })).code;
+      const projectFiles = { "/home/me/compose.yaml": text.replace("name: shop", "name: My.Shop") };
+      const run = async (line: string) => (await wherry(line.split(" "), { files: projectFiles, respond })).code;
       const databases = () => [...stored.keys()].filter((key) => /(deployments\/db|claims\/data)$/.test(key));
       expect([await run(first), await run(second), databases().length]).toEqual([0, 0, 2]);
       expect([await run(removal), databases()]).toEqual([0, []]);
@@ -197,14 +200,16 @@ test("compose and apply commands find each other's projects", async () => {
 });
 
 test("a project with bind-mounted data keeps its namespace after down", async () => {
-  const own = { "/home/me/compose.yaml": 'name: shop\nservices: {db: {image: db, volumes: ["./data:/data"]}}' };
+  const projectFiles = {
+    "/home/me/compose.yaml": 'name: shop\nservices: {db: {image: db, volumes: ["./data:/data"]}}',
+  };
   for (const [first, second, namespace] of [
     ["compose up -d", "apply -f compose.yaml", "shop"],
     ["apply -f compose.yaml", "compose up -d", "default"],
   ] as const) {
     const { respond, stored } = cluster({ "/api/v1/nodes/n1": { metadata: { name: "n1" } } });
     for (const line of [first, "compose down", second])
-      await wherry(line.split(" "), { files: own, respond, runningNode: "/var/lib/wherry" });
+      await wherry(line.split(" "), { files: projectFiles, respond, runningNode: "/var/lib/wherry" });
     expect([...stored.keys()]).toContain(`/apis/apps/v1/namespaces/${namespace}/deployments/db`);
   }
 });
@@ -224,13 +229,13 @@ test("up and apply reject a risky change until the suggested --allow flag is giv
 });
 
 test("start and restart reject a stopped service if its renamed copy uses the same volume", async () => {
-  const on = (name: string) => ({
+  const filesWithService = (name: string) => ({
     "/home/me/compose.yaml": `{name: shop, services: {${name}: {image: db, volumes: ["data:/data"]}}, volumes: {data: }}`,
   });
   const { respond, stored } = cluster();
-  await wherry(["compose", "up", "-d"], { files: on("db"), respond });
+  await wherry(["compose", "up", "-d"], { files: filesWithService("db"), respond });
   Object.assign(stored.get("/apis/apps/v1/namespaces/shop/deployments/db")?.spec ?? {}, { replicas: 0 });
-  await wherry(["compose", "up", "-d"], { files: on("pg"), respond });
+  await wherry(["compose", "up", "-d"], { files: filesWithService("pg"), respond });
   for (const command of ["start", "restart"]) {
     const { code, err } = await wherry(["compose", "-p", "shop", command], { respond });
     expect([code, err]).toEqual([1, expect.stringContaining("--allow writer:db:pg")]);

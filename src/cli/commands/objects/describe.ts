@@ -20,19 +20,19 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry describe pod web")
     .action(async (args, flags) => {
       const { api, namespace } = await cli.session();
-      const named =
+      const hasExplicitTargets =
         flags.filename !== undefined ||
         args.some((arg) => arg.includes("/")) ||
         args.length > 1 ||
         flags.selector !== undefined;
-      const targets = named
+      const targets = hasExplicitTargets
         ? await selectObjects(cli, args, "describe", flags)
         : await selectObjects(cli, args, "describe", { ...flags, all: true });
       const nowMs = cli.env.clock.now();
       const failures: string[] = [];
       let first = true;
       for (const target of targets) {
-        for (const subject of await matching(cli, target)) {
+        for (const subject of await resolveByNamePrefix(cli, target)) {
           const byPrefix = subject.name !== target.name;
           const describe = await describerOf(subject.kind);
           try {
@@ -61,7 +61,7 @@ export function define(cli: Cli) {
  * Returns the target if it exists. Otherwise returns the objects whose names start with the target's name, as kubectl
  * does.
  */
-async function matching(cli: Cli, target: SelectedObject): Promise<readonly SelectedObject[]> {
+async function resolveByNamePrefix(cli: Cli, target: SelectedObject): Promise<readonly SelectedObject[]> {
   const { api } = await cli.session();
   const { items } = await readAnyList(api, target.kind, target.namespace, {
     fieldSelector: `metadata.name=${target.name}`,

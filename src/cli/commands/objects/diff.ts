@@ -63,9 +63,9 @@ async function compare(cli: Cli, filename: readonly string[], recursive: boolean
   const { api, namespace } = await cli.session();
   const live = new Map<string, string>();
   const merged = new Map<string, string>();
-  const shown = flags.showManagedFields === true ? (object: AnyObject) => object : withoutManagedFields;
+  const filterManagedFields = flags.showManagedFields === true ? (object: AnyObject) => object : withoutManagedFields;
   const text = ({ kind }: Target, object: AnyObject, other: AnyObject | undefined, side: "before" | "after") =>
-    goYaml(shown(kind === secretKind ? maskSecret(object, other, side) : object));
+    goYaml(filterManagedFields(kind === secretKind ? maskSecret(object, other, side) : object));
   const { selector, prune } = flags;
   const compose = { profiles: [], manifestOnlyFlag: prune ? "--prune" : undefined };
   const applied: LiveObject[] = [];
@@ -111,9 +111,9 @@ async function dryRunApply(
 /** Masks a Secret's values. A key whose value differs in `other` is marked "(before)" or "(after)". */
 function maskSecret(object: AnyObject, other: AnyObject | undefined, side: "before" | "after"): AnyObject {
   const { data, metadata } = object;
-  const others = isRecord(other?.data) ? other.data : {};
+  const otherData = isRecord(other?.data) ? other.data : {};
   const mask = ([name, value]: [string, unknown]) => {
-    const differs = name in others && others[name] !== value;
+    const differs = name in otherData && otherData[name] !== value;
     return [name, differs ? `*** (${side})` : "***"];
   };
   const { [lastAppliedAnnotation]: lastAppliedText, ...annotations } = metadata?.annotations ?? {};

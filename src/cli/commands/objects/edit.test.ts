@@ -14,17 +14,17 @@ const respond: Responder = ({ method }) => {
 
 describe("edit", () => {
   test("sends a patch with only the changed fields", async () => {
-    let shown = "";
+    let editorInput = "";
     const { out, requests } = await wherry(["edit", "cm", "settings"], {
       respond,
       edit: (text) => {
-        shown = text;
+        editorInput = text;
         return text.replace("colour: blue", "colour: red").replace(/ {2}size: .*\n/, "");
       },
     });
     expect(out).toBe("configmap/settings edited\n");
-    expect(shown).toStartWith("# Please edit the object below.");
-    expect(shown).not.toContain("managedFields");
+    expect(editorInput).toStartWith("# Please edit the object below.");
+    expect(editorInput).not.toContain("managedFields");
     expect(requests[1]).toMatchObject({ method: "PATCH", body: { data: { colour: "red", size: null } } });
   });
 
@@ -44,17 +44,17 @@ describe("edit", () => {
       code: 422,
       details: { kind: "ConfigMap", name: "settings", causes: [{ field: "data.colour", message: "no such colour" }] },
     };
-    const seen: string[] = [];
+    const editorInputs: string[] = [];
     const { code, err } = await wherry(["edit", "cm/settings"], {
       respond: ({ method }) => (method === "PATCH" ? Response.json(rejection, { status: 422 }) : settings),
       edit: (text) => {
-        seen.push(text);
-        if (seen.length === 1) return "kind: {\n";
-        return seen.length === 2 ? text.replace("kind: {", JSON.stringify({ ...settings, data: {} })) : text;
+        editorInputs.push(text);
+        if (editorInputs.length === 1) return "kind: {\n";
+        return editorInputs.length === 2 ? text.replace("kind: {", JSON.stringify({ ...settings, data: {} })) : text;
       },
     });
-    expect(seen[1]).toContain("# The edited file had a syntax error: ");
-    expect(seen[2]).toContain('# configmaps "settings" was not valid:\n# * data.colour: no such colour\n');
+    expect(editorInputs[1]).toContain("# The edited file had a syntax error: ");
+    expect(editorInputs[2]).toContain('# configmaps "settings" was not valid:\n# * data.colour: no such colour\n');
     expect(code).toBe(1);
     expect(err).toEndWith(
       'A copy of your changes has been stored to "/tmp/edited.yaml"\nerror: Edit cancelled, no valid changes were saved.\n',

@@ -33,7 +33,7 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExamples:\n  wherry events --for pod/web\n  wherry events -A --since 3d --types Warning")
     .action(async (flags) => {
       const wantedTypes = (flags.types ?? []).flatMap((text) => text.split(","));
-      if (wantedTypes.some((type) => !types.some((known) => equalsIgnoreCase(known, type))))
+      if (wantedTypes.some((type) => !types.some((validType) => equalsIgnoreCase(validType, type))))
         throw new UsageError("valid --types are Normal or Warning");
       if (flags.for !== undefined && !flags.for.includes("/"))
         throw new UsageError("--for must be in resource/name form");
@@ -45,7 +45,7 @@ export function define(cli: Cli) {
       const listNamespace = flags.allNamespaces === true ? undefined : namespace;
       const fieldSelector = subject && `involvedObject.kind=${subject.kind.kind},involvedObject.name=${subject.name}`;
       const matchesType = ({ type }: Observed<Event>) =>
-        wantedTypes.length === 0 || wantedTypes.some((one) => equalsIgnoreCase(one, type ?? ""));
+        wantedTypes.length === 0 || wantedTypes.some((candidate) => equalsIgnoreCase(candidate, type ?? ""));
       const { items, resourceVersion } =
         flags.since === undefined
           ? await readAnyList(api, eventKind, listNamespace, { labelSelector: undefined, fieldSelector })
@@ -57,7 +57,7 @@ export function define(cli: Cli) {
         subject === undefined || (kind === subject.kind.kind && name === subject.name);
       // Safe cast: both the list and the history contain only Events.
       const events = (items as unknown as readonly Observed<Event>[]).filter(
-        (one) => matchesType(one) && matchesSubject(one),
+        (candidate) => matchesType(candidate) && matchesSubject(candidate),
       );
       const found = [...events].sort((a, b) => (lastSeen(a) < lastSeen(b) ? -1 : lastSeen(a) > lastSeen(b) ? 1 : 0));
       const show = async (rows: readonly Observed<Event>[], headers: boolean) => {

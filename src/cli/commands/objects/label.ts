@@ -28,9 +28,9 @@ export function define(cli: Cli) {
     .action(async (args, flags) => {
       const { targets, changes } =
         flags.filename === undefined ? splitChanges(args) : { targets: [], changes: [...args] };
-      const wanted = parseMetadataChanges(changes);
+      const labelChanges = parseMetadataChanges(changes);
       await patchEach(cli, targets, "label", flags, "kubectl-label", (object) =>
-        metadataChange(object, "labels", wanted, flags.overwrite === true),
+        metadataChange(object, "labels", labelChanges, flags.overwrite === true),
       );
     });
 }

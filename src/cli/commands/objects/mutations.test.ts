@@ -117,12 +117,14 @@ describe("create", () => {
   });
 
   test("--dry-run=client -o yaml prints empty fields only for generated objects, as kubectl does", async () => {
-    const shown = async (...argv: string[]) => (await wherry([...argv, "--dry-run=client", "-o", "yaml"])).out;
-    expect(await shown("create", "ns", "x")).toBe(
+    const dryRunOutput = async (...argv: string[]) => (await wherry([...argv, "--dry-run=client", "-o", "yaml"])).out;
+    expect(await dryRunOutput("create", "ns", "x")).toBe(
       "apiVersion: v1\nkind: Namespace\nmetadata:\n  name: x\nspec: {}\nstatus: {}\n",
     );
-    expect(await shown("create", "deploy", "x", "--image=y")).toEndWith("status: {}\n");
-    expect(await shown("create", "svc", "clusterip", "x", "--tcp=80")).toEndWith("status:\n  loadBalancer: {}\n");
+    expect(await dryRunOutput("create", "deploy", "x", "--image=y")).toEndWith("status: {}\n");
+    expect(await dryRunOutput("create", "svc", "clusterip", "x", "--tcp=80")).toEndWith(
+      "status:\n  loadBalancer: {}\n",
+    );
     const files = { "/home/me/ns.yaml": "apiVersion: v1\nkind: Namespace\nmetadata: {name: x}\n" };
     const file = await wherry(["create", "-f", "ns.yaml", "--dry-run=client", "-o", "yaml"], { files });
     expect(file.out).not.toContain("status");
@@ -234,10 +236,10 @@ describe("run and expose", () => {
       spec: { selector: { matchLabels: spec.selector }, template: { spec: { containers: [] } } },
     };
     const http = { paths: [{ backend: { service: { name: "web", port: { number: 80 } } } }] };
-    const expose = (args: string, more: object = {}, annotations: object = {}) => {
+    const expose = (args: string, specOverrides: object = {}, annotations: object = {}) => {
       const metadata = { name: "web", namespace: "default", resourceVersion: "7", annotations };
       const type = { apiVersion: "networking.k8s.io/v1", kind: "Ingress" };
-      const ingress = { ...type, metadata, spec: { rules: [{ host: "a.test", http }], ...more } };
+      const ingress = { ...type, metadata, spec: { rules: [{ host: "a.test", http }], ...specOverrides } };
       const exists = { kind: "Status", status: "Failure", reason: "AlreadyExists", code: 409, message: "exists" };
       const events = [{ reason: "CertificateWaits", message: "earlier", metadata: { name: "old" } }];
       const respond: Responder = ({ method, path }) => {
@@ -264,8 +266,8 @@ describe("run and expose", () => {
       ["web --host=a.test --tls=auto", { tls: [{ secretName: "own" }] }, "has its own certificate"],
       ["web --host=a.test --tls=auto", { rules: [{ host: "a.test", http }, { host: "b.test" }] }, "wherry annotate"],
     ] as const;
-    for (const [args, more, advice] of rejections) {
-      const { code, err, requests } = await expose(args, more);
+    for (const [args, specOverrides, advice] of rejections) {
+      const { code, err, requests } = await expose(args, specOverrides);
       expect([code, err]).toEqual([1, expect.stringContaining(advice)]);
       expect(requests.map(({ method }) => method)).not.toContain("PATCH");
     }
@@ -434,7 +436,7 @@ describe("scale, set image, label", () => {
 });
 
 describe("create from flags", () => {
-  const shown = async (...argv: string[]) => {
+  const dryRunOutput = async (...argv: string[]) => {
     const { code, out, err } = await wherry(["create", ...argv, "--dry-run=client", "-o", "json"]);
     return code === 0 ? JSON.parse(out) : err;
   };
@@ -447,7 +449,7 @@ describe("create from flags", () => {
       "/=web:80",
       "a.io/y=api:80,tls",
     ];
-    const { metadata, spec } = await shown(
+    const { metadata, spec } = await dryRunOutput(
       "ingress",
       "web",
       "--class=nginx",
@@ -479,22 +481,22 @@ describe("create from flags", () => {
       tls: [{ hosts: ["a.io", "b.io"], secretName: "cert" }],
     });
     for (const rule of ["a.io", "a.io=web:80", "a.io/=web", "a.io/=web:80,tls,more"])
-      expect(await shown("ingress", "web", `--rule=${rule}`)).toStartWith(`error: rule ${rule} is invalid`);
-    expect(await shown("ingress", "web")).toContain("not enough information provided");
-    expect(await shown("ingress", "web", "--default-backend=web")).toContain("format servicename:serviceport");
+      expect(await dryRunOutput("ingress", "web", `--rule=${rule}`)).toStartWith(`error: rule ${rule} is invalid`);
+    expect(await dryRunOutput("ingress", "web")).toContain("not enough information provided");
+    expect(await dryRunOutput("ingress", "web", "--default-backend=web")).toContain("format servicename:serviceport");
   });
 
   test("a ResourceQuota gets its limits and scopes, and a PriorityClass gets its value", async () => {
-    const { spec } = await shown("quota", "small", "--hard=cpu=0.5,memory=1024Mi,pods=2", "--scopes=BestEffort");
+    const { spec } = await dryRunOutput("quota", "small", "--hard=cpu=0.5,memory=1024Mi,pods=2", "--scopes=BestEffort");
     expect(spec).toEqual({ hard: { cpu: "500m", memory: "1Gi", pods: "2" }, scopes: ["BestEffort"] });
-    expect(await shown("quota", "small", "--hard=cpu")).toContain("Invalid argument syntax cpu");
-    expect(await shown("quota", "small", "--hard=cpu=much")).toContain('"much" is not a valid quantity for cpu');
+    expect(await dryRunOutput("quota", "small", "--hard=cpu")).toContain("Invalid argument syntax cpu");
+    expect(await dryRunOutput("quota", "small", "--hard=cpu=much")).toContain('"much" is not a valid quantity for cpu');
     const plain = { preemptionPolicy: "PreemptLowerPriority", value: 5 };
-    expect(await shown("pc", "high", "--value=5")).toMatchObject(plain);
+    expect(await dryRunOutput("pc", "high", "--value=5")).toMatchObject(plain);
     const argv = ["--value=-1", "--global-default=true", "--description=all others", "--preemption-policy=Never"];
     const expected = { value: -1, globalDefault: true, description: "all others", preemptionPolicy: "Never" };
-    expect(await shown("priorityclass", "low", ...argv)).toMatchObject(expected);
-    expect(await shown("priorityclass", "low", "--value=high")).toContain("It must be a whole number");
+    expect(await dryRunOutput("priorityclass", "low", ...argv)).toMatchObject(expected);
+    expect(await dryRunOutput("priorityclass", "low", "--value=high")).toContain("It must be a whole number");
   });
 });
 
@@ -526,9 +528,9 @@ describe("patch", () => {
     expect(out).toBe("scale.autoscaling/web patched\n");
     expect(requests[1]?.path).toStartWith("/apis/apps/v1/namespaces/default/deployments/web/scale?");
     const dry = ["patch", "cm/settings", "-p", '{"data":{"b":"2"}}', "--dry-run=client", "-o", "jsonpath={.data.b}"];
-    const shown = await wherry(dry, { respond });
-    expect(shown.out).toBe("2");
-    expect(shown.requests[1]?.path).toContain("dryRun=All");
+    const dryRunOutput = await wherry(dry, { respond });
+    expect(dryRunOutput.out).toBe("2");
+    expect(dryRunOutput.requests[1]?.path).toContain("dryRun=All");
   });
 
   test("--local applies each patch type to a file without contacting the server", async () => {

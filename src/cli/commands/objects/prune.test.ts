@@ -66,9 +66,9 @@ describe("apply --prune", () => {
   });
 
   test("--prune-allowlist replaces the default kinds", async () => {
-    const only = "--prune --all --prune-allowlist=core/v1/ServiceAccount";
-    expect((await apply(only, mixed)).deleted).toEqual(["robot"]);
-    expect((await apply(`${only} --prune-allowlist /v1/ConfigMap`, mixed)).deleted).toEqual([
+    const allowlistFlags = "--prune --all --prune-allowlist=core/v1/ServiceAccount";
+    expect((await apply(allowlistFlags, mixed)).deleted).toEqual(["robot"]);
+    expect((await apply(`${allowlistFlags} --prune-allowlist /v1/ConfigMap`, mixed)).deleted).toEqual([
       "robot",
       "old",
       "unlabelled",

@@ -19,9 +19,9 @@ describe("replace", () => {
     expect(requests[1]?.path).toBe(`${path}?fieldManager=kubectl-replace&fieldValidation=Strict`);
     expect(requests[1]?.body).toMatchObject({ data: { colour: "red" }, metadata: { resourceVersion: "7" } });
     const versioned = { ...manifest, metadata: { ...manifest.metadata, resourceVersion: "5" } };
-    const named = await wherry(["replace", "-f", "-"], { respond, input: JSON.stringify(versioned) });
-    expect(named.requests.map(({ method }) => method)).toEqual(["PUT"]);
-    expect(named.requests[0]?.body).toMatchObject({ metadata: { resourceVersion: "5" } });
+    const withVersion = await wherry(["replace", "-f", "-"], { respond, input: JSON.stringify(versioned) });
+    expect(withVersion.requests.map(({ method }) => method)).toEqual(["PUT"]);
+    expect(withVersion.requests[0]?.body).toMatchObject({ metadata: { resourceVersion: "5" } });
   });
 
   test("updates the last-applied annotation if it exists or --save-config is given", async () => {

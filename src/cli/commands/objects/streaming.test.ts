@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { type Responder, wherry } from "../../cluster.test_support.ts";
 
-const deployment = (updatedReplicas: number, availableReplicas: number, replicas = 2, more: object = {}) => ({
+const deployment = (updatedReplicas: number, availableReplicas: number, replicas = 2, overrides: object = {}) => ({
   apiVersion: "apps/v1",
   kind: "Deployment",
   metadata: {
@@ -13,7 +13,7 @@ const deployment = (updatedReplicas: number, availableReplicas: number, replicas
     annotations: { "deployment.kubernetes.io/revision": "3", mine: "kept" },
   },
   spec: { replicas: 2, selector: { matchLabels: { app: "web" } }, template: template("c") },
-  status: { observedGeneration: 2, replicas, updatedReplicas, availableReplicas, ...more },
+  status: { observedGeneration: 2, replicas, updatedReplicas, availableReplicas, ...overrides },
 });
 const template = (image: string, labels: object = {}) => ({
   metadata: { labels: { app: "web", ...labels } },
@@ -251,11 +251,11 @@ describe("logs", () => {
 });
 
 describe("wait", () => {
-  const pod = (phase: string, ready: string, more: object = {}) => ({
+  const pod = (phase: string, ready: string, overrides: object = {}) => ({
     apiVersion: "v1",
     kind: "Pod",
     metadata: { name: "web", namespace: "default", uid: "p", generation: 2, resourceVersion: "5" },
-    status: { phase, conditions: [{ type: "Ready", status: ready, observedGeneration: 2, ...more }] },
+    status: { phase, conditions: [{ type: "Ready", status: ready, observedGeneration: 2, ...overrides }] },
   });
   const changes =
     (first: object | undefined, ...events: readonly (readonly [type: string, object: object])[]): Responder =>
@@ -285,15 +285,15 @@ describe("wait", () => {
 
   test("waits for a JSONPath to have a given value, or any value", async () => {
     const respond = changes(pod("Running", "True"));
-    const met = async (condition: string) =>
+    const exitCodeFor = async (condition: string) =>
       (await wherry(["wait", "pod/web", `--for=jsonpath=${condition}`, "--timeout=0"], { respond })).code;
-    expect(await met("{.status.phase}=Running")).toBe(0);
-    expect(await met(".status.phase='Running'")).toBe(0);
-    expect(await met("{.status.phase}=Failed")).toBe(1);
-    expect(await met('{.status.conditions[?(@.type=="Ready")].status}=True')).toBe(0);
-    expect(await met('{.status.conditions[?(@.type=="Ready")].status}')).toBe(0);
-    expect(await met("{.status.podIP}")).toBe(1);
-    expect(await met("{.status.phase}=")).toBe(2);
+    expect(await exitCodeFor("{.status.phase}=Running")).toBe(0);
+    expect(await exitCodeFor(".status.phase='Running'")).toBe(0);
+    expect(await exitCodeFor("{.status.phase}=Failed")).toBe(1);
+    expect(await exitCodeFor('{.status.conditions[?(@.type=="Ready")].status}=True')).toBe(0);
+    expect(await exitCodeFor('{.status.conditions[?(@.type=="Ready")].status}')).toBe(0);
+    expect(await exitCodeFor("{.status.podIP}")).toBe(1);
+    expect(await exitCodeFor("{.status.phase}=")).toBe(2);
   });
 
   test("waits for creation and deletion, and treats a missing object as deleted", async () => {
@@ -340,7 +340,7 @@ describe("wait", () => {
 });
 
 describe("events", () => {
-  const event = (name: string, type: string, lastTimestamp: string, more: object = {}) => ({
+  const event = (name: string, type: string, lastTimestamp: string, overrides: object = {}) => ({
     metadata: { name, namespace: "default", creationTimestamp: lastTimestamp },
     involvedObject: { kind: "Pod", name: "web" },
     type,
@@ -348,7 +348,7 @@ describe("events", () => {
     message: `${name} \n`,
     firstTimestamp: "2026-11-23T11:50:00Z",
     lastTimestamp,
-    ...more,
+    ...overrides,
   });
   const items = [
     event("late", "Warning", "2026-11-23T11:59:00Z", { count: 3 }),

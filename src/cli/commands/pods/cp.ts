@@ -186,24 +186,24 @@ export async function runTar(
 export async function* entriesWithin(archive: AsyncIterable<Uint8Array>, path: string): AsyncGenerator<CopiedEntry> {
   const root = path.split("/").filter((part) => part !== "" && part !== ".");
   const partsOf = (text: string) => text.split("/").filter((part) => part !== "" && part !== ".");
-  const earlier = new Map<string, Pick<CopiedEntry, "type" | "target" | "relativeParts">>();
+  const previousEntries = new Map<string, Pick<CopiedEntry, "type" | "target" | "relativeParts">>();
   for await (const entry of readTar(archive, { hardLinks: true })) {
     const parts = partsOf(entry.path);
     const relativeParts = parts.slice(root.length);
     // The container is untrusted: reject entries outside the requested path.
-    if (root.some((part, at) => parts[at] !== part) || relativeParts.includes(".."))
+    if (root.some((part, index) => parts[index] !== part) || relativeParts.includes(".."))
       throw new Error(`tar contents corrupted: "${entry.path}" is not within ${path}`);
-    earlier.delete(parts.join("/"));
+    previousEntries.delete(parts.join("/"));
     let copied: CopiedEntry = { ...entry, relativeParts };
     if (entry.isHardLink) {
-      const first = earlier.get(partsOf(entry.target ?? "").join("/"));
+      const first = previousEntries.get(partsOf(entry.target ?? "").join("/"));
       if (first === undefined || first.type === "directory")
         throw new Error(
           `tar contents corrupted: "${entry.path}" links to "${entry.target}", which is not a copied file`,
         );
       copied = { ...copied, type: first.type, target: first.target ?? "", original: first.relativeParts };
     }
-    earlier.set(parts.join("/"), { type: copied.type, target: copied.target ?? "", relativeParts });
+    previousEntries.set(parts.join("/"), { type: copied.type, target: copied.target ?? "", relativeParts });
     yield copied;
   }
 }

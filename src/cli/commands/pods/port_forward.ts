@@ -62,19 +62,19 @@ async function listen(
       .flatMap((text) => text.split(","))
       .flatMap((host) => (host === "localhost" ? ["127.0.0.1", "::1"] : [host])),
   );
-  for (const wanted of ports) {
-    let { local } = wanted;
+  for (const requested of ports) {
+    let { local } = requested;
     const failures: string[] = [];
     for (const host of hosts) {
       try {
-        const accept = (connection: RawConnection) => void forward(connection, { ...wanted, local });
+        const accept = (connection: RawConnection) => void forward(connection, { ...requested, local });
         ({ port: local } = await cli.env.tcpServer.listen(host, local, accept));
-        await cli.print(`Forwarding from ${host.includes(":") ? `[${host}]` : host}:${local} -> ${wanted.remote}`);
+        await cli.print(`Forwarding from ${host.includes(":") ? `[${host}]` : host}:${local} -> ${requested.remote}`);
       } catch (error) {
         failures.push(describeError(error));
       }
     }
     if (failures.length === hosts.size)
-      throw new Error(`unable to listen on port ${wanted.local}: ${failures.join("; ")}`);
+      throw new Error(`unable to listen on port ${requested.local}: ${failures.join("; ")}`);
   }
 }

@@ -42,7 +42,7 @@ export function define(cli: Cli) {
       const resolver = resolve === true ? new VariableResolver(cli) : undefined;
       if (list !== true && from === undefined && set.length + remove.size === 0)
         throw new UsageError("at least one environment variable must be provided: NAME=VALUE, NAME- or --from");
-      const wanted = [...(from === undefined ? [] : await variablesFrom(cli, { ...flags, from })), ...set];
+      const newVariables = [...(from === undefined ? [] : await variablesFrom(cli, { ...flags, from })), ...set];
       await patchEach(cli, targets, "set env", flags, "kubectl-set", async (object, kind) => {
         const { name = "" } = object.metadata ?? {};
         const containers = selectContainers(object, kind, flags.containers);
@@ -70,14 +70,14 @@ export function define(cli: Cli) {
         }
         const changed = containers.map((container) => {
           const { env = [] } = container;
-          const existing = env.find((one) => wanted.some((other) => other.name === one.name));
+          const existing = env.find((entry) => newVariables.some((other) => other.name === entry.name));
           if (overwrite === false && existing !== undefined)
             throw new Error(
               `${kind.plural}/${name} '${existing.name}' already has a value (${existing.value ?? ""}), and --overwrite is false`,
             );
-          const kept = env.map((one) => wanted.find((other) => other.name === one.name) ?? one);
-          const added = wanted.filter((one) => !env.some((other) => other.name === one.name));
-          return { ...container, env: [...kept, ...added].filter((one) => !remove.has(one.name)) };
+          const kept = env.map((entry) => newVariables.find((other) => other.name === entry.name) ?? entry);
+          const added = newVariables.filter((entry) => !env.some((other) => other.name === entry.name));
+          return { ...container, env: [...kept, ...added].filter((entry) => !remove.has(entry.name)) };
         });
         return { ...containersPatch(object, kind, changed, "env updated"), notes };
       });
@@ -120,10 +120,10 @@ async function variablesFrom(
   if (source === undefined) throw new UsageError(`unsupported resource specified in --from: a ${kind.kind}`);
   const { api, namespace } = await cli.session();
   const { data } = anyObject(await api.json({ method: "GET", path: resourcePath(kind, namespace, name) }));
-  const only = keys?.flatMap((text) => text.split(","));
+  const selectedKeys = keys?.flatMap((text) => text.split(","));
   const variables: Variable[] = [];
   for (const key of Object.keys(isRecord(data) ? data : {}).sort()) {
-    if (only !== undefined && !only.includes(key)) continue;
+    if (selectedKeys !== undefined && !selectedKeys.includes(key)) continue;
     const variable = key.toUpperCase().replace(/[^A-Z0-9_]/g, "_");
     if (variable !== key) await cli.warn(`Warning: key ${key} transferred to ${variable}`);
     variables.push({ name: prefix + variable, valueFrom: { [source]: { name, key } } });

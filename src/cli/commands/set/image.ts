@@ -36,8 +36,8 @@ export function define(cli: Cli) {
           if (name !== "*" && !names.includes(name)) throw new Error(`unable to find container named "${name}"`);
         const changed = (containers: readonly { readonly name: string; readonly image?: string | undefined }[] = []) =>
           containers.flatMap(({ name, image }) => {
-            const wanted = images.get(name) ?? images.get("*");
-            return wanted === undefined || wanted === image ? [] : [{ name, image: wanted }];
+            const newImage = images.get(name) ?? images.get("*");
+            return newImage === undefined || newImage === image ? [] : [{ name, image: newImage }];
           });
         const containers = changed(spec.containers);
         const initContainers = changed(spec.initContainers);

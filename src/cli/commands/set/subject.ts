@@ -30,7 +30,9 @@ export function define(cli: Cli) {
             `${kind.plural}/${object.metadata?.name} setting subjects is only supported for RoleBinding/ClusterRoleBinding`,
           );
         const existing: readonly unknown[] = Array.isArray(object.subjects) ? object.subjects : [];
-        const added = subjects.filter((subject) => !existing.some((one) => sameValue(one, subject)));
+        const added = subjects.filter(
+          (subject) => !existing.some((existingSubject) => sameValue(existingSubject, subject)),
+        );
         return {
           contentType: "application/merge-patch+json",
           patch: added.length === 0 ? undefined : { subjects: [...existing, ...added] },

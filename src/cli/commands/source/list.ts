@@ -9,8 +9,10 @@ export function define(cli: Cli) {
     .addOption(jsonOption)
     .addHelpText("after", "\nExamples:\n  wherry source list")
     .action(async ({ output }) => {
-      const wanted = cli.flags.namespace;
-      const items = (await listSources(cli)).filter(({ namespace }) => wanted === undefined || namespace === wanted);
+      const namespaceFlag = cli.flags.namespace;
+      const items = (await listSources(cli)).filter(
+        ({ namespace }) => namespaceFlag === undefined || namespace === namespaceFlag,
+      );
       if (output === "json") await printJson(cli, { items });
       else if (items.length === 0) await cli.warn("No sources found. To add one, run: wherry source add URL");
       else await cli.print(sourceTable(items, cli.env.clock.now()));

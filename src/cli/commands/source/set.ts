@@ -4,7 +4,7 @@ import { reportSync, requestSource } from "../../sources/source_api.ts";
 import { commandWithSettings, settingsOf } from "../../sources/source_flags.ts";
 
 /** Settings that do not affect what is deployed, so they take effect even if a commit is waiting for approval. */
-const unrelated: readonly string[] = ["intervalSeconds", "credentials", "keepCredentials", "takeOver"];
+const nonDeploymentSettings: readonly string[] = ["intervalSeconds", "credentials", "keepCredentials", "takeOver"];
 
 export function define(cli: Cli) {
   return commandWithSettings()
@@ -25,7 +25,9 @@ export function define(cli: Cli) {
         throw new UsageError("nothing to change: give at least one setting, such as --ref");
       const source = await requestSource(cli, "PATCH", [name], change);
       if (flags.output === undefined) await cli.print(`source/${name} configured`);
-      const mayWait = Object.entries(change).every(([key, value]) => value === undefined || unrelated.includes(key));
+      const mayWait = Object.entries(change).every(
+        ([key, value]) => value === undefined || nonDeploymentSettings.includes(key),
+      );
       await reportSync(cli, source, { ...flags, mayWait });
     });
 }

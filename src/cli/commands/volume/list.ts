@@ -18,18 +18,18 @@ export function define(cli: Cli) {
     .action(async ({ allNamespaces, trash, output }) => {
       const cluster = await volumeCluster(cli);
       const namespace = allNamespaces ? undefined : (await cli.session()).namespace;
-      const where = namespace === undefined ? "" : ` in namespace ${namespace} (-A lists all namespaces)`;
+      const namespaceHint = namespace === undefined ? "" : ` in namespace ${namespace} (-A lists all namespaces)`;
       if (trash) {
         const all = await listDeletions(cluster, true);
         const deletions = all.deletions.filter((each) => namespace === undefined || each.namespace === namespace);
         await warnOfUnreachable(cli, all);
         if (output === "json") return cli.print(trashJson({ ...all, deletions }));
-        if (deletions.length === 0) return cli.warn(`Nothing found in the trash${where}.`);
+        if (deletions.length === 0) return cli.warn(`Nothing found in the trash${namespaceHint}.`);
         return printTrashTable(cli, deletions);
       }
       const { volumes, warnings } = await listVolumes(cluster, namespace);
       if (output === "json") await cli.print(JSON.stringify({ items: volumes }, undefined, 2));
-      else if (volumes.length === 0) await cli.warn(`No volumes found${where}.`);
+      else if (volumes.length === 0) await cli.warn(`No volumes found${namespaceHint}.`);
       else await cli.print(volumeTable(volumes, namespace === undefined, cluster.clock.now()));
       for (const warning of warnings) await cli.warn(printable(`Warning: ${warning}`));
       for (const { name, claim = `pv/${name}`, hold } of volumes)

@@ -34,7 +34,7 @@ export function define(cli: Cli) {
       const holder = await alreadyPromotedTo(cluster, volume, { to, snapshot });
       if (holder !== undefined) return cli.print(`persistentvolume/${name} was already promoted on ${holder}`);
       const promotion = await preparePromotion(cluster, volume, { to, snapshot, allowMixed });
-      await cli.print(consequences(promotion, cluster.clock.now()).join("\n"));
+      await cli.print(describeConsequences(promotion, cluster.clock.now()).join("\n"));
       if (!yes && !(await isConfirmed(cli))) return cli.print("Nothing was changed.");
       await promote(cluster, promotion, { onProgress: (message) => void cli.print(message) });
       for (const member of promotion.members)
@@ -50,7 +50,10 @@ function describeSource({ source }: Promotion["members"][number], node: string, 
   return `The ${sourceText} on ${node} is ${humanDuration(ageMs)} old. Later writes will be missing from the volume.`;
 }
 
-function consequences({ volume, record, node, members, mixing, holderResponds }: Promotion, nowMs: number): string[] {
+function describeConsequences(
+  { volume, record, node, members, mixing, holderResponds }: Promotion,
+  nowMs: number,
+): string[] {
   const { holder, armed, state, reason } = record;
   const others = members.slice(1).map(titleOf).join(", ");
   const lines = [

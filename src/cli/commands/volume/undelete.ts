@@ -23,13 +23,13 @@ export function define(cli: Cli) {
       "after",
       "\nExamples:\n  wherry undelete --list\n  wherry undelete namespace shop\n  wherry undelete pvc data-db-0 -n shop --replace",
     )
-    .action(async (type, name, { list, output, id, replace, partial, allowMixed, ...forNamespace }) => {
-      const flag = forNamespace.allowNewUsers
+    .action(async (type, name, { list, output, id, replace, partial, allowMixed, ...namespaceOnlyFlags }) => {
+      const flag = namespaceOnlyFlags.allowNewUsers
         ? "--allow-new-users"
-        : forNamespace.allowSecondWriter && "--allow-second-writer";
-      const namespaceOnly = new UsageError(`${flag} can be used only with "namespace NAME"`);
+        : namespaceOnlyFlags.allowSecondWriter && "--allow-second-writer";
+      const namespaceOnlyError = new UsageError(`${flag} can be used only with "namespace NAME"`);
       if (list) {
-        if (flag) throw namespaceOnly;
+        if (flag) throw namespaceOnlyError;
         if (type !== undefined || id !== undefined || replace || partial || allowMixed)
           throw new UsageError("--list cannot be combined with a name, --id, --replace, --partial or --allow-mixed");
         return printTrash(cli, output === "json");
@@ -37,19 +37,24 @@ export function define(cli: Cli) {
       if (type === undefined) throw new UsageError('give "namespace NAME" or "pvc NAME", or use --list');
       if (output !== undefined) throw new UsageError("--output can be used only with --list");
       const subject = await parseSubject(cli, type, name);
-      if (flag && subject.kind !== "namespace") throw namespaceOnly;
+      if (flag && subject.kind !== "namespace") throw namespaceOnlyError;
       const context = { ...(await volumeCluster(cli)), print: cli.print, warn: cli.warn };
-      if (!(await undelete(context, { ...subject, id, replace, partial, allowMixed, ...forNamespace })))
+      if (!(await undelete(context, { ...subject, id, replace, partial, allowMixed, ...namespaceOnlyFlags })))
         throw new ExitError(1);
     });
 }
 
 async function printTrash(cli: Cli, asJson: boolean): Promise<void> {
   const trash = await listDeletions(await volumeCluster(cli), true);
-  const wanted = cli.flags.namespace;
-  const deletions = trash.deletions.filter(({ namespace }) => wanted === undefined || namespace === wanted);
+  const namespaceFlag = cli.flags.namespace;
+  const deletions = trash.deletions.filter(
+    ({ namespace }) => namespaceFlag === undefined || namespace === namespaceFlag,
+  );
   await warnOfUnreachable(cli, trash);
   if (asJson) await cli.print(trashJson({ ...trash, deletions }));
   else if (deletions.length > 0) await printTrashTable(cli, deletions);
-  else await cli.warn(`There is nothing to undelete${wanted === undefined ? "" : ` in the namespace ${wanted}`}.`);
+  else
+    await cli.warn(
+      `There is nothing to undelete${namespaceFlag === undefined ? "" : ` in the namespace ${namespaceFlag}`}.`,
+    );
 }

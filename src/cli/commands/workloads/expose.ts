@@ -83,7 +83,7 @@ Examples:
         // Reuse an existing Service with the same selector, unless a flag such as --type sets a field of the Service.
         const { targetPort, protocol, type, clusterIp, sessionAffinity } = flags;
         const settings = [targetPort, protocol, type, clusterIp, sessionAffinity, flags.labels];
-        const existing = settings.every((one) => one === undefined)
+        const existing = settings.every((setting) => setting === undefined)
           ? await findObject(api, resourcePath(serviceKind, namespace, flags.name ?? name))
           : undefined;
         if (existing !== undefined && firstDifference(selectorOf(existing), selector, "") === undefined)
@@ -124,6 +124,6 @@ function exposedPorts(object: AnyObject, port: number | undefined, protocol: str
           (container.ports ?? []).map((p) => ({ port: p.containerPort, protocol: p.protocol ?? "TCP" })),
         );
   if (port === undefined) return declared.map((p) => ({ port: p.port, protocol: protocol ?? p.protocol }));
-  const known = declared.find((p) => p.port === port)?.protocol;
-  return [{ port, protocol: protocol ?? known ?? "TCP" }];
+  const declaredProtocol = declared.find((p) => p.port === port)?.protocol;
+  return [{ port, protocol: protocol ?? declaredProtocol ?? "TCP" }];
 }

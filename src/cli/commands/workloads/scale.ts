@@ -42,7 +42,7 @@ export function define(cli: Cli) {
             if (current !== currentReplicas)
               throw new Error(`Expected replicas to be ${currentReplicas}, was ${current}: "${name}" is not scaled`);
           }
-          await warnOfDataLoss(cli, object, replicas);
+          await warnAboutDataLoss(cli, object, replicas);
           if (dryRun !== "client")
             await api.json({
               method: "PATCH",
@@ -61,7 +61,7 @@ export function define(cli: Cli) {
     });
 }
 
-async function warnOfDataLoss(cli: Cli, object: AnyObject, replicas: number): Promise<void> {
+async function warnAboutDataLoss(cli: Cli, object: AnyObject, replicas: number): Promise<void> {
   const { api } = await cli.session();
   const { namespace, labels } = object.metadata ?? {};
   // A user with permission to scale might not have permission to list claims. In that case, skip the warning.

@@ -10,12 +10,12 @@ const template = {
     ],
   },
 };
-const metadata = (name: string, more: object = {}) => ({
+const metadata = (name: string, overrides: object = {}) => ({
   name,
   namespace: "default",
   uid: name,
   creationTimestamp: "2026-11-23T11:00:00Z",
-  ...more,
+  ...overrides,
 });
 const deployment = {
   metadata: metadata("shop"),

@@ -36,8 +36,8 @@ export function define(cli: Cli) {
         },
       );
       // Also emit `timeline` and `lastLogLines` under their legacy names, which existing scripts still read.
-      const earlierNames = { story: diagnosis.timeline, lastWords: diagnosis.lastLogLines };
-      if (output === "json") return cli.print(JSON.stringify({ ...diagnosis, ...earlierNames }, null, 4));
+      const legacyFields = { story: diagnosis.timeline, lastWords: diagnosis.lastLogLines };
+      if (output === "json") return cli.print(JSON.stringify({ ...diagnosis, ...legacyFields }, null, 4));
       await cli.print(whyText(diagnosis, cli.env.clock.now(), textWidth(cli.env.terminal)));
     });
 }

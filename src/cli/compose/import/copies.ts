@@ -26,7 +26,7 @@ export interface Copies {
   readonly problems: readonly string[];
 }
 
-const clean = (path: string) =>
+const normalizePath = (path: string) =>
   `/${path
     .split("/")
     .filter((part) => part !== "" && part !== ".")
@@ -46,29 +46,33 @@ export function planCopies(
   const shared = new Set<string>();
   const problems: string[] = [];
   for (const { name, service, number, mounts } of containers) {
-    const own = objectName(service);
-    const workload = workloads.find((one) => containersIn(one).some((container) => container.name === own));
-    const spec = workload && containersIn(workload).find((container) => container.name === own);
+    const containerName = objectName(service);
+    const workload = workloads.find((candidate) =>
+      containersIn(candidate).some((container) => container.name === containerName),
+    );
+    const spec = workload && containersIn(workload).find((container) => container.name === containerName);
     if (workload === undefined || spec === undefined) continue;
     const owner = workload.metadata?.name ?? "";
     for (const { Type: type, Name: volume = "", Source: source, Destination: destination } of mounts) {
-      const path = clean(destination);
-      const mount = spec.volumeMounts?.find(({ mountPath }) => clean(mountPath) === path);
-      const wanted = podSpecOf(workload)?.volumes?.find((one) => one.name === mount?.name);
-      const claim = wanted?.persistentVolumeClaim?.claimName;
+      const path = normalizePath(destination);
+      const mount = spec.volumeMounts?.find(({ mountPath }) => normalizePath(mountPath) === path);
+      const podVolume = podSpecOf(workload)?.volumes?.find((candidate) => candidate.name === mount?.name);
+      const claim = podVolume?.persistentVolumeClaim?.claimName;
       const isAnonymous = /^[\da-f]{64}$/.test(volume);
-      const mismatch = (what: string) => problems.push(`${name} has ${what} at ${path}, but the Compose file does not`);
+      const mismatch = (description: string) =>
+        problems.push(`${name} has ${description} at ${path}, but the Compose file does not`);
       if (type === "bind") {
-        if (wanted?.hostPath !== undefined && clean(wanted.hostPath.path) === clean(source)) shared.add(source);
-        else if (wanted?.configMap === undefined && wanted?.secret === undefined) mismatch(source);
+        if (podVolume?.hostPath !== undefined && normalizePath(podVolume.hostPath.path) === normalizePath(source))
+          shared.add(source);
+        else if (podVolume?.configMap === undefined && podVolume?.secret === undefined) mismatch(source);
       } else if (type !== "volume") continue;
       else if (claim !== undefined) copies.push({ volume, to: { claim } });
       else if (mount === undefined && isAnonymous)
         copies.push({
           volume,
-          to: { workload: owner, path: owner === own ? path : `${own}:${path}`, replica: number },
+          to: { workload: owner, path: owner === containerName ? path : `${containerName}:${path}`, replica: number },
         });
-      else if (!isAnonymous && (wanted?.hostPath ?? wanted?.nfs) !== undefined) shared.add(volume);
+      else if (!isAnonymous && (podVolume?.hostPath ?? podVolume?.nfs) !== undefined) shared.add(volume);
       else mismatch(`the volume ${volume}`);
     }
   }

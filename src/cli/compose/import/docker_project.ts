@@ -8,7 +8,7 @@ import { dockerOutput } from "../node_images.ts";
 import { Config, HostConfig } from "./settings.ts";
 
 const label = (key: string) => `com.docker.compose.${key}`;
-const Texts = z.record(z.string(), z.string());
+const StringMap = z.record(z.string(), z.string());
 
 const Inspected = z.object({
   Id: z.string(),
@@ -46,18 +46,18 @@ function containerOf({
   Mounts,
   NetworkSettings,
 }: z.infer<typeof Inspected>) {
-  const labelled = (key: string) => Config.Labels?.[label(key)] || undefined;
+  const labelValue = (key: string) => Config.Labels?.[label(key)] || undefined;
   const { Name: policy, MaximumRetryCount: retries } = HostConfig.RestartPolicy;
   return {
     id: Id,
     name: Name.replace(/^\//, ""),
-    project: labelled("project"),
-    service: labelled("service") ?? "",
-    number: Number(labelled("container-number") ?? 1),
-    isOneOff: labelled("oneoff") === "True",
-    files: labelled("project.config_files")?.split(","),
-    directory: labelled("project.working_dir"),
-    envFiles: labelled("project.environment_file")?.split(","),
+    project: labelValue("project"),
+    service: labelValue("service") ?? "",
+    number: Number(labelValue("container-number") ?? 1),
+    isOneOff: labelValue("oneoff") === "True",
+    files: labelValue("project.config_files")?.split(","),
+    directory: labelValue("project.working_dir"),
+    envFiles: labelValue("project.environment_file")?.split(","),
     createdMs: Date.parse(Created),
     imageId: Image,
     variables: Config.Env ?? [],
@@ -79,7 +79,7 @@ const Volume = z.object({
   Name: z.string(),
   Driver: z.string(),
   Mountpoint: z.string(),
-  Options: Texts.nullish(),
+  Options: StringMap.nullish(),
 });
 export type DockerVolume = z.infer<typeof Volume>;
 
@@ -116,14 +116,16 @@ export async function dockerContainers(cli: Cli, filter: string, host?: DockerHo
  * label from an image built by Compose, but only containers created by Compose have a number.
  */
 export const projectContainers = async (cli: Cli, project: string, host?: DockerHost) =>
-  (await dockerContainers(cli, `label=${label("container-number")}`, host)).filter((one) => one.project === project);
+  (await dockerContainers(cli, `label=${label("container-number")}`, host)).filter(
+    (container) => container.project === project,
+  );
 
 export const listProjectsHint = async (cli: Cli) =>
   `To list its projects, run: ${["docker", ...(await localDockerFlags(cli))].join(" ")} compose ls -a`;
 
 export async function dockerVolumes(cli: Cli, names: readonly string[]): Promise<DockerVolume[]> {
-  const known = lines(await run(cli, "list Docker's volumes", "docker", "volume", "ls", "--quiet"));
-  const present = known.filter((name) => names.includes(name));
+  const allNames = lines(await run(cli, "list Docker's volumes", "docker", "volume", "ls", "--quiet"));
+  const present = allNames.filter((name) => names.includes(name));
   if (present.length === 0) return [];
   const text = await run(cli, "inspect Docker's volumes", "docker", "volume", "inspect", "--", ...present);
   return z.array(Volume).parse(JSON.parse(text));

@@ -21,7 +21,7 @@ import { readOutput } from "../../ssh.ts";
 import { dockerName, environmentOf, serviceSpec } from "../canonical_form.ts";
 import { checkDeployment, type Deployment, planDeployment, withReplicas } from "../deployment.ts";
 import { projectFiles } from "../files.ts";
-import { allowHint, unconfirmed } from "../hazards.ts";
+import { allowHint, unconfirmedHazards } from "../hazards.ts";
 import type { DefinedTarget } from "../target.ts";
 import { serviceNamesIn } from "../workload_fields.ts";
 import { type Copy, describeDestination, planCopies } from "./copies.ts";
@@ -76,22 +76,23 @@ export interface ImportPlan {
  */
 export async function importedServices(cli: Cli, target: DefinedTarget, all: readonly DockerContainer[]) {
   const { fullProject, enabled } = target.definition;
-  const own = all.filter(({ service, isOneOff }) => !isOneOff && service in fullProject.services);
+  const ownContainers = all.filter(({ service, isOneOff }) => !isOneOff && service in fullProject.services);
   // Skip stopped services of optional profiles: such a service may be a one-time task, like a database reset, that must
   // not run again.
-  const byDefault = (await enabled()).services;
-  const active = own.filter(
-    ({ service }) => service in byDefault || own.some((one) => one.service === service && one.isRunning),
+  const defaultServices = (await enabled()).services;
+  const active = ownContainers.filter(
+    ({ service }) =>
+      service in defaultServices || ownContainers.some((item) => item.service === service && item.isRunning),
   );
   const byService = Map.groupBy(active, ({ service }) => service);
-  const given = await enabled([...byService.keys()]);
+  const enabledProject = await enabled([...byService.keys()]);
   const counts = [...byService].flatMap(([name, { length }]) => {
-    const { deploy, scale } = serviceSpec(given, name);
+    const { deploy, scale } = serviceSpec(enabledProject, name);
     return length === (deploy?.replicas ?? scale ?? 1) ? [] : [[name, length] as const];
   });
-  const project = withReplicas(given, new Map(counts));
+  const project = withReplicas(enabledProject, new Map(counts));
   const services = withDependencies(project, active.length > 0 ? [...byService.keys()] : Object.keys(project.services));
-  const containers = services.flatMap((name) => own.filter(({ service }) => service === name));
+  const containers = services.flatMap((name) => ownContainers.filter(({ service }) => service === name));
   return { project, services, containers, counts, deployment: await planDeployment(cli, target, project, services) };
 }
 
@@ -106,15 +107,15 @@ export async function planImport(
   const workloads = deployment.workloads.map(({ object }) => object);
   const findings: Findings = { problems: [], hazards: [], notes: [...deployment.composed.notes] };
   const { problems, notes } = findings;
-  for (const { name, isOneOff } of all.filter((one) => one.isRunning && !containers.includes(one)))
+  for (const { name, isOneOff } of all.filter((item) => item.isRunning && !containers.includes(item)))
     problems.push(
       `${name} runs, but is ${isOneOff ? "a one-off container" : "not in the Compose file"}. Stop it first`,
     );
   for (const name of services.filter(
-    (one) => !containers.some(({ service, isRunning }) => service === one && isRunning),
+    (item) => !containers.some(({ service, isRunning }) => service === item && isRunning),
   ))
     notes.push(`${name} does not run now, and is started, as by docker compose up`);
-  const skipped = all.filter((one) => !one.isRunning && !containers.includes(one));
+  const skipped = all.filter((item) => !item.isRunning && !containers.includes(item));
   for (const { name } of skipped)
     notes.push(`${name} is stopped and not enabled, so it and its anonymous volumes are not imported`);
   for (const [name, count] of counts)
@@ -149,7 +150,10 @@ export async function planImport(
   const copies = await checkVolumes(cli, planned.copies, all, host, findings);
   const claims = await checkClaims(cli, deployment, copies, named, findings);
   await checkSharedVolumes(cli, target, copies, findings);
-  const remainingHazards = unconfirmed([...new Map(findings.hazards.map((one) => [one.id, one])).values()], allow);
+  const remainingHazards = unconfirmedHazards(
+    [...new Map(findings.hazards.map((item) => [item.id, item])).values()],
+    allow,
+  );
   problems.push(...remainingHazards.map(({ text }) => text));
   if (problems.length > 0)
     throw new Error(
@@ -169,11 +173,11 @@ export async function planImport(
   await checkDeployment(cli, deployment, { allow: [...(allow ?? []), ...toBeCopied] });
 
   const isHealthy = (name: string) => {
-    const own = containers.filter(({ service }) => objectName(service) === name);
-    return own.every((one) => one.isHealthy);
+    const ownContainers = containers.filter(({ service }) => objectName(service) === name);
+    return ownContainers.every((item) => item.isHealthy);
   };
   const expected = workloads
-    .filter((one) => serviceNamesIn(one).every(isHealthy))
+    .filter((item) => serviceNamesIn(item).every(isHealthy))
     .map(({ metadata }) => metadata?.name ?? "");
   return { deployment, containers: [...containers, ...skipped], copies, claims, tags, expected, notes };
 }
@@ -185,7 +189,7 @@ interface Findings {
   readonly notes: string[];
 }
 
-const updateFirst = 'Run "docker compose up -d" first, or undo the change';
+const updateFirstHint = 'Run "docker compose up -d" first, or undo the change';
 
 /**
  * Lists the named volumes. Includes the volumes of disabled profiles, which would otherwise be empty when the profile
@@ -216,11 +220,12 @@ async function checkImages(
     const spec = serviceSpec(project, service);
     const image = imageOf({ project }, service, spec);
     const id = (await inspectImage(await localDockerHost(cli), image))?.Id;
-    const own = containers.filter((one) => one.service === service);
-    const other = own.find(({ imageId }) => imageId !== id);
-    if (id === undefined && own[0] !== undefined && spec.build !== undefined) tags.set(image, own[0].imageId);
+    const ownContainers = containers.filter((item) => item.service === service);
+    const other = ownContainers.find(({ imageId }) => imageId !== id);
+    if (id === undefined && ownContainers[0] !== undefined && spec.build !== undefined)
+      tags.set(image, ownContainers[0].imageId);
     else if (other !== undefined)
-      problems.push(`${other.name} runs another image than ${image} is now. ${updateFirst}`);
+      problems.push(`${other.name} runs another image than ${image} is now. ${updateFirstHint}`);
     else if (id === undefined) problems.push(`the image ${image} of ${service} is missing. Pull or build it first`);
   }
   return [...tags].map(([image, imageId]) => ({ image, imageId }));
@@ -264,11 +269,12 @@ async function checkSettings(
     const imageVariables = image.Env ?? [];
     const entries = wanted.flatMap(([key, value]) => (value === null ? [] : `${key}=${value}`));
     // Docker's client adds its proxy settings.
-    const isExplained = (one: string) => !one.includes("=") || imageVariables.includes(one) || /^\w+_proxy=/i.test(one);
+    const isExplained = (item: string) =>
+      !item.includes("=") || imageVariables.includes(item) || /^\w+_proxy=/i.test(item);
     const differing = [
-      ...entries.filter((one) => !variables.includes(one)),
-      ...variables.filter((one) => !entries.includes(one) && !isExplained(one)),
-    ].map((one) => one.split("=")[0]);
+      ...entries.filter((item) => !variables.includes(item)),
+      ...variables.filter((item) => !entries.includes(item) && !isExplained(item)),
+    ].map((item) => item.split("=")[0]);
     if (differing.length > 0)
       problems.push(
         `${name} has other values than the files give for ${[...new Set(differing)].join(", ")}. ${remedy}`,
@@ -280,10 +286,12 @@ async function checkNetworks(cli: Cli, project: Project, containers: readonly Do
   const { name } = project;
   const { notes, hazards } = findings;
   const networks = new Set(
-    containers.flatMap((one) => one.networks).filter((one) => !/^(host|none|bridge)$/.test(one)),
+    containers.flatMap((item) => item.networks).filter((item) => !/^(host|none|bridge)$/.test(item)),
   );
   for (const network of networks) {
-    const entry = Object.entries(project.networks).find(([key, one]) => dockerName(project, key, one) === network)?.[1];
+    const entry = Object.entries(project.networks).find(
+      ([key, item]) => dockerName(project, key, item) === network,
+    )?.[1];
     const args = ["network", "inspect", "--format={{.Internal}}", "--", network];
     // The network of a stopped container may be gone.
     const isInternal = (await run(cli, `inspect ${network}`, "docker", ...args).catch(() => "")).trim() === "true";
@@ -293,11 +301,11 @@ async function checkNetworks(cli: Cli, project: Project, containers: readonly Do
         text: `the network ${network} is internal, but not in the files, so its services could reach other hosts. Set internal: true`,
       });
     const others = (await dockerContainers(cli, `network=${network}`)).filter(
-      (one) => one.isRunning && one.project !== name,
+      (item) => item.isRunning && item.project !== name,
     );
     if (others.length > 0)
       notes.push(
-        `${others.map((one) => one.name).join(", ")} on the network ${network} and the imported services will no longer reach each other by name`,
+        `${others.map((item) => item.name).join(", ")} on the network ${network} and the imported services will no longer reach each other by name`,
       );
   }
 }
@@ -331,7 +339,7 @@ const reserveBytes = 512 * 2 ** 20;
 async function checkVolumes(
   cli: Cli,
   copies: readonly Copy[],
-  own: readonly DockerContainer[],
+  ownContainers: readonly DockerContainer[],
   { dataDir }: Host,
   { problems }: Findings,
 ): Promise<SizedCopy[]> {
@@ -347,7 +355,9 @@ async function checkVolumes(
       continue;
     }
     const users = await dockerContainers(cli, `volume=${copy.volume}`);
-    for (const { name } of users.filter(({ id, isRunning }) => isRunning && !own.some((one) => one.id === id)))
+    for (const { name } of users.filter(
+      ({ id, isRunning }) => isRunning && !ownContainers.some((item) => item.id === id),
+    ))
       problems.push(
         `${name} also uses the volume ${copy.volume}, and would not see the copy. Stop it first, or use a bind mount`,
       );
@@ -362,7 +372,7 @@ async function checkVolumes(
   if (problems.length > 0) return sized;
   // Sum the required space per file system. Claims are stored in the data directory, and copies of image volumes stay
   // on Docker's file system.
-  const needs = new Map<string, { bytes: number; free: number }>();
+  const spaceByMount = new Map<string, { bytes: number; free: number }>();
   for (const { to, directory, bytes: size } of sized) {
     const text = await run(
       cli,
@@ -374,9 +384,9 @@ async function checkVolumes(
       "claim" in to ? dataDir : directory,
     );
     const [, free = "0", mount = ""] = /^\s*(\d+) (.*)$/m.exec(text) ?? [];
-    needs.set(mount, { bytes: (needs.get(mount)?.bytes ?? 0) + size, free: Number(free) });
+    spaceByMount.set(mount, { bytes: (spaceByMount.get(mount)?.bytes ?? 0) + size, free: Number(free) });
   }
-  for (const [mount, need] of needs)
+  for (const [mount, need] of spaceByMount)
     if (need.bytes + reserveBytes > need.free)
       problems.push(
         `the copies need ${formatBytes(need.bytes)} and a reserve on ${mount}, which has ${formatBytes(need.free)} free. Free some space first`,
@@ -398,7 +408,7 @@ async function checkClaims(
   const claims: AnyObject[] = [];
   for (const { to } of copies) {
     if (!("claim" in to)) continue;
-    const { isExternal, size = "10g" } = named.find((one) => one.to.claim === to.claim) ?? {};
+    const { isExternal, size = "10g" } = named.find((item) => item.to.claim === to.claim) ?? {};
     // Omit the project label on an external volume, so that `down -v` does not delete it.
     const labels = isExternal ? {} : { [projectLabel]: composed.project };
     const claim = composed.objects.find(
@@ -410,7 +420,7 @@ async function checkClaims(
       spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: bytes(String(size), to.claim) } } },
     };
     const className = fieldOf(claim, "spec", "storageClassName");
-    const storageClass = classes.find((one) => (className ? one.metadata.name === className : isDefault(one)));
+    const storageClass = classes.find((item) => (className ? item.metadata.name === className : isDefault(item)));
     if (storageClass?.provisioner !== localPathProvisioner)
       problems.push(
         `${describeDestination(to)} would not be a local directory, and only those can be filled. Make local-path the default StorageClass`,
@@ -426,17 +436,18 @@ async function checkClaims(
 
 export function describePlan({ deployment, containers, copies, notes }: ImportPlan): string[] {
   const { name, namespace, definition } = deployment.target;
-  const running = containers.filter(({ isRunning }) => isRunning).map((one) => one.name);
-  const short = (volume: string) =>
+  const running = containers.filter(({ isRunning }) => isRunning).map((item) => item.name);
+  const displayName = (volume: string) =>
     /^[\da-f]{64}$/.test(volume) ? `the anonymous volume ${volume.slice(0, 12)}` : volume;
   return [
     `Import the project ${name} (${definition.paths.join(", ")}) into the namespace ${namespace}:`,
     ...(running.length > 0 ? [`  stop ${running.join(", ")}`] : []),
     ...copies.map(
-      ({ volume, to, bytes: size }) => `  copy ${short(volume)} (${formatBytes(size)}) to ${describeDestination(to)}`,
+      ({ volume, to, bytes: size }) =>
+        `  copy ${displayName(volume)} (${formatBytes(size)}) to ${describeDestination(to)}`,
     ),
     ...(containers.length > 0 ? ["  set the containers' restart policy to no"] : []),
-    `  start ${deployment.workloads.map((one) => one.name).join(", ")} in Wherry`,
+    `  start ${deployment.workloads.map((item) => item.name).join(", ")} in Wherry`,
     ...notes.map((note) => `note: ${note}`),
     "The services are down during the copy. Files outside volumes are not copied. Docker's containers and volumes are kept.",
   ];

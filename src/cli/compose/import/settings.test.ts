@@ -49,7 +49,7 @@ test.each(
     ...{ stop_signal: "SIGINT", stop_grace_period: "1m", network_mode: "host", secrets: ["key"] },
   }),
 )("a changed %s is reported as a difference", async (key, value) => {
-  expect((await differences({ [key]: value })).map((one) => one.key)).toEqual([key]);
+  expect((await differences({ [key]: value })).map((difference) => difference.key)).toEqual([key]);
 });
 
 test("hides the values of a changed command, because it may contain a password", async () => {

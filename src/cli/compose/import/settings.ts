@@ -54,7 +54,7 @@ const setOf = (list: Maybe<readonly string[]>) => [...new Set(list ?? [])].sort(
 const pairsOf = (values: Maybe<Readonly<Record<string, string | null>>>) =>
   setOf(Object.entries(values ?? {}).map(([key, value]) => `${key}=${value ?? ""}`));
 const capabilities = (list: Maybe<readonly string[]>) =>
-  setOf(list?.map((one) => one.toUpperCase().replace("CAP_", "")));
+  setOf(list?.map((entry) => entry.toUpperCase().replace("CAP_", "")));
 const pathOf = (path: string) => path.replaceAll(/\/+/g, "/").replace(/(?<=.)\/$/, "");
 /**
  * Normalizes a network, PID or IPC mode for comparison. Docker does not store the file's value, but the other
@@ -73,8 +73,12 @@ const portOf = (ip: Maybe<string>, published: Maybe<string | number>, target: st
  * privileged containers.
  */
 const securityOptions = (list: Maybe<readonly string[]>) =>
-  setOf(list?.map((one) => one.replace(":", "=").replace(/=true$/, "")).filter((one) => !/^label=disable$/.test(one)));
-const mayBeSecret = ["command", "entrypoint", "healthcheck", "labels"];
+  setOf(
+    list
+      ?.map((entry) => entry.replace(":", "=").replace(/=true$/, ""))
+      .filter((entry) => !/^label=disable$/.test(entry)),
+  );
+const sensitiveKeys = ["command", "entrypoint", "healthcheck", "labels"];
 
 export function differencesOf(
   project: Project,
@@ -87,15 +91,15 @@ export function differencesOf(
   const { test, disable } = spec.healthcheck ?? {};
   const check = disable ? ["NONE"] : typeof test === "string" ? ["CMD-SHELL", test] : test;
   const ownLabels = (labels: Maybe<Readonly<Record<string, string | null>>>) =>
-    pairsOf(labels).filter((one) => !/^(com\.docker\.|desktop\.docker\.io\/)/.test(one));
+    pairsOf(labels).filter((entry) => !/^(com\.docker\.|desktop\.docker\.io\/)/.test(entry));
   const keys = Object.keys(spec.networks ?? {});
   const networks = (keys.length > 0 ? keys : ["default"]).map((key) =>
     dockerName(project, key, project.networks[key] ?? {}),
   );
   const volumes = (spec.volumes ?? []).filter(({ type }) => type !== "tmpfs");
   const mountOf = (path: string, isWritable: boolean) => `${pathOf(path)}:${isWritable ? "rw" : "ro"}`;
-  const listed = running.mounts.filter((one) =>
-    volumes.some(({ target }) => pathOf(target) === pathOf(one.Destination)),
+  const declaredMounts = running.mounts.filter((entry) =>
+    volumes.some(({ target }) => pathOf(target) === pathOf(entry.Destination)),
   );
   const { Name: policy, MaximumRetryCount: retries } = host.RestartPolicy;
   const argsOf = (list: Maybe<readonly string[]>) => (list?.join("") ? list : []);
@@ -106,7 +110,7 @@ export function differencesOf(
           (bindings ?? []).map(({ HostIp, HostPort }) => portOf(HostIp, HostPort, target)),
         ),
       ),
-      setOf(spec.ports?.map((one) => portOf(one.host_ip, one.published, `${one.target}/${one.protocol}`))),
+      setOf(spec.ports?.map((entry) => portOf(entry.host_ip, entry.published, `${entry.target}/${entry.protocol}`))),
     ],
     entrypoint: [argsOf(config.Entrypoint), argsOf(spec.entrypoint ?? image.Entrypoint)],
     command: [
@@ -124,7 +128,7 @@ export function differencesOf(
     ],
     networks: !spec.network_mode && [setOf(running.networks), setOf(networks)],
     volumes: [
-      setOf(listed.map(({ Destination, RW }) => mountOf(Destination, RW !== false))),
+      setOf(declaredMounts.map(({ Destination, RW }) => mountOf(Destination, RW !== false))),
       setOf(volumes.map(({ target, read_only: isReadOnly }) => mountOf(target, !isReadOnly))),
     ],
     ...Object.fromEntries(
@@ -133,7 +137,7 @@ export function differencesOf(
         return [kind, [files.filter((file) => running.mounts.some(({ Source }) => Source === file)), files] as const];
       }),
     ),
-    tmpfs: [setOf(Object.keys(host.Tmpfs ?? {})), setOf(spec.tmpfs?.map((one) => one.split(":")[0] ?? ""))],
+    tmpfs: [setOf(Object.keys(host.Tmpfs ?? {})), setOf(spec.tmpfs?.map((entry) => entry.split(":")[0] ?? ""))],
     restart: !spec.deploy?.restart_policy && [
       retries > 0 ? `${policy}:${retries}` : policy || "no",
       spec.restart?.replace("false", "no").replace(/:0$/, "") || "no",
@@ -154,7 +158,7 @@ export function differencesOf(
     ],
     dns: [setOf(host.Dns), setOf(spec.dns)],
     dns_search: [setOf(host.DnsSearch), setOf(spec.dns_search)],
-    extra_hosts: [setOf(host.ExtraHosts?.map((one) => one.replace(/[:=]/, "="))), pairsOf(spec.extra_hosts)],
+    extra_hosts: [setOf(host.ExtraHosts?.map((entry) => entry.replace(/[:=]/, "="))), pairsOf(spec.extra_hosts)],
     mem_limit: [host.Memory ?? 0, byteCount(limits?.memory ?? spec.mem_limit ?? 0, "mem_limit")],
     cpus: [Math.round((host.NanoCpus ?? 0) / 1e6) / 1000, Number(Number(limits?.cpus ?? spec.cpus ?? 0).toFixed(3))],
     pids_limit: [Math.max(0, host.PidsLimit ?? 0), Math.max(0, limits?.pids ?? spec.pids_limit ?? 0)],
@@ -163,12 +167,12 @@ export function differencesOf(
     ulimits: spec.ulimits !== undefined && [
       setOf(
         host.Ulimits?.filter(({ Name }) => spec.ulimits?.[Name] !== undefined).map(
-          (one) => `${one.Name}=${one.Soft}:${one.Hard}`,
+          (entry) => `${entry.Name}=${entry.Soft}:${entry.Hard}`,
         ),
       ),
       setOf(
-        Object.entries(spec.ulimits).map(([name, one]) =>
-          typeof one === "number" ? `${name}=${one}:${one}` : `${name}=${one.soft}:${one.hard}`,
+        Object.entries(spec.ulimits).map(([name, entry]) =>
+          typeof entry === "number" ? `${name}=${entry}:${entry}` : `${name}=${entry.soft}:${entry.hard}`,
         ),
       ),
     ],
@@ -182,6 +186,6 @@ export function differencesOf(
   return Object.entries(compared).flatMap(([key, pair]) =>
     pair === false || canonicalJson(pair[0]) === canonicalJson(pair[1])
       ? []
-      : [{ key, values: mayBeSecret.includes(key) ? undefined : { running: show(pair[0]), file: show(pair[1]) } }],
+      : [{ key, values: sensitiveKeys.includes(key) ? undefined : { running: show(pair[0]), file: show(pair[1]) } }],
   );
 }

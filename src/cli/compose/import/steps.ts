@@ -27,9 +27,9 @@ export interface ImportOptions extends PlanOptions {
 const stableMs = 5000;
 
 /** Performs the import. If a step fails, the original project is started again. */
-export async function performImport(given: Cli, store: RecordStore, plan: ImportPlan, options: ImportOptions) {
+export async function performImport(originalCli: Cli, store: RecordStore, plan: ImportPlan, options: ImportOptions) {
   // Ignore output errors, so that the services are started again even if the terminal has been closed.
-  const cli: Cli = { ...given, warn: (line) => given.warn(line).catch(() => undefined) };
+  const cli: Cli = { ...originalCli, warn: (line) => originalCli.warn(line).catch(() => undefined) };
   const { deployment, containers } = plan;
   const { target } = deployment;
   const { signal, stopSeconds } = options;
@@ -38,7 +38,8 @@ export async function performImport(given: Cli, store: RecordStore, plan: Import
     phase: "copying",
     containers: containers.map(({ id, name, restart, isRunning, startedAt }) => ({
       ...{ id, name, isRunning, startedAt },
-      restart: (restart === "no" && options.earlier?.containers.find((one) => one.id === id)?.restart) || restart,
+      restart:
+        (restart === "no" && options.earlier?.containers.find((candidate) => candidate.id === id)?.restart) || restart,
     })),
     claims: plan.claims.map(({ metadata }) => metadata?.name ?? ""),
     copies: plan.copies.length,
@@ -63,7 +64,7 @@ export async function performImport(given: Cli, store: RecordStore, plan: Import
     }
     const stopped = await projectContainers(cli, target.name);
     for (const { id, name } of stopped.filter(({ exitCode }) => exitCode === 137))
-      if (containers.some((one) => one.id === id && one.isRunning))
+      if (containers.some((candidate) => candidate.id === id && candidate.isRunning))
         await cli.warn(`note: ${name} did not shut down in time and was killed, so its data is as after a crash`);
     for (const volume of volumes) {
       signal.throwIfAborted();
@@ -72,10 +73,10 @@ export async function performImport(given: Cli, store: RecordStore, plan: Import
     }
     // Disable restarts only now, so that Docker still restarts the containers after a power failure during the copy.
     for (const { id, name } of containers) await run(cli, `update ${name}`, "docker", "update", "--restart=no", id);
-    const startedAt = (id: string) => stopped.find((one) => one.id === id)?.startedAt ?? "";
+    const startedAt = (id: string) => stopped.find((candidate) => candidate.id === id)?.startedAt ?? "";
     const copied = {
       ...record,
-      containers: record.containers.map((one) => ({ ...one, startedAt: startedAt(one.id) })),
+      containers: record.containers.map((candidate) => ({ ...candidate, startedAt: startedAt(candidate.id) })),
     };
     const started = await startedSince(cli, target, copied);
     if (started.length > 0) throw new Error(`${started.join(", ")} started during the copy`);
@@ -114,10 +115,10 @@ async function printLastLines(cli: Cli, target: Target): Promise<void> {
 /** Returns the names of the original containers that have run since their volumes were copied. */
 export async function startedSince(cli: Cli, target: Target, record: ImportRecord): Promise<string[]> {
   const isUnchanged = (id: string, startedAt: string) =>
-    record.containers.some((one) => one.id === id && one.startedAt === startedAt);
+    record.containers.some((candidate) => candidate.id === id && candidate.startedAt === startedAt);
   const services = (await projectContainers(cli, target.name)).filter(
     ({ id, isRunning, startedAt }) =>
-      isRunning || (record.containers.some((one) => one.id === id) && !isUnchanged(id, startedAt)),
+      isRunning || (record.containers.some((candidate) => candidate.id === id) && !isUnchanged(id, startedAt)),
   );
   return services.map(({ name }) => name);
 }
@@ -151,7 +152,7 @@ export async function revertImport(cli: Cli, store: RecordStore, target: Target,
   if (hasPods) await remove(await composeContext(cli), { namespace: target.namespace, project: target.name });
   const present = await projectContainers(cli, target.name);
   const failures: unknown[] = [];
-  for (const container of record.containers.filter(({ id }) => present.some((one) => one.id === id)))
+  for (const container of record.containers.filter(({ id }) => present.some((candidate) => candidate.id === id)))
     try {
       const { id, name, restart, isRunning } = container;
       await run(cli, `update ${name}`, "docker", "update", `--restart=${restart}`, id);

@@ -116,7 +116,7 @@ export async function importedClaims(cli: Cli, target: Target, named: readonly s
   const present = await readList((await cli.session()).api, persistentVolumeClaimKind, target.namespace);
   return present
     .map(({ metadata }) => metadata.name)
-    .filter((name) => named.includes(name) || labelled.some((one) => one.name === name));
+    .filter((name) => named.includes(name) || labelled.some((claim) => claim.name === name));
 }
 
 /** Moves the import's volumes to the trash. */

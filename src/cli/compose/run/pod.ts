@@ -48,40 +48,41 @@ export interface Overrides {
 
 export function oneOffPod(workload: AnyObject, service: string, overrides: Overrides): AnyObject {
   const template = podTemplateOf(workload);
-  const given = containersIn(workload).find(({ name }) => name === service);
-  if (template === undefined || given === undefined) throw new Error(`the service ${service} has no container`);
+  const serviceContainer = containersIn(workload).find(({ name }) => name === service);
+  if (template === undefined || serviceContainer === undefined)
+    throw new Error(`the service ${service} has no container`);
   const metadata = fieldOf(workload, "spec", "template", "metadata");
   const stored = composeSettingsOf(isRecord(metadata) ? { metadata } : {});
   // Drop `ownHosts`, because the service's hostnames must resolve to the service and not to this pod.
-  const { ownHosts: _ownHosts, containers: all = {}, ...hosts } = stored ?? {};
-  const { staysExited: _stays, imageHealthCheck: _check, ...own } = all[service] ?? {};
-  const { readinessProbe: _ready, startupProbe: _startup, restartPolicy: _sidecar, ...container } = given;
+  const { ownHosts: _ownHosts, containers: containerSettings = {}, ...hosts } = stored ?? {};
+  const { staysExited: _stays, imageHealthCheck: _check, ...serviceSettings } = containerSettings[service] ?? {};
+  const { readinessProbe: _ready, startupProbe: _startup, restartPolicy: _sidecar, ...container } = serviceContainer;
   const { runAsUser, runAsGroup, capabilities, ...security } = container.securityContext ?? {};
 
   const command = overrides.command.map(literal);
-  const isBare = overrides.entrypoint ? overrides.entrypoint.length === 0 : overrides.hasNoEntrypoint;
+  const lacksEntrypoint = overrides.entrypoint ? overrides.entrypoint.length === 0 : overrides.hasNoEntrypoint;
   const isOverridden = overrides.entrypoint !== undefined || command.length > 0;
-  const invocation = isBare
+  const invocation = lacksEntrypoint
     ? { command, args: undefined }
     : { command: overrides.entrypoint?.map(literal) ?? container.command, args: command };
-  const isCopy =
+  const runsServiceCommand =
     !isOverridden ||
     equalJson([invocation.command ?? [], invocation.args ?? []], [container.command ?? [], container.args ?? []]);
-  const extra = overrides.mounts.map((mount, at) => ({ ...mount, name: `run${at}` }));
+  const extra = overrides.mounts.map((mount, index) => ({ ...mount, name: `run${index}` }));
   const volumeMounts = [
     ...(container.volumeMounts ?? []).filter(({ mountPath }) => !extra.some(({ path }) => path === mountPath)),
     ...extra.map(({ name, path, isReadOnly }) => ({ name, mountPath: path, readOnly: isReadOnly })),
   ];
   // Drop only the unused claims. An unused hostPath volume stays, so that Pod Security still checks it.
   const volumes = (template.spec.volumes ?? []).filter(
-    ({ name, persistentVolumeClaim }) => !persistentVolumeClaim || volumeMounts.some((one) => one.name === name),
+    ({ name, persistentVolumeClaim }) => !persistentVolumeClaim || volumeMounts.some((item) => item.name === name),
   );
   const settings = {
-    ...own,
-    ...(isOverridden ? { noEntrypoint: isBare && command.length === 0 } : {}),
+    ...serviceSettings,
+    ...(isOverridden ? { noEntrypoint: lacksEntrypoint && command.length === 0 } : {}),
     ...(overrides.user === undefined ? {} : { user: overrides.user }),
     fill: [
-      ...(own.fill ?? []).filter((path) => !extra.some((one) => one.path === path)),
+      ...(serviceSettings.fill ?? []).filter((path) => !extra.some((item) => item.path === path)),
       ...extra.filter(({ source }) => !source.hostPath).map(({ path }) => path),
     ],
     awaitsAttach: overrides.attach !== undefined,
@@ -100,7 +101,7 @@ export function oneOffPod(workload: AnyObject, service: string, overrides: Overr
         ...labels,
         [oneOffLabel]: service,
         [runLabel]: overrides.name,
-        ...(isCopy ? { [oneOffCopyLabel]: "true" } : {}),
+        ...(runsServiceCommand ? { [oneOffCopyLabel]: "true" } : {}),
       },
       annotations: {
         ...(isRecord(annotations) ? annotations : {}),
@@ -134,8 +135,8 @@ export function oneOffPod(workload: AnyObject, service: string, overrides: Overr
             ...security,
             ...(overrides.user === undefined ? { runAsUser, runAsGroup } : {}),
             capabilities: {
-              add: [...(capabilities?.add ?? []).filter((one) => !dropped.includes(one)), ...added],
-              drop: [...(capabilities?.drop ?? []).filter((one) => !added.includes(one)), ...dropped],
+              add: [...(capabilities?.add ?? []).filter((item) => !dropped.includes(item)), ...added],
+              drop: [...(capabilities?.drop ?? []).filter((item) => !added.includes(item)), ...dropped],
             },
           },
           stdin: overrides.attach?.stdin,

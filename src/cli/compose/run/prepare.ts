@@ -17,9 +17,9 @@ import type { Cli } from "../../cli.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { dockerName, serviceSpec } from "../canonical_form.ts";
 import { listContainers } from "../containers.ts";
-import { applyDeployment, checkHost, planDeployment, selection } from "../deployment.ts";
+import { applyDeployment, checkHost, manifestFilter, planDeployment } from "../deployment.ts";
 import { localNodeName } from "../files.ts";
-import { allowHint, unconfirmed } from "../hazards.ts";
+import { allowHint, unconfirmedHazards } from "../hazards.ts";
 import { reachableHosts } from "../node_images.ts";
 import { awaitWorkloads, conditionLevels } from "../readiness.ts";
 import type { DefinedTarget } from "../target.ts";
@@ -51,32 +51,33 @@ export async function prepareRun(cli: Cli, target: DefinedTarget, project: Proje
   const fullDeployment = await planDeployment(cli, target, project, services);
   await checkHost(cli, fullDeployment);
   // Plan the deployment as `up` would, to find the claims that hold the service's data.
-  const options = { only: selection(fullDeployment), prunes: request.prunes, allow };
+  const options = { only: manifestFilter(fullDeployment), prunes: request.prunes, allow };
   const { api } = await cli.session();
   const observed = await observe(api, fullDeployment.bundle, options);
   const plan = planDeploy(observed, fullDeployment.bundle, options);
   const planned = plan.steps.flatMap((step) => (step.type === "apply" ? [step.manifest] : []));
-  const own = fullDeployment.workloads.find((one) => one.name === name);
-  const workload = planned.find((one) => one.name === name && one.kind === own?.kind);
+  const serviceWorkload = fullDeployment.workloads.find((item) => item.name === name);
+  const workload = planned.find((item) => item.name === name && item.kind === serviceWorkload?.kind);
   const hazards = plan.hazards.filter(
     ({ kind, id }) => kind !== "restriction" && (request.isCopy || id !== `writer:${name}:run`),
   );
-  const mounts = fullDeployment.composed.services.find((one) => one.name === name)?.mounts ?? [];
-  const written = mounts.find(({ isWritable, identity }) => isWritable && identity?.type !== "anonymous");
+  const mounts = fullDeployment.composed.services.find((item) => item.name === name)?.mounts ?? [];
+  const writableMount = mounts.find(({ isWritable, identity }) => isWritable && identity?.type !== "anonymous");
   const isRunning = async () =>
-    (await listContainers(cli, target)).some((one) => one.name === name && one.state === "running");
-  if (request.isCopy && written !== undefined && (await isRunning())) hazards.push(secondWriter(service, written.path));
-  const remainingHazards = unconfirmed(hazards, allow);
-  if (remainingHazards.length + plan.problems.length > 0 || own === undefined || workload === undefined)
+    (await listContainers(cli, target)).some((item) => item.name === name && item.state === "running");
+  if (request.isCopy && writableMount !== undefined && (await isRunning()))
+    hazards.push(secondWriterHazard(service, writableMount.path));
+  const remainingHazards = unconfirmedHazards(hazards, allow);
+  if (remainingHazards.length + plan.problems.length > 0 || serviceWorkload === undefined || workload === undefined)
     throw new Error(
       `nothing was changed:\n  ${[...plan.problems, ...remainingHazards.map(hazardText)].join("\n  ")}${allowHint(remainingHazards)}`,
     );
   // As in Compose, the container does not share the service's anonymous volumes.
-  const fresh = mounts
+  const emptyMounts = mounts
     .filter(({ identity }) => identity?.type === "anonymous" && objectName(identity.service) === name)
     .map(({ path }) => ({ path, isReadOnly: false, source: { emptyDir: {} } }));
   const policy = fullDeployment.bundle.manifests.find(
-    ({ kind, object }) => kind.kind === "NetworkPolicy" && selects(object, own.object),
+    ({ kind, object }) => kind.kind === "NetworkPolicy" && selects(object, serviceWorkload.object),
   );
   // An egress policy exists only if all of the service's networks are internal. Docker publishes no ports for such a
   // service.
@@ -88,35 +89,37 @@ export async function prepareRun(cli: Cli, target: DefinedTarget, project: Proje
   const needsThisHost = request.volumes.some(({ type }) => type === "bind") || ports.some(hasHostIp);
   const node = needsThisHost ? await localNodeName(cli) : undefined;
   // Combine both sources: the deploy record lists only deployed services, and the bundle lists only enabled services.
-  const known = [
+  const knownMounts = [
     ...keepData(observed, fullDeployment.bundle).bundle.services,
     ...(plan.record?.services ?? []),
-  ].flatMap((one): readonly RecordedMount[] => one.mounts);
-  const given = request.volumes.map((volume) => extraMount(project, known, node, volume));
-  const declared = fullDeployment.composed.services.flatMap((one) => one.mounts);
+  ].flatMap((item): readonly RecordedMount[] => item.mounts);
+  const requestedMounts = request.volumes.map((volume) => extraMount(project, knownMounts, node, volume));
+  const declared = fullDeployment.composed.services.flatMap((item) => item.mounts);
   const extraClaims = request.volumes.flatMap((volume) => claimOf(project, declared, volume) ?? []);
 
-  const workloads = fullDeployment.workloads.filter((one) => one !== own);
+  const workloads = fullDeployment.workloads.filter((item) => item !== serviceWorkload);
   const unused = mounts.flatMap(({ path, backing }) =>
-    backing.type === "claim" && fresh.some((one) => one.path === path) ? backing.name : [],
+    backing.type === "claim" && emptyMounts.some((item) => item.path === path) ? backing.name : [],
   );
-  const needs = ({ kind, name, object }: Manifest) =>
+  const isNeeded = ({ kind, name, object }: Manifest) =>
     kind.kind === "PersistentVolumeClaim"
-      ? extraClaims.includes(name) || (uses(own.object, object) && !unused.includes(name))
-      : uses(own.object, object);
-  const deployment = { ...fullDeployment, workloads, alsoApplies: needs };
+      ? extraClaims.includes(name) || (uses(serviceWorkload.object, object) && !unused.includes(name))
+      : uses(serviceWorkload.object, object);
+  const deployment = { ...fullDeployment, workloads, alsoApplies: isNeeded };
   const onPreviewed = async () => prepareImages(cli, await reachableHosts(cli), { project, services }, request);
   const isOk = await applyDeployment(cli, deployment, { prunes: request.prunes, allow, onPreviewed, isQuiet: true });
   if (!isOk) throw new ExitError(1);
-  for (const [other, condition] of Object.entries(request.startsDependencies ? dependenciesOf(own.object) : {})) {
+  for (const [dependency, condition] of Object.entries(
+    request.startsDependencies ? dependenciesOf(serviceWorkload.object) : {},
+  )) {
     const level = conditionLevels[condition] ?? "started";
-    await awaitWorkloads(cli, target, [other], { level, timeoutMs: dependencyTimeoutMs });
+    await awaitWorkloads(cli, target, [dependency], { level, timeoutMs: dependencyTimeoutMs });
   }
-  const kept = fresh.filter(({ path }) => !given.some((one) => one.path === path));
-  return { workload: workload.object, policy: policy?.object, mounts: [...kept, ...given], node, ports };
+  const kept = emptyMounts.filter(({ path }) => !requestedMounts.some((item) => item.path === path));
+  return { workload: workload.object, policy: policy?.object, mounts: [...kept, ...requestedMounts], node, ports };
 }
 
-const secondWriter = (service: string, path: string): Hazard => ({
+const secondWriterHazard = (service: string, path: string): Hazard => ({
   id: `writer:${objectName(service)}:run`,
   kind: "writer",
   message: `a second copy of ${service} would write to ${path} beside the one that runs`,
@@ -132,7 +135,7 @@ function claimOf(project: Project, mounts: readonly RecordedMount[], { source = 
 
 function extraMount(
   project: Project,
-  known: readonly RecordedMount[],
+  knownMounts: readonly RecordedMount[],
   node: string | undefined,
   volume: VolumeSpec,
 ): ExtraMount {
@@ -144,7 +147,7 @@ function extraMount(
       `--volume ${source} is a path of this host, which is not a node. Run the command on a node, or use standard input and output`,
     );
   }
-  const claimName = claimOf(project, known, volume);
+  const claimName = claimOf(project, knownMounts, volume);
   if (claimName !== undefined) return { path, isReadOnly, source: { persistentVolumeClaim: { claimName } } };
   throw new UsageError(
     `--volume ${source} is not a volume that a service of the project has. Add it to the Compose file`,

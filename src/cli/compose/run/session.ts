@@ -79,7 +79,7 @@ async function untilStarted<T>(
       (pod.status.phase === "Failed" && terminated === undefined) ||
       waitedMs > (/^(Unschedulable|CreateContainer)/.test(reason) ? transientMs : startTimeoutMs);
     if (isStuck) {
-      const unschedulable = pod.status.conditions?.find((one) => one.reason === "Unschedulable")?.message;
+      const unschedulable = pod.status.conditions?.find((condition) => condition.reason === "Unschedulable")?.message;
       const cause =
         terminated?.message ?? waiting?.message ?? pod.status.message ?? unschedulable ?? (reason || "timed out");
       throw new StartError(`cannot start ${oneOff.name}: ${cause}`);
@@ -109,16 +109,17 @@ async function tryAttach(cli: Cli, { namespace, name, container }: OneOff, optio
   if (connection === undefined) return undefined;
   const messages = connection.messages[Symbol.asyncIterator]();
   const [first, confirmed] = [messages.next(), new AbortController()];
-  const early = await Promise.race([first, sleep(cli.env.clock, confirmMs, confirmed.signal)]);
+  const firstMessage = await Promise.race([first, sleep(cli.env.clock, confirmMs, confirmed.signal)]);
   confirmed.abort();
-  if (early !== undefined && (early.done || early.value[0] === statusChannel)) return void connection.close(1000);
-  async function* all() {
+  if (firstMessage !== undefined && (firstMessage.done || firstMessage.value[0] === statusChannel))
+    return void connection.close(1000);
+  async function* allMessages() {
     for (let next = await first; !next.done; next = await messages.next()) yield next.value;
   }
   const attached: WebSocketClientConnection = {
     protocol: connection.protocol,
     closed: connection.closed,
-    messages: all(),
+    messages: allMessages(),
     send: (frame) => connection.send(frame),
     close: (code, reason) => connection.close(code, reason),
   };

@@ -135,7 +135,7 @@ export class AcmeIssuer {
     if (graceLeftMs > 0) return graceLeftMs;
     const message =
       "no node serves Ingresses on port 80 yet: check the IngressReady condition with wherry describe nodes";
-    this.#events.state(spec, "Warning", "CertificateWaits", message);
+    this.#events.reportState(spec, "Warning", "CertificateWaits", message);
     return eventRepeatMs;
   }
 
@@ -183,16 +183,16 @@ export class AcmeIssuer {
    * host.
    */
   async #checkDns(spec: CertificateSpec) {
-    const ours = [...new Set(this.#challenges.nodes().flatMap(({ allAddresses }) => allAddresses))].sort();
+    const nodeAddresses = [...new Set(this.#challenges.nodes().flatMap(({ allAddresses }) => allAddresses))].sort();
     const records = new Map<string, readonly string[]>();
     const problems: HostProblem[] = [];
     const check = async (host: string) => {
       const found = host.startsWith("*.") ? [] : await this.#options.addressesOf(host).catch(describeError);
-      const message = typeof found === "string" ? found : dnsProblem(host, found, ours);
+      const message = typeof found === "string" ? found : dnsProblem(host, found, nodeAddresses);
       if (message !== undefined) {
         // A host that resolves elsewhere may still reach the cluster through a proxy.
         problems.push({ host, isUnreachable: typeof found !== "string" && found.length === 0 });
-        this.#events.state(spec, "Warning", "CertificateWaits", message);
+        this.#events.reportState(spec, "Warning", "CertificateWaits", message);
       } else if (typeof found !== "string") records.set(host, found);
     };
     await Promise.all(spec.hosts.map(check));
@@ -209,10 +209,10 @@ export class AcmeIssuer {
     const hosts = [...records.keys()].sort();
     try {
       const ipv6 = await ipv6Problems(this.#challenges, records);
-      const certain = ipv6.filter(({ isCertain }) => isCertain);
-      if (certain.length > 0)
-        return new Map(certain.map(({ host, message }) => [this.#hostKey(host), { kind: "failed", message }]));
-      for (const { message } of ipv6) this.#events.state(spec, "Warning", "CertificateCheckAAAA", message);
+      const certainProblems = ipv6.filter(({ isCertain }) => isCertain);
+      if (certainProblems.length > 0)
+        return new Map(certainProblems.map(({ host, message }) => [this.#hostKey(host), { kind: "failed", message }]));
+      for (const { message } of ipv6) this.#events.reportState(spec, "Warning", "CertificateCheckAAAA", message);
       const { requestPem, privateKeyPem } = await this.#options.pki.createRequest(hosts);
       const certificatePem = await orderCertificate({
         session: this.#session,
@@ -226,7 +226,7 @@ export class AcmeIssuer {
       const isAlreadyDue = await this.#verify({ certificatePem, privateKeyPem }, hosts);
       if (replaces !== undefined) this.#advisor.postpone(certificatePem);
       await storeCertificate(client, spec, { certificatePem, privateKeyPem }, this.#options.directoryUrl);
-      this.#events.issued(spec, `for ${hosts.join(", ")}`);
+      this.#events.reportIssued(spec, `for ${hosts.join(", ")}`);
       if (!isAlreadyDue) return new Map();
       const message = "the new certificate is already due for renewal: check this server's clock";
       return new Map([[this.#orderKey(hosts), { kind: "refused", message }]]);
@@ -263,7 +263,7 @@ export class AcmeIssuer {
 
   #reportBackoff(spec: CertificateSpec, { kind, message, notBeforeMs }: Backoff): void {
     const retry = `Next attempt at ${rfc3339(notBeforeMs)}; to retry now, set the annotation ${tlsRetryAnnotation} to a new value`;
-    this.#events.state(
+    this.#events.reportState(
       spec,
       "Warning",
       kind === "refused" ? "CertificateRefused" : "CertificateFailed",

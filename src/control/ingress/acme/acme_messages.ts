@@ -84,9 +84,9 @@ export function hostErrorsOf(
 ): Map<string, string> {
   const errors = new Map<string, string>();
   if (type.endsWith(":rateLimited")) return errors;
-  for (const { identifier, detail: own = detail } of subproblems)
+  for (const { identifier, detail: hostDetail = detail } of subproblems)
     if (identifier !== undefined && hosts.includes(identifier.value))
-      errors.set(identifier.value, `${identifier.value} was rejected: ${own}`);
+      errors.set(identifier.value, `${identifier.value} was rejected: ${hostDetail}`);
   if (errors.size === 0) for (const host of hosts) if (detail.includes(`"${host}"`)) errors.set(host, detail);
   return errors;
 }

@@ -14,7 +14,7 @@ const { signal } = new AbortController();
 async function setUp(settings: Partial<SessionOptions> = {}) {
   let served: readonly Challenge[] = [];
   const ca = await startTestCa(
-    async (host) => served.find((one) => one.host === host && !host.startsWith("bad"))?.keyAuthorization,
+    async (host) => served.find((challenge) => challenge.host === host && !host.startsWith("bad"))?.keyAuthorization,
   );
   const { privateKeyPem } = await pki.createPeerIdentity("account");
   const session = new AcmeSession({
@@ -43,40 +43,40 @@ async function setUp(settings: Partial<SessionOptions> = {}) {
 }
 
 test("an order succeeds despite stale nonces and a 503", async () => {
-  await using world = await setUp();
+  await using fixture = await setUp();
   const hosts = ["shop.example.com", "www.example.com"];
-  world.ca.staleNonces = 4;
-  world.ca.busyOrders = 1;
-  const pair = await world.order(...hosts);
+  fixture.ca.staleNonces = 4;
+  fixture.ca.busyOrders = 1;
+  const pair = await fixture.order(...hosts);
   expect(await pki.inspect(pair.certificatePem)).toMatchObject({ dnsNames: hosts });
-  expect(await pki.isIssuedBy(pair.certificatePem, world.ca.caPem)).toBe(true);
+  expect(await pki.isIssuedBy(pair.certificatePem, fixture.ca.caPem)).toBe(true);
   expect(await pki.matches(pair)).toBe(true);
-  await world.order(...hosts);
-  expect(world.ca.calls).toEqual(["newAccount 201", ...Array(3).fill(`newOrder ${hosts}`)]);
+  await fixture.order(...hosts);
+  expect(fixture.ca.calls).toEqual(["newAccount 201", ...Array(3).fill(`newOrder ${hosts}`)]);
 });
 
 test("issues a certificate with an empty subject if the hostname is too long for a common name", async () => {
-  await using world = await setUp();
+  await using fixture = await setUp();
   const host = `${"l".repeat(60)}.example.com`;
-  expect(await pki.inspect((await world.order(host)).certificatePem)).toMatchObject({
+  expect(await pki.inspect((await fixture.order(host)).certificatePem)).toMatchObject({
     commonName: "",
     dnsNames: [host],
   });
 });
 
 test("an error includes the problem type, Retry-After and the affected hosts", async () => {
-  await using world = await setUp();
+  await using fixture = await setUp();
   const failure = (...hosts: string[]) =>
-    world
+    fixture
       .order(...hosts)
       .catch(({ type, retryAfterMs, hostErrors }) => ({ type, retryAfterMs, hosts: [...hostErrors.keys()] }));
   expect(await failure("bad1.test", "good.test", "bad2.test")).toMatchObject({
     type: "unauthorized",
     hosts: ["bad1.test", "bad2.test"],
   });
-  world.ca.rejectWith = { type: "rejectedIdentifier", detail: 'Cannot issue for "b.test"' };
+  fixture.ca.rejectWith = { type: "rejectedIdentifier", detail: 'Cannot issue for "b.test"' };
   expect(await failure("a.b.test", "b.test")).toMatchObject({ type: "rejectedIdentifier", hosts: ["b.test"] });
-  world.ca.rejectWith = { type: "rateLimited", detail: 'too many certificates for "b.test"', retryAfter: "3600" };
+  fixture.ca.rejectWith = { type: "rateLimited", detail: 'too many certificates for "b.test"', retryAfter: "3600" };
   expect(await failure("a.b.test", "b.test")).toMatchObject({
     type: "rateLimited",
     retryAfterMs: 3_600_000,
@@ -98,8 +98,8 @@ test("a new account is created with the contact and the external account binding
     },
   };
   const externalAccount = { keyId: "kid-1", hmacKey: Buffer.from("secret").toString("base64url") };
-  await using world = await setUp({ http, email: "ops@example.com", externalAccount });
-  await world.order("shop.example.com");
+  await using fixture = await setUp({ http, email: "ops@example.com", externalAccount });
+  await fixture.order("shop.example.com");
   const { jwk, url } = decode(requests[0]?.protected ?? "");
   const { contact, externalAccountBinding: binding } = decode(requests[0]?.payload ?? "");
   expect(contact).toEqual(["mailto:ops@example.com"]);

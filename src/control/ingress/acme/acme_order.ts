@@ -84,9 +84,14 @@ async function authorize(options: OrderOptions, urls: readonly string[]): Promis
     await options.serve(pending, async () => {
       for (const { triggerUrl } of pending) if (triggerUrl !== undefined) await session.post(triggerUrl, {});
       for (const { host, url } of pending) {
-        const { status, challenges } = await poll(options, url, Authorization, (one) => one.status !== "pending");
+        const { status, challenges } = await poll(
+          options,
+          url,
+          Authorization,
+          (candidate) => candidate.status !== "pending",
+        );
         if (status === "valid") continue;
-        const error = challenges.find((one) => one.error)?.error;
+        const error = challenges.find((candidate) => candidate.error)?.error;
         if (hostErrors.size === 0) type = error?.type || type;
         hostErrors.set(host, `validation of ${host} failed: ${error?.detail?.slice(0, 600) ?? status}`);
       }

@@ -5,7 +5,7 @@ import { realClock } from "../../../env/real/clock.ts";
 import { realPki } from "../../../env/real/pki/pki.ts";
 import { realRandom } from "../../../env/real/random.ts";
 
-interface Head {
+interface JwsHeader {
   readonly alg: string;
   readonly nonce: string;
   readonly url: string;
@@ -50,7 +50,7 @@ export async function startTestCa(
     const text = new TextEncoder().encode(JSON.stringify({ crv, kty, x, y }));
     return Buffer.from(await crypto.subtle.digest("SHA-256", text)).toString("base64url");
   };
-  const orderText = (number: number) => {
+  const orderBody = (number: number) => {
     const order = orders[number];
     const states = Object.values(order?.state ?? {});
     const status = order?.certificate ? "valid" : states.every((state) => state === "valid") ? "ready" : "pending";
@@ -63,7 +63,7 @@ export async function startTestCa(
   };
 
   const handle = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
-    const [, what = "", number = "", index = ""] = (request.url ?? "").split("/");
+    const [, endpoint = "", number = "", index = ""] = (request.url ?? "").split("/");
     const nonce = `nonce-${counter++}`;
     nonces.add(nonce);
     response.setHeader("replay-nonce", nonce);
@@ -77,60 +77,60 @@ export async function startTestCa(
         { type: `urn:ietf:params:acme:error:${type}`, detail },
         retryAfter ? { "retry-after": retryAfter } : {},
       );
-    if (what === "directory")
+    if (endpoint === "directory")
       return respond(200, {
         newNonce: `${base}/newNonce`,
         newAccount: `${base}/newAccount`,
         newOrder: `${base}/newOrder`,
         renewalInfo: `${base}/renewalInfo`,
       });
-    if (what === "renewalInfo") {
+    if (endpoint === "renewalInfo") {
       const start = ca.renewalInfo(number);
       if (typeof start === "number") return respond(start, "");
       return respond(200, { suggestedWindow: { start, end: new Date(start.getTime() + 1000) } });
     }
-    if (what === "newNonce") return respond(200, "");
+    if (endpoint === "newNonce") return respond(200, "");
 
     let text = "";
     for await (const chunk of request) text += chunk;
-    const sent: Record<"protected" | "payload" | "signature", string> = JSON.parse(text);
-    const head: Head = JSON.parse(Buffer.from(sent.protected, "base64url").toString());
+    const jws: Record<"protected" | "payload" | "signature", string> = JSON.parse(text);
+    const head: JwsHeader = JSON.parse(Buffer.from(jws.protected, "base64url").toString());
     const key = head.jwk ?? accounts.get(head.kid ?? "");
     if (key === undefined) return problem("accountDoesNotExist", "nobody is known by that name");
     const isSigned = verify(
       "sha256",
-      Buffer.from(`${sent.protected}.${sent.payload}`),
+      Buffer.from(`${jws.protected}.${jws.payload}`),
       { key: createPublicKey({ key: { ...key }, format: "jwk" }), dsaEncoding: "ieee-p1363" },
-      Buffer.from(sent.signature, "base64url"),
+      Buffer.from(jws.signature, "base64url"),
     );
     if (!isSigned || head.url !== `${base}${request.url}`) return problem("malformed", "the signature is wrong");
     if (!nonces.delete(head.nonce) || ca.staleNonces-- > 0) return problem("badNonce", "that nonce is old");
-    const payload = sent.payload === "" ? undefined : JSON.parse(Buffer.from(sent.payload, "base64url").toString());
+    const payload = jws.payload === "" ? undefined : JSON.parse(Buffer.from(jws.payload, "base64url").toString());
 
-    if (what === "newAccount") {
-      const print = await thumbprint(key);
-      const url = `${base}/account/${print}`;
+    if (endpoint === "newAccount") {
+      const keyThumbprint = await thumbprint(key);
+      const url = `${base}/account/${keyThumbprint}`;
       const status = accounts.has(url) ? 200 : 201;
       accounts.set(url, key);
       ca.calls.push(`newAccount ${status}`);
       return respond(status, { status: "valid" }, { location: url });
     }
-    if (what === "newOrder") {
+    if (endpoint === "newOrder") {
       const hosts = payload.identifiers.map(({ value }: { value: string }) => value);
       ca.calls.push(`newOrder ${hosts.join()}${payload.replaces ? ` replaces ${payload.replaces}` : ""}`);
       if (hosts.some((host: string) => ca.stalledHosts.has(host))) return;
       if (ca.busyOrders-- > 0) return respond(503, "busy", { "retry-after": "0" });
       if (ca.rejectWith) return problem(ca.rejectWith.type, ca.rejectWith.detail, ca.rejectWith.retryAfter);
       orders.push({ hosts, state: Object.fromEntries(hosts.map((host: string) => [host, "pending"])) });
-      return respond(201, orderText(orders.length - 1), { location: `${base}/order/${orders.length - 1}` });
+      return respond(201, orderBody(orders.length - 1), { location: `${base}/order/${orders.length - 1}` });
     }
     const order = orders[Number(number)];
     if (order === undefined) return problem("malformed", "there is no such order");
-    if (what === "order") return respond(200, orderText(Number(number)));
-    if (what === "authorization" || what === "challenge") {
+    if (endpoint === "order") return respond(200, orderBody(Number(number)));
+    if (endpoint === "authorization" || endpoint === "challenge") {
       const host = order.hosts[Number(index)] ?? "";
       const token = `token_${number}-${index}`;
-      if (what === "challenge") {
+      if (endpoint === "challenge") {
         const expected = `${token}.${await thumbprint(key)}`;
         order.state[host] = (await fetchChallenge(host, token)) === expected ? "valid" : "invalid";
       }
@@ -138,17 +138,17 @@ export async function startTestCa(
       const status = order.state[host];
       const url = `${base}/challenge/${number}/${index}`;
       const challenge = { type: "http-01", url, token, status, ...(status === "invalid" ? { error } : {}) };
-      const others = { type: "dns-01", url: `${url}/dns`, token: "other", status };
-      return respond(200, { status, identifier: { type: "dns", value: host }, challenges: [others, challenge] });
+      const dnsChallenge = { type: "dns-01", url: `${url}/dns`, token: "other", status };
+      return respond(200, { status, identifier: { type: "dns", value: host }, challenges: [dnsChallenge, challenge] });
     }
-    if (what === "finalize") {
+    if (endpoint === "finalize") {
       const der = Buffer.from(payload.csr, "base64url").toString("base64");
       const pem = `-----BEGIN CERTIFICATE REQUEST-----\n${der}\n-----END CERTIFICATE REQUEST-----\n`;
       const { dnsNames } = await pki.readRequest(pem);
       if (dnsNames.join() !== order.hosts.join()) return problem("badCSR", "the request is for other names");
       const signingOptions = { usages: ["server"], keyEncipherment: false, validSeconds: days * 86_400 } as const;
       order.certificate = (await pki.certify(root, pem, signingOptions)) + root.certificatePem;
-      return respond(200, orderText(Number(number)));
+      return respond(200, orderBody(Number(number)));
     }
     return respond(200, order.certificate ?? "");
   };

@@ -19,8 +19,8 @@ export interface ChallengeNode {
 /** The nodes that serve Ingresses. */
 export function challengeNodes(nodes: readonly Observed<Node>[]): ChallengeNode[] {
   return nodes.flatMap(({ status: { conditions = [], addresses = [] } }) => {
-    const isTrue = (type: string) => conditions.some((one) => one.type === type && one.status === "True");
-    const ofType = (type: string) => addresses.filter((one) => one.type === type).map(({ address }) => address);
+    const isTrue = (type: string) => conditions.some((entry) => entry.type === type && entry.status === "True");
+    const ofType = (type: string) => addresses.filter((entry) => entry.type === type).map(({ address }) => address);
     const allAddresses = [...ofType("InternalIP"), ...ofType("ExternalIP")];
     const [address] = allAddresses;
     return isTrue("Ready") && isTrue(ingressReady) && address !== undefined ? [{ address, allAddresses }] : [];
@@ -49,7 +49,7 @@ export async function whileServing<T>(
     mergeIntoSecret(
       options.client,
       challengeSecret,
-      Object.fromEntries(challenges.map((one) => [`${one.host}_${one.token}`, value(one)])),
+      Object.fromEntries(challenges.map((entry) => [`${entry.host}_${entry.token}`, value(entry)])),
     );
   await write(({ keyAuthorization }) => keyAuthorization);
   try {

@@ -37,7 +37,7 @@ async function startPebble(cluster: CertificateCluster, config: object = {}) {
   );
   const [listenAddress, managementListenAddress, dns] = [await freeAddress(), await freeAddress(), await freeAddress()];
   const ca = await pki.createCa("Pebble HTTPS", 1);
-  const own = await pki.issue(ca, {
+  const serverPair = await pki.issue(ca, {
     commonName: "pebble",
     ipAddresses: ["127.0.0.1"],
     usages: ["server"],
@@ -50,16 +50,16 @@ async function startPebble(cluster: CertificateCluster, config: object = {}) {
   const pebble = {
     listenAddress,
     managementListenAddress,
-    certificate: file("tls.crt", own.certificatePem),
-    privateKey: file("tls.key", own.privateKeyPem),
+    certificate: file("tls.crt", serverPair.certificatePem),
+    privateKey: file("tls.key", serverPair.privateKeyPem),
     httpPort: await listen(node),
     retryAfter: { authz: 1, order: 1 },
     domainBlocklist: ["blocked.example.com"],
     ...config,
   };
-  const unused = ["-http01", "-https01", "-tlsalpn01", "-doh", "-defaultIPv6"].map((flag) => `${flag}=`);
+  const disabledServerFlags = ["-http01", "-https01", "-tlsalpn01", "-doh", "-defaultIPv6"].map((flag) => `${flag}=`);
   const dnsServer = spawn(join(binaries, "pebble-challtestsrv"), [
-    ...unused,
+    ...disabledServerFlags,
     "-dnsserver",
     dns,
     "-management",

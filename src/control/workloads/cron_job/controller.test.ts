@@ -24,22 +24,26 @@ const cronJobOf = (spec: Partial<CronJobSpec> = {}) => ({
   },
 });
 
-/** Simulates the Job controller: each Job finishes `lastsMs` after its creation, or never if that is undefined. */
-function simulateJobs({ client, informers, clock }: TestCluster, lastsMs: number | undefined, end = "Complete"): void {
+/** Simulates the Job controller: each Job finishes `durationMs` after its creation, or never if that is undefined. */
+function simulateJobs(
+  { client, informers, clock }: TestCluster,
+  durationMs: number | undefined,
+  outcome = "Complete",
+): void {
   informers.of(jobKind).on({
     add(job) {
-      if (lastsMs === undefined || isFinished(job)) return;
-      clock.schedule(lastsMs, () => {
+      if (durationMs === undefined || isFinished(job)) return;
+      clock.schedule(durationMs, () => {
         const copy = editable(job);
         const now = new Date(clock.now()).toISOString().replace(".000Z", "Z");
-        const conditions = [end === "Complete" ? "SuccessCriteriaMet" : "FailureTarget", end].map((type) => ({
+        const conditions = [outcome === "Complete" ? "SuccessCriteriaMet" : "FailureTarget", outcome].map((type) => ({
           type,
           status: "True",
           lastTransitionTime: now,
         }));
         copy.status = {
           startTime: job.metadata.creationTimestamp,
-          ...(end === "Complete" ? { completionTime: now } : {}),
+          ...(outcome === "Complete" ? { completionTime: now } : {}),
           conditions,
         };
         // The Job may have been replaced and deleted.
@@ -55,13 +59,13 @@ const nameAt = (minute: number) => `nightly-${startMs / minuteMs + minute}`;
 
 async function withCronJob(
   spec: Partial<CronJobSpec>,
-  lastsMs: number | undefined,
+  durationMs: number | undefined,
   check: (cluster: TestCluster) => Promise<void>,
-  end?: string,
+  outcome?: string,
 ) {
   await simulate(1, async (sim) => {
     const cluster = testCluster(sim);
-    simulateJobs(cluster, lastsMs, end);
+    simulateJobs(cluster, durationMs, outcome);
     await cluster.client.create(cronJobKind, cronJobOf(spec));
     cluster.run(runCronJobController);
     await check(cluster);

@@ -37,7 +37,7 @@ export function runCronJobController(context: ControlContext, signal: AbortSigna
     if (cronJob.metadata.uid !== cached.metadata.uid) return;
     const plan = planCronJob({
       cronJob,
-      jobs: [...owned, ...(await notCached(cronJob, owned))],
+      jobs: [...owned, ...(await fetchUncachedJobs(cronJob, owned))],
       nowMs: clock.now(),
       timeZone: clock.timeZone ?? "UTC",
     });
@@ -47,9 +47,9 @@ export function runCronJobController(context: ControlContext, signal: AbortSigna
       await remove(cronJob, job);
       removed.add(job.metadata.uid);
     }
-    const { active: before = [], ...rest } = plan.status;
+    const { active: before = [], ...otherStatus } = plan.status;
     const active = before.filter(({ uid }) => !removed.has(uid));
-    let status = active.length > 0 ? { ...rest, active } : rest;
+    let status = active.length > 0 ? { ...otherStatus, active } : otherStatus;
     if (plan.start !== undefined) {
       const started = await start(cronJob, plan.start.job);
       if (started !== undefined) status = withStarted(status, started, plan.start.atMs);
@@ -63,7 +63,7 @@ export function runCronJobController(context: ControlContext, signal: AbortSigna
   };
 
   /** Fetches the active Jobs that are missing from the cache. */
-  const notCached = async ({ status }: Observed<CronJob>, cached: readonly Observed<Job>[]) => {
+  const fetchUncachedJobs = async ({ status }: Observed<CronJob>, cached: readonly Observed<Job>[]) => {
     const found: Observed<Job>[] = [];
     for (const { namespace, name = "", uid } of status.active ?? []) {
       if (cached.some(({ metadata }) => metadata.uid === uid)) continue;

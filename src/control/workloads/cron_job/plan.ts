@@ -9,7 +9,7 @@ import { isFinished, trueCondition } from "../job/conditions.ts";
 import { lastTime, nextTime, zonedTime } from "./schedule_times.ts";
 
 /** A Job is started this long after its scheduled time, to allow for clock skew between servers. */
-const lateMs = 100;
+const startDelayMs = 100;
 /** The wall clock is checked at least this often, because timers do not notice when it jumps. */
 const maxWaitMs = 60_000;
 
@@ -48,7 +48,7 @@ export function planCronJob(view: CronJobView): CronJobPlan {
   const events: CronEvent[] = [];
   const report = (type: CronEvent["type"], reason: string, message: string) => events.push({ type, reason, message });
   const status = syncJobStatus(cronJob, jobs, report);
-  const expired = beyondHistory(cronJob, jobs);
+  const expired = jobsOverHistoryLimit(cronJob, jobs);
   const idle = (requeueAfterMs?: number): CronJobPlan => ({
     remove: expired,
     status,
@@ -83,7 +83,7 @@ export function planCronJob(view: CronJobView): CronJobPlan {
     );
     return idle();
   }
-  const untilNextMs = next + lateMs - nowMs;
+  const untilNextMs = next + startDelayMs - nowMs;
   const due = lastTime(schedule.times, missedSinceMs(cronJob, nowMs), nowMs, timeZone);
   if (due === undefined) return idle(untilNextMs);
   if (due.many)
@@ -122,9 +122,9 @@ function syncJobStatus(
   jobs: readonly Observed<Job>[],
   report: (type: CronEvent["type"], reason: string, message: string) => void,
 ): CronJobStatus {
-  const known = new Map(jobs.map((job) => [job.metadata.uid, job]));
+  const jobsByUid = new Map(jobs.map((job) => [job.metadata.uid, job]));
   const active = (before.active ?? []).filter(({ uid = "", name }) => {
-    const job = known.get(uid);
+    const job = jobsByUid.get(uid);
     if (job === undefined) report("Normal", "MissingJob", `Active job went missing: ${name}`);
     else if (isFinished(job)) {
       const outcome = trueCondition(job, "Complete") === undefined ? "Failed" : "Complete";
@@ -164,7 +164,7 @@ export function withStarted(status: CronJobStatus, job: Observed<Job>, atMs: num
 }
 
 /** The oldest finished Jobs that exceed the history limits. Successful and failed Jobs have separate limits. */
-function beyondHistory({ spec }: Observed<CronJob>, jobs: readonly Observed<Job>[]): Observed<Job>[] {
+function jobsOverHistoryLimit({ spec }: Observed<CronJob>, jobs: readonly Observed<Job>[]): Observed<Job>[] {
   const startMs = ({ status, metadata }: Observed<Job>) => timeMs(status.startTime ?? metadata.creationTimestamp) ?? 0;
   const excess = (outcome: string, limit: number | undefined) => {
     const finished = jobs.filter((job) => trueCondition(job, outcome) !== undefined);

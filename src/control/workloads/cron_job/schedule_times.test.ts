@@ -31,8 +31,8 @@ describe("the next time of a schedule", () => {
     ["0 0 */2 * mon", "2026-12-07T00:00:00Z", "2026-12-09T00:00Z"],
     ["0 0 ? * mon", "2026-12-07T00:00:00Z", "2026-12-14T00:00Z"],
   ];
-  for (const [schedule, after, want] of cases)
-    test(`${schedule} after ${after} is ${want}`, () => expect(next(schedule, after)).toBe(want));
+  for (const [schedule, after, expected] of cases)
+    test(`${schedule} after ${after} is ${expected}`, () => expect(next(schedule, after)).toBe(expected));
 
   test("@every counts from the previous time, in whole seconds", () => {
     const at = Date.parse("2026-12-07T00:00:00.700Z");
@@ -55,8 +55,8 @@ describe("in a time zone", () => {
     ["... and once more", "0 1 * * *", "2026-11-01T05:00:00Z", "2026-11-01T06:00Z"],
     ["... and then on the next day", "0 1 * * *", "2026-11-01T06:00:00Z", "2026-11-02T06:00Z"],
   ];
-  for (const [name, schedule, after, want] of newYork)
-    test(name, () => expect(next(schedule, after, "America/New_York")).toBe(want));
+  for (const [name, schedule, after, expected] of newYork)
+    test(name, () => expect(next(schedule, after, "America/New_York")).toBe(expected));
 
   test("quarter-hour offsets and zones beyond the date line are handled", () => {
     expect(next("0 0 * * *", "2026-07-09T12:00:00Z", "Asia/Kathmandu")).toBe("2026-07-09T18:15Z");

@@ -37,8 +37,8 @@ export function lastTime(
   const isPast = (atMs: number | undefined): atMs is number => atMs !== undefined && atMs <= untilMs;
   let last: number | undefined;
   let next = nextTime(times, afterMs, timeZone);
-  for (let seen = 0; isPast(next); seen++) {
-    if (seen === 100) return { atMs: latestBefore(times, untilMs, timeZone) ?? next, many: true };
+  for (let count = 0; isPast(next); count++) {
+    if (count === 100) return { atMs: latestBefore(times, untilMs, timeZone) ?? next, many: true };
     last = next;
     next = nextTime(times, next, timeZone);
   }

@@ -19,18 +19,18 @@ import { runDaemonSetController } from "./controller.ts";
 
 const agent = { namespace: "default", name: "agent" };
 
-async function cluster(sim: Simulation, nodeNames: readonly string[], options: Partial<FakeNodeOptions> = {}) {
-  const made = testCluster(sim);
-  runFakeNode(made, { readyAfterMs: () => 1000, ...options });
-  made.run(runDaemonSetController);
-  const { client, informers, clock } = made;
+async function startCluster(sim: Simulation, nodeNames: readonly string[], options: Partial<FakeNodeOptions> = {}) {
+  const base = testCluster(sim);
+  runFakeNode(base, { readyAfterMs: () => 1000, ...options });
+  base.run(runDaemonSetController);
+  const { client, informers, clock } = base;
   const pods = informers.of(podKind);
   const status = () => informers.of(daemonSetKind).get("default", "agent")?.status;
   const addNode = (name: string, spec: Node["spec"] = {}) =>
     client.create(nodeKind, { metadata: { name, labels: { "kubernetes.io/hostname": name } }, spec });
   for (const name of nodeNames) await addNode(name);
   return {
-    ...made,
+    ...base,
     pods,
     status,
     addNode,
@@ -68,7 +68,7 @@ const image = (tag: number) => (spec: NonNullable<DaemonSet["spec"]>) => {
 
 test("each node gets a pod with node affinity and the automatic tolerations", () =>
   simulate(1, async (sim) => {
-    const { client, clock, pods, rolledOut, status, api } = await cluster(sim, ["a", "b", "c"]);
+    const { client, clock, pods, rolledOut, status, api } = await startCluster(sim, ["a", "b", "c"]);
     await client.create(daemonSetKind, daemonSetOf("agent"));
     await rolledOut();
     await clock.advance(2000);
@@ -116,7 +116,7 @@ test("each node gets a pod with node affinity and the automatic tolerations", ()
 
 test("pods are created and deleted as nodes are added and as taints and selectors change", () =>
   simulate(2, async (sim) => {
-    const { client, clock, placements, addNode, changeNode, change, status } = await cluster(sim, ["a", "b"]);
+    const { client, clock, placements, addNode, changeNode, change, status } = await startCluster(sim, ["a", "b"]);
     await client.create(daemonSetKind, daemonSetOf("agent"));
     await clock.advance(5000);
     await addNode("c", { taints: [{ key: "own", effect: "NoSchedule" }] });
@@ -146,7 +146,7 @@ test("pods are created and deleted as nodes are added and as taints and selector
 
 test("a rollback recovers from an update whose pods never become ready", () =>
   simulate(3, async (sim) => {
-    const { client, clock, placements, change, rolledOut, api } = await cluster(sim, ["a", "b", "c"], {
+    const { client, clock, placements, change, rolledOut, api } = await startCluster(sim, ["a", "b", "c"], {
       readyAfterMs: (pod) => (pod.spec.containers[0]?.image === "nginx:2" ? undefined : 1000),
     });
     await client.create(daemonSetKind, daemonSetOf("agent"));
@@ -167,7 +167,7 @@ test("a rollback recovers from an update whose pods never become ready", () =>
 
 test("with OnDelete, a pod is updated only after it is deleted", () =>
   simulate(4, async (sim) => {
-    const { client, clock, pods, placements, change, rolledOut } = await cluster(sim, ["a", "b"]);
+    const { client, clock, pods, placements, change, rolledOut } = await startCluster(sim, ["a", "b"]);
     await client.create(daemonSetKind, daemonSetOf("agent", { updateStrategy: { type: "OnDelete" } }));
     await rolledOut();
     await change(image(2));
@@ -181,7 +181,7 @@ test("with OnDelete, a pod is updated only after it is deleted", () =>
 
 test("a pod that keeps failing is replaced with exponential back-off", () =>
   simulate(5, async (sim) => {
-    const { client, clock, pods } = await cluster(sim, ["a"], { readyAfterMs: () => undefined });
+    const { client, clock, pods } = await startCluster(sim, ["a"], { readyAfterMs: () => undefined });
     const failedMs: number[] = [];
     pods.on({
       update: async (pod) => {
@@ -202,40 +202,40 @@ test("a pod that keeps failing is replaced with exponential back-off", () =>
   }));
 
 test("an update stays within maxUnavailable and maxSurge, despite failures", async () => {
-  const draw = new SeededRandom(11);
+  const random = new SeededRandom(11);
   for (let seed = 1; seed <= 12; seed++) {
-    const names = Array.from({ length: draw.between(1, 6) }, (_, at) => `node-${at}`);
-    const [maxUnavailable, maxSurge] = draw.pick<readonly [number | string, number | string]>([
+    const names = Array.from({ length: random.between(1, 6) }, (_, at) => `node-${at}`);
+    const [maxUnavailable, maxSurge] = random.pick<readonly [number | string, number | string]>([
       [1, 0],
       [2, 0],
       ["50%", 0],
       [0, 1],
       [0, "50%"],
     ]);
-    const minReadySeconds = draw.pick([0, 3]);
+    const minReadySeconds = random.pick([0, 3]);
     await simulate(seed, async (sim) => {
-      const made = await cluster(sim, names, { readyAfterMs: () => sim.random.between(10, 4000) });
-      const { client, api, change, rolledOut, placements } = made;
+      const base = await startCluster(sim, names, { readyAfterMs: () => sim.random.between(10, 4000) });
+      const { client, api, change, rolledOut, placements } = base;
       const updateStrategy = { type: "RollingUpdate", rollingUpdate: { maxUnavailable, maxSurge } };
       await client.create(daemonSetKind, daemonSetOf("agent", { updateStrategy, minReadySeconds }));
-      const stopFaults = injectFaults(made);
+      const stopFaults = injectFaults(base);
       await rolledOut(600_000);
       stopFaults();
-      const of = (value: number | string) => (value === "50%" ? Math.ceil(names.length / 2) : Number(value));
-      const [minPods, maxPods] = [names.length - of(maxUnavailable), names.length + of(maxSurge)];
-      const found: string[] = [];
+      const resolve = (value: number | string) => (value === "50%" ? Math.ceil(names.length / 2) : Number(value));
+      const [minPods, maxPods] = [names.length - resolve(maxUnavailable), names.length + resolve(maxSurge)];
+      const violations: string[] = [];
       api.afterCommit = () => {
         const active = api.stored(podKind).filter(isPodActive);
         const working = new Set(active.filter(isPodReady).map(({ spec }) => spec.nodeName)).size;
-        if (working < minPods) found.push(`${working} work of ${names.length}`);
-        if (active.length > maxPods) found.push(`${active.length} for ${names.length} nodes`);
+        if (working < minPods) violations.push(`${working} work of ${names.length}`);
+        if (active.length > maxPods) violations.push(`${active.length} for ${names.length} nodes`);
       };
       await change(image(2));
-      const stopFaultsAgain = injectFaults(made);
+      const stopFaultsAgain = injectFaults(base);
       await rolledOut(900_000);
       stopFaultsAgain();
-      await made.clock.advance(120_000);
-      expect({ seed, found }).toEqual({ seed, found: [] });
+      await base.clock.advance(120_000);
+      expect({ seed, found: violations }).toEqual({ seed, found: [] });
       expect(placements().sort()).toEqual(names.map((name) => `${name} nginx:2`));
     });
   }

@@ -109,8 +109,8 @@ export function runDaemonSetController(context: ControlContext, signal: AbortSig
         terminated.push(pod);
       }
       await control.deleteAll(set, [...plan.remove, ...terminated]);
-      const wanted = plan.create.map((nodeName) => daemonPod(set, hash, nodeName));
-      const { error } = await control.create(set, wanted);
+      const podsToCreate = plan.create.map((nodeName) => daemonPod(set, hash, nodeName));
+      const { error } = await control.create(set, podsToCreate);
       if (error !== undefined) throw error;
     } finally {
       if (!same(plan.status, set.status))
@@ -120,19 +120,20 @@ export function runDaemonSetController(context: ControlContext, signal: AbortSig
   };
 
   const reportTerminated = (set: ObservedDaemonSet, { metadata, status }: ObservedPod, nodeName: string) => {
-    const about = `daemon pod ${metadata.namespace}/${metadata.name} on node ${nodeName}, will try to`;
-    if (status.phase === "Failed") events.report(set, "Warning", "FailedDaemonPod", `Found failed ${about} kill it`);
-    else events.report(set, "Normal", "SucceededDaemonPod", `Found succeeded ${about} delete it`);
+    const description = `daemon pod ${metadata.namespace}/${metadata.name} on node ${nodeName}, will try to`;
+    if (status.phase === "Failed")
+      events.report(set, "Warning", "FailedDaemonPod", `Found failed ${description} kill it`);
+    else events.report(set, "Normal", "SucceededDaemonPod", `Found succeeded ${description} delete it`);
   };
 
   const trimHistory = async (
     set: ObservedDaemonSet,
-    present: Revision,
+    currentRevision: Revision,
     history: readonly Revision[],
     members: readonly ObservedPod[],
   ) => {
     const live = new Set(members.map(({ metadata }) => metadata.labels?.[revisionHashLabel]));
-    const past = history.filter(({ metadata }) => metadata.uid !== present.metadata.uid);
+    const past = history.filter(({ metadata }) => metadata.uid !== currentRevision.metadata.uid);
     const isLive = ({ metadata }: Revision) => live.has(metadata.labels?.[revisionHashLabel]);
     for (const { metadata } of excessRevisions(past, set.spec.revisionHistoryLimit, isLive))
       await client.delete(controllerRevisionKind, metadata, { preconditions: { uid: metadata.uid } });

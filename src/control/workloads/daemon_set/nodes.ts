@@ -38,8 +38,10 @@ function tolerationsOf({ spec }: ObservedDaemonSet): DeepReadonly<Toleration>[] 
   // An automatic toleration replaces an equivalent one in the template, which may have a time limit.
   const isEquivalent = (a: DeepReadonly<Toleration>, b: DeepReadonly<Toleration>) =>
     a.key === b.key && a.operator === b.operator && a.effect === b.effect && !a.value;
-  const own = (template?.tolerations ?? []).map((each) => automatic.find((other) => isEquivalent(each, other)) ?? each);
-  return [...own, ...automatic.filter((each) => !own.includes(each))];
+  const fromTemplate = (template?.tolerations ?? []).map(
+    (each) => automatic.find((other) => isEquivalent(each, other)) ?? each,
+  );
+  return [...fromTemplate, ...automatic.filter((each) => !fromTemplate.includes(each))];
 }
 
 export interface Suitability {

@@ -2,7 +2,7 @@ import type { DaemonSetStatus } from "../../../kinds/apps/daemon_set.ts";
 import type { Node } from "../../../kinds/core/node.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { isPodReady, isPodTerminal, type ObservedPod, untilAvailableMs } from "../../pod_state.ts";
-import { scaled } from "../deployment/rollout.ts";
+import { resolveIntOrPercent } from "../deployment/rollout.ts";
 import { nonZero } from "../deployment/status.ts";
 import { revisionHashLabel } from "../revisions.ts";
 import { type ObservedDaemonSet, suitabilityOf, targetNode, templateGeneration } from "./nodes.ts";
@@ -97,8 +97,8 @@ function byAge(a: ObservedPod, b: ObservedPod): number {
  */
 function boundsOf(set: ObservedDaemonSet, desired: number): { maxSurge: number; maxUnavailable: number } {
   const { maxSurge = 0, maxUnavailable = 1 } = set.spec.updateStrategy?.rollingUpdate ?? {};
-  const surge = scaled(maxSurge, desired, Math.ceil);
-  const unavailable = scaled(maxUnavailable, desired, Math.ceil);
+  const surge = resolveIntOrPercent(maxSurge, desired, Math.ceil);
+  const unavailable = resolveIntOrPercent(maxUnavailable, desired, Math.ceil);
   return { maxSurge: surge, maxUnavailable: surge === 0 ? Math.max(1, unavailable) : unavailable };
 }
 
@@ -120,10 +120,10 @@ function planNode(view: DaemonSetView, nodeState: NodeState, surges: boolean, st
     steps.remove.push(...live.slice(1));
     return;
   }
-  const [fresh, ...moreFresh] = live.filter((pod) => isUpdated(view, pod));
-  const [old, ...moreOld] = live.filter((pod) => !isUpdated(view, pod));
-  steps.remove.push(...moreFresh, ...moreOld);
-  if (fresh !== undefined && old !== undefined && (!isPodReady(old) || isAvailable(view, fresh)))
+  const [updatedPod, ...extraUpdated] = live.filter((pod) => isUpdated(view, pod));
+  const [old, ...extraOld] = live.filter((pod) => !isUpdated(view, pod));
+  steps.remove.push(...extraUpdated, ...extraOld);
+  if (updatedPod !== undefined && old !== undefined && (!isPodReady(old) || isAvailable(view, updatedPod)))
     steps.remove.push(old);
 }
 
@@ -155,9 +155,9 @@ function updateInPlace(
   maxUnavailable: number,
   steps: Steps,
 ): void {
-  const wanted = nodeStates.filter(({ shouldRun }) => shouldRun);
-  const working = wanted.filter(({ live }) => live.some((pod) => isAvailable(view, pod)));
-  let budget = maxUnavailable - (wanted.length - working.length);
+  const eligibleNodes = nodeStates.filter(({ shouldRun }) => shouldRun);
+  const availableNodes = eligibleNodes.filter(({ live }) => live.some((pod) => isAvailable(view, pod)));
+  let budget = maxUnavailable - (eligibleNodes.length - availableNodes.length);
   for (const nodeState of nodeStates) {
     const [pod] = nodeState.live;
     if (pod === undefined || isUpdated(view, pod) || steps.remove.includes(pod)) continue;
@@ -191,20 +191,20 @@ function updateWithSurge(view: DaemonSetView, nodeStates: readonly NodeState[], 
 }
 
 function daemonSetStatus(view: DaemonSetView, nodeStates: readonly NodeState[]): DaemonSetStatus {
-  const wanted = nodeStates.filter(({ shouldRun }) => shouldRun);
-  const oldest = wanted.flatMap(({ pods }) => pods.slice(0, 1));
+  const eligibleNodes = nodeStates.filter(({ shouldRun }) => shouldRun);
+  const oldest = eligibleNodes.flatMap(({ pods }) => pods.slice(0, 1));
   const ready = oldest.filter(isPodReady);
   const available = ready.filter((pod) => isAvailable(view, pod)).length;
   return {
     currentNumberScheduled: oldest.length,
     numberMisscheduled: nodeStates.filter(({ shouldRun, pods }) => !shouldRun && pods.length > 0).length,
-    desiredNumberScheduled: wanted.length,
+    desiredNumberScheduled: eligibleNodes.length,
     numberReady: ready.length,
     observedGeneration: view.set.metadata.generation,
     ...nonZero({
       updatedNumberScheduled: oldest.filter((pod) => isUpdated(view, pod)).length,
       numberAvailable: available,
-      numberUnavailable: wanted.length - available,
+      numberUnavailable: eligibleNodes.length - available,
       collisionCount: view.collisionCount,
     }),
   };

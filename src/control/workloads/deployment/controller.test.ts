@@ -16,16 +16,16 @@ import { templateHash } from "./template_hash.ts";
 
 const web = { namespace: "default", name: "web" };
 
-function cluster(sim: Simulation, readyAfterMs: () => number | undefined = () => 1000) {
-  const made = testCluster(sim);
-  runFakeNode(made, { readyAfterMs });
-  made.run(runDeploymentController, runReplicaSetController);
-  const { client, informers, clock } = made;
+function startCluster(sim: Simulation, readyAfterMs: () => number | undefined = () => 1000) {
+  const base = testCluster(sim);
+  runFakeNode(base, { readyAfterMs });
+  base.run(runDeploymentController, runReplicaSetController);
+  const { client, informers, clock } = base;
   const deployments = informers.of(deploymentKind);
   const status = () => deployments.get("default", "web")?.status;
   const condition = (type: string) => status()?.conditions?.find((each) => each.type === type);
   return {
-    ...made,
+    ...base,
     pods: informers.of(podKind),
     replicaSets: informers.of(replicaSetKind),
     deployments,
@@ -58,7 +58,7 @@ function cluster(sim: Simulation, readyAfterMs: () => number | undefined = () =>
 
 test("a new deployment becomes available, with the same metadata, conditions and events as in Kubernetes", () =>
   simulate(1, async (sim) => {
-    const { client, clock, rolledOut, pods, replicaSets, deployments, condition } = cluster(sim);
+    const { client, clock, rolledOut, pods, replicaSets, deployments, condition } = startCluster(sim);
     await client.create(deploymentKind, deploymentOf("web"));
     await rolledOut();
     await clock.advance(2000);
@@ -94,7 +94,7 @@ test("a new deployment becomes available, with the same metadata, conditions and
 
 test("nothing is written after a rollout has completed", () =>
   simulate(2, async (sim) => {
-    const { client, clock, rolledOut, api } = cluster(sim);
+    const { client, clock, rolledOut, api } = startCluster(sim);
     await client.create(deploymentKind, deploymentOf("web"));
     await rolledOut();
     await clock.advance(2000);
@@ -105,7 +105,7 @@ test("nothing is written after a rollout has completed", () =>
 
 test("revisions are numbered and trimmed correctly across rollouts and a rollback", () =>
   simulate(3, async (sim) => {
-    const { client, clock, rolledOut, change, replicaSets, deployments } = cluster(sim);
+    const { client, clock, rolledOut, change, replicaSets, deployments } = startCluster(sim);
     await client.create(deploymentKind, deploymentOf("web", { revisionHistoryLimit: 2 }));
     await rolledOut();
     const images = (tag: number) =>
@@ -128,13 +128,13 @@ test("revisions are numbered and trimmed correctly across rollouts and a rollbac
     await clock.advance(5000);
     expect(revisions()).toEqual(["3:0", "5:0", "6:3"]);
     expect(deployments.list()[0]?.metadata.annotations?.["deployment.kubernetes.io/revision"]).toBe("6");
-    const back = replicaSets.list().find((each) => each.spec.replicas === 3);
-    expect(back?.metadata.annotations?.["deployment.kubernetes.io/revision-history"]).toBe("4");
+    const rolledBack = replicaSets.list().find((each) => each.spec.replicas === 3);
+    expect(rolledBack?.metadata.annotations?.["deployment.kubernetes.io/revision-history"]).toBe("4");
   }));
 
 test("numbering continues from an adopted ReplicaSet's revision, even beyond the safe integer range", () =>
   simulate(4, async (sim) => {
-    const { client, deployments, rolledOut } = cluster(sim);
+    const { client, deployments, rolledOut } = startCluster(sim);
     const { metadata, spec } = deploymentOf("web", { replicas: 1 });
     const template = { ...spec?.template, metadata: { labels: { ...spec?.template.metadata?.labels, was: "here" } } };
     await client.create(replicaSetKind, {
@@ -153,15 +153,15 @@ test("numbering continues from an adopted ReplicaSet's revision, even beyond the
   }));
 
 test("a rolling update stays within maxUnavailable and maxSurge, however long pods take to start", async () => {
-  const draw = new SeededRandom(99);
+  const random = new SeededRandom(99);
   for (let run = 0; run < 25; run++) {
-    const replicas = draw.between(1, 8);
-    const maxSurge = draw.pick([0, 1, 2, "25%", "50%", "100%"]);
-    const maxUnavailable = draw.pick([0, 1, 2, "25%", "50%"]);
-    const minReadySeconds = draw.pick([0, 0, 3]);
+    const replicas = random.between(1, 8);
+    const maxSurge = random.pick([0, 1, 2, "25%", "50%", "100%"]);
+    const maxUnavailable = random.pick([0, 1, 2, "25%", "50%"]);
+    const minReadySeconds = random.pick([0, 0, 3]);
     await simulate(run, async (sim) => {
       const delays = sim.random.fork();
-      const { client, clock, rolledOut, change, pods } = cluster(sim, () => delays.between(10, 5000));
+      const { client, clock, rolledOut, change, pods } = startCluster(sim, () => delays.between(10, 5000));
       const strategy = { type: "RollingUpdate", rollingUpdate: { maxSurge, maxUnavailable } };
       await client.create(deploymentKind, deploymentOf("web", { replicas, strategy, minReadySeconds }));
       await rolledOut();
@@ -189,7 +189,7 @@ test("a rolling update stays within maxUnavailable and maxSurge, however long po
 
 test("Recreate removes all old pods before it creates a new one", () =>
   simulate(4, async (sim) => {
-    const { client, rolledOut, change, pods } = cluster(sim);
+    const { client, rolledOut, change, pods } = startCluster(sim);
     await client.create(deploymentKind, deploymentOf("web", { strategy: { type: "Recreate" } }));
     await rolledOut();
     const mixed: string[] = [];
@@ -209,7 +209,7 @@ test("Recreate removes all old pods before it creates a new one", () =>
 
 test("a paused deployment scales, but does not roll out until it is resumed", () =>
   simulate(5, async (sim) => {
-    const { client, clock, rolledOut, change, pods, condition } = cluster(sim);
+    const { client, clock, rolledOut, change, pods, condition } = startCluster(sim);
     await client.create(deploymentKind, deploymentOf("web"));
     await rolledOut();
     await change((spec) => {
@@ -239,7 +239,7 @@ test("a paused deployment scales, but does not roll out until it is resumed", ()
 test("a stalled rollout fails after its progress deadline, and can recover", () =>
   simulate(6, async (sim) => {
     let ready = true;
-    const { client, clock, rolledOut, change, pods, condition } = cluster(sim, () => (ready ? 1000 : undefined));
+    const { client, clock, rolledOut, change, pods, condition } = startCluster(sim, () => (ready ? 1000 : undefined));
     await client.create(deploymentKind, deploymentOf("web", { progressDeadlineSeconds: 60 }));
     await rolledOut();
     ready = false;
@@ -262,7 +262,7 @@ test("a stalled rollout fails after its progress deadline, and can recover", () 
 test("scaling during a rollout is proportional, and ends at the desired replica count", () =>
   simulate(7, async (sim) => {
     let ready = true;
-    const { client, clock, rolledOut, change, replicaSets } = cluster(sim, () => (ready ? 1000 : undefined));
+    const { client, clock, rolledOut, change, replicaSets } = startCluster(sim, () => (ready ? 1000 : undefined));
     const strategy = { type: "RollingUpdate", rollingUpdate: { maxSurge: 3, maxUnavailable: 2 } };
     await client.create(deploymentKind, deploymentOf("web", { replicas: 10, strategy }));
     await rolledOut();
@@ -294,7 +294,7 @@ test("scaling during a rollout is proportional, and ends at the desired replica 
 
 test("a ReplicaSet releases a relabelled pod and adopts it again when it matches", () =>
   simulate(8, async (sim) => {
-    const { client, clock, rolledOut, pods, replicaSets } = cluster(sim);
+    const { client, clock, rolledOut, pods, replicaSets } = startCluster(sim);
     await client.create(deploymentKind, deploymentOf("web"));
     await rolledOut();
     const [first] = pods.list();
@@ -317,7 +317,7 @@ test("a ReplicaSet releases a relabelled pod and adopts it again when it matches
 
 test("failing pod creations back off and set ReplicaFailure until they succeed", () =>
   simulate(13, async (sim) => {
-    const { client, clock, rolledOut, api, condition, replicaSets } = cluster(sim);
+    const { client, clock, rolledOut, api, condition, replicaSets } = startCluster(sim);
     let attempts = 0;
     api.intercept = ({ verb, resource }) => {
       if (verb !== "create" || resource.plural !== "pods") return;
@@ -338,16 +338,16 @@ test("failing pod creations back off and set ReplicaFailure until they succeed",
 
 test("a name collision with another ReplicaSet is resolved by choosing a different name", () =>
   simulate(14, async (sim) => {
-    const { client, rolledOut, replicaSets, status } = cluster(sim);
-    const wanted = deploymentOf("web");
-    const template = wanted.spec?.template ?? {};
+    const { client, rolledOut, replicaSets, status } = startCluster(sim);
+    const deployment = deploymentOf("web");
+    const template = deployment.spec?.template ?? {};
     const name = `web-${templateHash(template, undefined)}`;
     const labels = { app: "other" };
     await client.create(replicaSetKind, {
       metadata: { namespace: "default", name },
       spec: { replicas: 0, selector: { matchLabels: labels }, template: { metadata: { labels } } },
     });
-    await client.create(deploymentKind, wanted);
+    await client.create(deploymentKind, deployment);
     await rolledOut();
     expect(status()?.collisionCount).toBe(1);
     expect(
@@ -361,7 +361,7 @@ test("a name collision with another ReplicaSet is resolved by choosing a differe
 test("the same seed gives the same trace of calls", async () => {
   const run = (seed: number) =>
     simulate(seed, async (sim) => {
-      const { client, rolledOut, api } = cluster(sim, () => sim.random.between(1, 3000));
+      const { client, rolledOut, api } = startCluster(sim, () => sim.random.between(1, 3000));
       await client.create(deploymentKind, deploymentOf("web"));
       await rolledOut();
       for (const call of api.calls) sim.trace.note(call);

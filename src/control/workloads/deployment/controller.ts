@@ -103,19 +103,19 @@ export function runDeploymentController(context: ControlContext, signal: AbortSi
     await client.updateStatus(deploymentKind, copy);
   };
 
-  const createReplicaSet = async (deployment: Observed<Deployment>, wanted: ReplicaSet, plan: DeploymentPlan) => {
+  const createReplicaSet = async (deployment: Observed<Deployment>, desired: ReplicaSet, plan: DeploymentPlan) => {
     const { namespace } = deployment.metadata;
-    const name = wanted.metadata?.name ?? "";
-    const template = wanted.spec?.template ?? {};
-    const replicas = wanted.spec?.replicas ?? 0;
+    const name = desired.metadata?.name ?? "";
+    const template = desired.spec?.template ?? {};
+    const replicas = desired.spec?.replicas ?? 0;
     try {
-      await client.create(replicaSetKind, wanted);
+      await client.create(replicaSetKind, desired);
     } catch (error) {
       if (isAlreadyExists(error)) {
         const existing = await client.get(replicaSetKind, { namespace, name });
-        const ours = controllerOf(existing)?.uid === deployment.metadata.uid;
+        const isOwned = controllerOf(existing)?.uid === deployment.metadata.uid;
         // The cache is stale. The pending watch event triggers another reconcile.
-        if (ours && sameTemplate(existing.spec.template ?? {}, template)) return;
+        if (isOwned && sameTemplate(existing.spec.template ?? {}, template)) return;
         await writeStatus(deployment, {
           ...editable(deployment.status),
           collisionCount: (deployment.status.collisionCount ?? 0) + 1,

@@ -7,6 +7,7 @@ import {
   byCreation,
   type Draft,
   desiredReplicasAnnotation,
+  desiredReplicasOf,
   fenceposts,
   growNew,
   isRollingUpdate,
@@ -15,7 +16,6 @@ import {
   scaleInProportion,
   shrinkOld,
   totalReplicas,
-  wantedReplicas,
 } from "./rollout.ts";
 import {
   countStatus,
@@ -32,7 +32,7 @@ export const revisionAnnotation = "deployment.kubernetes.io/revision";
 const revisionHistoryAnnotation = "deployment.kubernetes.io/revision-history";
 
 /** Annotations that a ReplicaSet does not inherit from its Deployment. */
-const ownAnnotations: ReadonlySet<string> = new Set([
+const nonInheritedAnnotations: ReadonlySet<string> = new Set([
   "kubectl.kubernetes.io/last-applied-configuration",
   revisionAnnotation,
   revisionHistoryAnnotation,
@@ -76,8 +76,10 @@ export function planDeployment({ deployment, replicaSets, pods, nowMs }: Deploym
   const deleting = deployment.metadata.deletionTimestamp !== undefined;
   const paused = deployment.spec.paused === true;
   const scaling = drafts.some(({ observed, replicas }) => {
-    const noted = observed.metadata.annotations?.[desiredReplicasAnnotation];
-    return replicas > 0 && noted !== undefined && Number(noted) !== wantedReplicas(deployment);
+    const annotatedReplicas = observed.metadata.annotations?.[desiredReplicasAnnotation];
+    return (
+      replicas > 0 && annotatedReplicas !== undefined && Number(annotatedReplicas) !== desiredReplicasOf(deployment)
+    );
   });
   const rollout = !deleting && !paused && !scaling;
 
@@ -92,8 +94,8 @@ export function planDeployment({ deployment, replicaSets, pods, nowMs }: Deploym
     const shrinks = totalReplicas(old) > 0;
     for (const draft of old) draft.replicas = 0;
     if (!shrinks && !anyOldPodRuns(old, newDraft, pods)) {
-      if (newDraft === undefined) create = newReplicaSet(deployment, wantedReplicas(deployment), old);
-      else if (newDraft.replicas !== wantedReplicas(deployment)) newDraft.replicas = wantedReplicas(deployment);
+      if (newDraft === undefined) create = newReplicaSet(deployment, desiredReplicasOf(deployment), old);
+      else if (newDraft.replicas !== desiredReplicasOf(deployment)) newDraft.replicas = desiredReplicasOf(deployment);
       else clean = true;
     }
   }
@@ -105,28 +107,28 @@ export function planDeployment({ deployment, replicaSets, pods, nowMs }: Deploym
     if (hasProgressDeadline(deployment)) {
       const name = create?.metadata?.name ?? newDraft?.observed.metadata.name;
       if (create !== undefined)
-        noteProgress(status, "NewReplicaSetCreated", `Created new replica set "${name}"`, nowMs);
+        recordProgress(status, "NewReplicaSetCreated", `Created new replica set "${name}"`, nowMs);
       else if (newDraft !== undefined && getCondition(status, "Progressing") === undefined)
-        noteProgress(status, "FoundNewReplicaSet", `Found new replica set "${name}"`, nowMs);
+        recordProgress(status, "FoundNewReplicaSet", `Found new replica set "${name}"`, nowMs);
     }
     if (create === undefined) updateProgress(deployment, status, drafts, newDraft, nowMs);
   }
   const mayClean = clean && (paused || isComplete(deployment, status));
   const requeueAfterMs = rollout ? untilDeadlineMs(deployment, status, nowMs) : undefined;
-  const ownRevision = create === undefined ? revision : create.metadata?.annotations?.[revisionAnnotation];
+  const deploymentRevision = create === undefined ? revision : create.metadata?.annotations?.[revisionAnnotation];
   return {
     ...(create === undefined ? {} : { create }),
     updates: drafts.flatMap((draft) => updateOf(deployment, draft, draft === newDraft ? revision : undefined, scaling)),
-    remove: mayClean ? beyondHistory(deployment, old) : [],
-    ...(ownRevision === undefined || ownRevision === deployment.metadata.annotations?.[revisionAnnotation]
+    remove: mayClean ? replicaSetsOverHistoryLimit(deployment, old) : [],
+    ...(deploymentRevision === undefined || deploymentRevision === deployment.metadata.annotations?.[revisionAnnotation]
       ? {}
-      : { revision: ownRevision }),
+      : { revision: deploymentRevision }),
     status,
     ...(requeueAfterMs === undefined ? {} : { requeueAfterMs }),
   };
 }
 
-function noteProgress(status: DeploymentStatus, reason: string, message: string, nowMs: number): void {
+function recordProgress(status: DeploymentStatus, reason: string, message: string, nowMs: number): void {
   setCondition(status, { type: "Progressing", status: "True", reason, message }, nowMs);
 }
 
@@ -136,12 +138,12 @@ function noteProgress(status: DeploymentStatus, reason: string, message: string,
  */
 function updatePausedCondition(deployment: Observed<Deployment>, status: DeploymentStatus, nowMs: number): void {
   if (!hasProgressDeadline(deployment)) return;
-  const present = getCondition(status, "Progressing");
-  if (present?.reason === "ProgressDeadlineExceeded") return;
+  const current = getCondition(status, "Progressing");
+  if (current?.reason === "ProgressDeadlineExceeded") return;
   const set = (reason: string, message: string) =>
     setCondition(status, { type: "Progressing", status: "Unknown", reason, message }, nowMs);
-  if (deployment.spec.paused && present?.reason !== "DeploymentPaused") set("DeploymentPaused", "Deployment is paused");
-  else if (!deployment.spec.paused && present?.reason === "DeploymentPaused")
+  if (deployment.spec.paused && current?.reason !== "DeploymentPaused") set("DeploymentPaused", "Deployment is paused");
+  else if (!deployment.spec.paused && current?.reason === "DeploymentPaused")
     set("DeploymentResumed", "Deployment is resumed");
 }
 
@@ -172,21 +174,21 @@ function highestRevision(drafts: readonly Draft[]): bigint {
  */
 function revisionOf(newDraft: Draft, old: readonly Draft[]): string {
   const next = highestRevision(old) + 1n;
-  const present = revisionNumber(newDraft);
-  return String(present > next ? present : next);
+  const current = revisionNumber(newDraft);
+  return String(current > next ? current : next);
 }
 
 function sizeAnnotations(deployment: Observed<Deployment>): Record<string, string> {
-  const wanted = wantedReplicas(deployment);
+  const desired = desiredReplicasOf(deployment);
   return {
-    [desiredReplicasAnnotation]: String(wanted),
-    [maxReplicasAnnotation]: String(wanted + fenceposts(deployment).maxSurge),
+    [desiredReplicasAnnotation]: String(desired),
+    [maxReplicasAnnotation]: String(desired + fenceposts(deployment).maxSurge),
   };
 }
 
 function inheritedAnnotations(deployment: Observed<Deployment>): Record<string, string> {
   return Object.fromEntries(
-    Object.entries(deployment.metadata.annotations ?? {}).filter(([key]) => !ownAnnotations.has(key)),
+    Object.entries(deployment.metadata.annotations ?? {}).filter(([key]) => !nonInheritedAnnotations.has(key)),
   );
 }
 
@@ -211,8 +213,8 @@ function updateOf(
   }
   const minReadySeconds = deployment.spec.minReadySeconds ?? 0;
   const readinessDiffers = revision !== undefined && (observed.spec.minReadySeconds ?? 0) !== minReadySeconds;
-  const same = Object.keys(annotations).every((key) => annotations[key] === before[key]);
-  if (same && draft.replicas === from && !readinessDiffers) return [];
+  const isUnchanged = Object.keys(annotations).every((key) => annotations[key] === before[key]);
+  if (isUnchanged && draft.replicas === from && !readinessDiffers) return [];
   const copy = editable(observed);
   copy.metadata.annotations = annotations;
   copy.spec.replicas = draft.replicas;
@@ -249,7 +251,7 @@ function newReplicaSet(deployment: Observed<Deployment>, replicas: number, old: 
 /**
  * The old ReplicaSets that exceed revisionHistoryLimit, lowest revision first. Those that still have pods are skipped.
  */
-function beyondHistory(deployment: Observed<Deployment>, old: readonly Draft[]): Observed<ReplicaSet>[] {
+function replicaSetsOverHistoryLimit(deployment: Observed<Deployment>, old: readonly Draft[]): Observed<ReplicaSet>[] {
   const limit = deployment.spec.revisionHistoryLimit;
   const alive = old.filter(({ observed }) => observed.metadata.deletionTimestamp === undefined);
   if (limit === undefined || alive.length <= limit) return [];

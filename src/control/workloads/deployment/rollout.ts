@@ -18,7 +18,7 @@ export interface Draft {
 
 export type Drafts = readonly Draft[];
 
-export function wantedReplicas(deployment: Observed<Deployment>): number {
+export function desiredReplicasOf(deployment: Observed<Deployment>): number {
   return deployment.spec.replicas ?? 1;
 }
 
@@ -27,7 +27,11 @@ export function isRollingUpdate(deployment: Observed<Deployment>): boolean {
 }
 
 /** Resolves an absolute number, or a percentage of `total` such as "25%". */
-export function scaled(value: number | string | undefined, total: number, round: (x: number) => number): number {
+export function resolveIntOrPercent(
+  value: number | string | undefined,
+  total: number,
+  round: (x: number) => number,
+): number {
   if (value === undefined) return round(total * 0.25);
   if (typeof value === "number") return value;
   const percent = Number.parseInt(value, 10);
@@ -40,10 +44,10 @@ export function fenceposts(deployment: Observed<Deployment>): {
   readonly maxUnavailable: number;
 } {
   if (!isRollingUpdate(deployment)) return { maxSurge: 0, maxUnavailable: 0 };
-  const replicas = wantedReplicas(deployment);
+  const replicas = desiredReplicasOf(deployment);
   const rolling = deployment.spec.strategy?.rollingUpdate;
-  const maxSurge = scaled(rolling?.maxSurge, replicas, Math.ceil);
-  let maxUnavailable = scaled(rolling?.maxUnavailable, replicas, Math.floor);
+  const maxSurge = resolveIntOrPercent(rolling?.maxSurge, replicas, Math.ceil);
+  let maxUnavailable = resolveIntOrPercent(rolling?.maxUnavailable, replicas, Math.floor);
   if (maxSurge === 0 && maxUnavailable === 0) maxUnavailable = 1;
   return { maxSurge, maxUnavailable: Math.min(maxUnavailable, replicas) };
 }
@@ -65,19 +69,20 @@ export function byCreation(a: Draft, b: Draft): number {
 }
 
 /** The size that the new ReplicaSet may have now, given its current size and the total size of all ReplicaSets. */
-export function newReplicaSetSize(deployment: Observed<Deployment>, present: number, total: number): number {
-  const wanted = wantedReplicas(deployment);
-  if (!isRollingUpdate(deployment)) return wanted;
-  const maxTotal = wanted + fenceposts(deployment).maxSurge;
-  if (total >= maxTotal) return present;
-  return present + Math.min(maxTotal - total, wanted - present);
+export function newReplicaSetSize(deployment: Observed<Deployment>, currentSize: number, total: number): number {
+  const desiredCount = desiredReplicasOf(deployment);
+  if (!isRollingUpdate(deployment)) return desiredCount;
+  const maxTotal = desiredCount + fenceposts(deployment).maxSurge;
+  if (total >= maxTotal) return currentSize;
+  return currentSize + Math.min(maxTotal - total, desiredCount - currentSize);
 }
 
 /** Scales the new ReplicaSet towards the desired size. Returns true if its size changed. */
 export function growNew(deployment: Observed<Deployment>, newDraft: Draft, drafts: Drafts): boolean {
-  const wanted = wantedReplicas(deployment);
+  const desiredCount = desiredReplicasOf(deployment);
   const before = newDraft.replicas;
-  newDraft.replicas = before > wanted ? wanted : newReplicaSetSize(deployment, before, totalReplicas(drafts));
+  newDraft.replicas =
+    before > desiredCount ? desiredCount : newReplicaSetSize(deployment, before, totalReplicas(drafts));
   return newDraft.replicas !== before;
 }
 
@@ -88,7 +93,7 @@ export function growNew(deployment: Observed<Deployment>, newDraft: Draft, draft
 export function shrinkOld(deployment: Observed<Deployment>, newDraft: Draft | undefined, old: Drafts): boolean {
   if (totalReplicas(old) === 0) return false;
   const all = newDraft === undefined ? old : [...old, newDraft];
-  const minAvailable = wantedReplicas(deployment) - fenceposts(deployment).maxUnavailable;
+  const minAvailable = desiredReplicasOf(deployment) - fenceposts(deployment).maxUnavailable;
   const newUnavailable = newDraft === undefined ? 0 : newDraft.replicas - availableOf(newDraft);
   const maxScaledDown = totalReplicas(all) - minAvailable - newUnavailable;
   if (maxScaledDown <= 0) return false;
@@ -118,12 +123,12 @@ export function shrinkOld(deployment: Observed<Deployment>, newDraft: Draft | un
 
 /** Distributes a change of `spec.replicas` proportionally over the ReplicaSets, as when you scale during a rollout. */
 export function scaleInProportion(deployment: Observed<Deployment>, newDraft: Draft | undefined, old: Drafts): void {
-  const wanted = wantedReplicas(deployment);
+  const desiredCount = desiredReplicasOf(deployment);
   const all = newDraft === undefined ? old : [...old, newDraft];
   const active = all.filter((draft) => draft.replicas > 0);
   if (active.length <= 1) {
     const only = active[0] ?? newDraft ?? [...old].sort(byCreation).at(-1);
-    if (only !== undefined) only.replicas = wanted;
+    if (only !== undefined) only.replicas = desiredCount;
     return;
   }
   if (newDraft !== undefined && isSaturated(deployment, newDraft)) {
@@ -131,7 +136,7 @@ export function scaleInProportion(deployment: Observed<Deployment>, newDraft: Dr
     return;
   }
   if (!isRollingUpdate(deployment)) return;
-  const allowed = wanted > 0 ? wanted + fenceposts(deployment).maxSurge : 0;
+  const allowed = desiredCount > 0 ? desiredCount + fenceposts(deployment).maxSurge : 0;
   const toAdd = allowed - totalReplicas(active);
   // Largest first. Ties go to the newer ReplicaSet when scaling up, and to the older one when scaling down.
   const ordered = [...active].sort(
@@ -155,9 +160,9 @@ function proportion(
   allowed: number,
 ): number {
   if (toAdd === 0 || toAdd === added) return 0;
-  if (wantedReplicas(deployment) === 0) return -draft.replicas;
-  const noted = Number(draft.observed.metadata.annotations?.[maxReplicasAnnotation] ?? Number.NaN);
-  const before = noted > 0 ? noted : (deployment.status.replicas ?? 0);
+  if (desiredReplicasOf(deployment) === 0) return -draft.replicas;
+  const annotatedMax = Number(draft.observed.metadata.annotations?.[maxReplicasAnnotation] ?? Number.NaN);
+  const before = annotatedMax > 0 ? annotatedMax : (deployment.status.replicas ?? 0);
   if (before === 0) return 0;
   const fraction = Math.round((draft.replicas * allowed) / before) - draft.replicas;
   return toAdd > 0 ? Math.min(fraction, toAdd - added) : Math.max(fraction, toAdd - added);
@@ -166,6 +171,6 @@ function proportion(
 /** Whether the new ReplicaSet has the Deployment's desired size, and all of its pods are available. */
 function isSaturated(deployment: Observed<Deployment>, draft: Draft): boolean {
   const desired = Number(draft.observed.metadata.annotations?.[desiredReplicasAnnotation] ?? Number.NaN);
-  const wanted = wantedReplicas(deployment);
-  return draft.replicas === wanted && desired === wanted && availableOf(draft) === wanted;
+  const desiredCount = desiredReplicasOf(deployment);
+  return draft.replicas === desiredCount && desired === desiredCount && availableOf(draft) === desiredCount;
 }

@@ -2,7 +2,7 @@ import { rfc3339 } from "../../../env/clock.ts";
 import type { Deployment, DeploymentCondition, DeploymentStatus } from "../../../kinds/apps/deployment.ts";
 import { editable, type Observed } from "../../../kinds/kind.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
-import { type Draft, type Drafts, fenceposts, totalReplicas, wantedReplicas } from "./rollout.ts";
+import { type Draft, type Drafts, desiredReplicasOf, fenceposts, totalReplicas } from "./rollout.ts";
 
 /** This value of progressDeadlineSeconds means that there is no deadline. */
 const noDeadline = 2 ** 31 - 1;
@@ -37,7 +37,7 @@ export function countStatus(
     ...(collisionCount === undefined ? {} : { collisionCount }),
     conditions: editable(conditions),
   };
-  const isAvailable = available >= wantedReplicas(deployment) - fenceposts(deployment).maxUnavailable;
+  const isAvailable = available >= desiredReplicasOf(deployment) - fenceposts(deployment).maxUnavailable;
   setCondition(
     status,
     isAvailable
@@ -95,11 +95,11 @@ export function removeCondition(status: DeploymentStatus, type: string): void {
 
 /** Whether all replicas are updated and available, and no old ones remain. */
 export function isComplete(deployment: Observed<Deployment>, status: DeploymentStatus): boolean {
-  const wanted = wantedReplicas(deployment);
+  const desired = desiredReplicasOf(deployment);
   return (
-    (status.updatedReplicas ?? 0) === wanted &&
-    (status.replicas ?? 0) === wanted &&
-    (status.availableReplicas ?? 0) === wanted &&
+    (status.updatedReplicas ?? 0) === desired &&
+    (status.replicas ?? 0) === desired &&
+    (status.availableReplicas ?? 0) === desired &&
     (status.observedGeneration ?? 0) >= (deployment.metadata.generation ?? 0)
   );
 }
@@ -136,16 +136,16 @@ export function updateProgress(
     newDraft === undefined
       ? `Deployment "${deployment.metadata.name}"`
       : `ReplicaSet "${newDraft.observed.metadata.name}"`;
-  const set = (value: string, reason: string, what: string, refresh = false) =>
-    setCondition(status, { type: "Progressing", status: value, reason, message: `${subject} ${what}` }, nowMs, refresh);
-  const present = getCondition(status, "Progressing");
-  const done = status.replicas === status.updatedReplicas && present?.reason === "NewReplicaSetAvailable";
+  const set = (value: string, reason: string, text: string, refresh = false) =>
+    setCondition(status, { type: "Progressing", status: value, reason, message: `${subject} ${text}` }, nowMs, refresh);
+  const current = getCondition(status, "Progressing");
+  const done = status.replicas === status.updatedReplicas && current?.reason === "NewReplicaSetAvailable";
   if (!hasProgressDeadline(deployment)) removeCondition(status, "Progressing");
   else if (!done) {
     const deadline = deadlineMs(deployment, status);
     if (isComplete(deployment, status)) set("True", "NewReplicaSetAvailable", "has successfully progressed.");
     else if (hasProgressed(deployment.status, status)) set("True", "ReplicaSetUpdated", "is progressing.", true);
-    else if (present?.reason === "ProgressDeadlineExceeded" || (deadline !== undefined && deadline < nowMs))
+    else if (current?.reason === "ProgressDeadlineExceeded" || (deadline !== undefined && deadline < nowMs))
       set("False", "ProgressDeadlineExceeded", "has timed out progressing.");
   }
 

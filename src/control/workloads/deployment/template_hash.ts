@@ -29,8 +29,8 @@ export function sameTemplate(a: DeepReadonly<PodTemplateSpec>, b: DeepReadonly<P
 /** Caches the canonical text, because template objects are immutable and are compared often. */
 const texts = new WeakMap<object, string>();
 function textOf(template: DeepReadonly<PodTemplateSpec>): string {
-  const known = texts.get(template);
-  if (known !== undefined) return known;
+  const cached = texts.get(template);
+  if (cached !== undefined) return cached;
   const { object } = checkMessage(PodTemplateSpec, template, { onlyCanonicalQuantities: true });
   const text = canonical(withoutHash(object));
   texts.set(template, text);

@@ -19,7 +19,7 @@ export interface PodFailure {
  * failed pods may have been deleted since. A new leader has no previous result, so it counts only the pods that still
  * exist.
  */
-export function failuresInARow(
+export function consecutiveFailures(
   job: Observed<Job>,
   before: readonly PodFailure[],
   pods: readonly ObservedPod[],

@@ -53,7 +53,7 @@ async function withJob(
   exit: FakeNodeOptions["exit"],
   check: (
     cluster: TestCluster,
-    until: (what: string, seen: (job: Observed<Job>) => boolean) => Promise<void>,
+    until: (description: string, predicate: (job: Observed<Job>) => boolean) => Promise<void>,
   ) => Promise<void>,
 ): Promise<void> {
   await simulate(1, async (sim) => {
@@ -61,19 +61,19 @@ async function withJob(
     runFakeNode(cluster, { readyAfterMs: () => 500, ...(exit === undefined ? {} : { exit }) });
     cluster.run(runJobController, runJobOrphans, runTtlAfterFinished);
     await cluster.client.create(jobKind, job);
-    await check(cluster, (what, seen) =>
-      cluster.clock.runUntil(() => cluster.api.stored(jobKind).some(seen), 7200_000, what),
+    await check(cluster, (description, predicate) =>
+      cluster.clock.runUntil(() => cluster.api.stored(jobKind).some(predicate), 7200_000, description),
     );
   });
 }
 
-const exits = (code: (pod: ObservedPod) => number) => (pod: ObservedPod) => ({ afterMs: 1000, code: code(pod) });
+const exitWith = (code: (pod: ObservedPod) => number) => (pod: ObservedPod) => ({ afterMs: 1000, code: code(pod) });
 
 describe("a Job", () => {
   test("completes when its pod succeeds, and removes the pod's finalizer", async () => {
     await withJob(
       jobOf(),
-      exits(() => 0),
+      exitWith(() => 0),
       async ({ api, clock }, until) => {
         await until("complete", isFinished);
         const [job] = api.stored(jobKind);
@@ -91,7 +91,7 @@ describe("a Job", () => {
   test("retries with exponential back-off, and fails when it exceeds backoffLimit", async () => {
     await withJob(
       jobOf({ backoffLimit: 3 }),
-      exits(() => 1),
+      exitWith(() => 1),
       async ({ api }, until) => {
         await until("failed", isFinished);
         const [job] = api.stored(jobKind);
@@ -117,7 +117,7 @@ describe("a Job", () => {
   test("in Indexed mode creates one pod per index, and passes the index to it", async () => {
     await withJob(
       indexed(3, { parallelism: 2 }),
-      exits(() => 0),
+      exitWith(() => 0),
       async ({ api }, until) => {
         await until("complete", isFinished);
         expect(api.stored(jobKind)[0]?.status).toMatchObject({ completedIndexes: "0-2", succeeded: 3 });
@@ -134,15 +134,17 @@ describe("a Job", () => {
   test("with backoffLimitPerIndex reports its completed and failed indexes", async () => {
     await withJob(
       indexed(4, { backoffLimitPerIndex: 1, backoffLimit: 2 ** 31 - 1 }),
-      exits((pod) => indexOf(pod) % 2),
+      exitWith((pod) => indexOf(pod) % 2),
       async ({ api }, until) => {
         await until("failed", isFinished);
         const [job] = api.stored(jobKind);
         expect(job?.status).toMatchObject({ completedIndexes: "0,2", failedIndexes: "1,3", succeeded: 2, failed: 4 });
         expect(job && conditions(job)).toContain("Failed True FailedIndexes");
-        const notes = api.stored(podKind).filter((pod) => indexOf(pod) === 1);
+        const indexOnePods = api.stored(podKind).filter((pod) => indexOf(pod) === 1);
         expect(
-          notes.map(({ metadata }) => metadata.annotations?.["batch.kubernetes.io/job-index-failure-count"]).sort(),
+          indexOnePods
+            .map(({ metadata }) => metadata.annotations?.["batch.kubernetes.io/job-index-failure-count"])
+            .sort(),
         ).toEqual(["0", "1"]);
       },
     );
@@ -203,7 +205,7 @@ describe("a Job", () => {
   test("is deleted after ttlSecondsAfterFinished", async () => {
     await withJob(
       jobOf({ ttlSecondsAfterFinished: 100 }),
-      exits(() => 0),
+      exitWith(() => 0),
       async ({ api, clock }, until) => {
         await until("complete", isFinished);
         const endMs = clock.now();
@@ -239,7 +241,7 @@ describe("a Job", () => {
   test("is ignored if managedBy names another controller", async () => {
     await withJob(
       jobOf({ managedBy: "example.com/queue" }),
-      exits(() => 0),
+      exitWith(() => 0),
       async ({ api, clock }) => {
         await clock.advance(60_000);
         expect(api.stored(podKind)).toEqual([]);
@@ -301,13 +303,22 @@ test("a Job releases a pod whose labels are removed, and adopts it again when th
     const [pod] = api.stored(podKind);
     if (pod === undefined) throw new Error("there is no pod");
     await client.patch(podKind, pod.metadata, "application/merge-patch+json", { metadata: { labels: null } });
-    const left = () => api.stored(podKind).find(({ metadata }) => metadata.uid === pod.metadata.uid)?.metadata;
-    await clock.runUntil(() => left()?.ownerReferences === undefined && !left()?.finalizers, 10_000, "released");
+    const currentMetadata = () =>
+      api.stored(podKind).find(({ metadata }) => metadata.uid === pod.metadata.uid)?.metadata;
+    await clock.runUntil(
+      () => currentMetadata()?.ownerReferences === undefined && !currentMetadata()?.finalizers,
+      10_000,
+      "released",
+    );
     await clock.runUntil(() => api.stored(podKind).length === 2, 10_000, "replaced");
     const copy = editable(pod);
     await client.patch(podKind, pod.metadata, "application/merge-patch+json", {
       metadata: { labels: copy.metadata.labels },
     });
-    await clock.runUntil(() => left()?.finalizers?.length === 1 || left() === undefined, 10_000, "adopted");
+    await clock.runUntil(
+      () => currentMetadata()?.finalizers?.length === 1 || currentMetadata() === undefined,
+      10_000,
+      "adopted",
+    );
   });
 });

@@ -15,7 +15,7 @@ import { PodControl } from "../../pod_control.ts";
 import type { ObservedPod } from "../../pod_state.ts";
 import { same } from "../../same.ts";
 import { waitForAll } from "../wait_for_all.ts";
-import { failuresInARow, type PodFailure } from "./back_off.ts";
+import { consecutiveFailures, type PodFailure } from "./back_off.ts";
 import { isFinished } from "./conditions.ts";
 import { type JobPlan, planJob } from "./plan.ts";
 import { isTracked, trackingFinalizer } from "./pod.ts";
@@ -60,7 +60,7 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
   const reconcile: ControllerOptions["reconcile"] = async (key) => {
     const { namespace, name } = splitKey(key);
     const cached = jobs.get(namespace, name);
-    if (cached === undefined || isFinished(cached) || !isOurs(cached)) {
+    if (cached === undefined || isFinished(cached) || !isManagedByJobController(cached)) {
       control.forget(key);
       failures.delete(key);
       return;
@@ -71,9 +71,9 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
     // Read the Job from the API after reading the pods. A stale status could omit an index whose pod was already
     // counted and deleted, and that index would run again.
     const job = await client.get(jobKind, { namespace, name });
-    if (job.metadata.uid !== cached.metadata.uid || isFinished(job) || !isOurs(job)) return;
+    if (job.metadata.uid !== cached.metadata.uid || isFinished(job) || !isManagedByJobController(job)) return;
     const before = claims.owned.map(withPendingWrites);
-    const inARow = failuresInARow(job, failures.get(key) ?? [], before);
+    const inARow = consecutiveFailures(job, failures.get(key) ?? [], before);
     failures.set(key, inARow);
     const plan = planJob({ job, pods: before, isSettled, failures: inARow, nowMs: clock.now() });
     const { created, error } = await execute(job, plan);
@@ -139,6 +139,6 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
 }
 
 /** Whether this controller manages the Job, according to `spec.managedBy`. */
-export function isOurs({ spec }: Observed<Job>): boolean {
+export function isManagedByJobController({ spec }: Observed<Job>): boolean {
   return spec.managedBy === undefined || spec.managedBy === "kubernetes.io/job-controller";
 }

@@ -12,7 +12,7 @@ export function readIndexes(text: string | undefined, completions: number): Inde
     if (first === undefined || Number(first) >= completions) continue;
     ranges.push([Number(first), Math.min(Number(last), completions - 1)]);
   }
-  return joined(ranges);
+  return mergeRanges(ranges);
 }
 
 /**
@@ -33,11 +33,11 @@ export function hasIndex(ranges: IndexRanges, index: number): boolean {
 }
 
 export function withIndexes(ranges: IndexRanges, indexes: Iterable<number>): IndexRanges {
-  return joined([...ranges, ...[...indexes].map((index): [number, number] => [index, index])]);
+  return mergeRanges([...ranges, ...[...indexes].map((index): [number, number] => [index, index])]);
 }
 
 export function union(a: IndexRanges, b: IndexRanges): IndexRanges {
-  return joined([...a, ...b]);
+  return mergeRanges([...a, ...b]);
 }
 
 /** Counts the indexes that are in both `a` and `b`. */
@@ -59,7 +59,7 @@ export function freeIndexes(taken: IndexRanges, completions: number, count: numb
   return free;
 }
 
-function joined(ranges: readonly (readonly [number, number])[]): IndexRanges {
+function mergeRanges(ranges: readonly (readonly [number, number])[]): IndexRanges {
   const result: [number, number][] = [];
   for (const [first, last] of [...ranges].sort(([a], [b]) => a - b)) {
     const before = result.at(-1);

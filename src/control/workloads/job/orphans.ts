@@ -9,7 +9,7 @@ import type { ControlContext } from "../../context.ts";
 import { byControllerUid, controllerOf, controllerUids } from "../../ownership.ts";
 import type { ObservedPod } from "../../pod_state.ts";
 import { isFinished } from "./conditions.ts";
-import { isOurs } from "./controller.ts";
+import { isManagedByJobController } from "./controller.ts";
 import { isTracked } from "./pod.ts";
 import { untrack } from "./tracking.ts";
 
@@ -50,11 +50,12 @@ export function runJobOrphans(context: ControlContext, signal: AbortSignal): Pro
     if (pod === undefined || !isTracked(pod) || !mayBeOrphan(pod)) return;
     const owner = controllerOf(pod);
     // Read the Job from the API, because the Job cache may be older than the pod.
-    const job = owner && (await existing(pod.metadata.namespace, owner.name));
-    if (job !== undefined && job.metadata.uid === owner?.uid && !(isOurs(job) && isFinished(job))) return;
+    const job = owner && (await getJobIfExists(pod.metadata.namespace, owner.name));
+    if (job !== undefined && job.metadata.uid === owner?.uid && !(isManagedByJobController(job) && isFinished(job)))
+      return;
     await untrack(client, pod);
   };
-  const existing = async (namespace: string | undefined, name: string): Promise<Observed<Job> | undefined> => {
+  const getJobIfExists = async (namespace: string | undefined, name: string): Promise<Observed<Job> | undefined> => {
     try {
       return await client.get(jobKind, { namespace, name });
     } catch (error) {

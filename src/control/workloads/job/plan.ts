@@ -3,7 +3,7 @@ import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { isPodTerminal, type ObservedPod } from "../../pod_state.ts";
 import { burstReplicas, deletionOrder } from "../replica_set/plan.ts";
-import { failuresInARow, type PodFailure, untilRetryMs } from "./back_off.ts";
+import { consecutiveFailures, type PodFailure, untilRetryMs } from "./back_off.ts";
 import { recordedVerdict, type Verdict } from "./conditions.ts";
 import { freeIndexes, union, withIndexes } from "./index_ranges.ts";
 import {
@@ -25,7 +25,7 @@ export interface JobView {
   readonly pods: readonly ObservedPod[];
   /** Whether `pods` is complete, including recently created pods. */
   readonly isSettled: boolean;
-  /** The consecutive pod failures that were recorded so far, as last returned by `failuresInARow`. */
+  /** The consecutive pod failures that were recorded so far, as last returned by `consecutiveFailures`. */
   readonly failures: readonly PodFailure[];
   readonly nowMs: number;
 }
@@ -50,32 +50,37 @@ export interface JobPlan {
   readonly requeueAfterMs?: number;
 }
 
-const nothing: JobPlan = { create: [], terminate: [], dismiss: [], track: [] };
+const emptyPlan: JobPlan = { create: [], terminate: [], dismiss: [], track: [] };
 
 export function planJob({ job, pods, isSettled, failures, nowMs }: JobView): JobPlan {
-  if (job.metadata.deletionTimestamp !== undefined) return nothing;
+  if (job.metadata.deletionTimestamp !== undefined) return emptyPlan;
   const tally = tallyJob(job, pods);
   const { active } = tally;
-  const soon = isSettled ? {} : { requeueAfterMs: 1000 };
-  if (recordedVerdict(job) !== undefined) return { ...nothing, terminate: active, ...soon };
-  if (!isSettled) return { ...nothing, ...soon };
+  const retryIfUnsettled = isSettled ? {} : { requeueAfterMs: 1000 };
+  if (recordedVerdict(job) !== undefined) return { ...emptyPlan, terminate: active, ...retryIfUnsettled };
+  if (!isSettled) return { ...emptyPlan, ...retryIfUnsettled };
   const verdict = jobVerdict(job, pods, tally, nowMs);
-  if (verdict !== undefined) return { ...nothing, verdict };
+  if (verdict !== undefined) return { ...emptyPlan, verdict };
 
   const wanted = job.spec.suspend === true ? 0 : wantedPods(job, tally);
-  const dismiss = surplus(job, active, wanted).slice(0, burstReplicas);
+  const dismiss = surplusPods(job, active, wanted).slice(0, burstReplicas);
   const track = active.filter((pod) => !isTracked(pod) && !dismiss.includes(pod));
   const untilDeadline = untilDeadlineMs(job, nowMs);
   const waiting = replacesOnlyFailed(job) ? pods.filter(isTerminating) : [];
   const missing = Math.min(wanted - active.length - waiting.length, burstReplicas);
-  if (dismiss.length > 0 || missing <= 0) return { ...nothing, dismiss, track, ...soonest(untilDeadline) };
+  if (dismiss.length > 0 || missing <= 0) return { ...emptyPlan, dismiss, track, ...earliestRequeue(untilDeadline) };
 
-  const limited = job.spec.backoffLimitPerIndex !== undefined;
-  const inARow = failuresInARow(job, failures, pods);
-  const delayMs = limited ? 0 : untilRetryMs(inARow.length, inARow.at(-1)?.atMs ?? 0, nowMs);
-  if (delayMs > 0) return { ...nothing, track, ...soonest(untilDeadline, delayMs) };
+  const hasPerIndexLimit = job.spec.backoffLimitPerIndex !== undefined;
+  const inARow = consecutiveFailures(job, failures, pods);
+  const delayMs = hasPerIndexLimit ? 0 : untilRetryMs(inARow.length, inARow.at(-1)?.atMs ?? 0, nowMs);
+  if (delayMs > 0) return { ...emptyPlan, track, ...earliestRequeue(untilDeadline, delayMs) };
   if (!isIndexed(job))
-    return { ...nothing, track, create: Array.from({ length: missing }, () => jobPod(job)), ...soonest(untilDeadline) };
+    return {
+      ...emptyPlan,
+      track,
+      create: Array.from({ length: missing }, () => jobPod(job)),
+      ...earliestRequeue(untilDeadline),
+    };
 
   const indexes = missingIndexes(job, tally, waiting, missing);
   const delays = indexes.map((index) => {
@@ -86,10 +91,10 @@ export function planJob({ job, pods, isSettled, failures, nowMs }: JobView): Job
   });
   const due = indexes.filter((_, at) => delays[at] === 0);
   return {
-    ...nothing,
+    ...emptyPlan,
     track,
     create: due.map((index) => jobPod(job, index, tally.toReplace.get(index))),
-    ...soonest(untilDeadline, ...delays.filter((delay) => delay > 0)),
+    ...earliestRequeue(untilDeadline, ...delays.filter((delay) => delay > 0)),
   };
 }
 
@@ -105,7 +110,7 @@ function wantedPods({ spec }: Observed<Job>, { succeeded, active }: JobTally): n
 }
 
 /** The pods to delete: first those with an invalid or duplicate index, then the excess in deletion order. */
-function surplus(job: Observed<Job>, active: readonly ObservedPod[], wanted: number): readonly ObservedPod[] {
+function surplusPods(job: Observed<Job>, active: readonly ObservedPod[], wanted: number): readonly ObservedPod[] {
   const ranked = [...active].sort((a, b) => deletionOrder(a, b, new Map()));
   const misplaced = new Set<ObservedPod>();
   if (isIndexed(job)) {
@@ -126,12 +131,12 @@ function missingIndexes(
   waiting: readonly ObservedPod[],
   count: number,
 ): number[] {
-  const held = [...active, ...waiting].flatMap((pod) => completionIndex(job, pod) ?? []);
-  const taken = withIndexes(union(completedIndexes, failedIndexes ?? []), held);
+  const occupiedIndexes = [...active, ...waiting].flatMap((pod) => completionIndex(job, pod) ?? []);
+  const taken = withIndexes(union(completedIndexes, failedIndexes ?? []), occupiedIndexes);
   return freeIndexes(taken, job.spec.completions ?? 0, count);
 }
 
-function soonest(...delaysMs: readonly (number | undefined)[]): { readonly requeueAfterMs?: number } {
-  const known = delaysMs.filter((delay) => delay !== undefined);
-  return known.length > 0 ? { requeueAfterMs: Math.min(...known) } : {};
+function earliestRequeue(...delaysMs: readonly (number | undefined)[]): { readonly requeueAfterMs?: number } {
+  const definedDelays = delaysMs.filter((delay) => delay !== undefined);
+  return definedDelays.length > 0 ? { requeueAfterMs: Math.min(...definedDelays) } : {};
 }

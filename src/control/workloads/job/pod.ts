@@ -50,8 +50,9 @@ export function hasFailed(job: Observed<Job>, { metadata, status }: ObservedPod)
 export function finishedAtMs(pod: ObservedPod): number {
   const { metadata, status } = pod;
   const finishTimes = (status.containerStatuses ?? []).map(({ state }) => timeMs(state?.terminated?.finishedAt));
-  const known = finishTimes.filter((end) => end !== undefined);
-  if (known.length > 0 && known.length === finishTimes.length) return Math.max(...known);
+  const knownFinishTimes = finishTimes.filter((end) => end !== undefined);
+  if (knownFinishTimes.length > 0 && knownFinishTimes.length === finishTimes.length)
+    return Math.max(...knownFinishTimes);
   const ready = podCondition(pod, "Ready");
   const unreadyMs = ready?.status === "False" ? timeMs(ready.lastTransitionTime) : undefined;
   if (unreadyMs !== undefined) return unreadyMs;

@@ -50,16 +50,16 @@ export interface JobRecord {
 export function recordJob({ job, pods, created, verdict, isSettled, nowMs }: JobOutcome): JobRecord {
   const { spec, status: before, metadata } = job;
   const tally = tallyJob(job, pods);
-  const held = new Set(pods.filter(isTracked).map((pod) => pod.metadata.uid));
-  const stillHeld = (uids: readonly string[] = []) => uids.filter((uid) => held.has(uid));
+  const trackedUids = new Set(pods.filter(isTracked).map((pod) => pod.metadata.uid));
+  const stillTracked = (uids: readonly string[] = []) => uids.filter((uid) => trackedUids.has(uid));
   const uncounted = {
-    succeeded: stillHeld(before.uncountedTerminatedPods?.succeeded),
-    failed: stillHeld(before.uncountedTerminatedPods?.failed),
+    succeeded: stillTracked(before.uncountedTerminatedPods?.succeeded),
+    failed: stillTracked(before.uncountedTerminatedPods?.failed),
   };
-  const moved = (part: "succeeded" | "failed") =>
+  const newlyCounted = (part: "succeeded" | "failed") =>
     (before.uncountedTerminatedPods?.[part]?.length ?? 0) - uncounted[part].length;
-  const succeeded = isIndexed(job) ? tally.succeeded : (before.succeeded ?? 0) + moved("succeeded");
-  const failed = (before.failed ?? 0) + moved("failed");
+  const succeeded = isIndexed(job) ? tally.succeeded : (before.succeeded ?? 0) + newlyCounted("succeeded");
+  const failed = (before.failed ?? 0) + newlyCounted("failed");
 
   const recorded = recordedVerdict(job);
   const isDeleted = metadata.deletionTimestamp !== undefined;

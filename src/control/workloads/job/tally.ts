@@ -26,15 +26,17 @@ export interface JobTally {
 export function tallyJob(job: Observed<Job>, pods: readonly ObservedPod[]): JobTally {
   const { spec, status } = job;
   const { succeeded = [], failed = [] } = status.uncountedTerminatedPods ?? {};
-  const noted = new Set([...succeeded, ...failed]);
+  const recordedUids = new Set([...succeeded, ...failed]);
   const indexOf = (pod: ObservedPod) => completionIndex(job, pod);
-  const fresh = pods.filter(
+  const unrecordedPods = pods.filter(
     (pod) =>
-      isTracked(pod) && !noted.has(pod.metadata.uid) && (!isIndexed(job) || completionIndex(job, pod) !== undefined),
+      isTracked(pod) &&
+      !recordedUids.has(pod.metadata.uid) &&
+      (!isIndexed(job) || completionIndex(job, pod) !== undefined),
   );
-  const newlySucceeded = fresh.filter(({ status: { phase } }) => phase === "Succeeded");
-  const newlyFailed = fresh.filter((pod) => hasFailed(job, pod));
-  const counting = newlyFailed.filter((pod) => matchFailurePolicy(spec.podFailurePolicy, pod).counts);
+  const newlySucceeded = unrecordedPods.filter(({ status: { phase } }) => phase === "Succeeded");
+  const newlyFailed = unrecordedPods.filter((pod) => hasFailed(job, pod));
+  const countedFailures = newlyFailed.filter((pod) => matchFailurePolicy(spec.podFailurePolicy, pod).counts);
   const active = pods.filter(isPodActive);
 
   const completions = spec.completions ?? 0;
@@ -64,13 +66,13 @@ export function tallyJob(job: Observed<Job>, pods: readonly ObservedPod[]): JobT
 
   const toReplace = new Map<number, ObservedPod>();
   if (failedIndexes !== undefined) {
-    const settled = withIndexes(
+    const indexesWithoutRetry = withIndexes(
       [...completedIndexes, ...failedIndexes],
       active.flatMap((pod) => indexOf(pod) ?? []),
     );
     for (const pod of newlyFailed) {
       const index = indexOf(pod);
-      if (index === undefined || hasIndex(settled, index)) continue;
+      if (index === undefined || hasIndex(indexesWithoutRetry, index)) continue;
       const other = toReplace.get(index);
       if (other === undefined || isLater(pod, other)) toReplace.set(index, pod);
     }
@@ -80,7 +82,7 @@ export function tallyJob(job: Observed<Job>, pods: readonly ObservedPod[]): JobT
     succeeded: isIndexed(job)
       ? countIndexes(completedIndexes)
       : (status.succeeded ?? 0) + succeeded.length + newlySucceeded.length,
-    failed: (status.failed ?? 0) + failed.length + counting.length,
+    failed: (status.failed ?? 0) + failed.length + countedFailures.length,
     completedIndexes,
     failedIndexes,
     toReplace,

@@ -79,8 +79,8 @@ function matchingSuccessRule({ spec }: Observed<Job>, { completedIndexes, succee
   if (succeeded === 0) return -1;
   return (spec.successPolicy?.rules ?? []).findIndex(({ succeededIndexes, succeededCount }) => {
     if (succeededIndexes === undefined) return succeededCount !== undefined && succeeded >= succeededCount;
-    const named = readIndexes(succeededIndexes, spec.completions ?? 0);
-    const met = countShared(named, completedIndexes);
-    return named.length > 0 && met >= (succeededCount ?? countIndexes(named));
+    const requiredIndexes = readIndexes(succeededIndexes, spec.completions ?? 0);
+    const succeededRequiredCount = countShared(requiredIndexes, completedIndexes);
+    return requiredIndexes.length > 0 && succeededRequiredCount >= (succeededCount ?? countIndexes(requiredIndexes));
   });
 }

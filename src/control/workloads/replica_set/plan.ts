@@ -66,17 +66,17 @@ const phaseRank: Readonly<Record<string, number>> = { Pending: 0, Unknown: 1, Ru
 
 /** Negative if `a` should be deleted before `b`. The criteria and their order match Kubernetes. */
 export function deletionOrder(a: ObservedPod, b: ObservedPod, relatedOnNode: ReadonlyMap<string, number>): number {
-  const by = (value: (pod: ObservedPod) => number) => value(a) - value(b);
-  const crowd = (pod: ObservedPod) => relatedOnNode.get(pod.spec.nodeName ?? "") ?? 0;
+  const compareBy = (value: (pod: ObservedPod) => number) => value(a) - value(b);
+  const relatedPodsOnNode = (pod: ObservedPod) => relatedOnNode.get(pod.spec.nodeName ?? "") ?? 0;
   return (
-    by((pod) => (pod.spec.nodeName ? 1 : 0)) ||
-    by((pod) => phaseRank[pod.status.phase ?? "Pending"] ?? 0) ||
-    by((pod) => (isPodReady(pod) ? 1 : 0)) ||
-    by(deletionCost) ||
-    -by(crowd) ||
-    (isPodReady(a) && isPodReady(b) ? -by(readySinceMs) : 0) ||
-    -by(restarts) ||
-    -by((pod) => timeMs(pod.metadata.creationTimestamp) ?? 0) ||
+    compareBy((pod) => (pod.spec.nodeName ? 1 : 0)) ||
+    compareBy((pod) => phaseRank[pod.status.phase ?? "Pending"] ?? 0) ||
+    compareBy((pod) => (isPodReady(pod) ? 1 : 0)) ||
+    compareBy(deletionCost) ||
+    -compareBy(relatedPodsOnNode) ||
+    (isPodReady(a) && isPodReady(b) ? -compareBy(readySinceMs) : 0) ||
+    -compareBy(restarts) ||
+    -compareBy((pod) => timeMs(pod.metadata.creationTimestamp) ?? 0) ||
     (a.metadata.name < b.metadata.name ? -1 : 1)
   );
 }

@@ -33,28 +33,28 @@ export interface ReplicaKind<T extends KubeObject> {
 
 /** Maintains the desired number of pods for each object of the kind. The decisions are in plan.ts. */
 export function reconcileReplicas<T extends KubeObject>(
-  of: ReplicaKind<T>,
+  adapter: ReplicaKind<T>,
   context: ControlContext,
   signal: AbortSignal,
 ): Promise<void> {
   const { client, informers, clock } = context;
-  const owners: Informer<T> = informers.of(of.kind);
+  const owners: Informer<T> = informers.of(adapter.kind);
   const pods = informers.of(podKind);
   const volumes = informers.of(persistentVolumeKind);
   owners.addIndex(byControllerUid, (owner) => controllerUids(anyObserved<T>(owner)));
   pods.addIndex(byControllerUid, controllerUids);
   const podsFor = claimable(pods);
-  const events = eventRecorder(context, of.component);
+  const events = eventRecorder(context, adapter.component);
   const queue = new WorkQueue(clock);
   const pending = new Expectations(pods);
   const control = new PodControl(context, events, pending);
 
   enqueueOwners({
     queue,
-    kind: of.kind,
+    kind: adapter.kind,
     owners,
     owned: pods,
-    mayAdopt: (owner, { metadata }) => matchesSelector(of.view(owner).spec.selector, metadata.labels),
+    mayAdopt: (owner, { metadata }) => matchesSelector(adapter.view(owner).spec.selector, metadata.labels),
   });
 
   const reconcile: ControllerOptions["reconcile"] = async (key) => {
@@ -65,9 +65,9 @@ export function reconcileReplicas<T extends KubeObject>(
       return;
     }
     const settled = await control.isSettled(key);
-    const replicaSet = of.view(object);
+    const replicaSet = adapter.view(object);
     const claims = claim(replicaSet, replicaSet.spec.selector, podsFor(replicaSet));
-    if (await enforceClaims(client, of.kind, replicaSet, podKind, claims)) return;
+    if (await enforceClaims(client, adapter.kind, replicaSet, podKind, claims)) return;
     let failure: Failure | undefined;
     let cause: unknown;
     const delayMs = rejectionDelayMs(claims.owned, clock.now());
@@ -94,8 +94,8 @@ export function reconcileReplicas<T extends KubeObject>(
         if (failure !== undefined) failure = { ...failure, message: describeError(error) };
       }
     } else failure = failureOf(replicaSet);
-    const status = of.status(replicaSetStatus(replicaSet, claims.owned, failure, clock.now()));
-    if (!same(status, replicaSet.status)) await client.updateStatus(of.kind, of.withStatus(object, status));
+    const status = adapter.status(replicaSetStatus(replicaSet, claims.owned, failure, clock.now()));
+    if (!same(status, replicaSet.status)) await client.updateStatus(adapter.kind, adapter.withStatus(object, status));
     if (cause !== undefined) throw cause;
     // The cache does not show the new pods yet. Their watch events trigger another reconcile, so this requeue is only a
     // fallback.
@@ -106,9 +106,10 @@ export function reconcileReplicas<T extends KubeObject>(
 
   const relatedOnNode = (replicaSet: Observed<ReplicaSet>): ReadonlyMap<string, number> => {
     const owner = controllerOf(replicaSet);
-    const family = owner === undefined ? [replicaSet] : owners.byIndex(byControllerUid, owner.uid).map(anyObserved<T>);
+    const relatedSets =
+      owner === undefined ? [replicaSet] : owners.byIndex(byControllerUid, owner.uid).map(anyObserved<T>);
     const counts = new Map<string, number>();
-    for (const { metadata } of family) {
+    for (const { metadata } of relatedSets) {
       for (const pod of pods.byIndex(byControllerUid, metadata.uid)) {
         const node = pod.spec.nodeName;
         if (node && isPodActive(pod)) counts.set(node, (counts.get(node) ?? 0) + 1);
@@ -118,7 +119,7 @@ export function reconcileReplicas<T extends KubeObject>(
   };
 
   const synced = [owners.synced, pods.synced, volumes.synced];
-  return runController({ ...context, name: of.component, queue, synced, workers: 5, reconcile }, signal);
+  return runController({ ...context, name: adapter.component, queue, synced, workers: 5, reconcile }, signal);
 }
 
 /** The failure recorded in the status. It is preserved until the next attempt. */

@@ -27,16 +27,16 @@ const claimTemplates = [
   },
 ];
 
-function cluster(sim: Simulation, options: Partial<FakeNodeOptions> = {}) {
-  const made = testCluster(sim);
-  runFakeNode(made, { readyAfterMs: () => 1000, ...options });
-  made.run(runStatefulSetController);
-  const { client, informers, clock, api } = made;
+function startCluster(sim: Simulation, options: Partial<FakeNodeOptions> = {}) {
+  const fixture = testCluster(sim);
+  runFakeNode(fixture, { readyAfterMs: () => 1000, ...options });
+  fixture.run(runStatefulSetController);
+  const { client, informers, clock, api } = fixture;
   const pods = informers.of(podKind);
   const sets = informers.of(statefulSetKind);
   const status = () => sets.get("default", "db")?.status;
   return {
-    ...made,
+    ...fixture,
     pods,
     status,
     names: () => pods.list().map(({ metadata }) => metadata.name),
@@ -67,13 +67,13 @@ function cluster(sim: Simulation, options: Partial<FakeNodeOptions> = {}) {
   };
 }
 
-const image = (tag: number) => (spec: NonNullable<StatefulSet["spec"]>) => {
+const setImageTag = (tag: number) => (spec: NonNullable<StatefulSet["spec"]>) => {
   for (const container of spec.template.spec?.containers ?? []) container.image = `nginx:${tag}`;
 };
 
 test("pods are created in order, with the same names, labels, claims, events and status as in Kubernetes", () =>
   simulate(1, async (sim) => {
-    const { client, clock, pods, rolledOut, status, api } = cluster(sim);
+    const { client, clock, pods, rolledOut, status, api } = startCluster(sim);
     const tooEarly: string[] = [];
     pods.on({
       add: ({ metadata }) => {
@@ -125,13 +125,13 @@ test("pods are created in order, with the same names, labels, claims, events and
 
 test("a rolling update replaces pods from the highest ordinal down to the partition", () =>
   simulate(2, async (sim) => {
-    const { client, clock, pods, rolledOut, change, images, status } = cluster(sim);
+    const { client, clock, pods, rolledOut, change, images, status } = startCluster(sim);
     await client.create(statefulSetKind, statefulSetOf("db"));
     await rolledOut();
     const replaced: string[] = [];
     pods.on({ delete: ({ metadata }) => replaced.push(metadata.name) });
     await change((spec) => {
-      image(2)(spec);
+      setImageTag(2)(spec);
       spec.updateStrategy = { type: "RollingUpdate", rollingUpdate: { partition: 1 } };
     });
     await clock.advance(30_000);
@@ -150,10 +150,10 @@ test("a rolling update replaces pods from the highest ordinal down to the partit
 
 test("with OnDelete, a pod is updated only after it is deleted", () =>
   simulate(3, async (sim) => {
-    const { client, clock, rolledOut, change, images } = cluster(sim);
+    const { client, clock, rolledOut, change, images } = startCluster(sim);
     await client.create(statefulSetKind, statefulSetOf("db", { updateStrategy: { type: "OnDelete" } }));
     await clock.advance(20_000);
-    await change(image(2));
+    await change(setImageTag(2));
     await clock.advance(20_000);
     expect(images()).toEqual(["nginx:1", "nginx:1", "nginx:1"]);
     await client.delete(podKind, { namespace: "default", name: "db-1" });
@@ -168,7 +168,7 @@ test("with OnDelete, a pod is updated only after it is deleted", () =>
 
 test("history is trimmed to its limit, and a rollback renumbers the old revision", () =>
   simulate(4, async (sim) => {
-    const { client, clock, rolledOut, change, api } = cluster(sim);
+    const { client, clock, rolledOut, change, api } = startCluster(sim);
     await client.create(statefulSetKind, statefulSetOf("db", { replicas: 1, revisionHistoryLimit: 2 }));
     await rolledOut();
     const revisions = () =>
@@ -177,12 +177,12 @@ test("history is trimmed to its limit, and a rollback renumbers the old revision
         .map(({ revision, data }) => `${revision} ${JSON.stringify(data).match(/nginx:\d/)?.[0]}`)
         .sort();
     for (const tag of [2, 3, 4, 5]) {
-      await change(image(tag));
+      await change(setImageTag(tag));
       await rolledOut();
     }
     await clock.advance(5000);
     expect(revisions()).toEqual(["3 nginx:3", "4 nginx:4", "5 nginx:5"]);
-    await change(image(3));
+    await change(setImageTag(3));
     await rolledOut();
     await clock.advance(5000);
     expect(revisions()).toEqual(["4 nginx:4", "5 nginx:5", "6 nginx:3"]);
@@ -190,7 +190,7 @@ test("history is trimmed to its limit, and a rollback renumbers the old revision
 
 test("a revision name collision increments collisionCount and produces a new name", () =>
   simulate(5, async (sim) => {
-    const { client, rolledOut, status, api } = cluster(sim);
+    const { client, rolledOut, status, api } = startCluster(sim);
     await client.create(statefulSetKind, statefulSetOf("db", { replicas: 1 }));
     await rolledOut();
     const [revision] = api.stored(controllerRevisionKind);
@@ -209,10 +209,10 @@ test("scaling down deletes the highest ordinal first, and claims follow the rete
   for (const whenScaled of ["Retain", "Delete"])
     for (const whenDeleted of ["Retain", "Delete"])
       await simulate(6, async (sim) => {
-        const made = cluster(sim);
-        const { client, clock, pods, rolledOut, change, claims } = made;
+        const fixture = startCluster(sim);
+        const { client, clock, pods, rolledOut, change, claims } = fixture;
         const kinds = new KindRegistry([podKind, statefulSetKind, persistentVolumeClaimKind]);
-        runGarbageCollector({ ...made, kinds }, sim.signal);
+        runGarbageCollector({ ...fixture, kinds }, sim.signal);
         await client.create(
           statefulSetKind,
           statefulSetOf("db", {
@@ -229,20 +229,20 @@ test("scaling down deletes the highest ordinal first, and claims follow the rete
         await rolledOut();
         await clock.advance(10_000);
         expect(terminated).toEqual(["db-2", "db-1"]);
-        const left = whenScaled === "Delete" ? ["data-db-0"] : ["data-db-0", "data-db-1", "data-db-2"];
-        expect({ whenScaled, claims: claims() }).toEqual({ whenScaled, claims: left });
+        const remainingClaims = whenScaled === "Delete" ? ["data-db-0"] : ["data-db-0", "data-db-1", "data-db-2"];
+        expect({ whenScaled, claims: claims() }).toEqual({ whenScaled, claims: remainingClaims });
         await client.delete(statefulSetKind, db, { propagationPolicy: "Background" });
         await clock.advance(60_000);
         expect({ whenDeleted, claims: claims() }).toEqual({
           whenDeleted,
-          claims: whenDeleted === "Delete" ? [] : left,
+          claims: whenDeleted === "Delete" ? [] : remainingClaims,
         });
       });
 });
 
 test("ordinals begin at ordinals.start, and changing it replaces pods", () =>
   simulate(7, async (sim) => {
-    const { client, clock, rolledOut, change, names } = cluster(sim);
+    const { client, clock, rolledOut, change, names } = startCluster(sim);
     await client.create(statefulSetKind, statefulSetOf("db", { replicas: 2, ordinals: { start: 5 } }));
     await rolledOut();
     expect(names()).toEqual(["db-5", "db-6"]);
@@ -257,7 +257,7 @@ test("a terminated pod is replaced under both pod management policies", async ()
   for (const podManagementPolicy of ["OrderedReady", "Parallel"])
     for (const phase of ["Failed", "Succeeded"])
       await simulate(8, async (sim) => {
-        const { client, clock, rolledOut, pods } = cluster(sim);
+        const { client, clock, rolledOut, pods } = startCluster(sim);
         await client.create(statefulSetKind, statefulSetOf("db", { podManagementPolicy }));
         await rolledOut();
         const terminated = await client.get(podKind, { namespace: "default", name: "db-1" });
@@ -271,7 +271,7 @@ test("a terminated pod is replaced under both pod management policies", async ()
 test("a pod on an unreachable node is not replaced until it is force-deleted", () =>
   simulate(9, async (sim) => {
     const silent = new Set<string>();
-    const { client, clock, rolledOut, pods } = cluster(sim, { silent });
+    const { client, clock, rolledOut, pods } = startCluster(sim, { silent });
     await client.create(statefulSetKind, statefulSetOf("db", { podManagementPolicy: "Parallel" }));
     await rolledOut();
     silent.add("node-1");
@@ -288,15 +288,15 @@ test("a pod on an unreachable node is not replaced until it is force-deleted", (
 test("an ordered rollout stays stuck on an unready pod until the pod is deleted after a rollback", () =>
   simulate(10, async (sim) => {
     const isGood = (pod: ObservedPod) => pod.spec.containers[0]?.image !== "nginx:2";
-    const { client, clock, rolledOut, change, images } = cluster(sim, {
+    const { client, clock, rolledOut, change, images } = startCluster(sim, {
       readyAfterMs: (pod) => (isGood(pod) ? 1000 : undefined),
     });
     await client.create(statefulSetKind, statefulSetOf("db"));
     await rolledOut();
-    await change(image(2));
+    await change(setImageTag(2));
     await clock.advance(60_000);
     expect(images()).toEqual(["nginx:1", "nginx:1", "nginx:2"]);
-    await change(image(1));
+    await change(setImageTag(1));
     await clock.advance(60_000);
     expect(images()).toEqual(["nginx:1", "nginx:1", "nginx:2"]);
     await client.delete(podKind, { namespace: "default", name: "db-2" });
@@ -305,35 +305,37 @@ test("an ordered rollout stays stuck on an unready pod until the pod is deleted 
   }));
 
 test("an update never exceeds maxUnavailable and eventually completes, despite failures", async () => {
-  const draw = new SeededRandom(7);
+  const random = new SeededRandom(7);
   for (let seed = 1; seed <= 12; seed++) {
-    const replicas = draw.between(1, 6);
-    const maxUnavailable = draw.pick([undefined, 1, 2, "50%"]);
-    const podManagementPolicy = draw.pick(["OrderedReady", "Parallel"]);
-    const minReadySeconds = draw.pick([0, 3]);
+    const replicas = random.between(1, 6);
+    const maxUnavailable = random.pick([undefined, 1, 2, "50%"]);
+    const podManagementPolicy = random.pick(["OrderedReady", "Parallel"]);
+    const minReadySeconds = random.pick([0, 3]);
     await simulate(seed, async (sim) => {
-      const made = cluster(sim, { readyAfterMs: () => sim.random.between(10, 4000) });
-      const { client, api, rolledOut, change, images } = made;
+      const fixture = startCluster(sim, { readyAfterMs: () => sim.random.between(10, 4000) });
+      const { client, api, rolledOut, change, images } = fixture;
       const updateStrategy = {
         type: "RollingUpdate",
         rollingUpdate: { partition: 0, ...(maxUnavailable === undefined ? {} : { maxUnavailable }) },
       };
       const spec = { replicas, updateStrategy, podManagementPolicy, minReadySeconds };
       await client.create(statefulSetKind, statefulSetOf("db", { ...spec, volumeClaimTemplates: claimTemplates }));
-      const stopFaults = injectFaults(made);
+      const stopFaults = injectFaults(fixture);
       await rolledOut(600_000);
       stopFaults();
       const allowed = maxUnavailable === "50%" ? Math.max(1, Math.floor(replicas / 2)) : Number(maxUnavailable ?? 1);
-      let fewest = replicas;
+      let minReadyPods = replicas;
       api.afterCommit = () => {
         const working = api.stored(podKind).filter((pod) => isPodActive(pod) && isPodReady(pod));
-        fewest = Math.min(fewest, working.length);
+        minReadyPods = Math.min(minReadyPods, working.length);
       };
-      await change(image(2));
-      const stopFaultsAgain = injectFaults(made);
+      await change(setImageTag(2));
+      const stopFaultsAgain = injectFaults(fixture);
       await rolledOut(900_000);
       stopFaultsAgain();
-      expect({ seed, fewest, enough: fewest >= replicas - allowed }).toMatchObject({ enough: true });
+      expect({ seed, fewest: minReadyPods, enough: minReadyPods >= replicas - allowed }).toMatchObject({
+        enough: true,
+      });
       expect(images()).toEqual(Array.from({ length: replicas }, () => "nginx:2"));
     });
   }

@@ -83,9 +83,9 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
       isTerminating: ({ metadata }) => metadata.deletionTimestamp !== undefined || pending.isBeingDeleted(metadata.uid),
       nowMs: clock.now(),
     });
-    const waits = await execute(key, set, plan);
+    const isWaitingForClaim = await execute(key, set, plan);
     await trimHistory(set, history.owned, new Set([current, update].map(({ metadata }) => metadata.name)));
-    return { requeueAfterMs: waits ? 1000 : plan.requeueAfterMs };
+    return { requeueAfterMs: isWaitingForClaim ? 1000 : plan.requeueAfterMs };
   };
 
   /**
@@ -93,7 +93,7 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
    * be deleted.
    */
   const execute = async (key: string, set: ObservedSet, plan: StatefulSetPlan): Promise<boolean> => {
-    let waits = false;
+    let isWaitingForClaim = false;
     try {
       for (const { pod, condemned } of plan.claims) await reconcileClaims(set, pod, condemned);
       for (const { pod, labels } of plan.relabel)
@@ -103,7 +103,7 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
       for (let at = 0, batch = 1; at < plan.create.length; at += batch, batch *= 2)
         await waitForAll(
           plan.create.slice(at, at + batch).map(async ({ ordinal, revision }) => {
-            if (!(await createPod(key, set, ordinal, revision))) waits = true;
+            if (!(await createPod(key, set, ordinal, revision))) isWaitingForClaim = true;
           }),
         );
       await waitForAll(plan.remove.map((pod) => deletePod(set, pod)));
@@ -111,14 +111,14 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
       if (!same(plan.status, set.status))
         await client.updateStatus(statefulSetKind, { ...editable(set), status: plan.status });
     }
-    return waits;
+    return isWaitingForClaim;
   };
 
   const report = (set: ObservedSet, verb: "create" | "delete", podName: string, error?: unknown) => {
-    const about = `${verb} Pod ${podName} in StatefulSet ${set.metadata.name}`;
+    const description = `${verb} Pod ${podName} in StatefulSet ${set.metadata.name}`;
     const action = verb === "create" ? "Create" : "Delete";
-    if (error === undefined) events.report(set, "Normal", `Successful${action}`, `${about} successful`);
-    else events.report(set, "Warning", `Failed${action}`, `${about} failed error: ${describeError(error)}`);
+    if (error === undefined) events.report(set, "Normal", `Successful${action}`, `${description} successful`);
+    else events.report(set, "Warning", `Failed${action}`, `${description} failed error: ${describeError(error)}`);
   };
 
   /**
@@ -150,14 +150,19 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
       const present = claims.get(set.metadata.namespace, name);
       if (present?.metadata.deletionTimestamp !== undefined) throw new Error(`pvc ${name} is being deleted`);
       if (present !== undefined) continue;
-      const about = `create Claim ${name} Pod ${podName} in StatefulSet ${set.metadata.name}`;
+      const description = `create Claim ${name} Pod ${podName} in StatefulSet ${set.metadata.name}`;
       try {
         await client.create(persistentVolumeClaimKind, wanted);
-        events.report(set, "Normal", "SuccessfulCreate", `${about} success`);
+        events.report(set, "Normal", "SuccessfulCreate", `${description} success`);
       } catch (error) {
         if (isAlreadyExists(error)) continue;
         const text = describeError(error);
-        events.report(set, "Warning", "FailedCreate", `${about.replace(" Pod ", " for Pod ")} failed error: ${text}`);
+        events.report(
+          set,
+          "Warning",
+          "FailedCreate",
+          `${description.replace(" Pod ", " for Pod ")} failed error: ${text}`,
+        );
         throw new Error(`failed to create PVC ${name}: ${text}`, { cause: error });
       }
     }

@@ -1,6 +1,6 @@
 import type { StatefulSetStatus } from "../../../kinds/apps/stateful_set.ts";
 import { isPodReady, isPodTerminal, type ObservedPod, untilAvailableMs } from "../../pod_state.ts";
-import { scaled } from "../deployment/rollout.ts";
+import { resolveIntOrPercent } from "../deployment/rollout.ts";
 import { nonZero } from "../deployment/status.ts";
 import { type Revision, revisionHashLabel } from "../revisions.ts";
 import type { ObservedSet } from "./claims.ts";
@@ -53,7 +53,9 @@ export function planStatefulSet(view: StatefulSetView): StatefulSetPlan {
       planReplicas(view, replicas, ordered, steps) && removeCondemned(view, replicas, condemned, ordered, steps);
     if (canUpdate && set.spec.updateStrategy?.type !== "OnDelete") updateReplicas(view, replicas, steps);
   }
-  const waits = pods.flatMap((pod) => untilAvailableMs(pod, set.spec.minReadySeconds ?? 0, view.nowMs) || []);
+  const availabilityDelaysMs = pods.flatMap(
+    (pod) => untilAvailableMs(pod, set.spec.minReadySeconds ?? 0, view.nowMs) || [],
+  );
   return {
     ...steps,
     relabel: pods.flatMap((pod) => {
@@ -61,7 +63,7 @@ export function planStatefulSet(view: StatefulSetView): StatefulSetPlan {
       return labels === undefined || view.isTerminating(pod) ? [] : [{ pod, labels }];
     }),
     status: statefulSetStatus(view),
-    ...(waits.length > 0 ? { requeueAfterMs: Math.min(...waits) } : {}),
+    ...(availabilityDelaysMs.length > 0 ? { requeueAfterMs: Math.min(...availabilityDelaysMs) } : {}),
   };
 }
 
@@ -141,7 +143,7 @@ function removeCondemned(
  */
 function updateReplicas(view: StatefulSetView, replicas: readonly Replica[], steps: Steps): void {
   const { partition = 0, maxUnavailable = 1 } = view.set.spec.updateStrategy?.rollingUpdate ?? {};
-  const allowed = Math.max(1, scaled(maxUnavailable, replicas.length, Math.floor));
+  const allowed = Math.max(1, resolveIntOrPercent(maxUnavailable, replicas.length, Math.floor));
   let budget = allowed - replicas.filter(({ pod }) => !isAvailable(view, pod)).length;
   let inProgress = 0;
   for (const { pod } of replicas.slice(partition).toReversed()) {
@@ -169,11 +171,11 @@ function statefulSetStatus(view: StatefulSetView): StatefulSetStatus {
   const { set, pods, current, update, collisionCount } = view;
   const minReadySeconds = set.spec.minReadySeconds ?? 0;
   const ready = pods.filter(isRunningAndReady);
-  const staying = pods.filter((pod) => !view.isTerminating(pod));
-  const of = ({ metadata }: Revision) =>
-    staying.filter((pod) => pod.metadata.labels?.[revisionHashLabel] === metadata.name).length;
+  const nonTerminating = pods.filter((pod) => !view.isTerminating(pod));
+  const countAtRevision = ({ metadata }: Revision) =>
+    nonTerminating.filter((pod) => pod.metadata.labels?.[revisionHashLabel] === metadata.name).length;
   const wanted = set.spec.replicas ?? 1;
-  const updated = of(update);
+  const updated = countAtRevision(update);
   const isDone =
     set.spec.updateStrategy?.type !== "OnDelete" &&
     [updated, ready.length, pods.length].every((count) => count === wanted);
@@ -183,7 +185,7 @@ function statefulSetStatus(view: StatefulSetView): StatefulSetStatus {
     availableReplicas: ready.filter((pod) => untilAvailableMs(pod, minReadySeconds, view.nowMs) === 0).length,
     ...nonZero({
       readyReplicas: ready.length,
-      currentReplicas: isDone ? updated : of(current),
+      currentReplicas: isDone ? updated : countAtRevision(current),
       updatedReplicas: updated,
     }),
     currentRevision: isDone ? update.metadata.name : current.metadata.name,

@@ -13,19 +13,19 @@ const smallWriteBytes = 64 * 1024;
  */
 const zeros = new Uint8Array(32 * 1024);
 
-function fail(action: string, path: string, error: unknown): DiskError {
+function toDiskError(action: string, path: string, error: unknown): DiskError {
   const code = error instanceof Error && "code" in error && typeof error.code === "string" ? error.code : "EUNKNOWN";
   return new DiskError(action, path, code, error);
 }
 
 /** Wraps a node:fs call in a promise that rejects with a DiskError. */
-function call<T>(
+function callFs<T>(
   action: string,
   path: string,
   start: (done: (error: Error | null | undefined, value?: T) => void) => void,
 ) {
   return new Promise<T | undefined>((resolve, reject) => {
-    start((error, value) => (error ? reject(fail(action, path, error)) : resolve(value)));
+    start((error, value) => (error ? reject(toDiskError(action, path, error)) : resolve(value)));
   });
 }
 
@@ -43,12 +43,12 @@ class RealFile implements DiskFile {
     const bytes = new Uint8Array(length);
     let filled = 0;
     while (filled < length) {
-      const got =
-        (await call<number>("read", this.#path, (done) =>
+      const byteCount =
+        (await callFs<number>("read", this.#path, (done) =>
           fs.read(this.#fd, bytes, filled, length - filled, offset + filled, done),
         )) ?? 0;
-      if (got === 0) break;
-      filled += got;
+      if (byteCount === 0) break;
+      filled += byteCount;
     }
     return filled === length ? bytes : bytes.slice(0, filled);
   }
@@ -61,13 +61,13 @@ class RealFile implements DiskFile {
         try {
           written += fs.writeSync(this.#fd, bytes, from, bytes.length - from, offset + from);
         } catch (error) {
-          throw fail("write", this.#path, error);
+          throw toDiskError("write", this.#path, error);
         }
       } else {
-        const got = await call<number>("write", this.#path, (done) =>
+        const byteCount = await callFs<number>("write", this.#path, (done) =>
           fs.write(this.#fd, bytes, from, bytes.length - from, offset + from, done),
         );
-        written += got ?? 0;
+        written += byteCount ?? 0;
       }
     }
   }
@@ -76,7 +76,7 @@ class RealFile implements DiskFile {
     // Linux marks the pages clean when fsync fails, so a second call would report success for lost data.
     if (this.#syncFailed) throw new DiskError("sync", this.#path, "EIO", new Error("an earlier sync has failed"));
     try {
-      await call<void>("sync", this.#path, (done) => fs.fdatasync(this.#fd, done));
+      await callFs<void>("sync", this.#path, (done) => fs.fdatasync(this.#fd, done));
     } catch (error) {
       this.#syncFailed = true;
       throw error;
@@ -84,7 +84,7 @@ class RealFile implements DiskFile {
   }
 
   async truncate(length: number): Promise<void> {
-    await call<void>("truncate", this.#path, (done) => fs.ftruncate(this.#fd, length, done));
+    await callFs<void>("truncate", this.#path, (done) => fs.ftruncate(this.#fd, length, done));
   }
 
   /**
@@ -95,7 +95,7 @@ class RealFile implements DiskFile {
     const before = await this.size();
     try {
       for (let at = before; at < length; at += zeros.length)
-        await call<number>("allocate", this.#path, (done) =>
+        await callFs<number>("allocate", this.#path, (done) =>
           fs.write(this.#fd, zeros, 0, Math.min(zeros.length, length - at), at, (error, written) => {
             if (error || written === Math.min(zeros.length, length - at)) return done(error, written);
             done(Object.assign(new Error(`only ${written} bytes were written`), { code: "ENOSPC" }));
@@ -108,17 +108,17 @@ class RealFile implements DiskFile {
   }
 
   async size(): Promise<number> {
-    const stats = await call<fs.Stats>("stat", this.#path, (done) => fs.fstat(this.#fd, done));
+    const stats = await callFs<fs.Stats>("stat", this.#path, (done) => fs.fstat(this.#fd, done));
     return stats?.size ?? 0;
   }
 
   async close(): Promise<void> {
-    await call<void>("close", this.#path, (done) => fs.close(this.#fd, done));
+    await callFs<void>("close", this.#path, (done) => fs.close(this.#fd, done));
   }
 }
 
 async function openFile(path: string, flags: number, mode: number): Promise<RealFile> {
-  const fd = await call<number>("open", path, (done) => fs.open(path, flags, mode, done));
+  const fd = await callFs<number>("open", path, (done) => fs.open(path, flags, mode, done));
   if (fd === undefined) throw new DiskError("open", path, "EUNKNOWN");
   return new RealFile(path, fd);
 }
@@ -134,7 +134,7 @@ export const realDisk: Disk = {
   },
 
   readFile: async (path) => {
-    const bytes = await call<Buffer>("read", path, (done) => fs.readFile(path, done));
+    const bytes = await callFs<Buffer>("read", path, (done) => fs.readFile(path, done));
     if (bytes === undefined) throw new DiskError("read", path, "EUNKNOWN");
     return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   },
@@ -152,47 +152,47 @@ export const realDisk: Disk = {
     }
     // Set the mode explicitly, because the mode passed to open() is masked by the umask, and is ignored if the
     // temporary file already exists.
-    await call<void>("chmod", temporary, (done) => fs.chmod(temporary, mode, done));
+    await callFs<void>("chmod", temporary, (done) => fs.chmod(temporary, mode, done));
     await realDisk.rename(temporary, path);
     await realDisk.syncDirectory(dirname(path));
   },
 
   list: async (directory) => {
-    const names = await call<string[]>("list", directory, (done) => fs.readdir(directory, done));
+    const names = await callFs<string[]>("list", directory, (done) => fs.readdir(directory, done));
     return (names ?? []).sort();
   },
 
   makeDirectory: async (path) => {
-    await call<string>("create directory", path, (done) =>
+    await callFs<string>("create directory", path, (done) =>
       fs.mkdir(path, { recursive: true, mode: 0o700 }, (error) => done(error)),
     );
   },
 
   rename: async (from, to) => {
-    await call<void>("rename", from, (done) => fs.rename(from, to, done));
+    await callFs<void>("rename", from, (done) => fs.rename(from, to, done));
   },
 
   remove: async (path) => {
     try {
-      await call<void>("remove", path, (done) => fs.unlink(path, done));
+      await callFs<void>("remove", path, (done) => fs.unlink(path, done));
     } catch (error) {
       if (!(error instanceof DiskError && error.code === "ENOENT")) throw error;
     }
   },
 
   syncDirectory: async (path) => {
-    const fd = await call<number>("open directory", path, (done) => fs.open(path, fs.constants.O_RDONLY, done));
+    const fd = await callFs<number>("open directory", path, (done) => fs.open(path, fs.constants.O_RDONLY, done));
     if (fd === undefined) throw new DiskError("open directory", path, "EUNKNOWN");
     try {
-      await call<void>("sync directory", path, (done) => fs.fsync(fd, done));
+      await callFs<void>("sync directory", path, (done) => fs.fsync(fd, done));
     } finally {
-      await call<void>("close directory", path, (done) => fs.close(fd, done));
+      await callFs<void>("close directory", path, (done) => fs.close(fd, done));
     }
   },
 
   exists: async (path) => {
     try {
-      await call<fs.Stats>("stat", path, (done) => fs.stat(path, done));
+      await callFs<fs.Stats>("stat", path, (done) => fs.stat(path, done));
       return true;
     } catch (error) {
       if (error instanceof DiskError && (error.code === "ENOENT" || error.code === "ENOTDIR")) return false;

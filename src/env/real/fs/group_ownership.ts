@@ -22,10 +22,10 @@ export async function applyFsGroup(path: string, group: number, lazily: boolean)
  * interrupted run, and a lazy run starts over.
  */
 async function applyRecursively(path: string, group: number): Promise<void> {
-  const { gid, mode, ...found } = await lstat(path);
+  const { gid, mode, ...stats } = await lstat(path);
   const isDirectory = (mode & 0o170000) === 0o040000;
   if (isDirectory) for await (const { name } of await opendir(path)) await applyRecursively(join(path, name), group);
-  if (gid !== group) await lchown(path, found.uid, group);
+  if (gid !== group) await lchown(path, stats.uid, group);
   const isLink = (mode & 0o170000) === 0o120000;
   const wanted = (mode & 0o7777) | (isDirectory ? directoryGroupBits : fileGroupBits);
   // chown may have cleared the setuid and setgid bits.

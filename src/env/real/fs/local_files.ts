@@ -13,8 +13,8 @@ function ignoreMissing(error: unknown): undefined {
 
 export const realLocalFiles: LocalFiles = {
   async kindOf(path) {
-    const found = await stat(path).catch(ignoreMissing);
-    return found && (found.isDirectory() ? "directory" : "file");
+    const stats = await stat(path).catch(ignoreMissing);
+    return stats && (stats.isDirectory() ? "directory" : "file");
   },
   walk: (path) => walk(path, ""),
   async write(path, content, mode) {
@@ -34,12 +34,12 @@ export const realLocalFiles: LocalFiles = {
 
 async function* walk(root: string, path: string): AsyncGenerator<LocalEntry> {
   const fullPath = join(root, path);
-  const found = await lstat(fullPath);
-  const modifiedAt = Math.floor(found.mtimeMs / 1000);
-  const header = { path, mode: found.mode & 0o7777, modifiedAt, size: 0, read: () => Readable.from([]) };
-  if (found.isSymbolicLink()) yield { ...header, type: "symlink", target: await readlink(fullPath) };
-  else if (found.isFile()) yield { ...header, type: "file", size: found.size, read: () => createReadStream(fullPath) };
-  else if (found.isDirectory()) {
+  const stats = await lstat(fullPath);
+  const modifiedAt = Math.floor(stats.mtimeMs / 1000);
+  const header = { path, mode: stats.mode & 0o7777, modifiedAt, size: 0, read: () => Readable.from([]) };
+  if (stats.isSymbolicLink()) yield { ...header, type: "symlink", target: await readlink(fullPath) };
+  else if (stats.isFile()) yield { ...header, type: "file", size: stats.size, read: () => createReadStream(fullPath) };
+  else if (stats.isDirectory()) {
     yield { ...header, type: "directory" };
     for (const name of (await readdir(fullPath)).sort()) yield* walk(root, join(path, name));
   }

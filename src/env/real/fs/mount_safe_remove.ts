@@ -12,12 +12,12 @@ const codeOf = (error: unknown) => (error instanceof Error && "code" in error ? 
  * `rm --one-file-system` is not enough, because a bind mount of the same file system has the same device number.
  */
 export async function removeUnlessMounted(path: string): Promise<void> {
-  const found = await lstat(path).catch((error: unknown) => {
+  const stats = await lstat(path).catch((error: unknown) => {
     if (codeOf(error) === "ENOENT" || codeOf(error) === "ENOTDIR") return undefined;
     throw error;
   });
-  if (found === undefined) return;
-  if (found.isDirectory()) {
+  if (stats === undefined) return;
+  if (stats.isDirectory()) {
     const mounted = (await mountsBelow(path))[0] ?? (await findMountPoint(path));
     if (mounted !== undefined) throw new Error(`Cannot remove ${path}: something is mounted at ${mounted}`);
   }

@@ -26,7 +26,7 @@ export async function mountPoints(): Promise<MountPoint[]> {
  * Returns the path as it appears in the mount table, by resolving symbolic links (the data directory may be behind
  * one). The last component is not resolved, because it may be a network mount whose server does not respond.
  */
-async function canonical(path: string): Promise<string> {
+async function canonicalPath(path: string): Promise<string> {
   const absolute = resolve(path);
   const parent = dirname(absolute);
   return join(await realpath(parent).catch(() => parent), basename(absolute));
@@ -34,7 +34,7 @@ async function canonical(path: string): Promise<string> {
 
 /** Mount points at `path` and below, the most recent first. */
 export async function mountsBelow(path: string): Promise<string[]> {
-  const top = await canonical(path);
+  const top = await canonicalPath(path);
   return (await mountPoints())
     .map((point) => point.path)
     .filter((point) => point === top || point.startsWith(`${top}/`))
@@ -42,7 +42,7 @@ export async function mountsBelow(path: string): Promise<string[]> {
 }
 
 export async function isMountPoint(path: string): Promise<boolean> {
-  return (await mountsBelow(path)).includes(await canonical(path));
+  return (await mountsBelow(path)).includes(await canonicalPath(path));
 }
 
 /**
@@ -100,8 +100,8 @@ export function isSharedOrSlaveMount(path: string): Promise<boolean> {
  * Whether the mount that contains the path has a propagation tag that matches `pattern`. The tags are the "optional
  * fields" in proc_pid_mountinfo(5).
  */
-async function hasPropagation(given: string, pattern: RegExp): Promise<boolean> {
-  const path = await canonical(given);
+async function hasPropagation(rawPath: string, pattern: RegExp): Promise<boolean> {
+  const path = await canonicalPath(rawPath);
   let [longest, isFound] = ["", false];
   for (const line of (await readFile("/proc/self/mountinfo", "utf8")).split("\n")) {
     const fields = line.split(" ");

@@ -26,10 +26,10 @@ export interface NewDirectoryOptions {
 export async function openBeneath(base: string, path: string, directories?: NewDirectoryOptions): Promise<FileHandle> {
   const opened: FileHandle[] = [await open(base, pathOnlyFlags)];
   const escapeError = () => new Error(`the path ${JSON.stringify(path)} leaves the volume`);
-  const parts = path.split("/");
+  const components = path.split("/");
   let links = 0;
   try {
-    for (let part = parts.shift(); part !== undefined; part = parts.shift()) {
+    for (let part = components.shift(); part !== undefined; part = components.shift()) {
       if (part === "" || part === ".") continue;
       if (part === "..") {
         if (opened.length === 1) throw escapeError();
@@ -39,16 +39,16 @@ export async function openBeneath(base: string, path: string, directories?: NewD
       const [parent] = opened.slice(-1);
       if (parent === undefined) throw escapeError();
       const entryPath = `${pathOfDescriptor(parent)}/${part}`;
-      const found = await (directories ? openOrCreate(entryPath, directories) : open(entryPath, pathOnlyFlags));
-      if (!(await found.stat()).isSymbolicLink()) {
-        opened.push(found);
+      const entry = await (directories ? openOrCreate(entryPath, directories) : open(entryPath, pathOnlyFlags));
+      if (!(await entry.stat()).isSymbolicLink()) {
+        opened.push(entry);
         continue;
       }
-      await found.close();
+      await entry.close();
       const target = await readlink(entryPath);
       // An absolute target is relative to the container's root, which is not known here.
       if (target.startsWith("/") || ++links > maxLinks) throw escapeError();
-      parts.unshift(...target.split("/"));
+      components.unshift(...target.split("/"));
     }
     const last = opened.pop();
     if (last === undefined) throw escapeError();

@@ -110,11 +110,11 @@ export const realPodFiles = {
     });
     if (handle === undefined) return undefined;
     try {
-      const found = await handle.stat();
+      const stats = await handle.stat();
       // Opening a FIFO would block, and opening a device can have side effects.
-      if (!found.isFile()) throw new Error("it is not a regular file");
-      if (found.size > limit) throw new Error(`it is larger than ${limit} bytes`);
-      return await this.readFile(`/proc/self/fd/${handle.fd}`, found.size);
+      if (!stats.isFile()) throw new Error("it is not a regular file");
+      if (stats.size > limit) throw new Error(`it is larger than ${limit} bytes`);
+      return await this.readFile(`/proc/self/fd/${handle.fd}`, stats.size);
     } finally {
       await handle.close();
     }
@@ -133,11 +133,11 @@ export const realPodFiles = {
 
   async kindOf(path: string): Promise<FileKind | undefined> {
     try {
-      const found = await stat(path);
-      if (found.isDirectory()) return "directory";
-      if (found.isSocket()) return "socket";
-      if (found.isCharacterDevice()) return "characterDevice";
-      if (found.isBlockDevice()) return "blockDevice";
+      const stats = await stat(path);
+      if (stats.isDirectory()) return "directory";
+      if (stats.isSocket()) return "socket";
+      if (stats.isCharacterDevice()) return "characterDevice";
+      if (stats.isBlockDevice()) return "blockDevice";
       return "file";
     } catch (error) {
       if (isMissing(error)) return undefined;

@@ -10,7 +10,7 @@ const codeOf = (error: unknown) => (error instanceof Error && "code" in error ? 
 export const realVolumeDirectories = {
   async create(path: string): Promise<void> {
     const parent = dirname(path);
-    const first = await mkdir(parent, { recursive: true, mode: 0o700 });
+    const firstCreated = await mkdir(parent, { recursive: true, mode: 0o700 });
     try {
       await mkdir(path);
       // The umask may have cleared some bits.
@@ -19,7 +19,7 @@ export const realVolumeDirectories = {
       if (codeOf(error) !== "EEXIST") throw error;
     }
     // Sync each parent directory, up to and including the nearest one that already existed.
-    const top = first === undefined ? parent : dirname(first);
+    const top = firstCreated === undefined ? parent : dirname(firstCreated);
     for (let directory = parent; directory.length >= top.length; directory = dirname(directory)) {
       await syncPath(directory);
       if (directory === "/") break;
@@ -66,8 +66,8 @@ export const realVolumeDirectories = {
   async limit(path: string, bytes: number): Promise<boolean> {
     const containsPath = ({ path: point }: { readonly path: string }) =>
       point === "/" || path === point || path.startsWith(`${point}/`);
-    const found = (await mountPoints()).filter(containsPath).sort((a, b) => a.path.length - b.path.length);
-    const point = found.at(-1);
+    const containingMounts = (await mountPoints()).filter(containsPath).sort((a, b) => a.path.length - b.path.length);
+    const point = containingMounts.at(-1);
     if (point === undefined || !point.options.some((option) => option === "prjquota" || option === "pquota"))
       return false;
     // The inode number serves as the project ID, because it is unique within the file system.

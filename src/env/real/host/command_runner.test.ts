@@ -6,18 +6,18 @@ async function outputOf({ output }: RunningCommand): Promise<string> {
   return Buffer.concat(await Array.fromAsync(output)).toString();
 }
 
-async function* oars() {
+async function* sampleInput() {
   yield new TextEncoder().encode("oars");
 }
 
 test("a command reads its input and returns its output, standard error and exit code", async () => {
-  const running = realCommandRunner.start("sh", ["-c", "cat; echo lost >&2; exit 3"], oars());
+  const running = realCommandRunner.start("sh", ["-c", "cat; echo lost >&2; exit 3"], sampleInput());
   expect(await outputOf(running)).toBe("oars");
   expect(await running.ended).toEqual({ code: 3, errors: "lost" });
 });
 
 test.each([
-  ["with", oars],
+  ["with", sampleInput],
   ["without", () => undefined],
 ])("reports that a command is not installed when it is started %s input", async (_, input) => {
   const running = realCommandRunner.start("no-such-oarlock", [], input());

@@ -4,7 +4,7 @@ import { pipeline } from "node:stream/promises";
 import type { CommandRunner } from "../../command_runner.ts";
 
 /** Returns an empty output stream that throws the same error as `ended`. */
-const failing = (ended: Promise<unknown>): AsyncIterable<Uint8Array> => ({
+const failingOutput = (ended: Promise<unknown>): AsyncIterable<Uint8Array> => ({
   [Symbol.asyncIterator]: () => ({ next: () => ended.then(() => ({ done: true, value: undefined })) }),
 });
 
@@ -25,6 +25,6 @@ export const realCommandRunner: CommandRunner = {
     if (input !== undefined && child.stdin !== null)
       pipeline(Readable.from(input, { objectMode: false }), child.stdin).catch(() => child.stdin?.destroy());
     // If the spawn failed, make reading the output throw the cause instead of returning nothing.
-    return { output: child.pid === undefined ? failing(ended) : (child.stdout ?? Readable.from([])), ended };
+    return { output: child.pid === undefined ? failingOutput(ended) : (child.stdout ?? Readable.from([])), ended };
   },
 };

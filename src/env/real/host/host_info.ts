@@ -3,7 +3,7 @@ import { mkdir, readdir, readFile, statfs } from "node:fs/promises";
 import { cpus, hostname, release, totalmem } from "node:os";
 import { processArchitecture } from "../../architecture.ts";
 
-async function textOf(...paths: string[]): Promise<string> {
+async function readFirstAvailable(...paths: string[]): Promise<string> {
   for (const path of paths) {
     try {
       return (await readFile(path, "utf8")).trim();
@@ -19,12 +19,12 @@ async function textOf(...paths: string[]): Promise<string> {
  * of its stub in a separate file.
  */
 async function resolvConf(): Promise<string> {
-  const text = await textOf("/etc/resolv.conf");
+  const text = await readFirstAvailable("/etc/resolv.conf");
   const servers = [...text.matchAll(/^nameserver\s+(\S+)/gm)].map((match) => match[1] ?? "");
   if (servers.some((server) => !server.startsWith("127."))) {
     return text.replace(/^nameserver\s+127\.\S+\n?/gm, "");
   }
-  return (await textOf("/run/systemd/resolve/resolv.conf")) || text;
+  return (await readFirstAvailable("/run/systemd/resolve/resolv.conf")) || text;
 }
 
 async function hugePages() {
@@ -32,21 +32,21 @@ async function hugePages() {
   const names = await readdir(directory).catch(() => []);
   const pools = names.map(async (name) => ({
     pageBytes: Number(/^hugepages-(\d+)kB$/.exec(name)?.[1]) * 1024,
-    count: Number(await textOf(`${directory}/${name}/nr_hugepages`)),
+    count: Number(await readFirstAvailable(`${directory}/${name}/nr_hugepages`)),
   }));
   return (await Promise.all(pools)).filter(({ pageBytes }) => pageBytes > 0);
 }
 
 export async function readHostInfo(dataDir: string) {
   await mkdir(dataDir, { recursive: true, mode: 0o700 });
-  const [release_, machineId, systemUuid, bootId, hosts, resolver, appArmor, storage] = await Promise.all([
-    textOf("/etc/os-release", "/usr/lib/os-release"),
-    textOf("/etc/machine-id", "/var/lib/dbus/machine-id"),
-    textOf("/sys/class/dmi/id/product_uuid"),
-    textOf("/proc/sys/kernel/random/boot_id"),
-    textOf("/etc/hosts"),
+  const [osRelease, machineId, systemUuid, bootId, hosts, resolver, appArmor, storage] = await Promise.all([
+    readFirstAvailable("/etc/os-release", "/usr/lib/os-release"),
+    readFirstAvailable("/etc/machine-id", "/var/lib/dbus/machine-id"),
+    readFirstAvailable("/sys/class/dmi/id/product_uuid"),
+    readFirstAvailable("/proc/sys/kernel/random/boot_id"),
+    readFirstAvailable("/etc/hosts"),
     resolvConf(),
-    textOf("/sys/module/apparmor/parameters/enabled"),
+    readFirstAvailable("/sys/module/apparmor/parameters/enabled"),
     statfs(dataDir),
   ]);
   return {
@@ -56,7 +56,7 @@ export async function readHostInfo(dataDir: string) {
     hugePages: await hugePages(),
     hasAppArmor: appArmor === "Y",
     architecture: processArchitecture(),
-    osImage: /^PRETTY_NAME="?([^"\n]*)"?$/m.exec(release_)?.[1] ?? "Linux",
+    osImage: /^PRETTY_NAME="?([^"\n]*)"?$/m.exec(osRelease)?.[1] ?? "Linux",
     kernelVersion: release(),
     machineId,
     systemUuid: systemUuid || machineId,

@@ -16,7 +16,7 @@ import { mountPoints } from "../fs/mounts.ts";
 import { parseRoutes } from "../net/route_table.ts";
 import { run } from "./run_tool.ts";
 
-const text = (path: string) => readFile(path, "utf8").catch(() => "");
+const readTextOrEmpty = (path: string) => readFile(path, "utf8").catch(() => "");
 
 export const realHostInspector: HostInspector = {
   async inspect({ dataDir, dockerHost }) {
@@ -25,10 +25,10 @@ export const realHostInspector: HostInspector = {
     const [disks, memory, clockSynchronised, settings, sockets, routes] = await Promise.all([
       inspectDisk([dataDir, root, ...(await containerdRoots(root))]),
       inspectMemory(),
-      synchronised(),
-      text("/etc/docker/daemon.json"),
+      isClockSynchronised(),
+      readTextOrEmpty("/etc/docker/daemon.json"),
       inspectSockets(),
-      text("/proc/net/route"),
+      readTextOrEmpty("/proc/net/route"),
     ]);
     return {
       hostName: hostname(),
@@ -41,8 +41,8 @@ export const realHostInspector: HostInspector = {
       ...sockets,
       units: inspectUnits(),
       routes: parseRoutes(routes),
-      missingPrograms: await missing(["nft", "ip", "nsenter"]),
-      hasGit: (await missing(["git"])).length === 0,
+      missingPrograms: await findMissingPrograms(["nft", "ip", "nsenter"]),
+      hasGit: (await findMissingPrograms(["git"])).length === 0,
       firewall: await activeFirewall(),
     };
   },
@@ -55,14 +55,14 @@ export const realHostInspector: HostInspector = {
 };
 
 function inspectDocker(host: string): Promise<HostDiagnostics["docker"]> {
-  const at = new URL(host);
-  const where =
-    at.protocol === "unix:"
-      ? { socketPath: at.pathname }
-      : { host: at.hostname, port: at.port === "" ? 2375 : at.port };
+  const url = new URL(host);
+  const connectOptions =
+    url.protocol === "unix:"
+      ? { socketPath: url.pathname }
+      : { host: url.hostname, port: url.port === "" ? 2375 : url.port };
   return new Promise((resolve) => {
     const fail = (error: Error) => resolve({ problem: `${host}: ${error.message}` });
-    const infoRequest = request({ ...where, path: "/info", timeout: dockerTimeoutMs }, (response) => {
+    const infoRequest = request({ ...connectOptions, path: "/info", timeout: dockerTimeoutMs }, (response) => {
       let body = "";
       response.setEncoding("utf8");
       response.on("data", (chunk: string) => {
@@ -115,14 +115,14 @@ async function inspectDisk(paths: readonly string[]): Promise<DiskDiagnostics[]>
     const stats = await realDiskStats.fileSystem(path);
     if (stats === undefined) continue;
     const { sizeBytes, availableBytes, inodes, freeInodes } = stats;
-    const same = found.some((one) => one.sizeBytes === sizeBytes && one.freeInodes === freeInodes);
+    const same = found.some((other) => other.sizeBytes === sizeBytes && other.freeInodes === freeInodes);
     if (!same) found.push({ path: wanted, sizeBytes, availableBytes, inodes, freeInodes });
   }
   return found;
 }
 
 async function inspectMemory(): Promise<MemoryDiagnostics | undefined> {
-  const table = await text("/proc/meminfo");
+  const table = await readTextOrEmpty("/proc/meminfo");
   const bytes = (name: string) => Number(new RegExp(`^${name}: +(\\d+) kB$`, "m").exec(table)?.[1] ?? 0) * 1024;
   if (bytes("MemTotal") === 0) return undefined;
   return {
@@ -130,11 +130,11 @@ async function inspectMemory(): Promise<MemoryDiagnostics | undefined> {
     availableBytes: bytes("MemAvailable"),
     swapBytes: bytes("SwapTotal"),
     freeSwapBytes: bytes("SwapFree"),
-    hugePagesAlways: (await text("/sys/kernel/mm/transparent_hugepage/enabled")).includes("[always]"),
+    hugePagesAlways: (await readTextOrEmpty("/sys/kernel/mm/transparent_hugepage/enabled")).includes("[always]"),
   };
 }
 
-async function synchronised(): Promise<boolean | undefined> {
+async function isClockSynchronised(): Promise<boolean | undefined> {
   if (!existsSync("/run/systemd/system")) return undefined;
   const { code, stdout } = await run("timedatectl", ["show", "-p", "NTPSynchronized", "--value"]).catch(() => ({
     code: 1,
@@ -145,8 +145,8 @@ async function synchronised(): Promise<boolean | undefined> {
 
 async function dockerSetsGogc(): Promise<boolean | undefined> {
   if (!existsSync("/run/systemd/system")) return undefined;
-  const shown = await run("systemctl", ["show", "-p", "Environment", "docker"]).catch(() => undefined);
-  return shown?.code === 0 ? /\bGOGC=/.test(shown.stdout) : undefined;
+  const result = await run("systemctl", ["show", "-p", "Environment", "docker"]).catch(() => undefined);
+  return result?.code === 0 ? /\bGOGC=/.test(result.stdout) : undefined;
 }
 
 function inspectUnits(): HostDiagnostics["units"] {
@@ -170,8 +170,8 @@ async function inspectSockets(): Promise<Pick<HostDiagnostics, "listening" | "in
     if (!/^\d+$/.test(pid)) continue;
     const files = await readdir(`/proc/${pid}/fd`).catch(() => []);
     if (files.length === 0) continue;
-    const program = (await text(`/proc/${pid}/comm`)).trim();
-    const uid = /^Uid:\s+(\d+)/m.exec(await text(`/proc/${pid}/status`))?.[1] ?? "";
+    const program = (await readTextOrEmpty(`/proc/${pid}/comm`)).trim();
+    const uid = /^Uid:\s+(\d+)/m.exec(await readTextOrEmpty(`/proc/${pid}/status`))?.[1] ?? "";
     for (const file of files) {
       const target = await readlink(`/proc/${pid}/fd/${file}`).catch(() => "");
       const inode = /^socket:\[(\d+)\]$/.exec(target)?.[1];
@@ -179,31 +179,31 @@ async function inspectSockets(): Promise<Pick<HostDiagnostics, "listening" | "in
       else if (target === "anon_inode:inotify") instances.set(uid, (instances.get(uid) ?? 0) + 1);
     }
   }
-  const ownProgram = (await text(`/proc/${process.pid}/comm`)).trim();
+  const ownProgram = (await readTextOrEmpty(`/proc/${process.pid}/comm`)).trim();
   const listening: Listener[] = [];
   for (const [table, protocol, state] of [
     ["tcp", "TCP", "0A"],
     ["tcp6", "TCP", "0A"],
     ["udp", "UDP", "07"],
   ] as const) {
-    const rows = (await text(`/proc/net/${table}`)).matchAll(
+    const rows = (await readTextOrEmpty(`/proc/net/${table}`)).matchAll(
       /^ *\d+: [0-9A-F]+:([0-9A-F]{4}) \S+ ([0-9A-F]{2}) \S+ \S+ \S+ +\d+ +\d+ (\d+)/gm,
     );
     for (const [, hex = "", found, inode = ""] of rows) {
       const port = Number.parseInt(hex, 16);
-      if (found !== state || listening.some((one) => one.port === port && one.protocol === protocol)) continue;
+      if (found !== state || listening.some((other) => other.port === port && other.protocol === protocol)) continue;
       const program = owners.get(inode);
       listening.push({ protocol, port, program, isWherry: program === ownProgram });
     }
   }
-  const limit = Number(await text("/proc/sys/fs/inotify/max_user_instances"));
+  const limit = Number(await readTextOrEmpty("/proc/sys/fs/inotify/max_user_instances"));
   return {
     listening,
     inotify: limit > 0 ? { used: Math.max(0, ...instances.values()), limit } : undefined,
   };
 }
 
-async function missing(programs: readonly string[]): Promise<string[]> {
+async function findMissingPrograms(programs: readonly string[]): Promise<string[]> {
   const directories = [...new Set([...(process.env.PATH ?? "").split(":"), "/usr/sbin", "/sbin"])];
   const isInstalled = async (program: string) => {
     for (const directory of directories)
@@ -222,5 +222,5 @@ async function missing(programs: readonly string[]): Promise<string[]> {
 
 async function activeFirewall(): Promise<HostDiagnostics["firewall"]> {
   if (existsSync("/run/firewalld") || existsSync("/run/firewalld.pid")) return "firewalld";
-  return /^ENABLED=yes/m.test(await text("/etc/ufw/ufw.conf")) ? "ufw" : undefined;
+  return /^ENABLED=yes/m.test(await readTextOrEmpty("/etc/ufw/ufw.conf")) ? "ufw" : undefined;
 }

@@ -4,7 +4,7 @@ import { dirname, join } from "node:path";
 import { run } from "./run_tool.ts";
 
 /** The list of files that packaging/install.sh installed on this host, one path per line. */
-const record = "/usr/local/share/wherry/installed";
+const installedListPath = "/usr/local/share/wherry/installed";
 /** The files that `wherry doctor --fix` creates. */
 const hostSettings = [
   "/etc/sysctl.d/60-wherry.conf",
@@ -18,7 +18,9 @@ const hostSettings = [
  * is prefixed to every path.
  */
 export async function installedFiles(root = "/"): Promise<string[]> {
-  const listed = (await readFile(join(root, record), "utf8").catch(() => "")).split("\n").filter((path) => path !== "");
+  const listed = (await readFile(join(root, installedListPath), "utf8").catch(() => ""))
+    .split("\n")
+    .filter((path) => path !== "");
   return listed.length === 0 && !isPackaged(root)
     ? []
     : [...listed, ...hostSettings].filter((path) => existsSync(join(root, path)));
@@ -43,7 +45,7 @@ const stopTimeoutMs = 120_000;
 /** Removes the installed files and the directories that held only them. A running executable keeps running. */
 export async function removeInstallation(root = "/"): Promise<void> {
   const files = await installedFiles(root);
-  for (const path of [...files, record]) {
+  for (const path of [...files, installedListPath]) {
     await rm(join(root, path), { force: true });
     // Remove only empty directories below /usr/local/share. The system needs the others even if they are empty.
     for (let directory = dirname(path); directory.startsWith("/usr/local/share/"); directory = dirname(directory))

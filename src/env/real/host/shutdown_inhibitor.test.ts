@@ -9,21 +9,21 @@ const directory = mkdtempSync(join(tmpdir(), "wherry-power-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 /** Installs a shell script that fakes one of systemd's commands. */
-function tool(name: string, script: string): void {
+function installFakeTool(name: string, script: string): void {
   writeFileSync(join(directory, name), `#!/bin/sh\n${script}\n`);
   chmodSync(join(directory, name), 0o755);
 }
 
 test("a host shutdown is detected, and delayed until the lock is released", async () => {
-  tool(
+  installFakeTool(
     "busctl",
     `case $1 in
 get-property) echo "t $(cat ${directory}/conf.d/* 2>/dev/null | sed -n 's/InhibitDelayMaxSec=//p' | tail -1)000000";;
 monitor) printf '  MESSAGE "b" {\\n          BOOLEAN true;\\n  };\\n'; exec sleep 60;;
 esac`,
   );
-  tool("systemctl", `echo "$*" >>${directory}/told`);
-  tool("systemd-inhibit", `echo "$1 $2" >${directory}/held; cat; echo released >>${directory}/held`);
+  installFakeTool("systemctl", `echo "$*" >>${directory}/told`);
+  installFakeTool("systemd-inhibit", `echo "$1 $2" >${directory}/held; cat; echo released >>${directory}/held`);
   // Like logind, the fake busctl above uses the value from the last file in sort order.
   mkdirSync(join(directory, "conf.d"));
   writeFileSync(join(directory, "conf.d", "unattended-upgrades-logind-maxdelay.conf"), "InhibitDelayMaxSec=20\n");
@@ -40,12 +40,12 @@ esac`,
   `;
   writeFileSync(join(directory, "program.ts"), program);
   const env = { ...process.env, PATH: `${directory}:${process.env.PATH}` };
-  const ran = spawnSync(process.execPath, [join(directory, "program.ts")], { encoding: "utf8", env });
-  expect(ran.stdout, ran.stderr).toBe("heard 30\n");
-  const held = () => readFileSync(join(directory, "held"), "utf8");
+  const result = spawnSync(process.execPath, [join(directory, "program.ts")], { encoding: "utf8", env });
+  expect(result.stdout, result.stderr).toBe("heard 30\n");
+  const readLockLog = () => readFileSync(join(directory, "held"), "utf8");
   // The lock process exits shortly after its parent.
-  for (let tries = 0; tries < 500 && !held().includes("released"); tries++) await Bun.sleep(10);
-  expect(held()).toBe("--what=shutdown --mode=delay\nreleased\n");
+  for (let tries = 0; tries < 500 && !readLockLog().includes("released"); tries++) await Bun.sleep(10);
+  expect(readLockLog()).toBe("--what=shutdown --mode=delay\nreleased\n");
   expect(readFileSync(settingsPath, "utf8")).toContain("InhibitDelayMaxSec=30");
   expect(readFileSync(join(directory, "told"), "utf8")).toBe("kill --signal=HUP systemd-logind\n");
   expect(existsSync(logindSettings)).toBe(false);

@@ -40,11 +40,11 @@ test("the CLI uses HTTP_PROXY like Go, and servers use it only for requests outs
     const get = async (client: HttpClient, host: string, isOutside?: boolean) =>
       (await client.fetch(`http://${host}:${target.port}/`, { isOutside })).text();
     // This address connects to the local host, but is not a loopback address.
-    const elsewhere = "0.0.0.0";
-    expect(await get(realHttpClient, elsewhere)).toBe("by the proxy");
+    const nonLoopbackHost = "0.0.0.0";
+    expect(await get(realHttpClient, nonLoopbackHost)).toBe("by the proxy");
     expect(await get(realHttpClient, "127.0.0.1")).toBe("directly");
-    expect(await get(clusterHttpClient(), elsewhere)).toBe("directly");
-    expect(await get(clusterHttpClient(), elsewhere, true)).toBe("by the proxy");
+    expect(await get(clusterHttpClient(), nonLoopbackHost)).toBe("directly");
+    expect(await get(clusterHttpClient(), nonLoopbackHost, true)).toBe("by the proxy");
   } finally {
     if (before === undefined) delete process.env.HTTP_PROXY;
     else process.env.HTTP_PROXY = before;
@@ -57,9 +57,10 @@ test("a server is trusted if caPem holds its CA or its own certificate", async (
   const ca = await pki.createCa("hooks-ca", 1);
   const issue = (dnsNames: readonly string[]) =>
     pki.issue(ca, { commonName: "hook", dnsNames: [...dnsNames], usages: ["server"], validDays: 1 });
-  const [own, other] = [await issue(["hook.example"]), await issue(["hook.example"])];
-  const server = createHttpsServer({ cert: own.certificatePem, key: own.privateKeyPem }, (_, response) =>
-    response.end(),
+  const [serverCertificate, otherCertificate] = [await issue(["hook.example"]), await issue(["hook.example"])];
+  const server = createHttpsServer(
+    { cert: serverCertificate.certificatePem, key: serverCertificate.privateKeyPem },
+    (_, response) => response.end(),
   );
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   const address = server.address();
@@ -70,9 +71,9 @@ test("a server is trusted if caPem holds its CA or its own certificate", async (
       const get = (caPem: string, serverName = "hook.example") =>
         realHttpClient.fetch(`https://127.0.0.1:${port}/`, { headers, tls: { caPem, serverName } });
       expect((await get(ca.certificatePem)).status).toBe(200);
-      expect((await get(own.certificatePem)).status).toBe(200);
-      await expect(get(other.certificatePem)).rejects.toThrow();
-      await expect(get(own.certificatePem, "other.example")).rejects.toThrow();
+      expect((await get(serverCertificate.certificatePem)).status).toBe(200);
+      await expect(get(otherCertificate.certificatePem)).rejects.toThrow();
+      await expect(get(serverCertificate.certificatePem, "other.example")).rejects.toThrow();
     }
   } finally {
     server.close();

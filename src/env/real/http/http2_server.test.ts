@@ -111,10 +111,10 @@ test("a response sent before the request body is read is complete, and the conne
 });
 
 test("slow clients receive long responses intact, although buffers are reused", async () => {
-  const words = 750_000;
+  const uint32Count = 750_000;
   const content = (seed: number) => {
-    const numbers = new Uint32Array(words);
-    for (let at = 0; at < words; at++) numbers[at] = at * 2_654_435_761 + seed;
+    const numbers = new Uint32Array(uint32Count);
+    for (let at = 0; at < uint32Count; at++) numbers[at] = at * 2_654_435_761 + seed;
     return Buffer.from(numbers.buffer);
   };
   const port = await listen(async (request) => {
@@ -150,8 +150,8 @@ test("slow clients receive long responses intact, although buffers are reused", 
     client.destroy();
     return isIntact;
   };
-  const seen = await Promise.all([0, 1, 2, 3, 4].map(read));
-  expect(seen.flat()).toEqual(Array.from({ length: 15 }, () => true));
+  const results = await Promise.all([0, 1, 2, 3, 4].map(read));
+  expect(results.flat()).toEqual(Array.from({ length: 15 }, () => true));
 });
 
 test("a response body that fails resets only its own stream", async () => {

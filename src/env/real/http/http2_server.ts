@@ -80,12 +80,12 @@ export class Http2Session implements Http2ConnectionOwner {
       return discardingOwner;
     }
     const head = readRequestHead(headers);
-    const others = head && regularHeaders(headers, head.rest);
-    if (!head || !others) {
+    const requestHeaders = head && regularHeaders(headers, head.firstRegularIndex);
+    if (!head || !requestHeaders) {
       this.http2.reset(stream, errorCode.protocolError);
       return discardingOwner;
     }
-    const exchange = new Exchange(this, stream, head, others);
+    const exchange = new Exchange(this, stream, head, requestHeaders);
     void exchange.run(isEnd);
     return exchange;
   }
@@ -115,7 +115,7 @@ class Exchange implements StreamOwner {
     this.#stream = stream;
     this.#head = head;
     this.#headers = headers;
-    this.#body = new IncomingBody((bytes) => http2.hasRead(stream, bytes));
+    this.#body = new IncomingBody((bytes) => http2.markRead(stream, bytes));
   }
 
   async run(isEnd: boolean): Promise<void> {
@@ -173,7 +173,7 @@ class Exchange implements StreamOwner {
     } else http2.respond(stream, headers, noBytes);
     if (!stream.isOver)
       await new Promise<void>((resolve) => {
-        stream.whenSent = resolve;
+        stream.onSent = resolve;
       });
   }
 
@@ -184,14 +184,14 @@ class Exchange implements StreamOwner {
     const { done, cancel } = pipeBody(body, (chunk) => {
       http2.send(stream, chunk);
       const pause = yieldAfter(chunk.length);
-      if (!stream.wasHigh || stream.isOver) return pause;
+      if (!stream.isBackpressured || stream.isOver) return pause;
       return new Promise<void>((resolve) => {
         this.#wake = resolve;
       });
     });
-    stream.whenSent = cancel;
+    stream.onSent = cancel;
     await done;
-    stream.whenSent = undefined;
+    stream.onSent = undefined;
     http2.finish(stream, "end");
   }
 
@@ -311,16 +311,16 @@ function regularHeaders(list: HeaderList, from: number): Headers | undefined {
   return headers;
 }
 
-let date = { seconds: 0, text: "" };
+let cachedDate = { seconds: 0, text: "" };
 
 /** Returns a flat list of alternating names and values. */
 function headersOf({ status, headers }: Response): string[] {
   const seconds = Math.floor(Date.now() / 1000);
-  if (seconds !== date.seconds) date = { seconds, text: new Date(seconds * 1000).toUTCString() };
+  if (seconds !== cachedDate.seconds) cachedDate = { seconds, text: new Date(seconds * 1000).toUTCString() };
   const list = [":status", String(status)];
   headers.forEach((value, name) => {
     if (!connectionHeaders.has(name)) list.push(name, value);
   });
-  if (!headers.has("date")) list.push("date", date.text);
+  if (!headers.has("date")) list.push("date", cachedDate.text);
   return list;
 }

@@ -40,15 +40,16 @@ test.each([
   async (_, runtime, flags) => {
     const pki = realPki(realClock, realRandom);
     const ca = await pki.createCa("ca", 1);
-    const own = await pki.issue(ca, {
+    const serverCertificate = await pki.issue(ca, {
       commonName: "boat",
       dnsNames: ["boat.invalid"],
       usages: ["server"],
       validDays: 1,
     });
     const plain = createHttpServer((_, response) => response.end("page"));
-    const secure = createHttpsServer({ cert: own.certificatePem, key: own.privateKeyPem }, (_, response) =>
-      response.end("page"),
+    const secure = createHttpsServer(
+      { cert: serverCertificate.certificatePem, key: serverCertificate.privateKeyPem },
+      (_, response) => response.end("page"),
     );
     for (const server of [plain, secure])
       new WebSocketServer({ server }).on("connection", (socket) => {

@@ -7,7 +7,7 @@ export function rawConnection(socket: Duplex, head?: Uint8Array): RawConnection 
   // These streams are interactive, and Nagle's algorithm would delay a second small write by up to 40 ms.
   if (socket instanceof Socket) socket.setNoDelay(true);
   return {
-    input: received(socket, head),
+    input: readChunks(socket, head),
     write: (bytes) =>
       new Promise((done, failed) => {
         socket.write(bytes, (error) => (error ? failed(error) : done()));
@@ -22,7 +22,7 @@ export function rawConnection(socket: Duplex, head?: Uint8Array): RawConnection 
 }
 
 /** Yields incoming data with backpressure. Ends without an error if the socket is destroyed. */
-async function* received(socket: Duplex, head?: Uint8Array): AsyncGenerator<Uint8Array> {
+async function* readChunks(socket: Duplex, head?: Uint8Array): AsyncGenerator<Uint8Array> {
   if (head !== undefined && head.length > 0) yield head;
   try {
     for await (const chunk of socket) yield chunk;

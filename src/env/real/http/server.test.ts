@@ -191,7 +191,7 @@ test("a stalled response can be aborted, and other HTTP/2 streams are not affect
       return response;
     },
   });
-  const cut = async () => {
+  const abortLatestResponse = async () => {
     const one = endless.pop();
     if (one) abortResponse(one.response);
     await one?.cancelled;
@@ -203,7 +203,7 @@ test("a stalled response can be aborted, and other HTTP/2 streams are not affect
   socket.write("GET /endless HTTP/1.1\r\nhost: x\r\n\r\n");
   await new Promise((resolve) => socket.once("data", resolve));
   socket.pause();
-  await cut();
+  await abortLatestResponse();
   socket.resume();
   await closed;
 
@@ -212,7 +212,7 @@ test("a stalled response can be aborted, and other HTTP/2 streams are not affect
   const code = new Promise((resolve) => stalled.once("close", () => resolve(stalled.rstCode)));
   stalled.on("error", () => undefined);
   await new Promise((resolve) => stalled.once("response", resolve));
-  await cut();
+  await abortLatestResponse();
   const other = session.request({ ":path": "/" });
   const status = await new Promise((resolve) => other.once("response", (headers) => resolve(headers[":status"])));
   stalled.resume();
@@ -245,7 +245,7 @@ test("responses with a Content-Length reuse a keep-alive connection", async () =
 });
 
 /** A handler that streams up to 200 MiB, and counts how much the server has pulled. */
-function flood() {
+function floodingHandler() {
   const produced = { mebibytes: 0 };
   const handler: Partial<HttpHandler> = {
     fetch: async () =>
@@ -270,7 +270,7 @@ function flood() {
 }
 
 test("a slow reader applies backpressure over HTTP/1.1", async () => {
-  const { made: produced, handler, stalled } = flood();
+  const { made: produced, handler, stalled } = floodingHandler();
   const url = await start(handler);
   const socket = connectTls({
     host: "127.0.0.1",
@@ -287,7 +287,7 @@ test("a slow reader applies backpressure over HTTP/1.1", async () => {
 });
 
 test("a slow reader applies backpressure over HTTP/2", async () => {
-  const { made: produced, handler, stalled } = flood();
+  const { made: produced, handler, stalled } = floodingHandler();
   const session = connectHttp2(await start(handler), { ca: clusterCa.certificatePem });
   // The stream is never read, so its flow-control window stays full.
   const stream = session.request({ ":path": "/" });

@@ -77,7 +77,7 @@ async function listen(
   };
 
   // Closes idle connections. node:http's own timeouts do not apply to the TLS sockets that are passed to it.
-  const sweeping = setInterval(() => {
+  const sweepTimer = setInterval(() => {
     const now = performance.now();
     for (const [socket, activity] of connections) {
       const { requests, idleSince, wasUsed, session } = activity;
@@ -87,10 +87,10 @@ async function listen(
       else socket.destroy();
     }
   }, timeouts.sweepMs);
-  sweeping.unref?.();
+  sweepTimer.unref?.();
 
-  let active = 0;
-  let idle: (() => void) | undefined;
+  let requestsInFlight = 0;
+  let onIdle: (() => void) | undefined;
   /** Called with 1 when a request starts, and with -1 when it finishes. */
   const count = (socket: Socket, change: 1 | -1) => {
     const activity = connections.get(socket);
@@ -99,8 +99,8 @@ async function listen(
       activity.wasUsed = true;
       activity.idleSince = performance.now();
     }
-    active += change;
-    if (active === 0) idle?.();
+    requestsInFlight += change;
+    if (requestsInFlight === 0) onIdle?.();
   };
 
   secure?.on("secureConnection", (socket) => {
@@ -161,12 +161,12 @@ async function listen(
       secure.setSecureContext({ cert: tls.certificatePem, key: tls.privateKeyPem, ca: options.tls.clientCaPem });
     },
     async close(graceMs) {
-      clearInterval(sweeping);
+      clearInterval(sweepTimer);
       const stopped = new Promise<void>((resolve) => server.close(() => resolve()));
       for (const { session } of connections.values()) session?.leave("the server is shutting down");
-      if (active > 0) {
+      if (requestsInFlight > 0) {
         await new Promise<void>((resolve) => {
-          idle = resolve;
+          onIdle = resolve;
           setTimeout(resolve, graceMs).unref?.();
         });
       }
@@ -216,8 +216,8 @@ async function serve(handler: HttpHandler, incoming: IncomingMessage, outgoing: 
 const peers = new WeakMap<Socket, Peer>();
 
 function peerOf(socket: Socket): Peer {
-  const known = peers.get(socket);
-  if (known) return known;
+  const cached = peers.get(socket);
+  if (cached) return cached;
   const address = socket.remoteAddress?.replace(/^::ffff:(?=\d+\.)/, "") ?? "";
   let peer: Peer = { address };
   if (socket instanceof TLSSocket && socket.authorized) {
@@ -240,7 +240,7 @@ function toRequest(incoming: IncomingMessage, signal: AbortSignal, body = new Re
     if (value === undefined) continue;
     // Node has joined repeated headers with commas, so use the original values.
     const values = name.startsWith("impersonate-") ? incoming.headersDistinct[name] : undefined;
-    for (const one of values ?? (Array.isArray(value) ? value : [value])) addHeader(headers, name, one);
+    for (const headerValue of values ?? (Array.isArray(value) ? value : [value])) addHeader(headers, name, headerValue);
   }
   const url = urlOf(incoming.headers.host, incoming.url ?? "/");
   const method = incoming.method ?? "GET";

@@ -141,8 +141,8 @@ function outboundError(error: unknown, target: URL, limits: TransportLimits, pro
   const message = cause instanceof Error ? cause.message : String(cause);
   const via = proxy !== undefined && URL.canParse(proxy) ? ` via proxy ${new URL(proxy).host}` : "";
   const address = `${target.hostname}:${target.port || (target.protocol === "https:" ? 443 : 80)}${via}`;
-  const timeout = (what: string, ms: number, kind: OutboundError["kind"]) =>
-    new OutboundError(`${address}: timed out after ${ms / 1000} s ${what}`, "ETIMEDOUT", kind);
+  const timeout = (phase: string, ms: number, kind: OutboundError["kind"]) =>
+    new OutboundError(`${address}: timed out after ${ms / 1000} s ${phase}`, "ETIMEDOUT", kind);
   if (code === "UND_ERR_CONNECT_TIMEOUT") return timeout("while connecting", limits.connectMs, "unsent");
   if (code === "UND_ERR_HEADERS_TIMEOUT") return timeout("waiting for the response", limits.headersMs, "interrupted");
   if (code === "UND_ERR_BODY_TIMEOUT")

@@ -89,10 +89,10 @@ function connectionOf(webSocket: WebSocket, { protocol, sendsText = false }: Web
     send: (frame) =>
       new Promise((resolve) => {
         if (ended || webSocket.readyState !== webSocket.OPEN) return resolve();
-        const gone = () => resolve();
-        webSocket.once("close", gone);
+        const onClose = () => resolve();
+        webSocket.once("close", onClose);
         webSocket.send(frame, { binary: !sendsText }, () => {
-          webSocket.off("close", gone);
+          webSocket.off("close", onClose);
           resolve();
         });
       }),

@@ -70,16 +70,17 @@ export class ArpSocket {
   }
 
   /** Sends a gratuitous ARP as both a request and a reply, because some hosts accept only one form. */
-  announce(at: Interface, address: string): void {
-    for (const operation of [request, reply]) this.#send(at, encodeArp(operation, at.mac, address, address));
+  announce(networkInterface: Interface, address: string): void {
+    for (const operation of [request, reply])
+      this.#send(networkInterface, encodeArp(operation, networkInterface.mac, address, address));
   }
 
   /**
    * Sends an ARP probe (sender IP 0.0.0.0), which does not change any neighbour's ARP cache. Returns false if the
    * interface is missing or down.
    */
-  probe(at: Interface, address: string): boolean {
-    return this.#send(at, encodeArp(request, at.mac, "0.0.0.0", address));
+  probe(networkInterface: Interface, address: string): boolean {
+    return this.#send(networkInterface, encodeArp(request, networkInterface.mac, "0.0.0.0", address));
   }
 
   #send({ name }: Interface, message: Uint8Array): boolean {

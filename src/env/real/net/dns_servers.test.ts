@@ -12,16 +12,19 @@ beforeEach(() => {
 afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
 test("DNS servers follow changes to resolv.conf, and systemd-resolved's stub is replaced by its upstreams", async () => {
-  const [own, behind] = [join(directory, "own"), join(directory, "behind")];
+  const [resolvConfPath, upstreamConfPath] = [join(directory, "own"), join(directory, "behind")];
   const clock = new VirtualClock();
-  const servers = hostDnsServers(clock, [own, behind]);
+  const servers = hostDnsServers(clock, [resolvConfPath, upstreamConfPath]);
   expect(servers()).toEqual([]);
-  writeFileSync(own, "search lan\nnameserver 192.0.2.1\n  nameserver 2001:db8::1 # home\nnameserver 127.0.0.1\n");
+  writeFileSync(
+    resolvConfPath,
+    "search lan\nnameserver 192.0.2.1\n  nameserver 2001:db8::1 # home\nnameserver 127.0.0.1\n",
+  );
   expect(servers()).toEqual([]);
   await clock.advance(1000);
   expect(servers()).toEqual(["192.0.2.1:53", "2001:db8::1:53", "127.0.0.1:53"]);
-  writeFileSync(own, "nameserver 127.0.0.53\noptions edns0 trust-ad\n");
-  writeFileSync(behind, "nameserver 192.0.2.2\nnameserver 192.0.2.3\n");
+  writeFileSync(resolvConfPath, "nameserver 127.0.0.53\noptions edns0 trust-ad\n");
+  writeFileSync(upstreamConfPath, "nameserver 192.0.2.2\nnameserver 192.0.2.3\n");
   await clock.advance(1000);
   expect(servers()).toEqual(["192.0.2.2:53", "192.0.2.3:53"]);
 });

@@ -14,14 +14,14 @@ const checkIntervalMs = 1000;
  */
 export function hostDnsServers(clock: Clock, paths = [resolverPath, resolvedPath]): () => readonly string[] {
   let servers: readonly string[] = [];
-  let seen = "";
+  let lastVersions = "";
   let checkedMs = Number.NEGATIVE_INFINITY;
   return () => {
     if (clock.monotonicMs() < checkedMs + checkIntervalMs) return servers;
     checkedMs = clock.monotonicMs();
-    const now = paths.map(versionOf).join();
-    if (now === seen) return servers;
-    seen = now;
+    const versions = paths.map(versionOf).join();
+    if (versions === lastVersions) return servers;
+    lastVersions = versions;
     const [configured = [], upstream = []] = paths.map(serversIn);
     const isStub = (server: string) => /^127\.0\.0\.5[34]$/.test(server);
     const effective = configured.some(isStub)

@@ -72,9 +72,9 @@ export class FloatingAddress {
     this.#guard?.stdin?.write("\n");
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#renewedMs < renewEveryMs) return;
-    const at = this.#interfaceFor(this.#address);
-    if (at === undefined || this.#socket === undefined) throw new Error(await this.problem());
-    const device = deviceFor(at);
+    const networkInterface = this.#interfaceFor(this.#address);
+    if (networkInterface === undefined || this.#socket === undefined) throw new Error(await this.problem());
+    const device = deviceFor(networkInterface);
     const cidr = `${this.#address}/32`;
     // Start the guard before adding the address, so that a crash in between cannot leave the address behind.
     this.#guard ??= this.#startGuard(cidr, device);
@@ -119,16 +119,16 @@ export class FloatingAddress {
   }
 
   announce(): void {
-    const at = this.#interfaceFor(this.#address);
-    if (at !== undefined) this.#socket?.announce(at, this.#address);
+    const networkInterface = this.#interfaceFor(this.#address);
+    if (networkInterface !== undefined) this.#socket?.announce(networkInterface, this.#address);
   }
 
   poll(neighbours: readonly string[]): { readonly holder: string | undefined; readonly anyHost: boolean } {
-    const own = new Set(Object.values(this.#interfaces).flatMap((entries = []) => entries.map(({ mac }) => mac)));
-    const received = (this.#socket?.read() ?? []).filter(({ mac }) => !own.has(mac));
+    const localMacs = new Set(Object.values(this.#interfaces).flatMap((entries = []) => entries.map(({ mac }) => mac)));
+    const received = (this.#socket?.read() ?? []).filter(({ mac }) => !localMacs.has(mac));
     for (const address of [this.#address, ...(neighbours.length === 0 ? [] : [...neighbours, ...routers()])]) {
-      const at = this.#interfaceFor(address);
-      if (at !== undefined) this.#socket?.probe(at, address);
+      const networkInterface = this.#interfaceFor(address);
+      if (networkInterface !== undefined) this.#socket?.probe(networkInterface, address);
     }
     return { holder: received.findLast(({ address }) => address === this.#address)?.mac, anyHost: received.length > 0 };
   }

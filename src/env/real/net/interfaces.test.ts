@@ -9,6 +9,6 @@ test("the interface list is cached until an address changes (needs root)", () =>
     console.log(cachedInterfaces() === cachedInterfaces());
     await Bun.$\`ip address add 192.0.2.7/24 dev lo\`;
     console.log(cachedInterfaces().lo.some(({ address }) => address === "192.0.2.7"));`;
-  const ran = spawnSync("unshare", ["-n", process.execPath, "-e", script], { encoding: "utf8" });
-  expect(ran.stdout + ran.stderr).toBe("true\ntrue\n");
+  const result = spawnSync("unshare", ["-n", process.execPath, "-e", script], { encoding: "utf8" });
+  expect(result.stdout + result.stderr).toBe("true\ntrue\n");
 });

@@ -9,7 +9,7 @@ type Interfaces = ReturnType<typeof networkInterfaces>;
  */
 const maxAgeMs = 60_000;
 
-let last: { readonly addresses: string; readonly atMs: number; readonly interfaces: Interfaces } | undefined;
+let cache: { readonly addresses: string; readonly atMs: number; readonly interfaces: Interfaces } | undefined;
 
 /**
  * Returns a cached list of network interfaces, for callers that poll every few seconds. Listing takes milliseconds on a
@@ -19,7 +19,7 @@ let last: { readonly addresses: string; readonly atMs: number; readonly interfac
 export function cachedInterfaces(): Interfaces {
   const [addresses, atMs] = [realKernelFiles.read("/proc/net/fib_trie"), performance.now()];
   if (addresses === undefined) return networkInterfaces();
-  if (last?.addresses !== addresses || atMs - last.atMs > maxAgeMs)
-    last = { addresses, atMs, interfaces: networkInterfaces() };
-  return last.interfaces;
+  if (cache?.addresses !== addresses || atMs - cache.atMs > maxAgeMs)
+    cache = { addresses, atMs, interfaces: networkInterfaces() };
+  return cache.interfaces;
 }

@@ -40,7 +40,9 @@ export function changeRules(tool: IptablesTool, verb: "-I" | "-D", rules: readon
  * removes Docker's chains if it starts after Docker.
  */
 export function blockingForwardChain(saved: string): "DOCKER-USER" | "FORWARD" | undefined {
-  const others = saved.split("\n").filter((line) => line.startsWith("-A FORWARD ") && !/--comment "?wherry/.test(line));
-  if (others[0] === "-A FORWARD -j DOCKER-USER") return "DOCKER-USER";
-  return others.length > 0 || /^:FORWARD DROP/m.test(saved) ? "FORWARD" : undefined;
+  const foreignRules = saved
+    .split("\n")
+    .filter((line) => line.startsWith("-A FORWARD ") && !/--comment "?wherry/.test(line));
+  if (foreignRules[0] === "-A FORWARD -j DOCKER-USER") return "DOCKER-USER";
+  return foreignRules.length > 0 || /^:FORWARD DROP/m.test(saved) ? "FORWARD" : undefined;
 }

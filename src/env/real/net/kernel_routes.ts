@@ -14,10 +14,12 @@ export function kernelRoutes(table: string): ReadonlySet<string> {
   for (const row of table.split("\n").slice(1)) {
     const [device = "", destination = "", gateway = "", flags = "", , , , mask = ""] = row.trim().split(/\s+/);
     if (mask === "") continue;
-    const network = `${dotted(destination)}/${bitsOf(mask)}`;
+    const network = `${toDottedDecimal(destination)}/${prefixLength(mask)}`;
     const isRejected = (Number.parseInt(flags, 16) & rejectFlag) !== 0;
     const isDirect = /^0+$/.test(gateway);
-    routes.add(`${network} ${isRejected ? "unreachable" : isDirect ? `dev ${device}` : `via ${dotted(gateway)}`}`);
+    routes.add(
+      `${network} ${isRejected ? "unreachable" : isDirect ? `dev ${device}` : `via ${toDottedDecimal(gateway)}`}`,
+    );
   }
   return routes;
 }
@@ -26,10 +28,10 @@ export function kernelRoutes(table: string): ReadonlySet<string> {
 const rejectFlag = 0x200;
 
 /** Converts a hex address from /proc/net/route, which is in host (little-endian) byte order, to dotted decimal. */
-function dotted(hex: string): string {
+function toDottedDecimal(hex: string): string {
   return [6, 4, 2, 0].map((at) => Number.parseInt(hex.slice(at, at + 2), 16)).join(".");
 }
 
-function bitsOf(mask: string): number {
+function prefixLength(mask: string): number {
   return [...Number.parseInt(mask, 16).toString(2)].filter((bit) => bit === "1").length;
 }

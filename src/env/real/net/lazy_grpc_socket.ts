@@ -15,8 +15,8 @@ const maxPathBytes = 107;
 
 export async function listenLazily(path: string, methods: GrpcMethods, clock: Clock, log: Log) {
   let accept: (socket: Socket) => void = (socket) => socket.destroy();
-  const connections = (given: typeof accept) => {
-    accept = given;
+  const connections = (handler: typeof accept) => {
+    accept = handler;
   };
   const load = async () => {
     const { serveGrpc } = await import("../../../protocols/grpc/server.ts");

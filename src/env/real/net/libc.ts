@@ -49,7 +49,8 @@ export function loadLibc(): Promise<Libc> {
 
 async function load(): Promise<Libc> {
   const failures: unknown[] = [];
-  const types = (signature: string, names: Record<string, string>) => [...signature].map((one) => names[one] ?? "i32");
+  const types = (signature: string, names: Record<string, string>) =>
+    [...signature].map((letter) => names[letter] ?? "i32");
   for (const path of libcNames)
     try {
       if ("Deno" in globalThis) {

@@ -9,7 +9,7 @@ import { ArpSocket, type Interface } from "./arp_socket.ts";
 import { cachedInterfaces } from "./interfaces.ts";
 import { readKernelRoutes } from "./kernel_routes.ts";
 
-interface Held {
+interface AssignedAddress {
   readonly address: string;
   /** Whether another host may take over the address. If so, it is removed when this process exits. */
   readonly isShared: boolean;
@@ -58,16 +58,16 @@ export function hostAddresses(interfaces = cachedInterfaces()): string[] {
  * every interface, and network managers do not remove it. If arp_ignore is set, the address must be on the interface
  * itself.
  */
-export function deviceFor(at: Interface | undefined): string {
-  if (at === undefined) return "lo";
-  const isStrict = ["all", at.name].some((name) => {
+export function deviceFor(networkInterface: Interface | undefined): string {
+  if (networkInterface === undefined) return "lo";
+  const isStrict = ["all", networkInterface.name].some((name) => {
     try {
       return Number(readFileSync(`/proc/sys/net/ipv4/conf/${name}/arp_ignore`, "utf8")) > 0;
     } catch {
       return false;
     }
   });
-  return isStrict ? at.name : "lo";
+  return isStrict ? networkInterface.name : "lo";
 }
 
 /** The gateways of the default routes. */
@@ -85,11 +85,11 @@ export class LoadBalancerAddresses {
     this.#log = log;
   }
 
-  async hold(addresses: readonly Held[]): Promise<void> {
-    const present = this.#present();
+  async hold(addresses: readonly AssignedAddress[]): Promise<void> {
+    const present = this.#currentAssignments();
     if (addresses.length === 0 && present.length === 0) return;
     /** The arguments for `ip address`. */
-    const addressArguments = ({ address }: Held) => `${address}/32 dev ${deviceFor(interfaceFor(address))}`;
+    const addressArguments = ({ address }: AssignedAddress) => `${address}/32 dev ${deviceFor(interfaceFor(address))}`;
     const assignments = addresses.map(addressArguments);
     const stale = present.filter((assignment) => !assignments.includes(assignment));
     const missing = assignments.filter((assignment) => !present.includes(assignment));
@@ -100,11 +100,11 @@ export class LoadBalancerAddresses {
     // behind.
     this.#replaceGuard(addresses.filter(({ isShared }) => isShared).map(addressArguments));
     if (lines.length > 0) await runOrThrow("ip", ["-batch", "-"], batch(lines));
-    await this.#listen();
+    await this.#openArpSocket();
     for (const assignment of missing) this.announce(assignment.replace(/\/.*/, ""));
   }
 
-  async #listen(): Promise<void> {
+  async #openArpSocket(): Promise<void> {
     if (this.#socket !== undefined || this.#arpUnavailable) return;
     try {
       this.#socket = await ArpSocket.open();
@@ -120,7 +120,7 @@ export class LoadBalancerAddresses {
   }
 
   /** The addresses with Wherry's label, including those that an earlier process added. */
-  #present(): string[] {
+  #currentAssignments(): string[] {
     // A labelled address is listed under its label, not under its interface.
     return Object.entries(networkInterfaces()).flatMap(([name, entries = []]) =>
       name.endsWith(`:${label}`)
@@ -155,23 +155,23 @@ export class LoadBalancerAddresses {
   }
 
   announce(address: string): void {
-    const at = interfaceFor(address);
-    if (at !== undefined) this.#socket?.announce(at, address);
+    const networkInterface = interfaceFor(address);
+    if (networkInterface !== undefined) this.#socket?.announce(networkInterface, address);
   }
 
   async poll(
     targets: readonly string[],
     neighbours?: readonly string[],
   ): Promise<{ readonly addresses: ReadonlySet<string>; readonly probed: ReadonlySet<string> }> {
-    await this.#listen();
+    await this.#openArpSocket();
     if (this.#socket === undefined) return { addresses: none, probed: none };
     const interfaces = networkInterfaces();
     const own = new Set(Object.values(interfaces).flatMap((entries) => (entries ?? []).map(({ mac }) => mac)));
     const received = this.#socket.read().filter(({ mac }) => !own.has(mac));
     const probed = new Set<string>();
     for (const address of [...targets, ...(neighbours === undefined ? [] : [...neighbours, ...routers()])]) {
-      const at = interfaceFor(address, interfaces);
-      if (at !== undefined && this.#socket.probe(at, address)) probed.add(address);
+      const networkInterface = interfaceFor(address, interfaces);
+      if (networkInterface !== undefined && this.#socket.probe(networkInterface, address)) probed.add(address);
     }
     return { addresses: new Set(received.map(({ address }) => address)), probed };
   }

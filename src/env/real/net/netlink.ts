@@ -29,7 +29,7 @@ export async function openNetlink(): Promise<Netlink | undefined> {
   if (typeof Bun === "undefined") return undefined;
   try {
     const { dlopen, ptr } = await import("bun:ffi");
-    const { symbols: c } = dlopen("libc.so.6", {
+    const { symbols: libc } = dlopen("libc.so.6", {
       socket: { args: ["i32", "i32", "i32"], returns: "i32" },
       setsockopt: { args: ["i32", "i32", "i32", "ptr", "u32"], returns: "i32" },
       send: { args: ["i32", "ptr", "u64", "i32"], returns: "i64" },
@@ -37,24 +37,24 @@ export async function openNetlink(): Promise<Netlink | undefined> {
       connect: { args: ["i32", "ptr", "u32"], returns: "i32" },
       close: { args: ["i32"], returns: "i32" },
     });
-    const socket = c.socket(abi.AF_NETLINK, abi.SOCK_RAW | abi.SOCK_CLOEXEC, abi.NETLINK_NETFILTER);
+    const socket = libc.socket(abi.AF_NETLINK, abi.SOCK_RAW | abi.SOCK_CLOEXEC, abi.NETLINK_NETFILTER);
     if (socket < 0) return undefined;
     const kernel = new Uint8Array(abi["sizeof(struct sockaddr_nl)"]);
     kernel[0] = abi.AF_NETLINK;
-    c.connect(socket, ptr(kernel), kernel.length);
+    libc.connect(socket, ptr(kernel), kernel.length);
     // A dump that never finishes must not block this process indefinitely.
     const twoSeconds = new BigInt64Array([2n, 0n]);
-    c.setsockopt(socket, abi.SOL_SOCKET, abi.SO_RCVTIMEO, ptr(twoSeconds), abi["sizeof(struct timeval)"]);
-    c.setsockopt(socket, abi.SOL_SOCKET, abi.SO_RCVBUFFORCE, ptr(new Int32Array([4 * 1024 * 1024])), 4);
+    libc.setsockopt(socket, abi.SOL_SOCKET, abi.SO_RCVTIMEO, ptr(twoSeconds), abi["sizeof(struct timeval)"]);
+    libc.setsockopt(socket, abi.SOL_SOCKET, abi.SO_RCVBUFFORCE, ptr(new Int32Array([4 * 1024 * 1024])), 4);
     const buffer = new Uint8Array(bufferBytes);
     const receive = (flags: number): NetlinkMessage[] => {
-      const length = Number(c.recv(socket, ptr(buffer), buffer.length, flags));
+      const length = Number(libc.recv(socket, ptr(buffer), buffer.length, flags));
       return length > 0 ? messagesIn(buffer.slice(0, length)) : [];
     };
     const send = (message: Uint8Array) => {
       // Discard replies that an interrupted call left unread.
       while (receive(abi.MSG_DONTWAIT).length > 0);
-      const sent = Number(c.send(socket, ptr(message), message.length, 0));
+      const sent = Number(libc.send(socket, ptr(message), message.length, 0));
       if (sent !== message.length) throw new Error(`Cannot send ${message.length} bytes to the kernel's packet filter`);
     };
     function* pieces(message: Uint8Array): Generator<readonly NetlinkMessage[]> {
@@ -77,7 +77,7 @@ export async function openNetlink(): Promise<Netlink | undefined> {
       },
       dump: (message) => [...pieces(message)].flat(),
       pieces,
-      close: () => void c.close(socket),
+      close: () => void libc.close(socket),
     };
   } catch {
     // The host's C library is not glibc.

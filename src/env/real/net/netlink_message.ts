@@ -15,7 +15,9 @@ const nestedFlag = 0x8000;
 const padded = (length: number) => (length + 3) & ~3;
 
 function sizeOf([, value]: Attribute): number {
-  return 4 + (value instanceof Uint8Array ? value.length : value.reduce((sum, one) => sum + padded(sizeOf(one)), 0));
+  return (
+    4 + (value instanceof Uint8Array ? value.length : value.reduce((sum, child) => sum + padded(sizeOf(child)), 0))
+  );
 }
 
 function write(view: DataView, bytes: Uint8Array, at: number, attribute: Attribute): number {
@@ -24,7 +26,7 @@ function write(view: DataView, bytes: Uint8Array, at: number, attribute: Attribu
   const isNested = !(value instanceof Uint8Array);
   view.setUint16(at, length, true);
   view.setUint16(at + 2, isNested ? type | nestedFlag : type, true);
-  if (isNested) value.reduce((offset, one) => write(view, bytes, offset, one), at + 4);
+  if (isNested) value.reduce((offset, child) => write(view, bytes, offset, child), at + 4);
   else bytes.set(value, at + 4);
   return at + padded(length);
 }
@@ -43,7 +45,7 @@ export function netlinkMessage(
   { type, flags, family, resource = 0 }: MessageHead,
   attributes: readonly Attribute[] = [],
 ): Uint8Array {
-  const length = attributes.reduce((sum, one) => sum + padded(sizeOf(one)), 20);
+  const length = attributes.reduce((sum, child) => sum + padded(sizeOf(child)), 20);
   const bytes = new Uint8Array(length);
   const view = new DataView(bytes.buffer);
   view.setUint32(0, length, true);
@@ -51,7 +53,7 @@ export function netlinkMessage(
   view.setUint16(6, flags | requestFlag, true);
   bytes[16] = family;
   view.setUint16(18, resource);
-  attributes.reduce((at, one) => write(view, bytes, at, one), 20);
+  attributes.reduce((at, child) => write(view, bytes, at, child), 20);
   return bytes;
 }
 

@@ -38,7 +38,7 @@ export class NetnsDialer {
    */
   async connect(pid: number, port: number, signal: AbortSignal): Promise<RawConnection> {
     const namespace = await readlink(`/proc/${pid}/ns/net`);
-    const helper = this.#helpers.get(namespace) ?? this.#open(namespace, pid);
+    const helper = this.#helpers.get(namespace) ?? this.#startHelper(namespace, pid);
     this.#helpers.set(namespace, helper);
     const socket = connect({ path: await helper, allowHalfOpen: true });
     const stop = () => socket.destroy(new Error("i/o timeout"));
@@ -62,7 +62,7 @@ export class NetnsDialer {
     }
   }
 
-  async #open(namespace: string, pid: number): Promise<string> {
+  async #startHelper(namespace: string, pid: number): Promise<string> {
     const directory = await mkdtemp(join(tmpdir(), "wherry-door-"));
     const path = join(directory, "socket");
     const { executable, args } = this.#command;
@@ -70,10 +70,10 @@ export class NetnsDialer {
       stdio: ["pipe", "pipe", "ignore"],
     });
     const closed = new Promise<never>((_, reject) => {
-      const onExit = (why: string) => {
+      const onExit = (reason: string) => {
         this.#helpers.delete(namespace);
         void rm(directory, { recursive: true, force: true });
-        reject(new Error(`Cannot enter the network namespace of process ${pid}: ${why}`));
+        reject(new Error(`Cannot enter the network namespace of process ${pid}: ${reason}`));
       };
       child.once("error", (error) => onExit(`nsenter: ${error.message}`));
       child.once("exit", (code) => onExit(`the helper process exited with code ${code}`));

@@ -44,13 +44,13 @@ export function parseEchoReply(
   const view = Buffer.from(packet);
   const at = ((view[0] ?? 0) & 15) * 4;
   if (view.length < at + 8) return undefined;
-  const isOurs = (echo: number) =>
+  const matchesProbe = (echo: number) =>
     view.length >= echo + 8 && view.readUInt16BE(echo + 4) === id && view.readUInt16BE(echo + 6) === sequence;
-  if (view[at] === echoReply) return isOurs(at) ? "arrived" : undefined;
+  if (view[at] === echoReply) return matchesProbe(at) ? "arrived" : undefined;
   if (view[at] !== unreachable || view[at + 1] !== tooLarge) return undefined;
   // The error quotes the dropped packet.
   const quoted = at + 8;
-  return isOurs(quoted + ((view[quoted] ?? 0) & 15) * 4) ? { mtu: view.readUInt16BE(at + 6) } : undefined;
+  return matchesProbe(quoted + ((view[quoted] ?? 0) & 15) * 4) ? { mtu: view.readUInt16BE(at + 6) } : undefined;
 }
 
 /** The largest packet size that reaches the host, up to `linkMtu`. Undefined if no probe gets a reply. */
@@ -87,8 +87,8 @@ async function probeSize(libc: Libc, fd: number, address: string, size: number):
   const [packet, from] = [new Uint8Array(2048), new Uint8Array(16)];
   for (let attempt = 0; attempt < tries; attempt++) {
     sequence = (sequence + 1) & 0xffff;
-    const own = sequence;
-    const message = encodeEcho(id, own, size - ipHeaderBytes);
+    const probeSequence = sequence;
+    const message = encodeEcho(id, probeSequence, size - ipHeaderBytes);
     // A failed send means that the packet exceeds the local link's MTU.
     if (libc.sendto(fd, message, message.length, 0, to, to.length) < 0) return false;
     const endMs = performance.now() + waitMs;
@@ -98,7 +98,7 @@ async function probeSize(libc: Libc, fd: number, address: string, size: number):
         await pause(2);
         continue;
       }
-      const result = parseEchoReply(packet.subarray(0, length), id, own);
+      const result = parseEchoReply(packet.subarray(0, length), id, probeSequence);
       if (result === "arrived") return true;
       if (result !== undefined) return result.mtu || false;
     }

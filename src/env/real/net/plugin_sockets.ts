@@ -25,8 +25,8 @@ async function socketsBelow(directory: string): Promise<{ path: string; id: stri
       if (entry.isDirectory()) return socketsBelow(path);
       // Names that begin with a dot are temporary.
       if (!entry.isSocket() || entry.name.startsWith(".")) return [];
-      const known = await lstat(path).catch(() => undefined);
-      return known === undefined ? [] : [{ path, id: `${known.ino} ${known.birthtimeMs}` }];
+      const stats = await lstat(path).catch(() => undefined);
+      return stats === undefined ? [] : [{ path, id: `${stats.ino} ${stats.birthtimeMs}` }];
     }),
   );
   return found.flat();

@@ -10,7 +10,7 @@ const generationRequest = netlinkMessage({ type: 10 * 256 + 16, flags: 0, family
  */
 export class RulesGeneration {
   readonly #netlink: Netlink;
-  #known: number | undefined;
+  #lastGeneration: number | undefined;
   #hasChanged = true;
 
   constructor(netlink: Netlink) {
@@ -31,14 +31,14 @@ export class RulesGeneration {
     try {
       return await work();
     } finally {
-      this.#known = this.#generation();
+      this.#lastGeneration = this.#generation();
     }
   }
 
   #check(): void {
     const now = this.#generation();
-    if (now !== this.#known || now === undefined) this.#hasChanged = true;
-    this.#known = now;
+    if (now !== this.#lastGeneration || now === undefined) this.#hasChanged = true;
+    this.#lastGeneration = now;
   }
 
   #generation(): number | undefined {

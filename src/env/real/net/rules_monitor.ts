@@ -12,14 +12,14 @@ export class RulesMonitor {
    * The number of upcoming `haveChanged` calls that must return true, because a newly started monitor may have missed a
    * change.
    */
-  #callsUntilSure = 0;
+  #forcedChangeReports = 0;
 
   /** Whether the rules may have changed since the last call. Always true while no monitor is running. */
   haveChanged(): boolean {
     if (this.#child === undefined) this.#start();
-    const changed = this.#hasChanged || this.#callsUntilSure > 0;
+    const changed = this.#hasChanged || this.#forcedChangeReports > 0;
     this.#hasChanged = false;
-    this.#callsUntilSure = Math.max(0, this.#callsUntilSure - 1);
+    this.#forcedChangeReports = Math.max(0, this.#forcedChangeReports - 1);
     return changed;
   }
 
@@ -29,7 +29,7 @@ export class RulesMonitor {
       env: toolEnvironment(),
     });
     this.#child = child;
-    this.#callsUntilSure = 2;
+    this.#forcedChangeReports = 2;
     const kill = () => void child.kill("SIGKILL");
     const ended = () => {
       process.off("exit", kill);

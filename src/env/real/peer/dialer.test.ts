@@ -17,14 +17,14 @@ test("each dial failure reason is logged only once until the peer reconnects", (
     isWanted: () => false,
     connected: () => undefined,
   });
-  const cut = () => {
+  const failRepeatedly = () => {
     for (let at = 0; at < 40; at++)
       for (const reason of ["no answer", "EHOSTUNREACH"]) dialer.failed("192.0.2.1:2380", reason, false);
   };
-  cut();
+  failRepeatedly();
   expect(lines.length).toBe(2);
   dialer.succeeded();
-  cut();
+  failRepeatedly();
   expect(lines.length).toBe(4);
   // A failure at another address does not clear the rejection at the first.
   dialer.failed("192.0.2.1:2380", "not admitted", true);

@@ -80,13 +80,13 @@ export class Dialer {
     this.#failures++;
     this.#lastFailures.set(address, reason);
     const { log, peer } = this.#options;
-    const what = `${address} ${reason}`;
-    if (!this.#reported.has(what)) {
+    const failureKey = `${address} ${reason}`;
+    if (!this.#reported.has(failureKey)) {
       const fields = { peer: peer(), address, reason };
       if (isRejection) log.warn("the handshake with a peer was rejected", fields);
       else log.info("cannot reach a peer", fields);
     }
-    this.#reported.add(what);
+    this.#reported.add(failureKey);
     this.scheduleAttempt();
   }
 
@@ -120,18 +120,22 @@ export class Dialer {
       minVersion: "TLSv1.3",
     });
     const ended = (error?: Error) => fail(error?.message ?? "connection closed during the TLS handshake");
-    const reached = () => {
-      limit.cancel();
-      limit = clock.schedule(handshakeTimeoutMs, () => fail("TLS handshake timed out"));
+    const onTcpConnected = () => {
+      timeout.cancel();
+      timeout = clock.schedule(handshakeTimeoutMs, () => fail("TLS handshake timed out"));
     };
-    const secured = () => {
+    const onHandshakeComplete = () => {
       cleanUp();
       this.#options.connected(socket, address);
     };
     const cleanUp = () => {
-      limit.cancel();
+      timeout.cancel();
       this.#stopAttempt = undefined;
-      socket.off("connect", reached).off("secureConnect", secured).off("error", ended).off("close", closed);
+      socket
+        .off("connect", onTcpConnected)
+        .off("secureConnect", onHandshakeComplete)
+        .off("error", ended)
+        .off("close", closed);
     };
     const closed = () => ended();
     const drop = () => {
@@ -144,8 +148,12 @@ export class Dialer {
       drop();
       this.failed(address, reason, false);
     };
-    let limit = clock.schedule(connectTimeoutMs, () => fail("connection timed out"));
+    let timeout = clock.schedule(connectTimeoutMs, () => fail("connection timed out"));
     this.#stopAttempt = drop;
-    socket.on("connect", reached).on("secureConnect", secured).on("error", ended).on("close", closed);
+    socket
+      .on("connect", onTcpConnected)
+      .on("secureConnect", onHandshakeComplete)
+      .on("error", ended)
+      .on("close", closed);
   }
 }

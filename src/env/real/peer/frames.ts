@@ -91,10 +91,10 @@ export class MessageReader {
   #headerLength = 0;
   /** An incomplete message that began in an earlier chunk. */
   #partial: { readonly type: number; readonly payload: Uint8Array; length: number } | undefined;
-  #isGreeted = false;
+  #hasReadFirstHeader = false;
 
-  /** Calls `take` for each message until it returns false. Throws ProtocolError. */
-  read(chunk: Uint8Array, take: (type: number, payload: Uint8Array) => boolean): void {
+  /** Calls `onMessage` for each message until it returns false. Throws ProtocolError. */
+  read(chunk: Uint8Array, onMessage: (type: number, payload: Uint8Array) => boolean): void {
     let at = 0;
     while (at < chunk.length) {
       if (this.#partial !== undefined) {
@@ -105,7 +105,7 @@ export class MessageReader {
         at += taken;
         if (this.#partial.length < payload.length) return;
         this.#partial = undefined;
-        if (!take(type, payload)) return;
+        if (!onMessage(type, payload)) return;
         continue;
       }
       const taken = Math.min(headerBytes - this.#headerLength, chunk.length - at);
@@ -114,25 +114,25 @@ export class MessageReader {
       at += taken;
       if (this.#headerLength < headerBytes) return;
       this.#headerLength = 0;
-      const { type, length } = this.#begin();
+      const { type, length } = this.#parseHeader();
       if (chunk.length - at >= length) {
         // Not a Buffer, because a Buffer's slice() does not copy.
         const view = new Uint8Array(chunk.buffer, chunk.byteOffset + at, length);
         const payload = 2 * length < chunk.buffer.byteLength ? view.slice() : view;
         at += length;
-        if (!take(type, payload)) return;
+        if (!onMessage(type, payload)) return;
       } else this.#partial = { type, payload: new Uint8Array(length), length: 0 };
     }
   }
 
-  #begin(): { type: number; length: number } {
+  #parseHeader(): { type: number; length: number } {
     const length = this.#header.readUInt32BE(0) - 1;
     const type = this.#header[4] ?? 0;
-    if (!this.#isGreeted) {
+    if (!this.#hasReadFirstHeader) {
       // A rejection (bye) may arrive instead of the hello.
       const isKnown = type === message.hello || type === message.bye;
       if (!isKnown || length < 0 || length > maxHelloBytes) throw new ProtocolError("the first message is not a hello");
-      this.#isGreeted = true;
+      this.#hasReadFirstHeader = true;
     } else if (length < 0 || length > maxFrameBytes) throw new ProtocolError(`a message of ${length} bytes`);
     return { type, length };
   }

@@ -38,12 +38,12 @@ peerLinkContract("the real link", async () => ({
 }));
 
 describe("the real link", () => {
-  let low: PeerIdentity;
-  let high: PeerIdentity;
+  let lowKeyIdentity: PeerIdentity;
+  let highKeyIdentity: PeerIdentity;
   const closers: (() => unknown)[] = [];
 
   beforeEach(async () => {
-    [low, high] = await twoIdentities();
+    [lowKeyIdentity, highKeyIdentity] = await twoIdentities();
   });
   afterEach(async () => {
     for (const close of closers.splice(0).reverse()) await close();
@@ -73,14 +73,17 @@ describe("the real link", () => {
     return raw;
   };
   /** Like `greet`, but waits until the connection is chosen. */
-  const greeted = async (node: Node, identity: KeyPair) => {
+  const greetAndWaitUntilChosen = async (node: Node, identity: KeyPair) => {
     const raw = await greet(node, identity);
     await until(() => raw.messages.some(({ type }) => type === message.use), "the decision");
     return raw;
   };
 
   test("the log identifies a peer by its name, or by its key if it has none", async () => {
-    const [a, b] = [await open(low, [high.publicKeySha256]), await open(high, [low.publicKeySha256])];
+    const [a, b] = [
+      await open(lowKeyIdentity, [highKeyIdentity.publicKeySha256]),
+      await open(highKeyIdentity, [lowKeyIdentity.publicKeySha256]),
+    ];
     a.network.setPeers([{ publicKey: b.key, addresses: [addressOf(b)], name: "boat" }]);
     await connected(a, b);
     expect(a.log.filter((line) => line.includes("peer connected"))).toEqual([expect.stringContaining("peer=boat")]);
@@ -89,9 +92,9 @@ describe("the real link", () => {
 
   test("expired and not yet valid certificates are accepted", async () => {
     const issued = async (year: number) => {
-      const there = realPki({ ...realClock, now: () => Date.UTC(year, 5) }, realRandom);
+      const pkiAtYear = realPki({ ...realClock, now: () => Date.UTC(year, 5) }, realRandom);
       const request = { commonName: "n", usages: ["server", "client"] as const, validDays: 1 };
-      return there.issue(await there.createCa("nobody we know", 1), request);
+      return pkiAtYear.issue(await pkiAtYear.createCa("nobody we know", 1), request);
     };
     const [expired, notYet] = [await issued(2001), await issued(2090)];
     const infos = await Promise.all([expired, notYet].map(({ certificatePem }) => pki.inspect(certificatePem)));
@@ -109,22 +112,22 @@ describe("the real link", () => {
   test.skipIf(!canForge)(
     "a certificate without its private key is rejected, from a client and from a server (needs node)",
     async () => {
-      const a = await open(low, [high.publicKeySha256]);
-      const forger = await startForger(high, a.network.port);
+      const a = await open(lowKeyIdentity, [highKeyIdentity.publicKeySha256]);
+      const forger = await startForger(highKeyIdentity, a.network.port);
       closers.push(() => forger.stop());
-      a.network.setPeers([{ publicKey: high.publicKeySha256, addresses: [forger.address] }]);
+      a.network.setPeers([{ publicKey: highKeyIdentity.publicKeySha256, addresses: [forger.address] }]);
       await until(() => refused("client", forger) && refused("server", forger), "both refusals");
       expect(forger.output()).not.toContain("believed");
       expect(a.events).toEqual([]);
-      const member = await open(high, [low.publicKeySha256]);
+      const member = await open(highKeyIdentity, [lowKeyIdentity.publicKeySha256]);
       dial(member, a);
       await connected(a, member);
     },
   );
 
   test('unknown peers receive only "not admitted"', async () => {
-    const a = await open(low, []);
-    for (const identity of [undefined, high]) {
+    const a = await open(lowKeyIdentity, []);
+    for (const identity of [undefined, highKeyIdentity]) {
       const stranger = await rawPeer(a.network.port, identity);
       await until(() => stranger.isClosed, "the end of the connection");
       expect(stranger.messages.map(({ type, payload }) => [type, Buffer.from(payload).toString()])).toEqual([
@@ -136,21 +139,21 @@ describe("the real link", () => {
   });
 
   test("a member does not connect to itself", async () => {
-    const a = await open(low, [low.publicKeySha256, high.publicKeySha256]);
+    const a = await open(lowKeyIdentity, [lowKeyIdentity.publicKeySha256, highKeyIdentity.publicKeySha256]);
     a.network.setPeers([
-      { publicKey: low.publicKeySha256, addresses: [addressOf(a)] },
-      { publicKey: high.publicKeySha256, addresses: [addressOf(a)] },
+      { publicKey: lowKeyIdentity.publicKeySha256, addresses: [addressOf(a)] },
+      { publicKey: highKeyIdentity.publicKeySha256, addresses: [addressOf(a)] },
     ]);
     await until(
       () => a.log.some((line) => line.includes("the peer at this address has a different key")),
       "the refusal",
     );
-    expect(a.network.status().map(({ publicKey }) => publicKey)).toEqual([high.publicKeySha256]);
+    expect(a.network.status().map(({ publicKey }) => publicKey)).toEqual([highKeyIdentity.publicKeySha256]);
     expect(a.events).toEqual([]);
   });
 
   test("invalid data closes only the connection that sent it", async () => {
-    const a = await open(low, [high.publicKeySha256]);
+    const a = await open(lowKeyIdentity, [highKeyIdentity.publicKeySha256]);
     const raw = (bytes: Uint8Array) =>
       new Promise<void>((resolve) => {
         const socket = connect(a.network.port, "127.0.0.1", () => void socket.write(bytes));
@@ -161,7 +164,7 @@ describe("the real link", () => {
     await raw(realRandom.bytes(4000));
     await raw(Buffer.from("GET / HTTP/1.1\r\nHost: a\r\n\r\n"));
 
-    const beforeHello = await rawPeer(a.network.port, high);
+    const beforeHello = await rawPeer(a.network.port, highKeyIdentity);
     beforeHello.write(encodeMessage(message.data, new Uint8Array(10)));
     await until(() => beforeHello.isClosed, "the end of the connection");
 
@@ -174,20 +177,20 @@ describe("the real link", () => {
       ["a short ping", encodeMessage(message.ping, new Uint8Array(3))],
       ["random bytes", realRandom.bytes(100_000)],
     ];
-    for (const [what, bytes] of garbage) {
-      const member = await greeted(a, high);
-      member.write(encodeMessage(message.data, Buffer.from(what)));
+    for (const [description, bytes] of garbage) {
+      const member = await greetAndWaitUntilChosen(a, highKeyIdentity);
+      member.write(encodeMessage(message.data, Buffer.from(description)));
       member.write(bytes);
-      await until(() => member.isClosed, `the end of the connection after ${what}`);
+      await until(() => member.isClosed, `the end of the connection after ${description}`);
     }
-    expect(a.frames.map((frame) => Buffer.from(frame).toString())).toEqual(garbage.map(([what]) => what));
-    const b = await open(high, [low.publicKeySha256]);
+    expect(a.frames.map((frame) => Buffer.from(frame).toString())).toEqual(garbage.map(([description]) => description));
+    const b = await open(highKeyIdentity, [lowKeyIdentity.publicKeySha256]);
     dial(b, a);
     await connected(a, b);
   });
 
   test("idle unauthenticated connections do not lock a member out", async () => {
-    const a = await open(low, [high.publicKeySha256]);
+    const a = await open(lowKeyIdentity, [highKeyIdentity.publicKeySha256]);
     let ended = 0;
     let begun = 0;
     for (let number = 0; number < 80; number++) {
@@ -198,14 +201,14 @@ describe("the real link", () => {
       closers.push(() => socket.destroy());
     }
     await until(() => begun === 80 && ended === 16, "the end of those that are too many");
-    const b = await open(high, [low.publicKeySha256]);
+    const b = await open(highKeyIdentity, [lowKeyIdentity.publicKeySha256]);
     dial(b, a);
     await connected(a, b);
   });
 
   test("a peer with another protocol version is rejected and logged", async () => {
-    const a = await open(low, [high.publicKeySha256]);
-    const newer = await rawPeer(a.network.port, high);
+    const a = await open(lowKeyIdentity, [highKeyIdentity.publicKeySha256]);
+    const newer = await rawPeer(a.network.port, highKeyIdentity);
     const hello = { version: 2, clusterId: 7n, instance: "", build: "" };
     newer.write(encodeMessage(message.hello, encodeHello(hello)));
     await until(() => newer.isClosed, "the end of the connection");
@@ -216,35 +219,35 @@ describe("the real link", () => {
 
   test("a peer that stops reading has a bounded queue and does not delay other peers", async () => {
     const other = await pki.createPeerIdentity("other");
-    const a = await open(low, [high.publicKeySha256, other.publicKeySha256]);
-    const b = await open(other, [low.publicKeySha256]);
+    const a = await open(lowKeyIdentity, [highKeyIdentity.publicKeySha256, other.publicKeySha256]);
+    const b = await open(other, [lowKeyIdentity.publicKeySha256]);
     dial(b, a);
     await connected(a, b);
-    const stuck = await greeted(a, high);
+    const stuck = await greetAndWaitUntilChosen(a, highKeyIdentity);
     stuck.pause();
     const frame = new Uint8Array(64 << 10);
-    const sent = () => {
-      while (a.network.send(high.publicKeySha256, frame)) {
+    const fillQueue = () => {
+      while (a.network.send(highKeyIdentity.publicKeySha256, frame)) {
         // Fill the queue.
       }
     };
     // The kernel's buffers fill first.
     await until(() => {
-      sent();
-      return a.network.queuedBytes(high.publicKeySha256) > maxQueuedBytes - 2 * frame.length;
+      fillQueue();
+      return a.network.queuedBytes(highKeyIdentity.publicKeySha256) > maxQueuedBytes - 2 * frame.length;
     }, "a full queue");
     for (let number = 0; number < 500; number++) {
       a.network.send(b.key, frame);
-      a.network.send(high.publicKeySha256, frame);
+      a.network.send(highKeyIdentity.publicKeySha256, frame);
       if (number % 50 === 49) await until(() => b.frames.length === number + 1, "the frames");
     }
-    expect(a.network.queuedBytes(high.publicKeySha256)).toBeLessThanOrEqual(maxQueuedBytes);
+    expect(a.network.queuedBytes(highKeyIdentity.publicKeySha256)).toBeLessThanOrEqual(maxQueuedBytes);
   });
 
   test("a peer is dropped if the network goes silent, but not if it is idle or this process stalls", async () => {
     const clock = fastClock(10);
-    const a = await open(low, [high.publicKeySha256], clock);
-    const b = await open(high, [low.publicKeySha256], clock);
+    const a = await open(lowKeyIdentity, [highKeyIdentity.publicKeySha256], clock);
+    const b = await open(highKeyIdentity, [lowKeyIdentity.publicKeySha256], clock);
     const wire = await wireTo(b);
     dial(a, b, wire.address);
     await connected(a, b);
@@ -267,12 +270,12 @@ describe("the real link", () => {
 
   test("a silent peer is dropped after three seconds, even if a second connection is waiting", async () => {
     const { clock, tick } = tickedClock();
-    const a = await open(low, [high.publicKeySha256], clock);
+    const a = await open(lowKeyIdentity, [highKeyIdentity.publicKeySha256], clock);
     // Neither connection responds to pings.
-    const first = await greeted(a, high);
+    const first = await greetAndWaitUntilChosen(a, highKeyIdentity);
     const pings = () => first.messages.filter(({ type }) => type === message.ping).length;
     await until(() => pings() === 1, "the first ping");
-    await greet(a, high);
+    await greet(a, highKeyIdentity);
     await until(() => pings() === 2, "the question whether the first one lives");
     let silentMs = 0;
     while (a.network.status()[0]?.connected === true && silentMs < 10_000) {
@@ -289,12 +292,12 @@ describe("the real link", () => {
       ...fast,
       schedule: (delayMs, callback) =>
         fast.schedule(delayMs, () => {
-          a.network.send(high.publicKeySha256, new Uint8Array(100));
+          a.network.send(highKeyIdentity.publicKeySha256, new Uint8Array(100));
           queueMicrotask(() => queueMicrotask(callback));
         }),
     };
-    const a = await open(low, [high.publicKeySha256], clock);
-    const b = await open(high, [low.publicKeySha256], fast);
+    const a = await open(lowKeyIdentity, [highKeyIdentity.publicKeySha256], clock);
+    const b = await open(highKeyIdentity, [lowKeyIdentity.publicKeySha256], fast);
     const wire = await wireTo(b);
     dial(a, b, wire.address);
     await connected(a, b);
@@ -304,13 +307,13 @@ describe("the real link", () => {
 
   test("a peer that reads slowly and sends nothing is not dropped", async () => {
     const clock = fastClock(10);
-    const a = await open(low, [high.publicKeySha256], clock);
-    const slow = await greeted(a, high);
+    const a = await open(lowKeyIdentity, [highKeyIdentity.publicKeySha256], clock);
+    const slow = await greetAndWaitUntilChosen(a, highKeyIdentity);
     const frame = new Uint8Array(256 << 10);
     const endMs = clock.monotonicMs() + 10_000;
     let turns = 0;
     await until(() => {
-      while (a.network.send(high.publicKeySha256, frame)) {
+      while (a.network.send(highKeyIdentity.publicKeySha256, frame)) {
         // Keep the queue full.
       }
       if (turns++ % 20 === 0) slow.resume();
@@ -327,27 +330,31 @@ describe("the real link", () => {
     ["the side that follows", true],
   ] as const) {
     test(`a restarted peer replaces its dead connection at once, on ${role}`, async () => {
-      const [mine, theirs] = reversed ? [high, low] : [low, high];
+      const [localIdentity, peerIdentity] = reversed
+        ? [highKeyIdentity, lowKeyIdentity]
+        : [lowKeyIdentity, highKeyIdentity];
       // Without ticks the old connection never times out, so only the new instance ID can replace it.
-      const a = await open(mine, [theirs.publicKeySha256], tickedClock().clock);
-      const b = await open(theirs, [mine.publicKeySha256]);
+      const a = await open(localIdentity, [peerIdentity.publicKeySha256], tickedClock().clock);
+      const b = await open(peerIdentity, [localIdentity.publicKeySha256]);
       const wire = await wireTo(a);
       dial(b, a, wire.address);
       await connected(a, b);
       wire.cut();
-      const again = await open(theirs, [mine.publicKeySha256]);
-      dial(again, a);
-      await connected(again);
+      const restartedPeer = await open(peerIdentity, [localIdentity.publicKeySha256]);
+      dial(restartedPeer, a);
+      await connected(restartedPeer);
       await until(() => a.events.length === 3, "the new connection");
       expect(a.events).toEqual(["connected", "disconnected", "connected"]);
       a.network.send(b.key, Uint8Array.of(1));
-      await until(() => again.frames.length === 1, "the frame");
+      await until(() => restartedPeer.frames.length === 1, "the frame");
     });
 
     test(`a half-open connection is replaced although ${role} has not noticed the failure`, async () => {
-      const [mine, theirs] = reversed ? [high, low] : [low, high];
-      const a = await open(mine, [theirs.publicKeySha256]);
-      const b = await open(theirs, [mine.publicKeySha256]);
+      const [localIdentity, peerIdentity] = reversed
+        ? [highKeyIdentity, lowKeyIdentity]
+        : [lowKeyIdentity, highKeyIdentity];
+      const a = await open(localIdentity, [peerIdentity.publicKeySha256]);
+      const b = await open(peerIdentity, [localIdentity.publicKeySha256]);
       const wire = await wireTo(a);
       dial(b, a, wire.address);
       await connected(a, b);
@@ -364,17 +371,17 @@ describe("the real link", () => {
   }
 
   test("an invalid identity is an error, and private keys are never logged", async () => {
-    await expect(openNode({ ...low, privateKeyPem: high.privateKeyPem }, [])).rejects.toThrow(
+    await expect(openNode({ ...lowKeyIdentity, privateKeyPem: highKeyIdentity.privateKeyPem }, [])).rejects.toThrow(
       "Cannot use this server's peer certificate: the private key does not match the certificate",
     );
-    await expect(openNode({ ...low, privateKeyPem: "torn" }, [])).rejects.toThrow(
+    await expect(openNode({ ...lowKeyIdentity, privateKeyPem: "torn" }, [])).rejects.toThrow(
       "Cannot use this server's peer certificate",
     );
-    const a = await open(low, [high.publicKeySha256]);
-    const b = await open(high, [low.publicKeySha256]);
+    const a = await open(lowKeyIdentity, [highKeyIdentity.publicKeySha256]);
+    const b = await open(highKeyIdentity, [lowKeyIdentity.publicKeySha256]);
     dial(a, b);
     await connected(a, b);
-    const secret = low.privateKeyPem.split("\n")[1] ?? "";
+    const secret = lowKeyIdentity.privateKeyPem.split("\n")[1] ?? "";
     expect([...a.log, ...b.log].join("\n")).not.toContain(secret.slice(0, 20));
   });
 });

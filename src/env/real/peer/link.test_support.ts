@@ -78,8 +78,14 @@ export interface RawPeer {
 }
 
 export function rawPeer(port: number, identity: KeyPair | undefined): Promise<RawPeer> {
-  const own = identity === undefined ? {} : { cert: identity.certificatePem, key: identity.privateKeyPem };
-  const socket = tlsConnect({ host: "127.0.0.1", port, rejectUnauthorized: false, minVersion: "TLSv1.3", ...own });
+  const credentials = identity === undefined ? {} : { cert: identity.certificatePem, key: identity.privateKeyPem };
+  const socket = tlsConnect({
+    host: "127.0.0.1",
+    port,
+    rejectUnauthorized: false,
+    minVersion: "TLSv1.3",
+    ...credentials,
+  });
   const reader = new MessageReader();
   const messages: { type: number; payload: Uint8Array }[] = [];
   let isClosed = false;

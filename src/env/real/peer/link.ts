@@ -137,7 +137,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     for (const [key, { addresses }] of targets) {
       const dialer = this.#dialers.get(key) ?? this.#newDialer(key);
       dialer.addresses = addresses;
-      if (this.#isAlone(key)) dialer.scheduleAttempt();
+      if (this.#needsConnection(key)) dialer.scheduleAttempt();
     }
   }
 
@@ -196,7 +196,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     return this.monotonicMs() - (this.#rejectedMs.get(key) ?? Number.NEGATIVE_INFINITY) < rejectedForMs;
   }
 
-  #isAlone(key: string): boolean {
+  #needsConnection(key: string): boolean {
     return !this.#isClosed && (this.#pairs.get(key)?.isAlone ?? true);
   }
 
@@ -210,10 +210,10 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
       peer: () => this.#nameOf(key),
       identity: this.#options.identity,
       ...this.#effects,
-      isWanted: () => this.#isAlone(key),
+      isWanted: () => this.#needsConnection(key),
       connected: (socket, address) => {
-        const found = keyOf(socket);
-        if (found === key && this.#handler.admits(key)) {
+        const presentedKey = keyOf(socket);
+        if (presentedKey === key && this.#handler.admits(key)) {
           this.#register(new PeerConnection(socket, key, address, true, this));
           return;
         }
@@ -221,7 +221,9 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
         socket.destroy();
         dialer.failed(
           address,
-          found === key ? "the peer is not admitted by this server" : "the peer at this address has a different key",
+          presentedKey === key
+            ? "the peer is not admitted by this server"
+            : "the peer at this address has a different key",
           true,
         );
       },
@@ -302,11 +304,11 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     const candidate = this.#candidates.get(connection);
     if (this.#isClosed || candidate === undefined) return;
     const { publicKey, address } = connection;
-    const [ours, theirs] = [this.#options.clusterId(), connection.hello?.clusterId];
-    if (ours !== undefined && theirs !== undefined && ours !== theirs) {
-      const reason = `it belongs to cluster ${theirs}, but this is cluster ${ours}`;
+    const [localClusterId, peerClusterId] = [this.#options.clusterId(), connection.hello?.clusterId];
+    if (localClusterId !== undefined && peerClusterId !== undefined && localClusterId !== peerClusterId) {
+      const reason = `it belongs to cluster ${peerClusterId}, but this is cluster ${localClusterId}`;
       if (!connection.isDialled) this.#logRejection(publicKey, address, reason);
-      connection.end(`this is cluster ${ours}, not ${theirs}`);
+      connection.end(`this is cluster ${localClusterId}, not ${peerClusterId}`);
       this.lost(connection, reason);
       return;
     }
@@ -314,8 +316,8 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
   }
 
   #pair(key: string): Pair<PairCandidate> {
-    const known = this.#pairs.get(key);
-    if (known !== undefined) return known;
+    const existing = this.#pairs.get(key);
+    if (existing !== undefined) return existing;
     const decides = this.#publicKey < key;
     const pair = new Pair<PairCandidate>(decides, {
       use: ({ connection }) => {
@@ -368,7 +370,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     if (wasInUse) this.#notifyLost(publicKey, reason);
     else if (!connection.isDialled && connection.hello === undefined) this.#logRejection(publicKey, address, reason);
     pair?.lost(candidate);
-    if (!this.#isAlone(publicKey)) return;
+    if (!this.#needsConnection(publicKey)) return;
     this.#pairs.delete(publicKey);
     const dialer = this.#dialers.get(publicKey);
     if (connection.isDialled && (!wasInUse || isRejected)) dialer?.failed(address, reason, true);

@@ -19,63 +19,63 @@ function pair(decides: boolean) {
 }
 
 test("the deciding side uses the first connection, and drops a second if the first responds", () => {
-  const { actions, make, pair: ours } = pair(true);
-  const [one, two] = [make("c1"), make("c2")];
-  ours.helloReceived(one);
-  ours.helloReceived(two);
-  expect(ours.connections()).toEqual([one, two]);
-  ours.tick();
-  ours.probeSucceeded(one);
+  const { actions, make, pair: localPair } = pair(true);
+  const [firstConnection, secondConnection] = [make("c1"), make("c2")];
+  localPair.helloReceived(firstConnection);
+  localPair.helloReceived(secondConnection);
+  expect(localPair.connections()).toEqual([firstConnection, secondConnection]);
+  localPair.tick();
+  localPair.probeSucceeded(firstConnection);
   expect(actions).toEqual(["use c1", "probe c1", "drop c2: there is a connection already"]);
-  expect(ours.inUse).toBe(one);
+  expect(localPair.inUse).toBe(firstConnection);
 });
 
 test("an unresponsive connection is replaced by the waiting one after three ticks", () => {
-  const { actions, make, pair: ours } = pair(true);
-  ours.helloReceived(make("c1"));
-  ours.helloReceived(make("c2"));
-  ours.tick();
-  ours.tick();
+  const { actions, make, pair: localPair } = pair(true);
+  localPair.helloReceived(make("c1"));
+  localPair.helloReceived(make("c2"));
+  localPair.tick();
+  localPair.tick();
   expect(actions).toEqual(["use c1", "probe c1"]);
-  ours.tick();
+  localPair.tick();
   expect(actions.slice(2)).toEqual(["drop c1: the peer reconnected", "use c2"]);
 });
 
 test("a waiting connection takes over at once when the one in use closes", () => {
-  const { actions, make, pair: ours } = pair(true);
-  const one = make("c1");
-  ours.helloReceived(one);
-  ours.helloReceived(make("c2"));
-  ours.lost(one);
+  const { actions, make, pair: localPair } = pair(true);
+  const firstConnection = make("c1");
+  localPair.helloReceived(firstConnection);
+  localPair.helloReceived(make("c2"));
+  localPair.lost(firstConnection);
   expect(actions).toEqual(["use c1", "probe c1", "use c2"]);
 });
 
 test("only the newer of two waiting connections is kept", () => {
-  const { actions, make, pair: ours } = pair(true);
-  ours.helloReceived(make("c1"));
-  ours.helloReceived(make("c2"));
-  ours.helloReceived(make("c3"));
+  const { actions, make, pair: localPair } = pair(true);
+  localPair.helloReceived(make("c1"));
+  localPair.helloReceived(make("c2"));
+  localPair.helloReceived(make("c3"));
   expect(actions).toEqual(["use c1", "probe c1", "drop c2: replaced by a newer connection", "probe c1"]);
 });
 
 test("a restarted peer replaces its old connection without a probe", () => {
-  const { actions, make, pair: ours } = pair(true);
-  ours.helloReceived(make("c1"));
-  ours.helloReceived(make("c2", "i2"));
+  const { actions, make, pair: localPair } = pair(true);
+  localPair.helloReceived(make("c1"));
+  localPair.helloReceived(make("c2", "i2"));
   expect(actions).toEqual(["use c1", "drop c1: the peer reconnected", "use c2"]);
 });
 
 test.each([true, false])(
   "a clone is reported and does not displace the live peer (this side decides: %p)",
   (decides) => {
-    const { actions, make, pair: ours } = pair(decides);
-    const one = make("c1");
-    for (const connection of [one, make("c2", "i2", "h2"), make("c3", "i2", "h2")]) {
-      ours.helloReceived(connection);
-      if (!decides) ours.chosen(connection);
-      ours.probeSucceeded(one);
+    const { actions, make, pair: localPair } = pair(decides);
+    const firstConnection = make("c1");
+    for (const connection of [firstConnection, make("c2", "i2", "h2"), make("c3", "i2", "h2")]) {
+      localPair.helloReceived(connection);
+      if (!decides) localPair.chosen(connection);
+      localPair.probeSucceeded(firstConnection);
     }
-    expect(ours.connections()).toEqual([one]);
+    expect(localPair.connections()).toEqual([firstConnection]);
     expect(actions.filter((line) => line.includes("another process"))).toHaveLength(2);
     expect(actions.filter((line) => line.startsWith("cloned"))).toEqual(["cloned c3"]);
   },
@@ -84,37 +84,37 @@ test.each([true, false])(
 test.each([true, false])(
   "a peer that moved is used once its old connection ends (this side decides: %p)",
   (decides) => {
-    const { actions, make, pair: ours } = pair(decides);
-    const [one, three] = [make("c1"), make("c3", "i2", "h2")];
-    for (const connection of [one, make("c2", "i2", "h2"), three]) {
-      if (connection === three) ours.lost(one);
-      ours.helloReceived(connection);
-      if (!decides) ours.chosen(connection);
+    const { actions, make, pair: localPair } = pair(decides);
+    const [firstConnection, thirdConnection] = [make("c1"), make("c3", "i2", "h2")];
+    for (const connection of [firstConnection, make("c2", "i2", "h2"), thirdConnection]) {
+      if (connection === thirdConnection) localPair.lost(firstConnection);
+      localPair.helloReceived(connection);
+      if (!decides) localPair.chosen(connection);
     }
-    expect(ours.inUse?.instance).toBe("i2");
+    expect(localPair.inUse?.instance).toBe("i2");
     expect(actions.filter((line) => line.startsWith("cloned"))).toEqual([]);
   },
 );
 
 test("the non-deciding side uses a connection only after the peer chooses it", () => {
-  const { actions, make, pair: theirs } = pair(false);
-  const [one, two] = [make("c1"), make("c2")];
-  expect(theirs.isAlone).toBe(true);
-  theirs.helloReceived(one);
-  theirs.helloReceived(two);
-  theirs.tick();
-  theirs.tick();
-  theirs.tick();
-  expect([theirs.isAlone, theirs.inUse, actions.length]).toEqual([false, undefined, 0]);
-  theirs.chosen(two);
-  theirs.lost(one);
+  const { actions, make, pair: followerPair } = pair(false);
+  const [firstConnection, secondConnection] = [make("c1"), make("c2")];
+  expect(followerPair.isAlone).toBe(true);
+  followerPair.helloReceived(firstConnection);
+  followerPair.helloReceived(secondConnection);
+  followerPair.tick();
+  followerPair.tick();
+  followerPair.tick();
+  expect([followerPair.isAlone, followerPair.inUse, actions.length]).toEqual([false, undefined, 0]);
+  followerPair.chosen(secondConnection);
+  followerPair.lost(firstConnection);
   expect(actions).toEqual(["use c2"]);
-  const three = make("c3");
-  theirs.helloReceived(three);
-  theirs.chosen(three);
+  const thirdConnection = make("c3");
+  followerPair.helloReceived(thirdConnection);
+  followerPair.chosen(thirdConnection);
   expect(actions.slice(1)).toEqual(["drop c2: the peer reconnected", "use c3"]);
-  theirs.lost(two);
-  expect(theirs.inUse).toBe(three);
-  theirs.lost(three);
-  expect(theirs.isAlone).toBe(true);
+  followerPair.lost(secondConnection);
+  expect(followerPair.inUse).toBe(thirdConnection);
+  followerPair.lost(thirdConnection);
+  expect(followerPair.isAlone).toBe(true);
 });

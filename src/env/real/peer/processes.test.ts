@@ -13,29 +13,29 @@ setDefaultTimeout(60_000);
 const testdata = join(import.meta.dirname, "testdata");
 const root = join(import.meta.dirname, "..", "..", "..", "..");
 const deno = join(root, "node_modules", "@deno", `linux-${process.arch}-glibc`, "deno");
-const canCut = spawnSync("unshare", ["-n", "nft", "list", "tables"]).status === 0;
+const canPartition = spawnSync("unshare", ["-n", "nft", "list", "tables"]).status === 0;
 const cut = z.object({ cut: z.string() });
 
-test.skipIf(!canCut)(
+test.skipIf(!canPartition)(
   "both peers detect a partition, even a one-way one, and reconnect when it heals (needs root and nft)",
   () => {
-    const ran = spawnSync("unshare", ["-n", process.execPath, join(testdata, "partition_scenario.ts")], {
+    const result = spawnSync("unshare", ["-n", process.execPath, join(testdata, "partition_scenario.ts")], {
       encoding: "utf8",
     });
-    expect(ran.stderr).toBe("");
+    expect(result.stderr).toBe("");
     // The scenario fails if a step takes more than 15 s. TCP alone would take minutes.
-    const cuts = ran.stdout.split("\n", 4).map((line) => cut.parse(JSON.parse(line)).cut);
+    const cuts = result.stdout.split("\n", 4).map((line) => cut.parse(JSON.parse(line)).cut);
     expect(cuts).toEqual(["link down", "nothing comes in", "nothing goes out", "both ways"]);
   },
 );
 
 describe.skipIf(!existsSync(deno))("on Deno (needs Deno)", () => {
-  let mine: PeerIdentity;
-  let theirs: PeerIdentity;
+  let bunIdentity: PeerIdentity;
+  let denoIdentity: PeerIdentity;
   const closers: (() => unknown)[] = [];
 
   beforeEach(async () => {
-    [mine, theirs] = [await pki.createPeerIdentity("bun"), await pki.createPeerIdentity("deno")];
+    [bunIdentity, denoIdentity] = [await pki.createPeerIdentity("bun"), await pki.createPeerIdentity("deno")];
   });
   afterEach(async () => {
     for (const close of closers.splice(0)) await close();
@@ -50,8 +50,8 @@ describe.skipIf(!existsSync(deno))("on Deno (needs Deno)", () => {
     peer.stdout.on("data", (chunk: Buffer) => {
       output += chunk.toString();
     });
-    const other = { publicKey: mine.publicKeySha256, addresses };
-    peer.stdin.write(`${JSON.stringify({ identity: theirs, address: "127.0.0.1", port: 0, other })}\ntell\n`);
+    const other = { publicKey: bunIdentity.publicKeySha256, addresses };
+    peer.stdin.write(`${JSON.stringify({ identity: denoIdentity, address: "127.0.0.1", port: 0, other })}\ntell\n`);
     await until(() => output.includes("\n"), "the peer on Deno");
     const { port } = z.object({ port: z.number() }).parse(JSON.parse(output));
     return { port, requestStatus: () => void peer.stdin.write("tell\n"), output: () => output };
@@ -62,13 +62,13 @@ describe.skipIf(!existsSync(deno))("on Deno (needs Deno)", () => {
     ["is dialled", false],
   ] as const) {
     test(`a Deno peer exchanges frames with a Bun peer when the Deno peer ${role}`, async () => {
-      const a = await openNode(mine, [theirs.publicKeySha256]);
+      const a = await openNode(bunIdentity, [denoIdentity.publicKeySha256]);
       closers.push(() => a.network.close());
       const peer = await start(dials ? [`127.0.0.1:${a.network.port}`] : []);
       const addresses = dials ? [] : [`127.0.0.1:${peer.port}`];
-      a.network.setPeers([{ publicKey: theirs.publicKeySha256, addresses }]);
+      a.network.setPeers([{ publicKey: denoIdentity.publicKeySha256, addresses }]);
       await until(() => a.frames.length >= 3, "frames from Deno");
-      a.network.send(theirs.publicKeySha256, Uint8Array.of(0, 0, 0, 77));
+      a.network.send(denoIdentity.publicKeySha256, Uint8Array.of(0, 0, 0, 77));
       await until(() => {
         peer.requestStatus();
         return peer.output().includes(`"last":77`);
@@ -77,10 +77,10 @@ describe.skipIf(!existsSync(deno))("on Deno (needs Deno)", () => {
   }
 
   test.skipIf(!canForge)("a certificate without its private key is rejected (needs node)", async () => {
-    const client = await startForger(mine, (await start([])).port);
+    const client = await startForger(bunIdentity, (await start([])).port);
     closers.push(() => client.stop());
     await until(() => refused("client", client), "the refusal of a client");
-    const server = await startForger(mine, 1);
+    const server = await startForger(bunIdentity, 1);
     closers.push(() => server.stop());
     await start([server.address]);
     await until(() => refused("server", server), "the refusal of a server");

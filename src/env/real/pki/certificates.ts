@@ -12,7 +12,7 @@ const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 const longAgo = new Date(Date.UTC(2025, 0, 1));
 
 /** A validity period that never expires. In RFC 5280, 4.1.2.5, 99991231235959Z means that there is no expiry date. */
-const always = { notBefore: new Date(0), notAfter: new Date("9999-12-31T23:59:59Z") };
+const unlimitedValidity = { notBefore: new Date(0), notAfter: new Date("9999-12-31T23:59:59Z") };
 
 type CertificateIssuer = Record<"createPeerIdentity", (commonName: string) => Promise<KeyPair>> &
   Pick<Pki, "createCa" | "issue" | "issueForKey" | "createRequest" | "readRequest" | "certify">;
@@ -83,7 +83,7 @@ export function certificateIssuer(clock: Clock, random: Random): CertificateIssu
       const certificate = await x509.X509CertificateGenerator.createSelfSigned({
         serialNumber: serialNumber(),
         name: distinguishedName(commonName, []),
-        ...always,
+        ...unlimitedValidity,
         signingAlgorithm: algorithm,
         keys,
         extensions: [
@@ -172,12 +172,12 @@ const extendedUsage = { server: x509.ExtendedKeyUsage.serverAuth, client: x509.E
  * one, such as system:masters, in the certificate.
  */
 function subjectOf({ subjectName }: x509.Pkcs10CertificateRequest): x509.Name {
-  const odd = subjectName
+  const encodedValue = subjectName
     .toJSON()
     .flatMap((part) => Object.values(part).flat())
     .find((value) => value.startsWith("#"));
-  if (odd !== undefined)
-    throw new Error(`the request's subject has a value that is not plain text: ${odd.slice(0, 64)}`);
+  if (encodedValue !== undefined)
+    throw new Error(`the request's subject has a value that is not plain text: ${encodedValue.slice(0, 64)}`);
   return subjectName;
 }
 

@@ -69,11 +69,15 @@ export function preparePodUpdate(
   if (old.spec.resources !== undefined && isPartOf(resources, old.spec.resources))
     pod.spec.resources = editable(old.spec.resources);
   // Reuse the toleration durations that the pod got at creation, because they depend on the server's settings.
-  const before = (key: string) =>
+  const previousSeconds = (key: string) =>
     Number(
-      old.spec.tolerations?.find((one) => one.key === key && covers(one, key))?.tolerationSeconds ?? standardSeconds,
+      old.spec.tolerations?.find((toleration) => toleration.key === key && toleratesNoExecute(toleration, key))
+        ?.tolerationSeconds ?? defaultTolerationSeconds,
     );
-  addDefaultTolerations(pod.spec, { notReady: before(notReadyTaint), unreachable: before(unreachableTaint) });
+  addDefaultTolerations(pod.spec, {
+    notReady: previousSeconds(notReadyTaint),
+    unreachable: previousSeconds(unreachableTaint),
+  });
 }
 
 function isPartOf(part: ResourceRequirements | undefined, full: DeepReadonly<ResourceRequirements>): boolean {
@@ -87,23 +91,23 @@ export interface TolerationSeconds {
   readonly unreachable: number;
 }
 
-const standardSeconds = 300;
+const defaultTolerationSeconds = 300;
 const notReadyTaint = "node.kubernetes.io/not-ready";
 const unreachableTaint = "node.kubernetes.io/unreachable";
 
 export function addDefaultTolerations(spec: PodSpec, seconds?: TolerationSeconds): void {
-  for (const [key, tolerationSeconds = standardSeconds] of [
+  for (const [key, tolerationSeconds = defaultTolerationSeconds] of [
     [notReadyTaint, seconds?.notReady],
     [unreachableTaint, seconds?.unreachable],
   ] as const) {
-    if (spec.tolerations?.some((toleration) => covers(toleration, key)) === true) continue;
+    if (spec.tolerations?.some((toleration) => toleratesNoExecute(toleration, key)) === true) continue;
     spec.tolerations ??= [];
     spec.tolerations.push({ key, operator: "Exists", effect: "NoExecute", tolerationSeconds });
   }
 }
 
-function covers({ key = "", effect = "" }: Toleration, wanted: string): boolean {
-  return (key === wanted || key === "") && (effect === "NoExecute" || effect === "");
+function toleratesNoExecute({ key = "", effect = "" }: Toleration, taintKey: string): boolean {
+  return (key === taintKey || key === "") && (effect === "NoExecute" || effect === "");
 }
 
 /** Returns the pod's QoS class, which determines the eviction order when a node is under memory pressure. */

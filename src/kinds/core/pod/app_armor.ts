@@ -50,7 +50,7 @@ export function validateAppArmorAnnotations(
     if (!key.startsWith(appArmorAnnotation)) continue;
     const name = key.slice(appArmorAnnotation.length);
     const path = `metadata.annotations[${key}]`;
-    const container = containersOf(spec).find((each) => each.name === name);
+    const container = containersOf(spec).find((candidate) => candidate.name === name);
     const profile = profileOfAnnotation(value);
     if (container === undefined) errors.push(invalidValue(path, name, "container not found"));
     if (profile === undefined) errors.push(invalidValue(path, value, `invalid AppArmor profile name: "${value}"`));
@@ -59,8 +59,8 @@ export function validateAppArmorAnnotations(
     for (const [index, { name, securityContext }] of (spec[field] ?? []).entries()) {
       const annotation = annotations[appArmorAnnotation + name];
       const profile = annotation === undefined ? undefined : profileOfAnnotation(annotation);
-      const given = securityContext?.appArmorProfile;
-      if (profile === undefined || given === undefined || profile.type === given.type) continue;
+      const fieldProfile = securityContext?.appArmorProfile;
+      if (profile === undefined || fieldProfile === undefined || profile.type === fieldProfile.type) continue;
       const path = `spec.${field}[${index}].securityContext.appArmorProfile.type`;
       errors.push(forbiddenValue(path, "apparmor type in annotation and field must match"));
     }

@@ -28,8 +28,8 @@ export function validateBundleProjection(source: DeepReadonly<ClusterTrustBundle
   if (name === undefined) return [requiredValue(path, "either name or signerName must be specified")];
   if (name === "") return [requiredValue(`${path}.name`, "must be a valid object name")];
   const signer = name.split(":").slice(0, -1).join("/");
-  const errors = bundleNameProblems(name, signer).map((why) =>
-    invalidValue(`${path}.name`, name, `not a valid clustertrustbundlename: ${why}`),
+  const errors = bundleNameProblems(name, signer).map((problem) =>
+    invalidValue(`${path}.name`, name, `not a valid clustertrustbundlename: ${problem}`),
   );
   if (labelSelector !== undefined)
     errors.push(

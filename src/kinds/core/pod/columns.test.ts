@@ -7,7 +7,7 @@ import type { ContainerStatus, PodStatus } from "./status.ts";
 const now = Date.parse("2026-11-23T22:00:00Z");
 const ago = (seconds: number) => new Date(now - seconds * 1000).toISOString().replace(".000", "");
 
-const running = (name: string, more: Partial<ContainerStatus> = {}): ContainerStatus => ({
+const running = (name: string, overrides: Partial<ContainerStatus> = {}): ContainerStatus => ({
   name,
   image: "nginx",
   imageID: "",
@@ -15,21 +15,21 @@ const running = (name: string, more: Partial<ContainerStatus> = {}): ContainerSt
   restartCount: 0,
   started: true,
   state: { running: { startedAt: ago(60) } },
-  ...more,
+  ...overrides,
 });
-const waiting = (name: string, reason: string, more: Partial<ContainerStatus> = {}) =>
-  running(name, { ready: false, started: false, state: { waiting: { reason } }, ...more });
+const waiting = (name: string, reason: string, overrides: Partial<ContainerStatus> = {}) =>
+  running(name, { ready: false, started: false, state: { waiting: { reason } }, ...overrides });
 const terminated = (name: string, exitCode: number, reason?: string, signal?: number) =>
   running(name, { ready: false, started: false, state: { terminated: { exitCode, reason, signal } } });
 
-interface Parts {
+interface PodOptions {
   readonly status: PodStatus;
   readonly init?: readonly string[];
   readonly sidecars?: readonly string[];
   readonly deleted?: boolean;
 }
 
-function pod({ status, init = [], sidecars = [], deleted = false }: Parts) {
+function pod({ status, init = [], sidecars = [], deleted = false }: PodOptions) {
   const names = (status.containerStatuses ?? [running("a")]).map(({ name }) => name);
   return {
     apiVersion: "v1",
@@ -54,7 +54,7 @@ function pod({ status, init = [], sidecars = [], deleted = false }: Parts) {
 }
 
 describe("STATUS and READY of a pod", () => {
-  const cases: [string, Parts, string, string][] = [
+  const cases: [string, PodOptions, string, string][] = [
     ["it has no container statuses yet", { status: { phase: "Pending" } }, "Pending", "0/1"],
     [
       "it has scheduling gates",
@@ -224,9 +224,9 @@ describe("STATUS and READY of a pod", () => {
       "1/1",
     ],
   ];
-  for (const [when, parts, status, ready] of cases)
+  for (const [when, options, status, ready] of cases)
     test(`are ${status} and ${ready} when ${when}`, () => {
-      const view: PodView = pod(parts);
+      const view: PodView = pod(options);
       const summary = podSummary(view);
       expect(summary.status).toBe(status);
       expect(`${summary.ready}/${summary.total}`).toBe(ready);

@@ -48,25 +48,29 @@ export function podSummary(pod: PodView): PodSummary {
   const initContainers = spec.initContainers ?? [];
   const statuses = status.containerStatuses ?? [];
   let reason = status.reason || status.phase || "";
-  if (status.conditions?.some(({ type, reason: why }) => type === "PodScheduled" && why === "SchedulingGated"))
+  if (
+    status.conditions?.some(
+      ({ type, reason: conditionReason }) => type === "PodScheduled" && conditionReason === "SchedulingGated",
+    )
+  )
     reason = "SchedulingGated";
   const total = spec.containers.length + initContainers.filter(isSidecar).length;
   let ready = 0;
 
   const duringInit = new Restarts();
   const afterInit = new Restarts();
-  let starting = false;
-  for (const [index, each] of (status.initContainerStatuses ?? []).entries()) {
-    duringInit.add(each);
-    const sidecar = isSidecar(initContainers.find(({ name }) => name === each.name));
-    if (sidecar) afterInit.add(each);
-    const { terminated, waiting } = each.state ?? {};
+  let isInitializing = false;
+  for (const [index, containerStatus] of (status.initContainerStatuses ?? []).entries()) {
+    duringInit.add(containerStatus);
+    const sidecar = isSidecar(initContainers.find(({ name }) => name === containerStatus.name));
+    if (sidecar) afterInit.add(containerStatus);
+    const { terminated, waiting } = containerStatus.state ?? {};
     if (terminated?.exitCode === 0) continue;
-    if (sidecar && each.started === true) {
-      if (each.ready) ready++;
+    if (sidecar && containerStatus.started === true) {
+      if (containerStatus.ready) ready++;
       continue;
     }
-    starting = true;
+    isInitializing = true;
     if (terminated !== undefined) reason = `Init:${terminated.reason || exitText(terminated)}`;
     else if (waiting?.reason && waiting.reason !== "PodInitializing") reason = `Init:${waiting.reason}`;
     else reason = `Init:${index}/${initContainers.length}`;
@@ -74,14 +78,14 @@ export function podSummary(pod: PodView): PodSummary {
   }
 
   const initialized = hasCondition(status, "Initialized");
-  if (!starting || initialized) {
+  if (!isInitializing || initialized) {
     let running = false;
-    for (const each of [...statuses].reverse()) {
-      afterInit.add(each);
-      const { terminated, waiting, running: state } = each.state ?? {};
+    for (const containerStatus of [...statuses].reverse()) {
+      afterInit.add(containerStatus);
+      const { terminated, waiting, running: state } = containerStatus.state ?? {};
       if (waiting?.reason) reason = waiting.reason;
       else if (terminated !== undefined) reason = terminated.reason || exitText(terminated);
-      else if (each.ready && state !== undefined) {
+      else if (containerStatus.ready && state !== undefined) {
         running = true;
         ready++;
       }
@@ -94,7 +98,7 @@ export function podSummary(pod: PodView): PodSummary {
     if (status.reason === "NodeLost") reason = "Unknown";
     else if (status.phase !== "Succeeded" && status.phase !== "Failed") reason = "Terminating";
   }
-  const { count, last } = !starting || initialized ? afterInit : duringInit;
+  const { count, last } = !isInitializing || initialized ? afterInit : duringInit;
   return { status: reason, ready, total, restarts: count, lastRestart: last };
 }
 

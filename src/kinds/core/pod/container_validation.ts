@@ -196,13 +196,13 @@ function validatePorts(ports: readonly DeepReadonly<ContainerPort>[], path: stri
 
 function checkHostPorts(containers: readonly DeepReadonly<Container>[], path: string): Errors {
   const errors: Errors = [];
-  const taken = new Set<string>();
+  const usedHostPorts = new Set<string>();
   for (const [index, { ports = [] }] of containers.entries()) {
     for (const [portIndex, { hostPort = 0, hostIP = "", protocol }] of ports.entries()) {
       if (hostPort === 0) continue;
       const key = `${protocol}/${hostIP}/${hostPort}`;
-      if (taken.has(key)) errors.push(duplicateValue(`${path}[${index}].ports[${portIndex}].hostPort`, key));
-      taken.add(key);
+      if (usedHostPorts.has(key)) errors.push(duplicateValue(`${path}[${index}].ports[${portIndex}].hostPort`, key));
+      usedHostPorts.add(key);
     }
   }
   return errors;
@@ -342,7 +342,7 @@ export function validateResourceFieldRef(
   if (divisor === "0" || divisor === "") return [];
   const cpu = resource.endsWith(".cpu");
   if ((cpu ? ["1m", "1"] : byteDivisors).includes(divisor)) return [];
-  const what = resource.endsWith(".memory")
+  const resourceDescription = resource.endsWith(".memory")
     ? "memory"
     : resource.endsWith("storage")
       ? "local ephemeral storage"
@@ -353,7 +353,7 @@ export function validateResourceFieldRef(
       resource,
       cpu
         ? "only divisor's values 1m and 1 are supported with the cpu resource"
-        : `only divisor's values ${byteDivisors.join(", ")} are supported with the ${what} resource`,
+        : `only divisor's values ${byteDivisors.join(", ")} are supported with the ${resourceDescription} resource`,
     ),
   ];
 }
@@ -456,10 +456,10 @@ function validateRestartPolicy({ restartPolicy, restartPolicyRules: rules = [] }
 
 function validateResizePolicy(container: AnyContainer, context: ContainerValidationContext, path: string): Errors {
   const errors: Errors = [];
-  const seen = new Set<string>();
+  const resourceNames = new Set<string>();
   for (const [index, { resourceName, restartPolicy }] of (container.resizePolicy ?? []).entries()) {
-    if (seen.has(resourceName)) errors.push(duplicateValue(`${path}[${index}]`, resourceName));
-    seen.add(resourceName);
+    if (resourceNames.has(resourceName)) errors.push(duplicateValue(`${path}[${index}]`, resourceName));
+    resourceNames.add(resourceName);
     errors.push(
       ...checkOneOf(resourceName, ["cpu", "memory"], path, "required"),
       ...checkOneOf(restartPolicy, ["NotRequired", "RestartContainer"], path, "required"),

@@ -24,16 +24,19 @@ test("matchLabelKeys and mismatchLabelKeys are merged into a new pod's selectors
     },
   };
   podKind.prepareForCreate?.(pod);
-  const same = { key: "hash", operator: "In", values: ["abc"] };
-  const other = { key: "tier", operator: "NotIn", values: ["front"] };
+  const matchRequirement = { key: "hash", operator: "In", values: ["abc"] };
+  const mismatchRequirement = { key: "tier", operator: "NotIn", values: ["front"] };
   const matchLabels = { app: "web" };
   const { podAntiAffinity } = pod.spec.affinity;
   expect(podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution).toMatchObject([
-    { labelSelector: { matchLabels, matchExpressions: [same, other] } },
+    { labelSelector: { matchLabels, matchExpressions: [matchRequirement, mismatchRequirement] } },
     { topologyKey: "host" },
   ]);
-  expect(preferred.podAffinityTerm.labelSelector).toEqual({ matchLabels, matchExpressions: [same] } as object as never);
+  expect(preferred.podAffinityTerm.labelSelector).toEqual({
+    matchLabels,
+    matchExpressions: [matchRequirement],
+  } as object as never);
   expect(pod.spec.topologySpreadConstraints).toMatchObject([
-    { labelSelector: { matchLabels, matchExpressions: [same] } },
+    { labelSelector: { matchLabels, matchExpressions: [matchRequirement] } },
   ]);
 });

@@ -81,15 +81,15 @@ function hostPorts(spec: DeepReadonly<PodSpec>): HostPort[] {
 
 /** Whether one of the pod's host ports conflicts with a host port of the other pods. */
 export function hostPortTaken(spec: DeepReadonly<PodSpec>, others: readonly DeepReadonly<PodSpec>[]): boolean {
-  const wanted = hostPorts(spec);
-  if (wanted.length === 0) return false;
-  const taken = others.flatMap(hostPorts);
-  return wanted.some((mine) =>
-    taken.some(
+  const requestedPorts = hostPorts(spec);
+  if (requestedPorts.length === 0) return false;
+  const usedPorts = others.flatMap(hostPorts);
+  return requestedPorts.some((candidate) =>
+    usedPorts.some(
       (other) =>
-        mine.port === other.port &&
-        mine.protocol === other.protocol &&
-        (mine.ip === other.ip || mine.ip === "0.0.0.0" || other.ip === "0.0.0.0"),
+        candidate.port === other.port &&
+        candidate.protocol === other.protocol &&
+        (candidate.ip === other.ip || candidate.ip === "0.0.0.0" || other.ip === "0.0.0.0"),
     ),
   );
 }

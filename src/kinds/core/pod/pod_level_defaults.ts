@@ -12,17 +12,21 @@ export function defaultPodLevelResources(spec: PodSpec): void {
   const limits = { ...resources?.limits };
   if (resources === undefined || Object.keys({ ...requests, ...limits }).length === 0) return;
   const containers = [...spec.containers, ...(spec.initContainers ?? [])];
-  const withoutOwn = { ...spec, resources: undefined };
-  const [requested, limited] = [podResources(withoutOwn, "requests"), podResources(withoutOwn, "limits")];
+  const withoutPodResources = { ...spec, resources: undefined };
+  const [containerRequests, containerLimits] = [
+    podResources(withoutPodResources, "requests"),
+    podResources(withoutPodResources, "limits"),
+  ];
 
   for (const name of ["cpu", "memory"]) {
-    const sum = requested.get(name);
+    const sum = containerRequests.get(name);
     const request = requests[name] ?? (sum === undefined ? limits[name] : formatQuantity(sum));
     if (request === undefined) continue;
     requests[name] = request;
-    const total = limited.get(name);
+    const total = containerLimits.get(name);
     // If any container has no limit, the pod gets no default limit.
-    if (total === undefined || containers.some((one) => one.resources?.limits?.[name] === undefined)) continue;
+    if (total === undefined || containers.some((container) => container.resources?.limits?.[name] === undefined))
+      continue;
     limits[name] ??= compareQuantities(parseQuantity(request), total) > 0 ? request : formatQuantity(total);
   }
   if (Object.keys(requests).length > 0) resources.requests = requests;

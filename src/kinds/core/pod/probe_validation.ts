@@ -9,8 +9,8 @@ type Handler = DeepReadonly<Pick<Probe, "exec" | "grpc" | "httpGet" | "tcpSocket
 function validateHandler(handler: Handler, graceSeconds: number | bigint | undefined, path: string): Errors {
   const errors: Errors = [];
   const { exec, httpGet, tcpSocket, grpc, sleep } = handler;
-  const given = { exec, httpGet, tcpSocket, grpc, sleep };
-  const names = Object.entries(given).filter(([, value]) => value !== undefined);
+  const handlers = { exec, httpGet, tcpSocket, grpc, sleep };
+  const names = Object.entries(handlers).filter(([, value]) => value !== undefined);
   if (names.length === 0) return [requiredValue(path, "must specify a handler type")];
   for (const [name] of names.slice(1))
     errors.push(forbiddenValue(`${path}.${name}`, "may not specify more than 1 handler type"));
@@ -64,7 +64,7 @@ function validateProbe(probe: DeepReadonly<Probe>, graceSeconds: number | bigint
   return errors;
 }
 
-interface Probed {
+interface ContainerProbes {
   readonly livenessProbe?: Probe | undefined;
   readonly readinessProbe?: Probe | undefined;
   readonly startupProbe?: Probe | undefined;
@@ -73,7 +73,7 @@ interface Probed {
 
 /** Validates the probes and lifecycle hooks of a regular container or a sidecar. */
 export function validateProbes(
-  container: DeepReadonly<Probed>,
+  container: DeepReadonly<ContainerProbes>,
   graceSeconds: number | bigint | undefined,
   path: string,
 ): Errors {

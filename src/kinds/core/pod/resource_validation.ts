@@ -5,7 +5,7 @@ import { forbiddenValue, invalidValue, requiredValue } from "../../meta/status_e
 import type { DeepReadonly } from "../../schema.ts";
 import type { ResourceRequirements } from "./container.ts";
 
-const standard = new Set(["cpu", "memory", "ephemeral-storage"]);
+const standardResources = new Set(["cpu", "memory", "ephemeral-storage"]);
 /** The resources that a node can overcommit. All others are allocated exclusively. */
 const overcommitted = new Set(["cpu", "memory", "ephemeral-storage"]);
 
@@ -31,7 +31,7 @@ export function validateContainerResourceName(name: string, path: string): Error
   const errors = checkQualifiedName(name, path);
   if (errors.length > 0) return errors;
   if (!name.includes("/"))
-    return standard.has(name) || isHugePages(name)
+    return standardResources.has(name) || isHugePages(name)
       ? []
       : [invalidValue(path, name, "must be a standard resource for containers")];
   return isExtendedResource(name) || name.includes("kubernetes.io/")

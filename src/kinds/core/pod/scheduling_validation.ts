@@ -108,7 +108,9 @@ function validateNodeTerm(term: DeepReadonly<NodeSelectorTerm>, path: string, st
         ),
       );
     if (key !== "metadata.name") errors.push(invalidValue(`${at}.key`, key, "not a valid field selector key"));
-    else for (const [of, value] of values.entries()) errors.push(...checkDnsSubdomain(value, `${at}.values[${of}]`));
+    else
+      for (const [valueIndex, value] of values.entries())
+        errors.push(...checkDnsSubdomain(value, `${at}.values[${valueIndex}]`));
   }
   return errors;
 }

@@ -1,7 +1,7 @@
 /** Converts a sysctl name with slashes to dots: "net/ipv4/conf/eth0.1/mtu" becomes "net.ipv4.conf.eth0/1.mtu". */
 export function dottedSysctl(name: string): string {
   const separator = /[./]/.exec(name)?.[0];
-  return separator === "/" ? name.replace(/[./]/g, (one) => (one === "/" ? "." : "/")) : name;
+  return separator === "/" ? name.replace(/[./]/g, (character) => (character === "/" ? "." : "/")) : name;
 }
 
 /**

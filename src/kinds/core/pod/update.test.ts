@@ -4,12 +4,12 @@ import { podKind } from "../pod.ts";
 import { validateEphemeralContainersUpdate, validateResize } from "./update.ts";
 
 type Fields = Record<string, unknown>;
-const container = (more: Fields = {}) => ({ name: "a", image: "nginx:1", ...more });
-const spec = (more: Fields = {}) => ({
+const container = (overrides: Fields = {}) => ({ name: "a", image: "nginx:1", ...overrides });
+const spec = (overrides: Fields = {}) => ({
   serviceAccountName: "default",
   containers: [container()],
   initContainers: [{ name: "i", image: "x:1" }],
-  ...more,
+  ...overrides,
 });
 const change = (before: Fields, after: Fields) =>
   updateProblems(podKind, { spec: spec(before) }, { spec: spec(after) });
@@ -136,52 +136,61 @@ test("ephemeral containers can be added, but not changed or removed", () => {
 });
 
 describe("a resize", () => {
-  const sized = (requests: Record<string, string>, limits: Record<string, string>, more: Fields = {}) => ({
-    containers: [{ name: "a", image: "x", resources: { requests, limits }, ...more }],
+  const specWithResources = (
+    requests: Record<string, string>,
+    limits: Record<string, string>,
+    overrides: Fields = {},
+  ) => ({
+    containers: [{ name: "a", image: "x", resources: { requests, limits }, ...overrides }],
   });
-  const old = sized({ cpu: "1", memory: "1Gi" }, { cpu: "2", memory: "2Gi" });
-  const check = (after: ReturnType<typeof sized>) =>
+  const old = specWithResources({ cpu: "1", memory: "1Gi" }, { cpu: "2", memory: "2Gi" });
+  const check = (after: ReturnType<typeof specWithResources>) =>
     validateResize(after, old).map(({ field, message }) => `${field}: ${message}`);
 
   test("may change CPU and memory", () =>
-    expect(check(sized({ cpu: "500m", memory: "1Gi" }, { cpu: "4", memory: "3Gi" }))).toEqual([]));
+    expect(check(specWithResources({ cpu: "500m", memory: "1Gi" }, { cpu: "4", memory: "3Gi" }))).toEqual([]));
   test("may not change other fields", () => {
     const resizePolicy = [{ resourceName: "cpu", restartPolicy: "RestartContainer" }];
-    expect(check(sized({ cpu: "1", memory: "1Gi" }, { cpu: "2", memory: "2Gi" }, { resizePolicy }))).toEqual([
-      "spec: Forbidden: only cpu and memory resources are mutable",
-    ]);
+    expect(
+      check(specWithResources({ cpu: "1", memory: "1Gi" }, { cpu: "2", memory: "2Gi" }, { resizePolicy })),
+    ).toEqual(["spec: Forbidden: only cpu and memory resources are mutable"]);
   });
   test("may resize init containers, but may not rename, reorder, add or remove containers", () => {
-    const one = (name: string, cpu = "1", restartPolicy?: string) => ({
+    const containerWithCpu = (name: string, cpu = "1", restartPolicy?: string) => ({
       name,
       image: "x",
       resources: { requests: { cpu } },
       ...(restartPolicy ? { restartPolicy } : {}),
     });
-    const before = { containers: [one("a"), one("b")], initContainers: [one("i"), one("s", "1", "Always")] };
+    const before = {
+      containers: [containerWithCpu("a"), containerWithCpu("b")],
+      initContainers: [containerWithCpu("i"), containerWithCpu("s", "1", "Always")],
+    };
     const problems = (after: Partial<typeof before>) =>
       validateResize({ ...before, ...after }, before).map(({ field, message }) => `${field}: ${message}`);
-    expect(problems({ containers: [one("b"), one("a")] })).toEqual([
+    expect(problems({ containers: [containerWithCpu("b"), containerWithCpu("a")] })).toEqual([
       "spec.containers[0].name: Forbidden: containers may not be renamed or reordered on resize",
       "spec.containers[1].name: Forbidden: containers may not be renamed or reordered on resize",
     ]);
-    expect(problems({ containers: [one("a")] })).toEqual([
+    expect(problems({ containers: [containerWithCpu("a")] })).toEqual([
       "spec.containers: Forbidden: containers may not be added or removed on resize",
     ]);
-    expect(problems({ initContainers: [one("i"), one("s", "2", "Always")] })).toEqual([]);
-    expect(problems({ initContainers: [one("i", "2"), one("s", "1", "Always")] })).toEqual([]);
+    expect(problems({ initContainers: [containerWithCpu("i"), containerWithCpu("s", "2", "Always")] })).toEqual([]);
+    expect(problems({ initContainers: [containerWithCpu("i", "2"), containerWithCpu("s", "1", "Always")] })).toEqual(
+      [],
+    );
   });
   test("may not remove a request", () =>
-    expect(check(sized({ cpu: "1" }, { cpu: "2", memory: "2Gi" }))).toEqual([
+    expect(check(specWithResources({ cpu: "1" }, { cpu: "2", memory: "2Gi" }))).toEqual([
       "spec.containers[0].resources.requests: Forbidden: resource requests cannot be removed",
     ]));
   test("may lower a memory limit, or add one", () => {
-    expect(check(sized({ cpu: "1", memory: "1Gi" }, { cpu: "2", memory: "1536Mi" }))).toEqual([]);
-    const unlimited = sized({ cpu: "1", memory: "1Gi" }, {});
-    expect(validateResize(sized({ cpu: "1", memory: "1Gi" }, { memory: "2Gi" }), unlimited)).toEqual([]);
+    expect(check(specWithResources({ cpu: "1", memory: "1Gi" }, { cpu: "2", memory: "1536Mi" }))).toEqual([]);
+    const unlimited = specWithResources({ cpu: "1", memory: "1Gi" }, {});
+    expect(validateResize(specWithResources({ cpu: "1", memory: "1Gi" }, { memory: "2Gi" }), unlimited)).toEqual([]);
   });
   test("may not change the QoS class", () =>
-    expect(check(sized({ cpu: "2", memory: "2Gi" }, { cpu: "2", memory: "2Gi" }))).toEqual([
+    expect(check(specWithResources({ cpu: "2", memory: "2Gi" }, { cpu: "2", memory: "2Gi" }))).toEqual([
       'spec: Invalid value: "Burstable": Pod QOS Class may not change as a result of resizing',
     ]));
 });

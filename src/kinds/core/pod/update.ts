@@ -50,7 +50,7 @@ export function validatePodSpecUpdate(spec: Spec, old: Spec): Errors {
         ? old.terminationGracePeriodSeconds
         : spec.terminationGracePeriodSeconds,
     // While the pod has a scheduling gate, entries may still be added to its node selector.
-    nodeSelector: mayNarrow(spec, old) ? old.nodeSelector : spec.nodeSelector,
+    nodeSelector: isAllowedNodeSelectorUpdate(spec, old) ? old.nodeSelector : spec.nodeSelector,
   };
   const difference = firstDifference(comparable, old, "spec");
   if (difference !== undefined)
@@ -67,7 +67,7 @@ function withImagesOf(
   return containers.map((container, index) => ({ ...container, image: old[index]?.image }));
 }
 
-function mayNarrow(spec: Spec, old: Spec): boolean {
+function isAllowedNodeSelectorUpdate(spec: Spec, old: Spec): boolean {
   if ((old.schedulingGates ?? []).length === 0) return false;
   return Object.entries(old.nodeSelector ?? {}).every(([key, value]) => spec.nodeSelector?.[key] === value);
 }
@@ -83,18 +83,18 @@ function validateDeadline(deadline: number | bigint | undefined, old: number | b
 }
 
 function validateTolerationsUpdate(spec: Spec, old: Spec): Errors {
-  const kept = (old.tolerations ?? []).every((before) =>
+  const keepsOldTolerations = (old.tolerations ?? []).every((before) =>
     spec.tolerations?.some((after) => sameValue({ ...before, tolerationSeconds: after.tolerationSeconds }, after)),
   );
-  return kept
+  return keepsOldTolerations
     ? []
     : [forbiddenValue("spec.tolerations", "existing toleration can not be modified except its tolerationSeconds")];
 }
 
 function validateGatesUpdate(spec: Spec, old: Spec): Errors {
-  const known = new Set((old.schedulingGates ?? []).map(({ name }) => name));
+  const oldGateNames = new Set((old.schedulingGates ?? []).map(({ name }) => name));
   return (spec.schedulingGates ?? []).flatMap(({ name }, index) =>
-    known.has(name)
+    oldGateNames.has(name)
       ? []
       : [
           forbiddenValue(
@@ -128,9 +128,11 @@ export function validateResize(spec: Spec, old: Spec): Errors {
   const before = qosClass(old);
   if (before !== qosClass(spec))
     errors.push(invalidValue("spec", before, "Pod QOS Class may not change as a result of resizing"));
-  const moved = (["containers", "initContainers"] as const).flatMap((list) => movedContainers(spec, old, list));
+  const orderErrors = (["containers", "initContainers"] as const).flatMap((list) =>
+    checkContainerOrder(spec, old, list),
+  );
   // The checks below compare containers by index.
-  if (moved.length > 0) return [...errors, ...moved];
+  if (orderErrors.length > 0) return [...errors, ...orderErrors];
   for (const list of ["containers", "initContainers"] as const)
     for (const [index, { resources }] of (spec[list] ?? []).entries())
       for (const field of ["requests", "limits"] as const)
@@ -141,7 +143,7 @@ export function validateResize(spec: Spec, old: Spec): Errors {
             );
   const initContainers = (spec.initContainers ?? []).map((container, index) => {
     const previous = old.initContainers?.[index];
-    const comparable = resizable(container, previous);
+    const comparable = withOldCpuAndMemory(container, previous);
     const path = `spec.initContainers[${index}]`;
     if (!sameValue(comparable, previous))
       errors.push(forbiddenValue(path, "only cpu and memory resources for init or sidecar containers are mutable"));
@@ -152,13 +154,13 @@ export function validateResize(spec: Spec, old: Spec): Errors {
       );
     return comparable;
   });
-  const containers = spec.containers.map((container, index) => resizable(container, old.containers[index]));
+  const containers = spec.containers.map((container, index) => withOldCpuAndMemory(container, old.containers[index]));
   if (errors.length === 0 && !sameValue({ ...spec, containers, initContainers }, old))
     errors.push(forbiddenValue("spec", "only cpu and memory resources are mutable"));
   return errors;
 }
 
-function movedContainers(spec: Spec, old: Spec, list: "containers" | "initContainers"): Errors {
+function checkContainerOrder(spec: Spec, old: Spec, list: "containers" | "initContainers"): Errors {
   const [after, before] = [spec[list] ?? [], old[list] ?? []];
   if (after.length !== before.length)
     return [forbiddenValue(`spec.${list}`, `${list} may not be added or removed on resize`)];
@@ -170,12 +172,12 @@ function movedContainers(spec: Spec, old: Spec, list: "containers" | "initContai
 }
 
 /** Returns the container with its old CPU and memory values, so that a comparison shows any other change. */
-function resizable(
+function withOldCpuAndMemory(
   container: DeepReadonly<Container>,
   old: DeepReadonly<Container> | undefined,
 ): DeepReadonly<Container> {
-  const amounts = (field: "limits" | "requests", of: DeepReadonly<ResourceRequirements> | undefined) => {
-    const { cpu: _cpu, memory: _memory, ...others } = { ...of?.[field] };
+  const amounts = (field: "limits" | "requests", requirements: DeepReadonly<ResourceRequirements> | undefined) => {
+    const { cpu: _cpu, memory: _memory, ...others } = { ...requirements?.[field] };
     return others;
   };
   const merged = (field: "limits" | "requests") => {
@@ -214,7 +216,7 @@ export function validatePodStatusUpdate(
     for (const [index, before] of (old[field] ?? []).entries()) {
       const own = [...oldSpec.containers, ...sidecars].find(({ name }) => name === before.name);
       // A container-level restart policy overrides the pod's.
-      if (own?.restartPolicy !== undefined || !hasTerminated(before, policy)) continue;
+      if (own?.restartPolicy !== undefined || !hasTerminatedPermanently(before, policy)) continue;
       const after = status[field]?.find(({ name }) => name === before.name);
       if (after !== undefined && after.state?.terminated === undefined)
         errors.push(
@@ -230,16 +232,16 @@ export function validatePodStatusUpdate(
 }
 
 function validateHealthMessages({ allocatedResourcesStatus }: DeepReadonly<ContainerStatus>, path: string): Errors {
-  return (allocatedResourcesStatus ?? []).flatMap(({ resources = [] }, outer) =>
+  return (allocatedResourcesStatus ?? []).flatMap(({ resources = [] }, statusIndex) =>
     resources.flatMap(({ message }, index) => {
-      const at = `${path}.allocatedResourcesStatus[${outer}].resources[${index}].message`;
+      const at = `${path}.allocatedResourcesStatus[${statusIndex}].resources[${index}].message`;
       if (message === "") return [requiredValue(at, "must be non-empty if specified")];
       return byteLength(message ?? "") > 1024 ? [tooLongValue(at, 1024)] : [];
     }),
   );
 }
 
-function hasTerminated(status: DeepReadonly<ContainerStatus>, policy: string | undefined): boolean {
+function hasTerminatedPermanently(status: DeepReadonly<ContainerStatus>, policy: string | undefined): boolean {
   const terminated = status.state?.terminated;
   return terminated !== undefined && !(terminated.exitCode !== 0 && policy === "OnFailure");
 }

@@ -4,9 +4,10 @@ import { podKind } from "../pod.ts";
 import { podTemplateWarnings, podWarnings } from "./warnings.ts";
 
 type Fields = Record<string, unknown>;
-const container = (more: Fields = {}) => ({ name: "a", image: "nginx", ...more });
-const podProblems = (more: Fields) => createProblems(podKind, { spec: { containers: [container()], ...more } });
-const containerProblems = (more: Fields) => podProblems({ containers: [container(more)] });
+const container = (overrides: Fields = {}) => ({ name: "a", image: "nginx", ...overrides });
+const podProblems = (overrides: Fields) =>
+  createProblems(podKind, { spec: { containers: [container()], ...overrides } });
+const containerProblems = (overrides: Fields) => podProblems({ containers: [container(overrides)] });
 const at = "spec.containers[0]";
 
 test("a valid pod that uses many fields is accepted", () => {
@@ -266,9 +267,9 @@ describe("a container is rejected for", () => {
       `${at}.securityContext: Invalid value: {"privileged":true,"allowPrivilegeEscalation":false}: cannot set \`allowPrivilegeEscalation\` to false and \`privileged\` to true`,
     ],
   ];
-  for (const [what, more, text, count = 1] of cases)
+  for (const [what, overrides, text, count = 1] of cases)
     test(what, () => {
-      const problems = containerProblems(more);
+      const problems = containerProblems(overrides);
       expect(problems.length).toBe(count);
       expect(problems[0]).toStartWith(text);
     });
@@ -415,9 +416,9 @@ describe("a pod is rejected for", () => {
       "spec.securityContext.shareProcessNamespace: Invalid value: true: ShareProcessNamespace and HostPID cannot both be enabled",
     ],
   ];
-  for (const [what, more, text, count = 1] of cases)
+  for (const [what, overrides, text, count = 1] of cases)
     test(what, () => {
-      const problems = podProblems(more);
+      const problems = podProblems(overrides);
       expect(problems[0]).toStartWith(text);
       expect(problems.length).toBe(count);
     });

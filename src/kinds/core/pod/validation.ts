@@ -198,7 +198,9 @@ function validateGates({ schedulingGates = [] }: DeepReadonly<PodSpec>, path: st
 function validateHostAliases({ hostAliases = [] }: DeepReadonly<PodSpec>, path: string): Errors {
   return hostAliases.flatMap(({ ip, hostnames = [] }, index) => [
     ...checkIp(ip, `${path}[${index}].ip`),
-    ...hostnames.flatMap((name, of) => checkDnsSubdomain(name, `${path}[${index}].hostnames[${of}]`)),
+    ...hostnames.flatMap((name, hostnameIndex) =>
+      checkDnsSubdomain(name, `${path}[${index}].hostnames[${hostnameIndex}]`),
+    ),
   ]);
 }
 
@@ -209,13 +211,13 @@ function validatePodResources(spec: DeepReadonly<PodSpec>, path: string): Errors
     const limit = parseQuantity(text);
     for (const [index, container] of spec.containers.entries()) {
       const limits = container.resources?.limits ?? {};
-      const ownText = Object.hasOwn(limits, name) ? limits[name] : undefined;
-      const own = tryParseQuantity(ownText ?? "");
-      if (own !== undefined && compareQuantities(own, limit) > 0)
+      const containerLimitText = Object.hasOwn(limits, name) ? limits[name] : undefined;
+      const containerLimit = tryParseQuantity(containerLimitText ?? "");
+      if (containerLimit !== undefined && compareQuantities(containerLimit, limit) > 0)
         errors.push(
           invalidValue(
             `${path}.containers[${index}][${name}].limits`,
-            ownText,
+            containerLimitText,
             `must be less than or equal to pod limits of ${text}`,
           ),
         );

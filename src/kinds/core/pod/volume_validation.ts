@@ -30,23 +30,23 @@ function validateSource(volume: DeepReadonly<Volume>, path: string, isPod: boole
   const errors: Errors = sources
     .slice(1)
     .map(([field]) => forbiddenValue(`${path}.${field}`, "may not specify more than 1 volume type"));
-  const need = (value: string | undefined, field: string) => {
+  const requireField = (value: string | undefined, field: string) => {
     if (!value) errors.push(requiredValue(`${path}.${field}`));
   };
   const { hostPath, emptyDir, secret, configMap, downwardAPI, projected, persistentVolumeClaim, nfs } = volume;
   if (hostPath !== undefined) {
-    need(hostPath.path, "hostPath.path");
+    requireField(hostPath.path, "hostPath.path");
     errors.push(...checkNoBacksteps(hostPath.path, `${path}.hostPath.path`));
     errors.push(...checkOneOf(hostPath.type, hostPathTypes, `${path}.hostPath.type`, "optional"));
   }
   if (emptyDir?.sizeLimit !== undefined && parseQuantity(emptyDir.sizeLimit).nanos < 0n)
     errors.push(forbiddenValue(`${path}.emptyDir.sizeLimit`, "SizeLimit field must be a valid resource quantity"));
   if (secret !== undefined) {
-    need(secret.secretName, "secret.secretName");
+    requireField(secret.secretName, "secret.secretName");
     errors.push(...validateFiles(secret, `${path}.secret`));
   }
   if (configMap !== undefined) {
-    need(configMap.name, "configMap.name");
+    requireField(configMap.name, "configMap.name");
     errors.push(...validateFiles(configMap, `${path}.configMap`));
   }
   if (downwardAPI !== undefined) {
@@ -54,20 +54,21 @@ function validateSource(volume: DeepReadonly<Volume>, path: string, isPod: boole
     errors.push(...validateDownward(downwardAPI.items ?? [], `${path}.downwardAPI`));
   }
   if (projected !== undefined) errors.push(...validateProjected(projected, `${path}.projected`));
-  if (persistentVolumeClaim !== undefined) need(persistentVolumeClaim.claimName, "persistentVolumeClaim.claimName");
+  if (persistentVolumeClaim !== undefined)
+    requireField(persistentVolumeClaim.claimName, "persistentVolumeClaim.claimName");
   if (nfs !== undefined) {
-    need(nfs.server, "nfs.server");
-    need(nfs.path, "nfs.path");
+    requireField(nfs.server, "nfs.server");
+    requireField(nfs.path, "nfs.path");
     if (nfs.path !== "" && !nfs.path.startsWith("/"))
       errors.push(invalidValue(`${path}.nfs.path`, nfs.path, "must be an absolute path"));
   }
   if (volume.image !== undefined) {
-    if (isPod) need(volume.image.reference, "image.reference");
+    if (isPod) requireField(volume.image.reference, "image.reference");
     else if (!volume.image.reference) errors.push(...ratcheted([requiredValue(`${path}.image.reference`)]));
     const policies = ["Always", "IfNotPresent", "Never"];
     errors.push(...checkOneOf(volume.image.pullPolicy, policies, `${path}.image.pullPolicy`, "required"));
   }
-  if (volume.csi !== undefined) need(volume.csi.driver, "csi.driver");
+  if (volume.csi !== undefined) requireField(volume.csi.driver, "csi.driver");
   return errors;
 }
 
@@ -191,15 +192,17 @@ function validateCertificateSources(
 
 /** Checks that the paths of keys, certificates and trust bundles do not conflict with other files in the volume. */
 function checkCertificatePaths(sources: readonly DeepReadonly<VolumeProjection>[], path: string): Errors {
-  const own = sources.flatMap(({ clusterTrustBundle, podCertificate }) =>
+  const certificatePaths = sources.flatMap(({ clusterTrustBundle, podCertificate }) =>
     [clusterTrustBundle?.path, ...certificatePathFields.map((field) => podCertificate?.[field])].filter((file) => file),
   );
-  if (own.length === 0) return [];
-  const others = sources.flatMap(({ secret, configMap, downwardAPI }) => [secret, configMap, downwardAPI]);
-  const taken = new Set<string | undefined>(others.flatMap((source) => source?.items?.map((item) => item.path) ?? []));
-  return own.flatMap((file) => {
-    if (taken.has(file)) return [invalidValue(path, file, "conflicting duplicate paths")];
-    taken.add(file);
+  if (certificatePaths.length === 0) return [];
+  const otherSources = sources.flatMap(({ secret, configMap, downwardAPI }) => [secret, configMap, downwardAPI]);
+  const usedPaths = new Set<string | undefined>(
+    otherSources.flatMap((source) => source?.items?.map((item) => item.path) ?? []),
+  );
+  return certificatePaths.flatMap((file) => {
+    if (usedPaths.has(file)) return [invalidValue(path, file, "conflicting duplicate paths")];
+    usedPaths.add(file);
     return [];
   });
 }

@@ -3,11 +3,11 @@
  * comes from the container's `waiting` state.
  */
 export function waitingText(container: string, pod: string, reason: string): string {
-  const why =
+  const explanation =
     reason === "ErrImagePull"
       ? "image can't be pulled"
       : reason === "ImagePullBackOff"
         ? "trying and failing to pull image"
         : reason;
-  return `container ${JSON.stringify(container)} in pod ${JSON.stringify(pod)} is waiting to start: ${why}`;
+  return `container ${JSON.stringify(container)} in pod ${JSON.stringify(pod)} is waiting to start: ${explanation}`;
 }

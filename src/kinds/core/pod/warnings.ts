@@ -13,7 +13,7 @@ interface Named {
 }
 
 /** A pod or a pod template. */
-interface PodParts {
+interface PodOrTemplate {
   readonly metadata?: ObjectMeta | undefined;
   readonly spec?: PodSpec | undefined;
 }
@@ -22,7 +22,7 @@ interface PodParts {
  * Returns warnings for values that are valid but probably mistakes. Warns only on create, because most pod fields are
  * immutable.
  */
-export function podWarnings(pod: PodParts, old?: unknown): string[] {
+export function podWarnings(pod: PodOrTemplate, old?: unknown): string[] {
   if (old !== undefined) return [];
   return [...hostNameWarnings(pod, old, "the Pod's hostname"), ...podTemplateWarnings(pod, "")];
 }
@@ -31,13 +31,13 @@ export function podWarnings(pod: PodParts, old?: unknown): string[] {
  * Warns on create if the object's name is not a DNS label. `usage` describes where the name is used, for the warning
  * text.
  */
-export function hostNameWarnings({ metadata }: Named, old: unknown, what = "Pod names and hostnames"): string[] {
+export function hostNameWarnings({ metadata }: Named, old: unknown, usage = "Pod names and hostnames"): string[] {
   const name = metadata?.name;
   const problems = old === undefined && name !== undefined ? dnsLabelProblems(name) : [];
   return problems.length === 0
     ? []
     : [
-        `metadata.name: this is used in ${what}, which can result in surprising behavior; a DNS label is recommended: [${problems.join(" ")}]`,
+        `metadata.name: this is used in ${usage}, which can result in surprising behavior; a DNS label is recommended: [${problems.join(" ")}]`,
       ];
 }
 
@@ -66,33 +66,33 @@ const volumeTexts: readonly (readonly [keyof Volume, string])[] = [
  * Returns warnings for a pod or pod template. `path` is the field path prefix for the messages, such as
  * "spec.template.".
  */
-export function podTemplateWarnings({ metadata, spec }: PodParts, path: string): string[] {
+export function podTemplateWarnings({ metadata, spec }: PodOrTemplate, path: string): string[] {
   if (spec === undefined) return [];
   const annotations = metadata?.annotations ?? {};
   const at = `${path}spec`;
-  const annotated = (key: string, text: string) =>
+  const annotationWarnings = (key: string, text: string) =>
     Object.hasOwn(annotations, key) ? [`${path}metadata.annotations[${key}]: ${text}`] : [];
   const warnings = [
     ...placementWarnings(spec, at),
-    ...Object.entries(annotationTexts).flatMap(([key, text]) => annotated(key, text)),
+    ...Object.entries(annotationTexts).flatMap(([key, text]) => annotationWarnings(key, text)),
     ...(spec.volumes ?? []).flatMap((volume, index) => volumeWarnings(volume, `${at}.volumes[${index}]`)),
-    ...repeated(spec.hostAliases ?? [], ({ ip }) => ip, `${at}.hostAliases`, "ip"),
-    ...repeated(spec.imagePullSecrets ?? [], ({ name = "" }) => name, `${at}.imagePullSecrets`, "name"),
+    ...duplicateWarnings(spec.hostAliases ?? [], ({ ip }) => ip, `${at}.hostAliases`, "ip"),
+    ...duplicateWarnings(spec.imagePullSecrets ?? [], ({ name = "" }) => name, `${at}.imagePullSecrets`, "name"),
   ];
   for (const [index, { name }] of (spec.imagePullSecrets ?? []).entries())
     if (!name) warnings.push(`${at}.imagePullSecrets[${index}].name: invalid empty name ""`);
-  warnings.push(...fractionalBytes(spec.overhead, `${at}.overhead`));
-  if (spec.securityContext?.seccompProfile === undefined) warnings.push(...annotated(podSeccomp, seccompText));
+  warnings.push(...fractionalByteWarnings(spec.overhead, `${at}.overhead`));
+  if (spec.securityContext?.seccompProfile === undefined) warnings.push(...annotationWarnings(podSeccomp, seccompText));
   for (const field of ["initContainers", "containers"] as const)
     for (const [index, container] of (spec[field] ?? []).entries()) {
       const { name, securityContext } = container;
       if (securityContext?.seccompProfile === undefined)
-        warnings.push(...annotated(`${containerSeccomp}${name}`, seccompText));
+        warnings.push(...annotationWarnings(`${containerSeccomp}${name}`, seccompText));
       // Also warn if the field matches the annotation, because it may have been copied from the annotation.
       const annotation = profileOfAnnotation(annotations[appArmorAnnotation + name] ?? "");
       if (securityContext?.appArmorProfile === undefined || securityContext.appArmorProfile.type === annotation?.type)
         warnings.push(
-          ...annotated(
+          ...annotationWarnings(
             `${appArmorAnnotation}${name}`,
             'deprecated since v1.30; use the "appArmorProfile" field instead',
           ),
@@ -110,7 +110,7 @@ const matchesNothing = "a null labelSelector results in matching no pod";
 
 /** Warns about deprecated node labels, and about topology spread constraints without a selector. */
 function placementWarnings({ nodeSelector, affinity, topologySpreadConstraints = [] }: PodSpec, at: string): string[] {
-  const { requiredDuringSchedulingIgnoredDuringExecution: required, ...more } = affinity?.nodeAffinity ?? {};
+  const { requiredDuringSchedulingIgnoredDuringExecution: required, ...otherTerms } = affinity?.nodeAffinity ?? {};
   const nodeAffinity = `${at}.affinity.nodeAffinity`;
   return [
     ...Object.keys(nodeSelector ?? {}).flatMap((key) => nodeLabelWarnings(key, `${at}.nodeSelector[${key}]`)),
@@ -120,7 +120,7 @@ function placementWarnings({ nodeSelector, affinity, topologySpreadConstraints =
         `${nodeAffinity}.requiredDuringSchedulingIgnoredDuringExecution.nodeSelectorTerms[${index}]`,
       ),
     ),
-    ...(more.preferredDuringSchedulingIgnoredDuringExecution ?? []).flatMap(({ preference }, index) =>
+    ...(otherTerms.preferredDuringSchedulingIgnoredDuringExecution ?? []).flatMap(({ preference }, index) =>
       nodeSelectorTermWarnings(
         preference,
         `${nodeAffinity}.preferredDuringSchedulingIgnoredDuringExecution[${index}].preference`,
@@ -168,30 +168,30 @@ function volumeWarnings(volume: Volume, path: string): string[] {
   ];
 }
 
-function repeated<T>(items: readonly T[], keyOf: (item: T) => string, path: string, field: string): string[] {
-  const seen = new Set<string>();
+function duplicateWarnings<T>(items: readonly T[], keyOf: (item: T) => string, path: string, field: string): string[] {
+  const keys = new Set<string>();
   return items.flatMap((item, index) => {
     const key = keyOf(item);
-    if (seen.has(key)) return [`${path}[${index}].${field}: duplicate ${field} ${JSON.stringify(key)}`];
-    seen.add(key);
+    if (keys.has(key)) return [`${path}[${index}].${field}: duplicate ${field} ${JSON.stringify(key)}`];
+    keys.add(key);
     return [];
   });
 }
 
 /** Warns about fractional byte values, such as "100m" (a tenth of a byte) in place of "100M". */
-function fractionalBytes(amounts: Readonly<Record<string, string>> | undefined, path: string): string[] {
+function fractionalByteWarnings(amounts: Readonly<Record<string, string>> | undefined, path: string): string[] {
   return ["memory", "ephemeral-storage"].flatMap((name) => {
     const amount = amounts?.[name];
     if (amount === undefined || parseQuantity(amount).nanos % 1_000_000_000n === 0n) return [];
-    const shown = JSON.stringify(canonicalQuantity(amount));
-    return [`${path}[${name}]: fractional byte value ${shown} is invalid, must be an integer`];
+    const quotedAmount = JSON.stringify(canonicalQuantity(amount));
+    return [`${path}[${name}]: fractional byte value ${quotedAmount} is invalid, must be an integer`];
   });
 }
 
 function containerWarnings({ env = [], ports = [], resources }: Container, path: string): string[] {
   const warnings = [
-    ...fractionalBytes(resources?.limits, `${path}.resources.limits`),
-    ...fractionalBytes(resources?.requests, `${path}.resources.requests`),
+    ...fractionalByteWarnings(resources?.limits, `${path}.resources.limits`),
+    ...fractionalByteWarnings(resources?.requests, `${path}.resources.requests`),
   ];
   const names = new Set<string>();
   for (const [index, { name, value = "", valueFrom }] of env.entries()) {

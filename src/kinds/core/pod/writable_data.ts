@@ -9,7 +9,7 @@ import type { PodSpec } from "./spec.ts";
 export function writableData({ containers, initContainers, volumes }: DeepReadonly<PodSpec>): string[] {
   const mounts = [...containers, ...(initContainers ?? [])].flatMap(({ volumeMounts }) => volumeMounts ?? []);
   return mounts.flatMap(({ name, readOnly, subPath }) => {
-    const { persistentVolumeClaim: claim, hostPath, nfs } = volumes?.find((one) => one.name === name) ?? {};
+    const { persistentVolumeClaim: claim, hostPath, nfs } = volumes?.find((candidate) => candidate.name === name) ?? {};
     if (readOnly || claim?.readOnly || nfs?.readOnly || /^(Socket|CharDevice)$/.test(hostPath?.type ?? "")) return [];
     const root =
       (claim && `claim/${claim.claimName}`) ??
@@ -20,4 +20,4 @@ export function writableData({ containers, initContainers, volumes }: DeepReadon
 }
 
 export const sharesData = (a: readonly string[], b: readonly string[]): boolean =>
-  a.some((one) => b.some((other) => one.startsWith(other) || other.startsWith(one)));
+  a.some((candidate) => b.some((other) => candidate.startsWith(other) || other.startsWith(candidate)));

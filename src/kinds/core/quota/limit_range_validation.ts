@@ -52,7 +52,7 @@ function validateItem(item: Item, path: string): Errors {
  * Ordering rules between fields. Each entry lists the lower field, the upper field, the field to report the error on,
  * the field whose value is reported, and the error message.
  */
-const orders: readonly (readonly [less: Field, more: Field, errorField: Field, shown: Field, text: string])[] = [
+const orderingRules: readonly (readonly [less: Field, more: Field, errorField: Field, shown: Field, text: string])[] = [
   ["min", "max", "min", "min", "min value % is greater than max value %"],
   ["min", "defaultRequest", "defaultRequest", "defaultRequest", "min value % is greater than default request value %"],
   ["defaultRequest", "max", "defaultRequest", "defaultRequest", "default request value % is greater than max value %"],
@@ -73,12 +73,16 @@ function checkOrder(item: Item, name: string, path: string): Errors {
     const values = item.type === "Pod" && field.startsWith("default") ? undefined : item[field];
     return values !== undefined && Object.hasOwn(values, name) ? values[name] : undefined;
   };
-  for (const [less, more, errorField, shown, text] of orders) {
-    const [low, high] = [quantityIn(less), quantityIn(more)];
+  for (const [lowerField, upperField, errorField, reportedField, text] of orderingRules) {
+    const [low, high] = [quantityIn(lowerField), quantityIn(upperField)];
     if (low === undefined || high === undefined || compareQuantities(parseQuantity(low), parseQuantity(high)) <= 0)
       continue;
     errors.push(
-      invalidValue(`${path}.${errorField}[${name}]`, quantityIn(shown), text.replace("%", low).replace("%", high)),
+      invalidValue(
+        `${path}.${errorField}[${name}]`,
+        quantityIn(reportedField),
+        text.replace("%", low).replace("%", high),
+      ),
     );
   }
   errors.push(
@@ -103,10 +107,10 @@ function checkOrder(item: Item, name: string, path: string): Errors {
 
 function checkRatio(ratio: string | undefined, min: string | undefined, max: string | undefined, path: string): Errors {
   if (ratio === undefined) return [];
-  const wanted = Number(parseQuantity(ratio).nanos) / 1e9;
-  if (wanted < 1) return [invalidValue(path, ratio, `ratio ${ratio} is less than 1`)];
+  const ratioValue = Number(parseQuantity(ratio).nanos) / 1e9;
+  if (ratioValue < 1) return [invalidValue(path, ratio, `ratio ${ratio} is less than 1`)];
   if (min === undefined || max === undefined) return [];
-  const possible = Number(parseQuantity(max).nanos) / Number(parseQuantity(min).nanos);
-  if (wanted <= possible) return [];
-  return [invalidValue(path, ratio, `ratio ${ratio} is greater than max/min = ${possible.toFixed(6)}`)];
+  const maxRatio = Number(parseQuantity(max).nanos) / Number(parseQuantity(min).nanos);
+  if (ratioValue <= maxRatio) return [];
+  return [invalidValue(path, ratio, `ratio ${ratio} is greater than max/min = ${maxRatio.toFixed(6)}`)];
 }

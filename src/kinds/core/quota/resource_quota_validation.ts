@@ -20,7 +20,7 @@ const scopes: ReadonlyMap<string, readonly string[]> = new Map([
   ["CrossNamespacePodAffinity", podResources],
   ["VolumeAttributesClass", ["persistentvolumeclaims", "requests.storage"]],
 ]);
-const opposites = [
+const conflictingScopes = [
   ["BestEffort", "NotBestEffort"],
   ["Terminating", "NotTerminating"],
 ] as const;
@@ -43,12 +43,13 @@ export function validateAmounts(amounts: Readonly<Record<string, string>>, path:
       errors.push(invalidValue(at, name, "must be a standard resource for quota"));
     const { nanos } = parseQuantity(text);
     if (nanos < 0n) errors.push(invalidValue(at, text, "must be greater than or equal to 0"));
-    if (isCounted(name) && nanos % 1_000_000_000n !== 0n) errors.push(invalidValue(at, text, "must be an integer"));
+    if (isIntegerResource(name) && nanos % 1_000_000_000n !== 0n)
+      errors.push(invalidValue(at, text, "must be an integer"));
     return errors;
   });
 }
 
-function isCounted(name: string): boolean {
+function isIntegerResource(name: string): boolean {
   if (!name.includes("/")) return !/cpu|memory|storage/.test(name);
   const extended = !name.includes("kubernetes.io/") && !name.startsWith("requests.");
   return extended && qualifiedNameProblems(`requests.${name}`).length === 0;
@@ -62,7 +63,7 @@ function validateScopes({ hard = {}, scopes: specified = [] }: Spec, path: strin
     for (const _ of unsupportedResources(scope, hard))
       errors.push(invalidValue(at, specified, "unsupported scope applied to resource"));
   }
-  return [...errors, ...checkOpposites(specified, specified, at)];
+  return [...errors, ...checkConflictingScopes(specified, specified, at)];
 }
 
 function unsupportedResources(scope: string, hard: Readonly<Record<string, string>>): string[] {
@@ -72,10 +73,10 @@ function unsupportedResources(scope: string, hard: Readonly<Record<string, strin
   );
 }
 
-function checkOpposites(names: readonly string[], shown: unknown, path: string): Errors {
-  return opposites
+function checkConflictingScopes(names: readonly string[], reportedValue: unknown, path: string): Errors {
+  return conflictingScopes
     .filter((pair) => pair.every((scope) => names.includes(scope)))
-    .map(() => invalidValue(path, shown, "conflicting scopes"));
+    .map(() => invalidValue(path, reportedValue, "conflicting scopes"));
 }
 
 function validateSelector({ hard = {}, scopeSelector, scopes: specified }: Spec, path: string): Errors {
@@ -116,7 +117,7 @@ function validateSelector({ hard = {}, scopeSelector, scopes: specified }: Spec,
   }
   return [
     ...errors,
-    ...checkOpposites(
+    ...checkConflictingScopes(
       matchExpressions.map(({ scopeName }) => scopeName),
       specified ?? null,
       `${path}.scopes`,
@@ -125,7 +126,7 @@ function validateSelector({ hard = {}, scopeSelector, scopes: specified }: Spec,
 }
 
 /** Checks that a quota's scopes are unchanged. */
-export function validateScopesUpdate({ scopes: now = [] }: Spec, { scopes: before = [] }: Spec): Errors {
-  const same = new Set(now).size === new Set(before).size && now.every((scope) => before.includes(scope));
-  return same ? [] : [invalidValue("spec.scopes", now, "field is immutable")];
+export function validateScopesUpdate({ scopes: newScopes = [] }: Spec, { scopes: before = [] }: Spec): Errors {
+  const same = new Set(newScopes).size === new Set(before).size && newScopes.every((scope) => before.includes(scope));
+  return same ? [] : [invalidValue("spec.scopes", newScopes, "field is immutable")];
 }

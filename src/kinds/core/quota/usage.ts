@@ -24,7 +24,7 @@ import type {
 /** An API object that has been checked against its schema. */
 export type CountedObject = { readonly [field: string]: unknown };
 
-const one = quantityOf(1);
+const oneUnit = quantityOf(1);
 /** Resources that a quota can also count by their plain name, without "count/". */
 const countedByName = ["configmaps", "resourcequotas", "replicationcontrollers", "secrets"];
 const classSuffix = ".storageclass.storage.k8s.io/";
@@ -36,11 +36,11 @@ export function countName({ group, plural }: ResourceName): string {
 
 /** The usage of one object, by quota resource name. */
 export function usageOf(resource: ResourceName, object: CountedObject): Quantities {
-  const usage = new Map([[countName(resource), one]]);
+  const usage = new Map([[countName(resource), oneUnit]]);
   if (resource.group === "resource.k8s.io" && resource.plural === "resourceclaims")
     return addAll(usage, deviceUsage((object.spec ?? {}) as DeepReadonly<ResourceClaimSpec>));
   if (resource.group !== "") return usage;
-  if (countedByName.includes(resource.plural)) usage.set(resource.plural, one);
+  if (countedByName.includes(resource.plural)) usage.set(resource.plural, oneUnit);
   // Safe casts: a CountedObject has been checked against its schema.
   if (resource.plural === "pods") return addAll(usage, podUsage(object as DeepReadonly<Pod>));
   if (resource.plural === "services")
@@ -52,11 +52,12 @@ export function usageOf(resource: ResourceName, object: CountedObject): Quantiti
 /** Returns a pod's quota usage, excluding "count/pods". The result is empty for a terminated pod. */
 function podUsage({ spec = { containers: [] }, status }: DeepReadonly<Pod>): Quantities {
   if (status?.phase === "Succeeded" || status?.phase === "Failed") return new Map();
-  const usage = new Map([["pods", one]]);
+  const usage = new Map([["pods", oneUnit]]);
   for (const [name, quantity] of podResourcesWithOverhead(spec, "requests")) {
-    const plain = name === "cpu" || name === "memory" || name === "ephemeral-storage" || name.startsWith("hugepages-");
-    if (plain) usage.set(name, quantity);
-    if (plain || name.includes("/")) usage.set(`requests.${name}`, quantity);
+    const isStandardResource =
+      name === "cpu" || name === "memory" || name === "ephemeral-storage" || name.startsWith("hugepages-");
+    if (isStandardResource) usage.set(name, quantity);
+    if (isStandardResource || name.includes("/")) usage.set(`requests.${name}`, quantity);
   }
   for (const [name, quantity] of podResourcesWithOverhead(spec, "limits"))
     if (name === "cpu" || name === "memory" || name === "ephemeral-storage") usage.set(`limits.${name}`, quantity);
@@ -64,11 +65,12 @@ function podUsage({ spec = { containers: [] }, status }: DeepReadonly<Pod>): Qua
 }
 
 function serviceUsage({ type, ports = [], allocateLoadBalancerNodePorts }: DeepReadonly<ServiceSpec>): Quantities {
-  const usage = new Map([["services", one]]);
-  const balanced = type === "LoadBalancer";
-  const open = balanced && allocateLoadBalancerNodePorts === false ? ports.filter(({ nodePort }) => nodePort) : ports;
-  if (balanced) usage.set("services.loadbalancers", one);
-  if (balanced || type === "NodePort") usage.set("services.nodeports", quantityOf(open.length));
+  const usage = new Map([["services", oneUnit]]);
+  const isLoadBalancer = type === "LoadBalancer";
+  const nodePorts =
+    isLoadBalancer && allocateLoadBalancerNodePorts === false ? ports.filter(({ nodePort }) => nodePort) : ports;
+  if (isLoadBalancer) usage.set("services.loadbalancers", oneUnit);
+  if (isLoadBalancer || type === "NodePort") usage.set("services.nodeports", quantityOf(nodePorts.length));
   return usage;
 }
 
@@ -87,17 +89,17 @@ interface Claim {
 }
 
 function claimUsage({ metadata, spec, status }: Claim): Quantities {
-  const usage = new Map([["persistentvolumeclaims", one]]);
+  const usage = new Map([["persistentvolumeclaims", oneUnit]]);
   const requested = spec?.resources?.requests?.storage;
   const allocated = status?.allocatedResources?.storage;
   if (requested !== undefined) {
     // During an expansion, count the larger of the requested size and the allocated size.
     const sizes = [requested, ...(allocated === undefined ? [] : [allocated])].map((text) =>
-      wholeUnits(parseQuantity(text)),
+      roundUpToInteger(parseQuantity(text)),
     );
     usage.set(
       "requests.storage",
-      sizes.reduce((largest, each) => (each.nanos > largest.nanos ? each : largest)),
+      sizes.reduce((largest, candidate) => (candidate.nanos > largest.nanos ? candidate : largest)),
     );
   }
   const storageClass =
@@ -121,7 +123,7 @@ function deviceUsage({ devices }: DeepReadonly<ResourceClaimSpec>): Quantities {
   return usage;
 }
 
-function wholeUnits({ nanos, format }: Quantity): Quantity {
+function roundUpToInteger({ nanos, format }: Quantity): Quantity {
   const unit = 1_000_000_000n;
   return { nanos: ((nanos + unit - 1n) / unit) * unit, format };
 }
@@ -199,15 +201,20 @@ function claimMatches(requirement: Requirement, { spec, status }: Claim): boolea
 const operators = { In: "in", NotIn: "notin", Exists: "exists", DoesNotExist: "!" } as const;
 
 function nameMatches({ operator, values = [] }: Requirement, name: string | undefined): boolean {
-  const known = Object.entries(operators).find(([key]) => key === operator)?.[1];
-  return known !== undefined && matchesLabels([{ key: "name", operator: known, values }], name ? { name } : {});
+  const labelOperator = Object.entries(operators).find(([key]) => key === operator)?.[1];
+  return (
+    labelOperator !== undefined &&
+    matchesLabels([{ key: "name", operator: labelOperator, values }], name ? { name } : {})
+  );
 }
 
 function reachesOtherNamespaces({ affinity }: DeepReadonly<PodSpec>): boolean {
-  return [affinity?.podAffinity, affinity?.podAntiAffinity].some((each) =>
+  return [affinity?.podAffinity, affinity?.podAntiAffinity].some((candidate) =>
     [
-      ...(each?.requiredDuringSchedulingIgnoredDuringExecution ?? []),
-      ...(each?.preferredDuringSchedulingIgnoredDuringExecution ?? []).map(({ podAffinityTerm }) => podAffinityTerm),
+      ...(candidate?.requiredDuringSchedulingIgnoredDuringExecution ?? []),
+      ...(candidate?.preferredDuringSchedulingIgnoredDuringExecution ?? []).map(
+        ({ podAffinityTerm }) => podAffinityTerm,
+      ),
     ].some(({ namespaces = [], namespaceSelector }) => namespaces.length > 0 || namespaceSelector !== undefined),
   );
 }

@@ -12,18 +12,20 @@ export interface ServiceView {
 }
 
 function externalIp({ spec, status }: ServiceView): string {
-  const own = spec.externalIPs ?? [];
+  const externalIps = spec.externalIPs ?? [];
   switch (spec.type) {
     case "LoadBalancer": {
-      const given = new Set((status.loadBalancer?.ingress ?? []).map(({ ip, hostname }) => ip || hostname || ""));
-      given.delete("");
-      const all = [...[...given].sort(), ...own];
+      const ingressAddresses = new Set(
+        (status.loadBalancer?.ingress ?? []).map(({ ip, hostname }) => ip || hostname || ""),
+      );
+      ingressAddresses.delete("");
+      const all = [...[...ingressAddresses].sort(), ...externalIps];
       return all.length > 0 ? all.join(",") : "<pending>";
     }
     case "ExternalName":
       return spec.externalName ?? "";
     default:
-      return own.length > 0 ? own.join(",") : "<none>";
+      return externalIps.length > 0 ? externalIps.join(",") : "<none>";
   }
 }
 

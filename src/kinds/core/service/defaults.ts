@@ -3,12 +3,12 @@ import { sameValue } from "../../machinery/equality.ts";
 import type { DeepReadonly } from "../../schema.ts";
 import type { ServicePort, ServiceSpec, ServiceStatus } from "./spec.ts";
 
-interface ServiceParts {
+interface ServiceLike {
   spec?: ServiceSpec | undefined;
   status?: ServiceStatus | undefined;
 }
 
-export function defaultService(service: ServiceParts): void {
+export function defaultService(service: ServiceLike): void {
   service.spec ??= {};
   const { spec, status } = service;
   if (status !== undefined) status.loadBalancer ??= {};
@@ -35,7 +35,7 @@ function isExternallyAccessible(spec: Spec): boolean {
 }
 
 /** Runs before IP allocation: makes clusterIP and clusterIPs consistent, and chooses the IP family. */
-export function prepareServiceForCreate(service: ServiceParts): void {
+export function prepareServiceForCreate(service: ServiceLike): void {
   service.status = { loadBalancer: {} };
   const spec = service.spec;
   if (spec === undefined) return;
@@ -47,14 +47,14 @@ export function prepareServiceForCreate(service: ServiceParts): void {
 
 function decideFamilies(spec: ServiceSpec): void {
   const headless = spec.clusterIP === "None";
-  const selects = Object.keys(spec.selector ?? {}).length > 0;
-  spec.ipFamilyPolicy ??= headless && !selects ? "RequireDualStack" : "SingleStack";
+  const hasSelector = Object.keys(spec.selector ?? {}).length > 0;
+  spec.ipFamilyPolicy ??= headless && !hasSelector ? "RequireDualStack" : "SingleStack";
   if (spec.ipFamilies === undefined || spec.ipFamilies.length === 0) {
-    const given = (spec.clusterIPs ?? []).map(ipFamily).filter((family) => family !== undefined);
-    spec.ipFamilies = given.length > 0 ? given : ["IPv4"];
+    const clusterIpFamilies = (spec.clusterIPs ?? []).map(ipFamily).filter((family) => family !== undefined);
+    spec.ipFamilies = clusterIpFamilies.length > 0 ? clusterIpFamilies : ["IPv4"];
   }
   // The user manages the endpoints of a headless Service without a selector, and they may be of both IP families.
-  if (headless && !selects && spec.ipFamilyPolicy !== "SingleStack" && spec.ipFamilies.length === 1)
+  if (headless && !hasSelector && spec.ipFamilyPolicy !== "SingleStack" && spec.ipFamilies.length === 1)
     spec.ipFamilies.push(spec.ipFamilies[0] === "IPv4" ? "IPv6" : "IPv4");
 }
 
@@ -62,7 +62,7 @@ function decideFamilies(spec: ServiceSpec): void {
  * Preserves allocated values that an update omits, as happens with `kubectl replace`. Also drops the values that the
  * new Service type does not use.
  */
-export function prepareServiceForUpdate(service: ServiceParts, old: DeepReadonly<ServiceParts>): void {
+export function prepareServiceForUpdate(service: ServiceLike, old: DeepReadonly<ServiceLike>): void {
   const spec = service.spec;
   const before = old.spec;
   if (spec === undefined || before === undefined) return;
@@ -108,8 +108,8 @@ function dropUnusedFields(spec: ServiceSpec, before: Spec): void {
     delete spec.clusterIP;
     if (sameValue(spec.clusterIPs, before.clusterIPs)) delete spec.clusterIPs;
   }
-  for (const [has, fields] of conditionalFields) {
-    if (has(spec) || !has(before)) continue;
+  for (const [appliesTo, fields] of conditionalFields) {
+    if (appliesTo(spec) || !appliesTo(before)) continue;
     for (const field of fields) if (sameValue(spec[field], before[field])) delete spec[field];
   }
   if (!usesNodePorts(spec)) dropNodePorts(spec, before);
@@ -125,10 +125,10 @@ const nodePortsOf = (spec: Spec) => new Map((spec.ports ?? []).map((port) => [po
 function keepNodePorts(spec: ServiceSpec, before: Spec): void {
   if (!usesNodePorts(spec) || !usesNodePorts(before)) return;
   const old = nodePortsOf(before);
-  const taken = new Set((spec.ports ?? []).map(({ nodePort }) => nodePort));
+  const usedNodePorts = new Set((spec.ports ?? []).map(({ nodePort }) => nodePort));
   for (const port of spec.ports ?? []) {
-    const kept = old.get(portKey(port));
-    if (!port.nodePort && kept && !taken.has(kept)) port.nodePort = kept;
+    const oldNodePort = old.get(portKey(port));
+    if (!port.nodePort && oldNodePort && !usedNodePorts.has(oldNodePort)) port.nodePort = oldNodePort;
   }
 }
 

@@ -226,7 +226,7 @@ describe("an update of a service", () => {
       externalTrafficPolicy: "Cluster",
       ports: [{ port: 80, nodePort: 30080 }],
     };
-    const balanced = {
+    const loadBalancer = {
       ...nodePort,
       type: "LoadBalancer",
       externalTrafficPolicy: "Local",
@@ -234,7 +234,7 @@ describe("an update of a service", () => {
       loadBalancerClass: "example.com/x",
       allocateLoadBalancerNodePorts: true,
     };
-    for (const old of [nodePort, balanced]) {
+    for (const old of [nodePort, loadBalancer]) {
       expect(update(old, { ...old, type: "ClusterIP" })).toEqual([]);
       // Older clients clear only clusterIP.
       const name = { ...old, type: "ExternalName", externalName: "a.example.com", clusterIP: "" };

@@ -156,31 +156,33 @@ function validateAddresses(spec: Spec): Errors {
     );
   for (const [index, address] of externalIPs.entries()) {
     const at = `spec.externalIPs[${index}]`;
-    const wrong = checkIp(address, at);
-    errors.push(...(wrong.length > 0 ? wrong : checkNonSpecialIp(address, at)));
+    const invalidIp = checkIp(address, at);
+    errors.push(...(invalidIp.length > 0 ? invalidIp : checkNonSpecialIp(address, at)));
   }
   return errors;
 }
 
 /** Rejects special addresses, such as loopback and unspecified ones. */
 export function checkNonSpecialIp(address: string, path: string): Errors {
-  const wrong = (detail: string): Errors => [invalidValue(path, address, detail)];
+  const invalidIp = (detail: string): Errors => [invalidValue(path, address, detail)];
   const lower = address.toLowerCase();
-  if (/^0\.0\.0\.0$|^(0{0,4}:){2,7}0{0,4}$/.test(lower)) return wrong(`may not be unspecified (${address})`);
-  if (/^127\./.test(lower) || lower === "::1") return wrong("may not be in the loopback range (127.0.0.0/8, ::1/128)");
+  if (/^0\.0\.0\.0$|^(0{0,4}:){2,7}0{0,4}$/.test(lower)) return invalidIp(`may not be unspecified (${address})`);
+  if (/^127\./.test(lower) || lower === "::1")
+    return invalidIp("may not be in the loopback range (127.0.0.0/8, ::1/128)");
   if (/^169\.254\./.test(lower) || /^fe[89ab]/.test(lower))
-    return wrong("may not be in the link-local range (169.254.0.0/16, fe80::/10)");
+    return invalidIp("may not be in the link-local range (169.254.0.0/16, fe80::/10)");
   if (/^224\.0\.0\./.test(lower) || lower.startsWith("ff02:"))
-    return wrong("may not be in the link-local multicast range (224.0.0.0/24, ff02::/10)");
+    return invalidIp("may not be in the link-local multicast range (224.0.0.0/24, ff02::/10)");
   return [];
 }
 
 function validateTraffic(spec: Spec): Errors {
   const { type, externalTrafficPolicy = "", healthCheckNodePort = 0 } = spec;
-  const balanced = type === "LoadBalancer";
-  const outside = balanced || type === "NodePort" || (type === "ClusterIP" && (spec.externalIPs ?? []).length > 0);
+  const isLoadBalancer = type === "LoadBalancer";
+  const isExternallyAccessible =
+    isLoadBalancer || type === "NodePort" || (type === "ClusterIP" && (spec.externalIPs ?? []).length > 0);
   const errors: Errors = [];
-  if (!outside) {
+  if (!isExternallyAccessible) {
     if (externalTrafficPolicy !== "")
       errors.push(
         invalidValue(
@@ -192,7 +194,7 @@ function validateTraffic(spec: Spec): Errors {
   } else
     errors.push(...checkOneOf(externalTrafficPolicy, ["Cluster", "Local"], "spec.externalTrafficPolicy", "required"));
   if (healthCheckNodePort !== 0) {
-    if (balanced && externalTrafficPolicy === "Local")
+    if (isLoadBalancer && externalTrafficPolicy === "Local")
       errors.push(...checkPortNumber(healthCheckNodePort, "spec.healthCheckNodePort"));
     else
       errors.push(
@@ -212,12 +214,12 @@ function validateTraffic(spec: Spec): Errors {
       "optional",
     ),
   );
-  if (!balanced) {
-    const only = (field: string) =>
+  if (!isLoadBalancer) {
+    const forbidField = (field: string) =>
       errors.push(forbiddenValue(`spec.${field}`, "may only be used when `type` is 'LoadBalancer'"));
-    if ((spec.loadBalancerSourceRanges ?? []).length > 0) only("LoadBalancerSourceRanges");
-    if (spec.allocateLoadBalancerNodePorts !== undefined) only("allocateLoadBalancerNodePorts");
-    if (spec.loadBalancerClass !== undefined) only("loadBalancerClass");
+    if ((spec.loadBalancerSourceRanges ?? []).length > 0) forbidField("LoadBalancerSourceRanges");
+    if (spec.allocateLoadBalancerNodePorts !== undefined) forbidField("allocateLoadBalancerNodePorts");
+    if (spec.loadBalancerClass !== undefined) forbidField("loadBalancerClass");
   }
   for (const [index, range] of (spec.loadBalancerSourceRanges ?? []).entries())
     errors.push(...checkCidr(range.trim(), `spec.LoadBalancerSourceRanges[${index}]`));

@@ -41,9 +41,9 @@ export function jsonPatch(document: unknown, patch: unknown): unknown {
         root = remove(root, path, budget).root;
         break;
       case "move": {
-        if (isInside(path, from)) throw new PatchError(`cannot move ${text(from)} into itself`);
-        const taken = remove(root, from, budget);
-        root = add(taken.root, path, taken.value, budget);
+        if (isInside(path, from)) throw new PatchError(`cannot move ${formatPointer(from)} into itself`);
+        const removed = remove(root, from, budget);
+        root = add(removed.root, path, removed.value, budget);
         break;
       }
       case "copy": {
@@ -56,7 +56,8 @@ export function jsonPatch(document: unknown, patch: unknown): unknown {
       }
       case "test": {
         const actual = read(root, path, true);
-        if (!equalJson(actual ?? null, value ?? null)) throw new PatchError(`testing value ${text(path)} failed`);
+        if (!equalJson(actual ?? null, value ?? null))
+          throw new PatchError(`testing value ${formatPointer(path)} failed`);
         break;
       }
     }
@@ -71,25 +72,25 @@ function parse(patch: unknown): Operation[] {
       "RequestEntityTooLarge",
       `Request entity too large: The allowed maximum operations in a JSON patch is ${operationLimit}, got ${patch.length}`,
     );
-  return patch.map((each: unknown, at) => {
-    if (!isRecord(each)) throw new PatchError(`operation ${at} is not an object`, true);
-    const { op, path, from, value } = each;
+  return patch.map((entry: unknown, at) => {
+    if (!isRecord(entry)) throw new PatchError(`operation ${at} is not an object`, true);
+    const { op, path, from, value } = entry;
     if (op !== "add" && op !== "remove" && op !== "replace" && op !== "move" && op !== "copy" && op !== "test")
       throw new PatchError(`operation ${at}: unexpected kind ${stringifyJson(op)}`, true);
     const needsFrom = op === "move" || op === "copy";
-    if (!Object.hasOwn(each, "value") && (op === "add" || op === "replace"))
+    if (!Object.hasOwn(entry, "value") && (op === "add" || op === "replace"))
       throw new PatchError(`operation ${at}: ${op} needs a value`, true);
     return {
       op,
-      path: pointer(path, at),
-      from: needsFrom ? pointer(from, at) : [],
+      path: parsePointer(path, at),
+      from: needsFrom ? parsePointer(from, at) : [],
       value: copyJson(value),
     };
   });
 }
 
 /** Parses a JSON pointer (RFC 6901) into its segments. */
-function pointer(value: unknown, at: number): string[] {
+function parsePointer(value: unknown, at: number): string[] {
   if (typeof value !== "string" || (value !== "" && !value.startsWith("/")))
     throw new PatchError(`operation ${at}: ${stringifyJson(value)} is not a JSON pointer`, true);
   return value
@@ -98,7 +99,7 @@ function pointer(value: unknown, at: number): string[] {
     .map((step) => step.replaceAll("~1", "/").replaceAll("~0", "~"));
 }
 
-function text(path: readonly string[]): string {
+function formatPointer(path: readonly string[]): string {
   return path.map((step) => `/${step.replaceAll("~", "~0").replaceAll("/", "~1")}`).join("");
 }
 
@@ -116,14 +117,15 @@ function read(root: unknown, path: readonly string[], lenient = false): unknown 
     if (Array.isArray(value)) value = value[index(step, value.length - 1, path)];
     else if (isRecord(value) && Object.hasOwn(value, step)) value = value[step];
     else if (lenient && isRecord(value) && depth === path.length - 1) return undefined;
-    else throw new PatchError(`doc is missing path: ${text(path)}`);
+    else throw new PatchError(`doc is missing path: ${formatPointer(path)}`);
   }
   return value;
 }
 
 function index(step: string, last: number, path: readonly string[]): number {
   const at = /^(0|[1-9]\d*)$/.test(step) ? Number(step) : -1;
-  if (at < 0 || at > last) throw new PatchError(`index ${JSON.stringify(step)} of ${text(path)} is out of bounds`);
+  if (at < 0 || at > last)
+    throw new PatchError(`index ${JSON.stringify(step)} of ${formatPointer(path)} is out of bounds`);
   return at;
 }
 
@@ -148,7 +150,7 @@ function add(root: unknown, path: readonly string[], value: unknown, budget: Mov
   if (Array.isArray(parent))
     splice(parent, last === "-" ? parent.length : index(last, parent.length, path), 0, [value], budget);
   else if (isRecord(parent)) setField(parent, last, value);
-  else throw new PatchError(`doc is missing path: ${text(path)}`);
+  else throw new PatchError(`doc is missing path: ${formatPointer(path)}`);
   return root;
 }
 

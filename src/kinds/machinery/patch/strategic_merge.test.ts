@@ -6,7 +6,7 @@ import { Pod } from "../../core/pod.ts";
 import { Service } from "../../core/service.ts";
 import { strategicMerge } from "./strategic_merge.ts";
 
-const pod = (containers: unknown, rest: Fields = {}) => deepFreeze({ spec: { containers, ...rest } });
+const pod = (containers: unknown, otherFields: Fields = {}) => deepFreeze({ spec: { containers, ...otherFields } });
 
 describe("lists of objects", () => {
   test("are merged by their merge key", () => {

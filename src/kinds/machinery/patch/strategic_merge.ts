@@ -28,13 +28,13 @@ interface Strategy {
   readonly key: string;
 }
 
-const plain: Strategy = { of: undefined, merges: false, replaces: false, key: "" };
+const defaultStrategy: Strategy = { of: undefined, merges: false, replaces: false, key: "" };
 
 function strategyOf(schema: Type | undefined, name: string): Strategy {
-  if (schema?.type === "map") return { ...plain, of: schema.value };
-  if (schema?.type !== "message" || !Object.hasOwn(schema.fields, name)) return plain;
+  if (schema?.type === "map") return { ...defaultStrategy, of: schema.value };
+  if (schema?.type !== "message" || !Object.hasOwn(schema.fields, name)) return defaultStrategy;
   const field: Field | undefined = schema.fields[name];
-  if (field === undefined) return plain;
+  if (field === undefined) return defaultStrategy;
   const strategies = field.options.patchStrategy?.split(",") ?? [];
   return {
     of: fieldType(field),
@@ -67,15 +67,15 @@ function mergeObject(schema: Type | undefined, original: Fields, patch: Fields):
 
 function mergeField(schema: Type | undefined, result: Fields, name: string, value: unknown): void {
   const strategy = strategyOf(schema, name);
-  const present = ownField(result, name);
+  const current = ownField(result, name);
   if (isRecord(value)) {
-    const base = isRecord(present) && !strategy.replaces ? present : {};
+    const base = isRecord(current) && !strategy.replaces ? current : {};
     const merged = mergeObject(strategy.of, base, value);
     // Deleting an absent field must not create an empty object.
-    if (present === undefined && ownField(value, "$patch") === "delete") return;
+    if (current === undefined && ownField(value, "$patch") === "delete") return;
     setField(result, name, merged);
   } else if (Array.isArray(value) && strategy.merges)
-    setField(result, name, mergeList(strategy, Array.isArray(present) ? present : [], value));
+    setField(result, name, mergeList(strategy, Array.isArray(current) ? current : [], value));
   else setField(result, name, withoutDirectives(value));
 }
 
@@ -92,15 +92,15 @@ function retainKeys(result: Fields, patch: Fields): void {
 }
 
 function deleteFromList(result: Fields, name: string, values: unknown): void {
-  const present = ownField(result, name);
+  const current = ownField(result, name);
   if (!Array.isArray(values))
     throw new PatchError(`invalid patch format of primitive list: ${deletePrefix}${name} must be a list`, true);
-  if (!Array.isArray(present)) return;
+  if (!Array.isArray(current)) return;
   const removed = new Set(values.map(canonicalJson));
   setField(
     result,
     name,
-    present.filter((item) => !removed.has(canonicalJson(item))),
+    current.filter((item) => !removed.has(canonicalJson(item))),
   );
 }
 
@@ -108,32 +108,32 @@ function mergeList(strategy: Strategy, original: readonly unknown[], patch: read
   const item = strategy.of?.type === "list" ? strategy.of.item : undefined;
   const { key } = strategy;
   if (key === "") {
-    const known = new Set(original.map(canonicalJson));
+    const existingValues = new Set(original.map(canonicalJson));
     const merged = [...original];
     for (const value of patch) {
       const text = canonicalJson(value);
-      if (!known.has(text)) merged.push(copyJson(value));
-      known.add(text);
+      if (!existingValues.has(text)) merged.push(copyJson(value));
+      existingValues.add(text);
     }
-    return ordered(merged, patch, original, canonicalJson);
+    return reorder(merged, patch, original, canonicalJson);
   }
-  const wanted = patch.map((value) => {
+  const patchItems = patch.map((value) => {
     if (!isRecord(value)) throw new PatchError(`items of a list that merges by ${key} must be objects`, true);
     return value;
   });
-  if (wanted.some((value) => ownField(value, "$patch") === "replace"))
-    return wanted.filter((value) => ownField(value, "$patch") !== "replace").map(withoutDirectives);
+  if (patchItems.some((value) => ownField(value, "$patch") === "replace"))
+    return patchItems.filter((value) => ownField(value, "$patch") !== "replace").map(withoutDirectives);
 
   const keyOf = keyedBy(key);
   const merged = new KeyedItems(original, keyOf);
-  for (const value of wanted) {
+  for (const value of patchItems) {
     if (ownField(value, key) === undefined)
       throw new PatchError(`map: ${stringifyJson(value)} does not contain declared merge key: ${key}`, true);
     if (ownField(value, "$patch") === "delete") merged.delete(value);
     else merged.change(value, (base) => mergeObject(item, isRecord(base) ? base : {}, value));
   }
-  const kept = wanted.filter((value) => ownField(value, "$patch") !== "delete");
-  return ordered(merged.items(), kept, original, keyOf);
+  const remainingItems = patchItems.filter((value) => ownField(value, "$patch") !== "delete");
+  return reorder(merged.items(), remainingItems, original, keyOf);
 }
 
 /** A list with an index by merge key, because both patches and lists can be long. */
@@ -159,15 +159,15 @@ class KeyedItems {
   }
 
   /** Deletes every item that has the same merge key as `patchItem`. */
-  delete(like: unknown): void {
-    const name = this.#keyOf(like) ?? "";
+  delete(patchItem: unknown): void {
+    const name = this.#keyOf(patchItem) ?? "";
     for (const position of this.#indexes.get(name) ?? []) this.#items[position] = undefined;
     this.#indexes.delete(name);
   }
 
   /** Replaces the first item that has the same merge key as `patchItem`, or appends an item if there is none. */
-  change(like: unknown, update: (present: unknown) => unknown): void {
-    const [position] = this.#indexes.get(this.#keyOf(like) ?? "") ?? [];
+  change(patchItem: unknown, update: (current: unknown) => unknown): void {
+    const [position] = this.#indexes.get(this.#keyOf(patchItem) ?? "") ?? [];
     if (position === undefined) this.#push(update(undefined));
     else this.#items[position] = [update(this.#items[position]?.[0])];
   }
@@ -193,16 +193,16 @@ function setOrder(
       if (!isRecord(value) || ownField(value, key) === undefined)
         throw new PatchError(`${orderPrefix}${name}: each item must have the merge key ${key}`, true);
   const keyOf = key === "" ? canonicalJson : keyedBy(key);
-  const wanted = ownField(patch, name);
-  if (Array.isArray(wanted)) {
-    const named = new Set(order.map(keyOf));
-    for (const value of wanted)
-      if (!(isRecord(value) && value.$patch !== undefined) && !named.has(keyOf(value)))
+  const patchItems = ownField(patch, name);
+  if (Array.isArray(patchItems)) {
+    const listedItems = new Set(order.map(keyOf));
+    for (const value of patchItems)
+      if (!(isRecord(value) && value.$patch !== undefined) && !listedItems.has(keyOf(value)))
         throw new PatchError(`The order in patch list: ${name} doesn't match ${orderPrefix}${name}`, true);
   }
   const merged = ownField(result, name);
   const before = ownField(original, name);
-  if (Array.isArray(merged)) setField(result, name, ordered(merged, order, Array.isArray(before) ? before : [], keyOf));
+  if (Array.isArray(merged)) setField(result, name, reorder(merged, order, Array.isArray(before) ? before : [], keyOf));
 }
 
 /** Returns an item's merge key, or undefined if it has none. An item without a key matches no other item. */
@@ -228,34 +228,34 @@ function indexesIn(list: readonly unknown[], keyOf: KeyOf): (item: unknown) => n
  * Sorts the items listed in `order` into that order. Unlisted items keep their relative order, and each is placed ahead
  * of the first listed item that followed it in the original list (`before`).
  */
-function ordered(
+function reorder(
   items: readonly unknown[],
   order: readonly unknown[],
   before: readonly unknown[],
   keyOf: KeyOf,
 ): unknown[] {
   const [indexInOrder, indexBefore] = [indexesIn(order, keyOf), indexesIn(before, keyOf)];
-  const named: { readonly item: unknown; readonly position: number }[] = [];
-  const others: unknown[] = [];
+  const listedItems: { readonly item: unknown; readonly position: number }[] = [];
+  const unlistedItems: unknown[] = [];
   for (const item of items) {
     const position = indexInOrder(item);
-    if (position < 0) others.push(item);
-    else named.push({ item, position });
+    if (position < 0) unlistedItems.push(item);
+    else listedItems.push({ item, position });
   }
-  named.sort((a, b) => a.position - b.position);
+  listedItems.sort((a, b) => a.position - b.position);
   const result: unknown[] = [];
   let next = 0;
-  for (const { item } of named) {
+  for (const { item } of listedItems) {
     const originalIndex = indexBefore(item);
     // First emit the unlisted items that came before this item in the original list.
-    for (; next < others.length && originalIndex >= 0; next++) {
-      const other = indexBefore(others[next]);
+    for (; next < unlistedItems.length && originalIndex >= 0; next++) {
+      const other = indexBefore(unlistedItems[next]);
       if (other < 0 || other > originalIndex) break;
-      result.push(others[next]);
+      result.push(unlistedItems[next]);
     }
     result.push(item);
   }
-  return [...result, ...others.slice(next)];
+  return [...result, ...unlistedItems.slice(next)];
 }
 
 /**

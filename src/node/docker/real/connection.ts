@@ -19,7 +19,7 @@ const defaultTimeoutMs = 30_000;
 
 type Modem = Docker["modem"];
 
-interface Call {
+interface RequestOptions {
   readonly query?: Readonly<Record<string, unknown>>;
   readonly body?: unknown;
   readonly file?: Readable;
@@ -34,7 +34,7 @@ interface Call {
 
 class Timeout extends Error {}
 
-const accepted = { 101: true, 200: true, 201: true, 204: true, 304: true };
+const successStatusCodes = { 101: true, 200: true, 201: true, 204: true, 304: true };
 
 /** The timeout for creating or starting a container, which is slow on an overloaded host. */
 export const slowRequestMs = 180_000;
@@ -78,12 +78,12 @@ export class DockerConnection {
   }
 
   #docker(version?: string): Docker {
-    const at = new URL(this.#host);
-    const where =
-      at.protocol === "unix:"
-        ? { socketPath: at.pathname }
-        : { host: at.hostname, port: at.port || "2375", protocol: "http" as const };
-    return new Docker(version === undefined ? where : { ...where, version });
+    const url = new URL(this.#host);
+    const endpoint =
+      url.protocol === "unix:"
+        ? { socketPath: url.pathname }
+        : { host: url.hostname, port: url.port || "2375", protocol: "http" as const };
+    return new Docker(version === undefined ? endpoint : { ...endpoint, version });
   }
 
   /** Negotiates the API version once, and again after a connection failure, because Docker may have been upgraded. */
@@ -113,7 +113,7 @@ export class DockerConnection {
     }
   }
 
-  #dial(modem: Modem, method: string, path: string, call: Call): Promise<unknown> {
+  #dial(modem: Modem, method: string, path: string, call: RequestOptions): Promise<unknown> {
     return new Promise((resolve, reject) => {
       const abort = new AbortController();
       const timer =
@@ -137,7 +137,7 @@ export class DockerConnection {
           method,
           path: `${path}?`,
           options: { _query: call.query ?? {}, _body: call.body ?? {} },
-          statusCodes: accepted,
+          statusCodes: successStatusCodes,
           abortSignal: abort.signal,
           ...(call.file ? { file: call.file } : {}),
           ...(call.isStream ? { isStream: true } : {}),
@@ -154,7 +154,7 @@ export class DockerConnection {
     });
   }
 
-  async request(method: string, path: string, call: Call = {}): Promise<unknown> {
+  async request(method: string, path: string, call: RequestOptions = {}): Promise<unknown> {
     const modem = await this.#connect();
     try {
       return await this.#dial(modem, method, path, { timeoutMs: defaultTimeoutMs, ...call });
@@ -165,7 +165,7 @@ export class DockerConnection {
     }
   }
 
-  async stream(method: string, path: string, call: Call): Promise<Readable> {
+  async stream(method: string, path: string, call: RequestOptions): Promise<Readable> {
     const response = await this.request(method, path, { ...call, isStream: true });
     if (!(response instanceof Readable)) throw new Error(`${method} ${path} did not return a stream`);
     const { signal } = call;

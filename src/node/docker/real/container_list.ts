@@ -117,8 +117,8 @@ export class ContainerList {
    */
   #expectedIds(podUids: readonly string[] | undefined): string[] {
     if (podUids === undefined) return this.#options.hidden?.tracked() ?? [];
-    const known = [...this.#inspected.values()];
-    return known.filter(({ Config }) => podUids.includes(Config.Labels[labels.podUid] ?? "")).map(({ Id }) => Id);
+    const cached = [...this.#inspected.values()];
+    return cached.filter(({ Config }) => podUids.includes(Config.Labels[labels.podUid] ?? "")).map(({ Id }) => Id);
   }
 
   async list(
@@ -130,8 +130,8 @@ export class ContainerList {
     const inspected = await Promise.all(
       summaries.map(async (summary) => {
         const { Id: id, State: state } = summary;
-        const known = this.#inspected.get(`${id} ${state}`);
-        if (known) return known;
+        const cached = this.#inspected.get(`${id} ${state}`);
+        if (cached) return cached;
         if (state === "created" && this.#unstarted.has(id)) return inspectedFrom(summary);
         if (state === "created") return this.#inspectCreated(summary);
         const fresh = await this.inspect(id);
@@ -173,11 +173,11 @@ export class ContainerList {
       this.#timedOut.delete(id);
     });
     inspection.catch(() => undefined);
-    const late = sleep(this.#options.clock, inspectTimeoutMs, settled.signal).then(() => {
+    const fallbackAfterTimeout = sleep(this.#options.clock, inspectTimeoutMs, settled.signal).then(() => {
       if (settled.signal.aborted) return inspection;
       this.#timedOut.add(id);
       return fallback;
     });
-    return Promise.race([inspection, late]);
+    return Promise.race([inspection, fallbackAfterTimeout]);
   }
 }

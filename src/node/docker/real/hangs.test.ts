@@ -85,12 +85,19 @@ test("an exec is no longer polled after its client closes the stream", async () 
 });
 
 test("a container whose start hangs delays only the first list, and is listed as created", async () => {
-  const own = { "io.kubernetes.pod.uid": "p", "io.kubernetes.container.name": "web", "io.wherry.attempt": "2" };
+  const podLabels = { "io.kubernetes.pod.uid": "p", "io.kubernetes.container.name": "web", "io.wherry.attempt": "2" };
   respond = ({ url = "" }) => {
     if (url.includes("/containers/json"))
       return [
         { Id: "good", State: "running" },
-        { Id: "stuck", State: "created", Created: 1_767_225_600, Image: "nginx", ImageID: "sha256:1", Labels: own },
+        {
+          Id: "stuck",
+          State: "created",
+          Created: 1_767_225_600,
+          Image: "nginx",
+          ImageID: "sha256:1",
+          Labels: podLabels,
+        },
       ];
     return url.includes("/containers/good/json") ? inspected("good") : undefined;
   };

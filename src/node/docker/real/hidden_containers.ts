@@ -110,8 +110,8 @@ export class HiddenContainers {
   }
 
   /** Terminates containers that Docker no longer tracks. Resolves when none of them has a process left. */
-  async terminate(unknown: readonly string[]): Promise<void> {
-    const ids = unknown.filter((id) => this.#ids.has(id));
+  async terminate(unlistedIds: readonly string[]): Promise<void> {
+    const ids = unlistedIds.filter((id) => this.#ids.has(id));
     if (ids.length === 0) return;
     const running = await processesOf(ids);
     if (running.length > 0) {
@@ -125,11 +125,11 @@ export class HiddenContainers {
         "SIGTERM",
       );
       await this.#waitForExit(ids, graceMs);
-      const left = await this.#waitForExit(ids, killMs, "SIGKILL");
-      if (left.length > 0)
+      const remaining = await this.#waitForExit(ids, killMs, "SIGKILL");
+      if (remaining.length > 0)
         throw new RuntimeError(
           "Unavailable",
-          `Cannot stop the processes ${left.map(({ pid }) => pid).join(", ")} of containers that Docker no longer ` +
+          `Cannot stop the processes ${remaining.map(({ pid }) => pid).join(", ")} of containers that Docker no longer ` +
             "lists. Their pods are not started again, because both would write to the same volumes. Reboot this host",
         );
     }
@@ -143,9 +143,9 @@ export class HiddenContainers {
   async #waitForExit(ids: readonly string[], timeoutMs: number, signal?: NodeJS.Signals): Promise<ContainerProcess[]> {
     const deadlineMs = this.#clock.monotonicMs() + timeoutMs;
     for (;;) {
-      const left = await processesOf(ids);
-      if (left.length === 0 || this.#clock.monotonicMs() >= deadlineMs) return left;
-      if (signal !== undefined) signalAll(left, signal);
+      const remaining = await processesOf(ids);
+      if (remaining.length === 0 || this.#clock.monotonicMs() >= deadlineMs) return remaining;
+      if (signal !== undefined) signalAll(remaining, signal);
       await sleep(this.#clock, pollMs);
     }
   }

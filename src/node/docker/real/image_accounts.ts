@@ -69,11 +69,11 @@ export class DockerAccounts {
 
   /** Filters reader containers out of a list, and removes any that a crash left behind. */
   async withoutReaders(summaries: readonly Summary[]): Promise<Summary[]> {
-    for (const { Id: id, Labels: own } of summaries) {
-      const reader = own[labels.imageReader];
+    for (const { Id: id, Labels: containerLabels } of summaries) {
+      const reader = containerLabels[labels.imageReader];
       if (reader !== undefined && !this.#inFlight.has(reader)) await this.#options.remove(id).catch(() => undefined);
     }
-    return summaries.filter(({ Labels: own }) => own[labels.imageReader] === undefined);
+    return summaries.filter(({ Labels: containerLabels }) => containerLabels[labels.imageReader] === undefined);
   }
 
   /**
@@ -120,8 +120,8 @@ export class DockerAccounts {
 
   #read(imageId: string): Promise<ImageAccounts> {
     return this.#withReader(imageId, timeoutMs, async (id, signal) => ({
-      passwd: await this.#file(id, "/etc/passwd", signal),
-      group: await this.#file(id, "/etc/group", signal),
+      passwd: await this.#readFile(id, "/etc/passwd", signal),
+      group: await this.#readFile(id, "/etc/group", signal),
     }));
   }
 
@@ -151,7 +151,7 @@ export class DockerAccounts {
   }
 
   /** Reads a file from a reader container, following symlinks. Returns "" if the file does not exist. */
-  async #file(id: string, path: string, signal: AbortSignal, links = 0): Promise<string> {
+  async #readFile(id: string, path: string, signal: AbortSignal, links = 0): Promise<string> {
     const archive = await this.#options.connection
       .stream("GET", `/containers/${id}/archive`, { query: { path }, signal, timeoutMs })
       .catch((error: unknown) => {
@@ -172,6 +172,6 @@ export class DockerAccounts {
       archive.destroy();
     }
     if (target === undefined || links >= maxLinks) return Buffer.concat(chunks).toString();
-    return this.#file(id, posix.resolve(posix.dirname(path), target), signal, links + 1);
+    return this.#readFile(id, posix.resolve(posix.dirname(path), target), signal, links + 1);
   }
 }

@@ -121,9 +121,9 @@ export class DockerImages {
     limits: { readonly timeoutMs: number; readonly signal?: AbortSignal },
   ): Promise<void> {
     const file = Readable.from(archive, { objectMode: false });
-    const broken = new Promise<never>((_, reject) => file.once("error", reject));
+    const readFailure = new Promise<never>((_, reject) => file.once("error", reject));
     const loading = this.#connection.stream("POST", "/images/load", { file, query: { quiet: true }, ...limits });
-    for await (const line of jsonLines(await Promise.race([loading, broken]))) {
+    for await (const line of jsonLines(await Promise.race([loading, readFailure]))) {
       const { error, errorDetail, stream = "" } = Progress.parse(line);
       const problem = errorDetail?.message ?? error;
       if (problem !== undefined) throw new RuntimeError("Unknown", `Cannot load the image: ${problem}`);

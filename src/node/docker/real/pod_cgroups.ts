@@ -47,8 +47,8 @@ export async function limitPod(pid: number, parent: string, limits: PodLimits): 
     );
   // Lines look like "4:memory:/wherry/podUID/ID" in cgroups v1, and "0::/wherry/podUID/ID" in cgroups v2.
   const parentOf = (controller: string) => {
-    const own = new RegExp(`^\\d+:(?:[^:]*,)?${controller}(?:,[^:]*)?:(.*)$`, "m").exec(groups)?.[1];
-    return own === undefined ? undefined : `${root}/${controller}${dirname(own)}`;
+    const cgroupPath = new RegExp(`^\\d+:(?:[^:]*,)?${controller}(?:,[^:]*)?:(.*)$`, "m").exec(groups)?.[1];
+    return cgroupPath === undefined ? undefined : `${root}/${controller}${dirname(cgroupPath)}`;
   };
   const unified = `${root}${dirname(/^0::(.*)$/m.exec(groups)?.[1] ?? "/")}`;
   if (memoryBytes !== undefined) {
@@ -153,8 +153,8 @@ export async function removePodCgroup(parent: string): Promise<void> {
     await systemctl("revert", "--no-reload", basename(parent)).catch(() => undefined);
     return;
   }
-  const mounted = await readFile("/proc/self/cgroup", "utf8");
-  const controllers = [...mounted.matchAll(/^\d+:(?:name=)?([^:]*):/gm)].map((match) => match[1] ?? "");
+  const selfCgroups = await readFile("/proc/self/cgroup", "utf8");
+  const controllers = [...selfCgroups.matchAll(/^\d+:(?:name=)?([^:]*):/gm)].map((match) => match[1] ?? "");
   for (const controller of [...controllers, "unified"])
     await rmdir(`${root}/${controller}${parent}`).catch(() => undefined);
 }

@@ -102,8 +102,9 @@ export class DockerProcesses {
     });
     const stopTimer = new AbortController();
     const timeoutMs = options.timeoutMs;
-    const late = timeoutMs === undefined ? [] : [sleep(clock, timeoutMs, stopTimer.signal).then((): "late" => "late")];
-    const first = await Promise.race([closed, ...late]);
+    const timedOut =
+      timeoutMs === undefined ? [] : [sleep(clock, timeoutMs, stopTimer.signal).then((): "late" => "late")];
+    const first = await Promise.race([closed, ...timedOut]);
     stopTimer.abort();
     if (first === "late") {
       const { Pid: pid } = InspectedExec.parse(await this.#connection.request("GET", `/exec/${id}/json`));

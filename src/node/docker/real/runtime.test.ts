@@ -61,9 +61,9 @@ async function outputOf(
   sandboxId: string,
   pod: PodIdentity,
   command: string,
-  more: Partial<ContainerConfig> = {},
+  overrides: Partial<ContainerConfig> = {},
 ) {
-  const id = await runtime.createContainer(sandboxId, { ...containerOf(pod, "main", command), ...more });
+  const id = await runtime.createContainer(sandboxId, { ...containerOf(pod, "main", command), ...overrides });
   await runtime.startContainer(id);
   let output = "";
   const options = { follow: true, timestamps: false, stdout: true, stderr: true };
@@ -138,8 +138,11 @@ describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
   });
   afterAll(async () => {
     for (const cluster of clusters) {
-      const left = await docker.listContainers({ all: true, filters: { label: [`${labels.cluster}=${cluster}`] } });
-      await Promise.all(left.map(({ Id: id }) => docker.getContainer(id).remove({ force: true, v: true })));
+      const leftovers = await docker.listContainers({
+        all: true,
+        filters: { label: [`${labels.cluster}=${cluster}`] },
+      });
+      await Promise.all(leftovers.map(({ Id: id }) => docker.getContainer(id).remove({ force: true, v: true })));
     }
   });
 
@@ -165,19 +168,20 @@ describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
     const cluster = uid();
     clusters.push(cluster);
     const runtime = runtimeOf(cluster);
-    const ours = () => docker.listContainers({ all: true, filters: { label: [`${labels.cluster}=${cluster}`] } });
+    const listClusterContainers = () =>
+      docker.listContainers({ all: true, filters: { label: [`${labels.cluster}=${cluster}`] } });
     const id = (await runtime.imageStatus("busybox:latest"))?.id ?? "";
     const { passwd, group } = await runtime.imageAccounts(id);
     expect([passwd, group]).toEqual([expect.stringContaining("nobody:x:65534"), expect.stringContaining("root:x:0:")]);
-    expect(await ours()).toEqual([]);
+    expect(await listClusterContainers()).toEqual([]);
     await docker.createContainer({ Image: id, Labels: { [labels.cluster]: cluster, [labels.imageReader]: "old" } });
     expect(await runtime.list()).toEqual({ sandboxes: [], containers: [] });
-    expect(await ours()).toEqual([]);
+    expect(await listClusterContainers()).toEqual([]);
   });
 
   describe("Docker", () => {
     /** Starts a sandbox with a new cluster UID. */
-    async function startSandbox(name: string, more: Partial<SandboxConfig> = {}) {
+    async function startSandbox(name: string, overrides: Partial<SandboxConfig> = {}) {
       const cluster = uid();
       clusters.push(cluster);
       const runtime = runtimeOf(cluster);
@@ -192,7 +196,7 @@ describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
         shareProcessNamespace: false,
         sysctls: {},
         labels: {},
-        ...more,
+        ...overrides,
       });
       await runtime.startPodSandbox(sandboxId);
       return { runtime, pod, sandboxId };

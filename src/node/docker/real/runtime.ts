@@ -74,7 +74,7 @@ class DockerRuntime implements ContainerRuntime {
   #limits: DockerLimits | undefined;
   #driver: RuntimeVersion["cgroupDriver"] | undefined;
   /** containerd's commit ID, as Docker last reported it. */
-  #containerd: string | undefined;
+  #containerdCommit: string | undefined;
   #podsLimited: Promise<boolean> | undefined;
   readonly #namespaces = new Map<string, SandboxNamespaces>();
 
@@ -136,7 +136,7 @@ class DockerRuntime implements ContainerRuntime {
   async #info(signal?: AbortSignal): Promise<ReturnType<typeof Info.parse>> {
     try {
       const info = Info.parse(await this.#connection.request("GET", "/info", signal ? { signal } : {}));
-      this.#containerd = info.ContainerdCommit?.ID ?? "";
+      this.#containerdCommit = info.ContainerdCommit?.ID ?? "";
       this.#storeSwitch = await this.#store?.observe(imageStoreOf(info.DriverStatus));
       return info;
     } catch (error) {
@@ -153,8 +153,8 @@ class DockerRuntime implements ContainerRuntime {
       ...config,
       labels: { ...config.labels, ...(sharedShim && { [labels.sharedShim]: sharedShim }) },
     };
-    const plain = sandboxBody(labelled, this.#options.clusterUid, await this.#dockerLimits(), parent);
-    const body = withShimGroup(plain, await this.#shimGroup(sharedShim ?? config.pod.uid));
+    const baseBody = sandboxBody(labelled, this.#options.clusterUid, await this.#dockerLimits(), parent);
+    const body = withShimGroup(baseBody, await this.#shimGroup(sharedShim ?? config.pod.uid));
     const create = () => this.#create(name, body, { [labels.podAddress]: config.podAddress });
     let id: string;
     try {
@@ -175,8 +175,8 @@ class DockerRuntime implements ContainerRuntime {
   }
 
   async #shimGroup(shim: string): Promise<string> {
-    if (this.#containerd === undefined) await this.#info();
-    return shimGroup(this.#options.clusterUid, this.#containerd ?? "", shim);
+    if (this.#containerdCommit === undefined) await this.#info();
+    return shimGroup(this.#options.clusterUid, this.#containerdCommit ?? "", shim);
   }
 
   /** Applies the node's resource reservations to the pods' parent cgroup, once. Returns true if there are any. */
@@ -205,9 +205,9 @@ class DockerRuntime implements ContainerRuntime {
 
   async #limitsOf({ security }: ContainerConfig): Promise<DockerLimits> {
     const limits = await this.#dockerLimits();
-    const isPlain = !security.privileged || limits.missingCapabilities.length === 0;
+    const needsNoWorkaround = !security.privileged || limits.missingCapabilities.length === 0;
     const { detectsMissingCapabilities } = this.#connection;
-    return isPlain ? limits : { ...limits, detectsMissingCapabilities, devices: await hostDevices() };
+    return needsNoWorkaround ? limits : { ...limits, detectsMissingCapabilities, devices: await hostDevices() };
   }
 
   /**
@@ -250,16 +250,16 @@ class DockerRuntime implements ContainerRuntime {
     } catch (error) {
       if (statusOf(error) !== 409) throw dockerError(`create the container ${name}`, error);
       const existing = await this.#list.inspect(name);
-      const own = existing?.Config.Labels ?? {};
-      if (existing === undefined || own[labels.cluster] !== this.#options.clusterUid)
+      const existingLabels = existing?.Config.Labels ?? {};
+      if (existing === undefined || existingLabels[labels.cluster] !== this.#options.clusterUid)
         throw dockerError(
           `create the container ${name}, whose name is in use by a container that this cluster does not manage`,
           error,
         );
-      if (Object.entries(expectedLabels).every(([label, value]) => own[label] === value)) return existing.Id;
+      if (Object.entries(expectedLabels).every(([label, value]) => existingLabels[label] === value)) return existing.Id;
       await this.removeContainer(existing.Id);
-      return await create().catch((again: unknown) => {
-        throw dockerError(`create the container ${name} in place of an older one`, again);
+      return await create().catch((retryError: unknown) => {
+        throw dockerError(`create the container ${name} in place of an older one`, retryError);
       });
     }
   }
@@ -317,8 +317,8 @@ class DockerRuntime implements ContainerRuntime {
   }
 
   async #namespacesOf(sandboxId: string): Promise<SandboxNamespaces> {
-    const known = this.#namespaces.get(sandboxId);
-    if (known) return known;
+    const cached = this.#namespaces.get(sandboxId);
+    if (cached) return cached;
     const inspected = await this.#list.inspect(sandboxId);
     if (!inspected) throw new RuntimeError("NotFound", `Cannot find the sandbox ${sandboxId}: it was removed`);
     const found: SandboxNamespaces = {
@@ -393,7 +393,7 @@ class DockerRuntime implements ContainerRuntime {
       await this.#connection.request("POST", `/containers/${containerId}/start`, { timeoutMs: slowRequestMs });
     } catch (error) {
       // Look up containerd's version again, because it may have been upgraded and be unable to use the old shims.
-      if (statusOf(error) !== undefined) this.#containerd = undefined;
+      if (statusOf(error) !== undefined) this.#containerdCommit = undefined;
       if (statusOf(error) === 404 && /no such container/i.test(describeError(error)))
         throw dockerError(`start the container ${containerId}`, error);
       throw dockerError(`start the container ${containerId}`, error, "start");

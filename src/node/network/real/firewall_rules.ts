@@ -14,8 +14,8 @@ export async function listedChains(): Promise<FirewallChain[]> {
 /** Removes the rules with this comment from these nftables chains and from iptables. Failures are ignored. */
 export async function removeRules(comment: string, chains: readonly FirewallChain[]): Promise<void> {
   for (const { family, table, name } of chains) {
-    const shown = await run("nft", ["-a", "list", "chain", family, table, name]);
-    for (const [, handle = ""] of shown.stdout.matchAll(new RegExp(`"${comment}" # handle (\\d+)`, "g")))
+    const listing = await run("nft", ["-a", "list", "chain", family, table, name]);
+    for (const [, handle = ""] of listing.stdout.matchAll(new RegExp(`"${comment}" # handle (\\d+)`, "g")))
       await run("nft", ["delete", "rule", family, table, name, "handle", handle]);
   }
   for (const tool of await iptablesTools()) {

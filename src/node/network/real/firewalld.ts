@@ -69,17 +69,17 @@ export async function admitIpv6(ports: readonly number[]): Promise<boolean> {
  * Reads the ports that `admitIpv6` has opened from the output of `nft list table inet firewalld`, which is cheaper than
  * running firewall-cmd.
  */
-export function admittedIpv6(shown: string): number[] {
+export function admittedIpv6(listing: string): number[] {
   // Rich rules with a negative priority are in these chains.
-  const early = shown.match(/chain filter_IN_\S+_pre \{[^}]*\}/g) ?? [];
-  const rules = early.join("\n").matchAll(/^\s*meta nfproto ipv6 tcp dport (\d+) .*accept$/gm);
+  const preChains = listing.match(/chain filter_IN_\S+_pre \{[^}]*\}/g) ?? [];
+  const rules = preChains.join("\n").matchAll(/^\s*meta nfproto ipv6 tcp dport (\d+) .*accept$/gm);
   return [...new Set([...rules].map(([, port]) => Number(port)))];
 }
 
 export async function removeAdmitted(): Promise<void> {
   for (const zone of await zones()) {
     const rules = ((await firewallCmd(`--zone=${zone}`, "--list-rich-rules")) ?? "").split("\n");
-    const ours = rules.filter((rule) => rule.startsWith(ownRule)).map((rule) => `--remove-rich-rule=${rule}`);
-    if (ours.length > 0) await firewallCmd(`--zone=${zone}`, ...ours);
+    const removeArgs = rules.filter((rule) => rule.startsWith(ownRule)).map((rule) => `--remove-rich-rule=${rule}`);
+    if (removeArgs.length > 0) await firewallCmd(`--zone=${zone}`, ...removeArgs);
   }
 }

@@ -53,9 +53,9 @@ export async function openForPods(network: Omit<FirewallNames, "ipv6Ports">): Pr
   let isFirewalldLocked = false;
   for (const chain of chains) {
     const { family, table, name } = chain;
-    const { stdout: shown } = await run("nft", ["-a", "list", "chain", family, table, name]);
-    if (family !== "ip6" && acceptsAllDnat(shown)) result.acceptsAllDnat = true;
-    const change = chainChange(chain, shown, names);
+    const { stdout: listing } = await run("nft", ["-a", "list", "chain", family, table, name]);
+    if (family !== "ip6" && acceptsAllDnat(listing)) result.acceptsAllDnat = true;
+    const change = chainChange(chain, listing, names);
     if (change.missing.length + change.outdated.length === 0) continue;
     const { code } = await run("nft", ["-f", "-"], changeScript(chain, change));
     if (change.missing.length === 0) continue;
@@ -104,14 +104,14 @@ export async function openForward(): Promise<Openings> {
 }
 
 async function openForwardBy(tool: IptablesTool, saved: string): Promise<boolean> {
-  const end = `-m comment --comment "${firewallComment}" -j ACCEPT`;
+  const ruleSuffix = `-m comment --comment "${firewallComment}" -j ACCEPT`;
   const chain = blockingForwardChain(saved);
   const matches = [`-i ${bridgeName}`, `-o ${bridgeName} -m connmark --mark 0x0/${outsiderMark}`];
-  const wanted = chain === undefined ? [] : matches.map((match) => `${chain} ${match} ${end}`);
+  const wanted = chain === undefined ? [] : matches.map((match) => `${chain} ${match} ${ruleSuffix}`);
   const missing = wanted.filter((rule) => !saved.includes(`-A ${rule}`));
   if (missing.length > 0) await changeRules(tool, "-I", missing);
   // Delete the rules of earlier Wherry versions, which accepted traffic from any source.
-  const outdated = saved.match(new RegExp(`(?<=^-A )\\S+ -o ${bridgeName} ${end}$`, "gm"));
+  const outdated = saved.match(new RegExp(`(?<=^-A )\\S+ -o ${bridgeName} ${ruleSuffix}$`, "gm"));
   if (outdated) await changeRules(tool, "-D", outdated);
   return missing.length > 0;
 }

@@ -100,8 +100,8 @@ class LinuxPodNetwork implements PodNetwork {
 
   async #applyBridgeRules(config: NodeNetworkConfig): Promise<void> {
     const { code, stderr } = await run("nft", ["-f", "-"], bridgeRules(config));
-    const why = `nft: ${stderr.trim().split("\n")[0]}`;
-    const problem = `this kernel does not support nftables on bridges (CONFIG_NF_TABLES_BRIDGE), so Services and NetworkPolicies may not work between pods on this node: use the distribution's kernel (${why})`;
+    const nftError = `nft: ${stderr.trim().split("\n")[0]}`;
+    const problem = `this kernel does not support nftables on bridges (CONFIG_NF_TABLES_BRIDGE), so Services and NetworkPolicies may not work between pods on this node: use the distribution's kernel (${nftError})`;
     this.#bridgeProblems = code === 0 ? [] : [problem];
   }
 
@@ -116,10 +116,10 @@ class LinuxPodNetwork implements PodNetwork {
 
   async #prepareBridge({ podCidr, clusterCidr, serviceCidr }: NodeNetworkConfig): Promise<void> {
     const gateway = `${gatewayOf(podCidr)}/${podCidr.split("/")[1] ?? ""}`;
-    const shown = await run("ip", ["-4", "-o", "addr", "show", "dev", bridgeName]);
+    const addressListing = await run("ip", ["-4", "-o", "addr", "show", "dev", bridgeName]);
     const lines: string[] = [];
-    if (shown.code !== 0) lines.push(`link add ${bridgeName} address ${macOf(gateway)} type bridge`);
-    const present = [...shown.stdout.matchAll(/\binet (\S+)/g)].map((match) => match[1] ?? "");
+    if (addressListing.code !== 0) lines.push(`link add ${bridgeName} address ${macOf(gateway)} type bridge`);
+    const present = [...addressListing.stdout.matchAll(/\binet (\S+)/g)].map((match) => match[1] ?? "");
     // Remove addresses that are left over from a run with another pod CIDR.
     for (const other of present.filter((address) => address !== gateway))
       lines.push(`addr del ${other} dev ${bridgeName}`);
@@ -155,7 +155,7 @@ class LinuxPodNetwork implements PodNetwork {
     const checkFirewalls = checkRules || (round % legacyRounds === 0 && (await hasLegacyTables()));
     const kernelRoutes = readKernelRoutes();
     const missingRoutes = this.#routes.missing(kernelRoutes);
-    const missingParts = await this.#missing(config, kernelRoutes, checkRules);
+    const missingParts = await this.#findMissingParts(config, kernelRoutes, checkRules);
     const restored = [...missingParts, ...missingRoutes];
     if (missingParts.length > 0) {
       await this.prepareNode(config);
@@ -195,7 +195,7 @@ class LinuxPodNetwork implements PodNetwork {
     }
   }
 
-  async #missing(
+  async #findMissingParts(
     { podCidr, clusterCidr, serviceCidr }: NodeNetworkConfig,
     routes: ReadonlySet<string>,
     checkRules: boolean,
@@ -264,8 +264,8 @@ class LinuxPodNetwork implements PodNetwork {
       await this.#removeVeth(veth);
       try {
         await this.#attach(veth, pid, address);
-      } catch (again) {
-        throw new Error(`Cannot assign the address ${address} to the pod ${podUid}`, { cause: again });
+      } catch (retryError) {
+        throw new Error(`Cannot assign the address ${address} to the pod ${podUid}`, { cause: retryError });
       }
     }
   }
@@ -326,8 +326,8 @@ class LinuxPodNetwork implements PodNetwork {
     for (const device of [...veths, bridgeName]) await run("ip", ["link", "del", device]);
     await this.#routes.remove();
     const routes = await run("ip", ["-4", "route", "show", "type", "unreachable"]);
-    const ours = new RegExp(`^unreachable (\\S+) metric ${lastResortMetric}\\b`, "gm");
-    const networks = [...routes.stdout.matchAll(ours)].map((match) => match[1] ?? "");
+    const unreachableRoutePattern = new RegExp(`^unreachable (\\S+) metric ${lastResortMetric}\\b`, "gm");
+    const networks = [...routes.stdout.matchAll(unreachableRoutePattern)].map((match) => match[1] ?? "");
     for (const network of networks)
       await run("ip", ["route", "del", "unreachable", network, "metric", String(lastResortMetric)]);
     for (const family of ["ip", "bridge"]) await run("nft", ["delete", "table", family, podTable]);

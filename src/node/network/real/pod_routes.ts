@@ -6,12 +6,12 @@ import { describeError, type Log } from "../../../env/log.ts";
 import { batch, run, runOrThrow } from "../../../env/real/host/run_tool.ts";
 import { measurePathMtu } from "../../../env/real/net/path_mtu.ts";
 import {
+  kernelRouteText,
   type NodePath,
   nodePathOf,
   peersWithHandshake,
   routeProtocol,
   routeText,
-  shownRoute,
   type Underlay,
   vxlan,
   vxlanDevice,
@@ -69,8 +69,8 @@ export class PodRoutes {
       // If a tunnel cannot be set up, its nodes get no route. Traffic never falls back to an unencrypted path.
       if (!exists) nodePaths = nodePaths.filter((nodePath) => nodePath.kind !== kind);
     }
-    const shown = await run("ip", ["-4", "route", "show", "proto", String(routeProtocol)]);
-    for (const [, podCidr = ""] of shown.stdout.matchAll(/^(\S+) /gm))
+    const output = await run("ip", ["-4", "route", "show", "proto", String(routeProtocol)]);
+    for (const [, podCidr = ""] of output.stdout.matchAll(/^(\S+) /gm))
       if (!nodePaths.some((nodePath) => nodePath.podCidr === podCidr))
         await run("ip", ["route", "del", podCidr, "proto", String(routeProtocol)]);
     const set: NodePath[] = [];
@@ -88,9 +88,9 @@ export class PodRoutes {
   }
 
   async #underlay({ via }: NodeRoute): Promise<Underlay> {
-    const shown = await runOrThrow("ip", ["-4", "route", "get", via]);
-    const [, router, device] = /^\S+(?: via (\S+))? dev (\S+)/.exec(shown) ?? [];
-    if (device === undefined) throw new Error(`no route to ${via} (ip route get ${via}: ${shown.trim()})`);
+    const output = await runOrThrow("ip", ["-4", "route", "get", via]);
+    const [, router, device] = /^\S+(?: via (\S+))? dev (\S+)/.exec(output) ?? [];
+    if (device === undefined) throw new Error(`no route to ${via} (ip route get ${via}: ${output.trim()})`);
     const link = await runOrThrow("ip", ["link", "show", "dev", device]);
     const linkMtu = Number(/\bmtu (\d+)/.exec(link)?.[1] ?? 1500);
     const measured = this.#pathMtu.get(`${via} ${device}`);
@@ -130,8 +130,8 @@ export class PodRoutes {
       if (exists) await run("ip", ["link", "del", device]);
       return;
     }
-    const shown = exists ? (await run("ip", ["-d", "link", "show", "dev", device])).stdout : "";
-    const isCurrent = shown.includes(` id ${vxlan.vni} local ${nodeIp} `);
+    const output = exists ? (await run("ip", ["-d", "link", "show", "dev", device])).stdout : "";
+    const isCurrent = output.includes(` id ${vxlan.vni} local ${nodeIp} `);
     const mtu = Math.max(...nodePaths.map((nodePath) => nodePath.mtu));
     const lines = [
       ...(exists && !isCurrent ? [`link del ${device}`] : []),
@@ -159,8 +159,8 @@ export class PodRoutes {
         );
     }
     // Ignore a failure here. If `wg` is not installed, the `syncconf` call below reports that.
-    const shown = await run("wg", ["show", device, "latest-handshakes"]).catch(() => undefined);
-    const known = peersWithHandshake(shown?.stdout ?? "");
+    const output = await run("wg", ["show", device, "latest-handshakes"]).catch(() => undefined);
+    const known = peersWithHandshake(output?.stdout ?? "");
     const config = wireguardConfig(await ownPrivateKey(this.#keyFile), nodePaths, { mayRoam, known });
     try {
       await runOrThrow("wg", ["syncconf", device, "/dev/stdin"], config);
@@ -182,7 +182,7 @@ export class PodRoutes {
 
   /** Describes the routes that another process has removed. `kernel` is the result of `readKernelRoutes`. */
   missing(kernel: ReadonlySet<string>): string[] {
-    return this.#nodePaths.map(shownRoute).flatMap((route) => (kernel.has(route) ? [] : `route ${route}`));
+    return this.#nodePaths.map(kernelRouteText).flatMap((route) => (kernel.has(route) ? [] : `route ${route}`));
   }
 
   /** The IPs of the nodes that are reached without a tunnel. */

@@ -42,29 +42,29 @@ const nodesOf = (nodePaths: readonly NodePath[]) =>
  */
 function guardRules(nodePaths: readonly NodePath[]): string {
   const peers = nodesOf(nodePaths);
-  const isOurs = `udp dport ${vxlan.port} @th,96,24 ${vxlan.vni}`;
+  const wherryVxlanMatch = `udp dport ${vxlan.port} @th,96,24 ${vxlan.vni}`;
   return batch([
     `table ip ${tableName}`,
     `delete table ip ${tableName}`,
     `table ip ${tableName} {`,
     "  chain input {",
     "    type filter hook input priority -10; policy accept;",
-    `    ${isOurs} ip saddr != { ${peers.join(", ")} } drop`,
+    `    ${wherryVxlanMatch} ip saddr != { ${peers.join(", ")} } drop`,
     "  }",
     "}",
   ]);
 }
 
 /** Updates the table that drops VXLAN packets from unknown sources. Returns true if the table had to be written. */
-async function guard(nodePaths: readonly NodePath[]): Promise<boolean> {
+async function updateGuardTable(nodePaths: readonly NodePath[]): Promise<boolean> {
   const nodes = nodesOf(nodePaths);
-  const { stdout: shown } = await run("nft", ["list", "chain", "ip", tableName, "input"]);
+  const { stdout: listing } = await run("nft", ["list", "chain", "ip", tableName, "input"]);
   if (nodes.length === 0) {
-    if (shown !== "") await run("nft", ["delete", "table", "ip", tableName]);
+    if (listing !== "") await run("nft", ["delete", "table", "ip", tableName]);
     return false;
   }
   // nft prints a set of one address without braces.
-  const listed = new Set(/ip saddr != (.*) drop/.exec(shown)?.[1]?.match(/[\d.]+/g));
+  const listed = new Set(/ip saddr != (.*) drop/.exec(listing)?.[1]?.match(/[\d.]+/g));
   if (listed.size === nodes.length && nodes.every((node) => listed.has(node))) return false;
   await runOrThrow("nft", ["-f", "-"], guardRules(nodePaths));
   return true;
@@ -78,17 +78,20 @@ export async function openForTunnels(
   nodePaths: readonly NodePath[],
 ): Promise<{ opened: string[]; problems: string[] }> {
   const entries = entriesOf(nodePaths);
-  const [opened, problems]: [string[], string[]] = [(await guard(nodePaths)) ? [`nft table ${tableName}`] : [], []];
+  const [opened, problems]: [string[], string[]] = [
+    (await updateGuardTable(nodePaths)) ? [`nft table ${tableName}`] : [],
+    [],
+  ];
   if (entries.length === 0) return { opened, problems };
   for (const chain of await listedChains()) {
     if (chain.hook !== "input" || chain.family === "ip6") continue;
     const { family, table, name } = chain;
-    const shown = (await run("nft", ["list", "chain", family, table, name])).stdout;
-    if (!/policy drop|\b(drop|reject|jump|goto|queue)\b/.test(shown)) continue;
+    const listing = (await run("nft", ["list", "chain", family, table, name])).stdout;
+    if (!/policy drop|\b(drop|reject|jump|goto|queue)\b/.test(listing)) continue;
     const rules = entries.map(
       ({ address, port }) => `ip saddr ${address} udp dport ${port} accept comment "${comment}"`,
     );
-    const missing = rules.filter((rule) => !shown.includes(rule));
+    const missing = rules.filter((rule) => !listing.includes(rule));
     if (missing.length === 0) continue;
     const chainName = `${family} ${table} ${name}`;
     if ((await run("nft", ["-f", "-"], insertRules(chain, missing))).code === 0)
@@ -108,8 +111,8 @@ export async function openForTunnels(
 
 /** Whether the table's owner already allows these packets in any of its chains. */
 async function admitsAll({ family, table }: FirewallChain, entries: readonly Entry[]): Promise<boolean> {
-  const { stdout: shown } = await run("nft", ["list", "table", family, table]);
-  return entries.every(({ address, port }) => shown.includes(`ip saddr ${address} udp dport ${port} `));
+  const { stdout: listing } = await run("nft", ["list", "table", family, table]);
+  return entries.every(({ address, port }) => listing.includes(`ip saddr ${address} udp dport ${port} `));
 }
 
 const matchOf = ({ address, port }: Entry) =>

@@ -22,6 +22,9 @@ export async function ownPrivateKey(file: string): Promise<string> {
 /** Derives the public key, like `wg pubkey`. */
 export function publicKeyOf(privateKey: string): string {
   const der = Buffer.concat([privatePrefix, Buffer.from(privateKey, "base64")]);
-  const own = createPrivateKey({ key: der, format: "der", type: "pkcs8" });
-  return createPublicKey(own).export({ type: "spki", format: "der" }).subarray(publicPrefixBytes).toString("base64");
+  const keyObject = createPrivateKey({ key: der, format: "der", type: "pkcs8" });
+  return createPublicKey(keyObject)
+    .export({ type: "spki", format: "der" })
+    .subarray(publicPrefixBytes)
+    .toString("base64");
 }

@@ -72,7 +72,7 @@ export class UnrepliedConnections {
   }
 
   deleteSoon(removed: readonly StaleEntry[]): void {
-    if (removed.length > 0 && this.#removed.size === 0) setTimeout(() => this.#takeDue(), replyGraceMs).unref();
+    if (removed.length > 0 && this.#removed.size === 0) setTimeout(() => this.#scheduleBatch(), replyGraceMs).unref();
     for (const entry of removed)
       this.#removed.set(entry.endpoint, [...(this.#removed.get(entry.endpoint) ?? []), entry]);
   }
@@ -81,7 +81,7 @@ export class UnrepliedConnections {
    * Takes the endpoints removed so far as one batch, so that they need only one conntrack dump. The dump is delayed by
    * another grace period, so that the most recently removed endpoint also has time to reply.
    */
-  #takeDue(): void {
+  #scheduleBatch(): void {
     const removed = this.#removed;
     this.#removed = new Map();
     setTimeout(() => this.#delete(removed), replyGraceMs).unref();

@@ -21,16 +21,16 @@ export async function enableFlowAccounting(): Promise<void> {
 }
 
 /** The netlink socket. It is opened on first use and then reused, because opening it takes as long as a dump. */
-let opened: Promise<Netlink | undefined> | undefined;
+let netlinkPromise: Promise<Netlink | undefined> | undefined;
 
 /** Yields the conntrack entries in batches. Must not be called concurrently. */
 export const readKernelFlows: ReadFlows = async function* (): AsyncGenerator<readonly KernelFlow[]> {
-  opened ??= openNetlink();
-  const netlink = await opened;
+  netlinkPromise ??= openNetlink();
+  const netlink = await netlinkPromise;
   if (netlink === undefined) throw new Error("this runtime cannot read conntrack entries");
   let sliceEndsMs = performance.now() + timeSliceMs;
-  for (const piece of netlink.pieces(flowsRequest)) {
-    yield piece.flatMap(({ payload }) => kernelFlowIn(payload) ?? []);
+  for (const batch of netlink.pieces(flowsRequest)) {
+    yield batch.flatMap(({ payload }) => kernelFlowIn(payload) ?? []);
     if (performance.now() < sliceEndsMs) continue;
     await new Promise((resolve) => setImmediate(resolve));
     sliceEndsMs = performance.now() + timeSliceMs;

@@ -56,11 +56,11 @@ function parseTuple(tuple: Uint8Array, protocolNumber: number) {
   const protocol = attributesIn(parts.get(2) ?? new Uint8Array());
   if (protocol.get(1)?.[0] !== protocolNumber) return undefined;
   const addresses = attributesIn(parts.get(1) ?? new Uint8Array());
-  const end = (at: number) => {
+  const socketAddress = (at: number) => {
     const [high = 0, low = 0] = protocol.get(at + 1) ?? [];
     return { address: (addresses.get(at) ?? new Uint8Array()).join("."), port: high * 256 + low };
   };
-  return { from: end(1), to: end(2) };
+  return { from: socketAddress(1), to: socketAddress(2) };
 }
 
 export function isStale({ address, port, endpoint }: Flow, entry: StaleEntry): boolean {

@@ -45,11 +45,11 @@ function staleOtherPorts({ removed, parts }: ElementChange): StaleEntry[] {
 function staleListedFlows({ added, removed, parts }: ElementChange, privateAddress: string): StaleEntry[] {
   if (![...added, ...removed].some(isUdpDestination)) return [];
   const idOf = (element: Element) => `${frontendId(element)} ${endpointOf(element, privateAddress)}`;
-  const now = new Set(parts.flatMap(({ after }) => after.filter(isUdpDestination).map(idOf)));
+  const currentIds = new Set(parts.flatMap(({ after }) => after.filter(isUdpDestination).map(idOf)));
   const before = new Set(parts.flatMap((part) => part.before.filter(isUdpDestination).map(frontendId)));
   const stale = new Map<string, StaleEntry>();
   for (const element of removed.filter(isUdpDestination))
-    if (!now.has(idOf(element)))
+    if (!currentIds.has(idOf(element)))
       stale.set(idOf(element), { ...frontendOf(element), endpoint: endpointOf(element, privateAddress) });
   // A flow that started before the frontend existed was not translated, so it would keep bypassing the Service.
   for (const element of added.filter(isUdpDestination))
@@ -62,9 +62,9 @@ export function removedTcpEndpoints({ removed, parts }: ElementChange): StaleEnt
   const isTcp = ({ setName, key }: Element) => setName.endsWith("endpoints") && key.includes("tcp . ");
   if (!removed.some(isTcp)) return [];
   const idOf = (element: Element) => `${frontendId(element)} ${element.value}`;
-  const now = new Set(parts.flatMap(({ after }) => after.filter(isTcp).map(idOf)));
+  const currentIds = new Set(parts.flatMap(({ after }) => after.filter(isTcp).map(idOf)));
   return removed
-    .filter((element) => isTcp(element) && !now.has(idOf(element)))
+    .filter((element) => isTcp(element) && !currentIds.has(idOf(element)))
     .map((element) => ({ ...frontendOf(element), endpoint: element.value }));
 }
 
@@ -84,9 +84,9 @@ export function hasCurrentDestination(view: KernelView): (address: string, port:
     }
   const isServiceAddress = isInside(view.serviceCidr);
   return (address, port, endpoint) => {
-    const known = [destinations.get(`${address} udp ${port}`), destinations.get(` udp ${port}`)];
-    if (known.some((endpoints) => endpoints?.has(endpoint))) return true;
-    return known.every((endpoints) => endpoints === undefined) && !isServiceAddress(address);
+    const candidates = [destinations.get(`${address} udp ${port}`), destinations.get(` udp ${port}`)];
+    if (candidates.some((endpoints) => endpoints?.has(endpoint))) return true;
+    return candidates.every((endpoints) => endpoints === undefined) && !isServiceAddress(address);
   };
 }
 

@@ -30,7 +30,7 @@ const helloTimeoutMs = 3000;
 export function connectControl(path: string, clock: Clock): Promise<ControlConnection> {
   const socket = connect({ path });
   const reader = new LineReader(maxLineBytes);
-  const waiting = new Map<number, { resolve(response: ControlResponse): void; reject(error: Error): void }>();
+  const pendingRequests = new Map<number, { resolve(response: ControlResponse): void; reject(error: Error): void }>();
   const hello = Promise.withResolvers<ControlConnection>();
   const closed = Promise.withResolvers<void>();
   let greeted = false;
@@ -58,8 +58,8 @@ export function connectControl(path: string, clock: Clock): Promise<ControlConne
       return;
     }
     const reply = parseReply(line);
-    const pending = waiting.get(reply.id);
-    waiting.delete(reply.id);
+    const pending = pendingRequests.get(reply.id);
+    pendingRequests.delete(reply.id);
     if (reply.ok) pending?.resolve(reply);
     else pending?.reject(new Error(`The proxy returned an error: ${reply.error}`));
   };
@@ -67,7 +67,7 @@ export function connectControl(path: string, clock: Clock): Promise<ControlConne
     new Promise<ControlResponse>((resolve, reject) => {
       if (socket.destroyed) return reject(failure);
       const id = nextId++;
-      waiting.set(id, { resolve, reject });
+      pendingRequests.set(id, { resolve, reject });
       socket.write(`${JSON.stringify({ id, ...body })}\n`);
     });
 
@@ -86,8 +86,8 @@ export function connectControl(path: string, clock: Clock): Promise<ControlConne
   socket.on("close", () => {
     timeout.cancel();
     hello.reject(failure);
-    for (const { reject } of waiting.values()) reject(failure);
-    waiting.clear();
+    for (const { reject } of pendingRequests.values()) reject(failure);
+    pendingRequests.clear();
     closed.resolve();
   });
   return hello.promise;

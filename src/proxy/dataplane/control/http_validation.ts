@@ -6,10 +6,10 @@ import { array, integer, ipv4, object, ProtocolError, port, text } from "./valid
 /** Validates the fields that the ingress proxy relies on. The other fields are optional and are passed on unchanged. */
 export function checkHttp(value: unknown, at: string): HttpState {
   const { listeners, certificates } = object(value, at);
-  each(listeners, `${at}.listeners`, checkListener);
-  each(certificates, `${at}.certificates`, (item, itemPath) => {
+  checkEach(listeners, `${at}.listeners`, checkListener);
+  checkEach(certificates, `${at}.certificates`, (item, itemPath) => {
     const certificate = object(item, itemPath);
-    each(certificate.hosts, `${itemPath}.hosts`, text);
+    checkEach(certificate.hosts, `${itemPath}.hosts`, text);
     text(certificate.certificate, `${itemPath}.certificate`);
     text(certificate.key, `${itemPath}.key`);
   });
@@ -17,13 +17,13 @@ export function checkHttp(value: unknown, at: string): HttpState {
   return value as HttpState;
 }
 
-function each(value: unknown, at: string, check: (item: unknown, at: string) => void): void {
+function checkEach(value: unknown, at: string, check: (item: unknown, at: string) => void): void {
   for (const [index, item] of array(value, at).entries()) check(item, `${at}[${index}]`);
 }
 
-function oneOf(value: unknown, known: readonly string[], at: string): void {
-  if (typeof value !== "string" || !known.includes(value))
-    throw new ProtocolError(`${at} is ${JSON.stringify(value)}, expected one of ${known.join(", ")}`);
+function oneOf(value: unknown, allowed: readonly string[], at: string): void {
+  if (typeof value !== "string" || !allowed.includes(value))
+    throw new ProtocolError(`${at} is ${JSON.stringify(value)}, expected one of ${allowed.join(", ")}`);
 }
 
 function checkListener(value: unknown, at: string): void {
@@ -31,16 +31,16 @@ function checkListener(value: unknown, at: string): void {
   port(listener.port, `${at}.port`);
   if (listener.address !== undefined) ipv4(listener.address, `${at}.address`);
   if (typeof listener.tls !== "boolean") throw new ProtocolError(`${at}.tls is not true or false`);
-  each(listener.hosts, `${at}.hosts`, (item, itemPath) => {
+  checkEach(listener.hosts, `${at}.hosts`, (item, itemPath) => {
     const host = object(item, itemPath);
     text(host.name, `${itemPath}.name`);
-    each(host.routes, `${itemPath}.routes`, checkRoute);
+    checkEach(host.routes, `${itemPath}.routes`, checkRoute);
   });
-  each(listener.tlsRoutes ?? [], `${at}.tlsRoutes`, (item, itemPath) => {
+  checkEach(listener.tlsRoutes ?? [], `${at}.tlsRoutes`, (item, itemPath) => {
     const route = object(item, itemPath);
     text(route.name, `${itemPath}.name`);
     oneOf(route.mode, ["passthrough", "terminate", "https"], `${itemPath}.mode`);
-    each(route.backends, `${itemPath}.backends`, checkBackend);
+    checkEach(route.backends, `${itemPath}.backends`, checkBackend);
   });
 }
 
@@ -50,7 +50,7 @@ function checkRoute(value: unknown, at: string): void {
   const path = object(route.path, `${at}.path`);
   oneOf(path.type, ["exact", "prefix", "textPrefix", "regex"], `${at}.path.type`);
   text(path.value, `${at}.path.value`);
-  each(route.backends, `${at}.backends`, checkBackend);
+  checkEach(route.backends, `${at}.backends`, checkBackend);
   checkFilters(route.filters, `${at}.filters`);
 }
 
@@ -59,7 +59,7 @@ function checkBackend(value: unknown, at: string): void {
   text(backend.key, `${at}.key`);
   integer(backend.weight, `${at}.weight`, 0);
   oneOf(backend.protocol, ["http", "https", "h2c", "h2"], `${at}.protocol`);
-  each(backend.endpoints, `${at}.endpoints`, (item, itemPath) => {
+  checkEach(backend.endpoints, `${at}.endpoints`, (item, itemPath) => {
     const endpoint = object(item, itemPath);
     if (!isAddress(text(endpoint.address, `${itemPath}.address`)))
       throw new ProtocolError(`${itemPath}.address is ${JSON.stringify(endpoint.address)}, expected an IP address`);
@@ -85,7 +85,7 @@ const filterTypes = [
 
 function checkFilters(value: unknown, at: string): void {
   if (value === undefined) return;
-  each(value, at, (item, itemPath) => {
+  checkEach(value, at, (item, itemPath) => {
     const filter = object(item, itemPath);
     oneOf(filter.type, filterTypes, `${itemPath}.type`);
     if (filter.backend !== undefined) checkBackend(filter.backend, `${itemPath}.backend`);

@@ -33,9 +33,10 @@ export function protocolOf(protocol: unknown, at: string): "TCP" | "UDP" {
   return oneOf(["TCP", "UDP"], protocol, `${at}.protocol`);
 }
 
-function oneOf<const T extends string | number>(known: readonly T[], value: unknown, at: string): T {
-  const found = known.find((candidate) => candidate === value);
-  if (found === undefined) throw new ProtocolError(`${at} is ${JSON.stringify(value)}, expected ${known.join(" or ")}`);
+function oneOf<const T extends string | number>(allowed: readonly T[], value: unknown, at: string): T {
+  const found = allowed.find((candidate) => candidate === value);
+  if (found === undefined)
+    throw new ProtocolError(`${at} is ${JSON.stringify(value)}, expected ${allowed.join(" or ")}`);
   return found;
 }
 

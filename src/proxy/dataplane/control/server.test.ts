@@ -55,7 +55,7 @@ describe("the control socket", () => {
   });
 
   /** Sends raw text. Resolves with the response lines once there are `lines` of them or the connection closes. */
-  function raw(text: string, lines: number): Promise<string[]> {
+  function sendRaw(text: string, lines: number): Promise<string[]> {
     const socket = net.connect({ path });
     const reader = new LineReader(1 << 20);
     const received: string[] = [];
@@ -112,7 +112,7 @@ describe("the control socket", () => {
       JSON.stringify({ id: 4, type: "apply", state: broken }),
       '{"id":5,"type":"status"}',
     ];
-    const [, ...responses] = (await raw(`${lines.join("\n")}\n`, 6)).map((line) => JSON.parse(line));
+    const [, ...responses] = (await sendRaw(`${lines.join("\n")}\n`, 6)).map((line) => JSON.parse(line));
     expect(responses.map(({ id, ok }) => [id, ok])).toEqual([
       [0, false],
       [0, false],
@@ -145,16 +145,16 @@ describe("the control socket", () => {
 
   test("the client times out if the server sends no greeting", async () => {
     const clock = new VirtualClock();
-    const mute = net.createServer();
-    const mutePath = join(directory, "mute.sock");
-    await new Promise<void>((resolve) => mute.listen(mutePath, resolve));
-    const outcome = connectControl(mutePath, clock).then(
+    const silentServer = net.createServer();
+    const silentPath = join(directory, "mute.sock");
+    await new Promise<void>((resolve) => silentServer.listen(silentPath, resolve));
+    const outcome = connectControl(silentPath, clock).then(
       () => "connected",
       (error: Error) => error.message,
     );
     await clock.advance(3000);
-    expect(await outcome).toBe(`The proxy at ${mutePath} sent no greeting within 3 s`);
-    mute.close();
+    expect(await outcome).toBe(`The proxy at ${silentPath} sent no greeting within 3 s`);
+    silentServer.close();
   });
 
   test("a request is rejected after the server closes", async () => {
@@ -183,8 +183,8 @@ describe("checkState", () => {
     ["a frontend of another type", withFrontend({ type: "external", port: 1 }), "expected clusterIP or nodePort"],
     ["endpoints that are not a list", { ...state, listeners: [{ ...listener, endpoints: {} }] }, "is not a list"],
   ];
-  for (const [what, value, message] of cases)
-    test(`rejects ${what}`, () => {
+  for (const [description, value, message] of cases)
+    test(`rejects ${description}`, () => {
       expect(() => checkState(value)).toThrow(message);
     });
 

@@ -170,7 +170,7 @@ describe("the link to the proxy", () => {
       writeFileSync(join(directory, "..", "systemd-run"), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
       process.env.PATH = `${join(directory, "..")}:${path}`;
     };
-    const started = () =>
+    const connectWithSystemd = () =>
       connectProxy({
         directory,
         executable: "/bin/sh",
@@ -184,16 +184,16 @@ describe("the link to the proxy", () => {
 
     test("starts the proxy in a scope", async () => {
       fakeSystemdRun('echo "in a scope: $1 $4" >&2; while [ "$1" != -- ]; do shift; done; shift; exec "$@"');
-      await expect(started()).rejects.toThrow("exited with exit code 3: the proxy");
+      await expect(connectWithSystemd()).rejects.toThrow("exited with exit code 3: the proxy");
       expect(log()).toMatch(/^in a scope: --scope --unit=wherry-proxy-\d+-\d+\.scope\nthe proxy\n/);
     });
 
     test("starts the proxy without a scope if systemd-run fails or is missing", async () => {
       fakeSystemdRun("echo no bus >&2; exit 1");
-      await expect(started()).rejects.toThrow("The proxy (/bin/sh -c echo the proxy >&2; exit 3");
+      await expect(connectWithSystemd()).rejects.toThrow("The proxy (/bin/sh -c echo the proxy >&2; exit 3");
       expect(log()).toBe("no bus\nthe proxy\n");
       process.env.PATH = "/nonexistent";
-      await expect(started()).rejects.toThrow("exited with exit code 3: the proxy");
+      await expect(connectWithSystemd()).rejects.toThrow("exited with exit code 3: the proxy");
     });
   });
 

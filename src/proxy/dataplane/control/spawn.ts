@@ -92,7 +92,7 @@ class Link implements ProxyConnection {
   async start(): Promise<void> {
     this.#directory.create();
     const connection = await this.#connectOrStart();
-    this.#use(connection);
+    this.#setConnection(connection);
   }
 
   apply(state: ProxyState): Promise<void> {
@@ -151,7 +151,7 @@ class Link implements ProxyConnection {
     );
   }
 
-  #use(connection: ControlConnection): void {
+  #setConnection(connection: ControlConnection): void {
     this.#connection = connection;
     this.#lastSent = undefined;
     connection.closed.then(() => {
@@ -171,7 +171,7 @@ class Link implements ProxyConnection {
         const connection = await this.#connectOrStart();
         if (this.#closing.signal.aborted) return connection.close();
         log.info("connected to the proxy", { pid: connection.hello.pid });
-        this.#use(connection);
+        this.#setConnection(connection);
         return;
       } catch (error) {
         if (this.#closing.signal.aborted) return;
@@ -299,7 +299,7 @@ export async function stopProxy(path: string, options: StopProxyOptions): Promis
   if (!existsSync(path)) return;
   const { clock, log, drainMs = 0, keepsRules = false } = options;
   const directory = new ProxyDirectory(path);
-  const last = directory.readState(log);
+  const lastState = directory.readState(log);
   const running = await connectControl(directory.socketPath, clock).catch(() => undefined);
   let removed = false;
   if (running !== undefined) {
@@ -316,7 +316,8 @@ export async function stopProxy(path: string, options: StopProxyOptions): Promis
   while (directory.holder() !== undefined && clock.monotonicMs() < deadlineMs) await sleep(clock, pollMs);
   const holder = directory.holder();
   if (holder !== undefined) process.kill(holder, "SIGKILL");
-  if (last !== undefined && !removed && !keepsRules) await removeFromHost(last.serviceCidr, defaultPrivateAddress);
+  if (lastState !== undefined && !removed && !keepsRules)
+    await removeFromHost(lastState.serviceCidr, defaultPrivateAddress);
   if (options.keepsDirectory) directory.removeKeys();
   else directory.remove();
 }

@@ -11,7 +11,7 @@ const listener = (name: string, port: number): Listener => ({
   frontend: { type: "clusterIP", address: "10.43.0.1", port },
   endpoints: [],
 });
-const named = (name: string): NamedService => ({ namespace: "default", name, ports: [], endpoints: [] });
+const namedService = (name: string): NamedService => ({ namespace: "default", name, ports: [], endpoints: [] });
 const state = (generation: number, listeners: readonly Listener[], services: readonly NamedService[] = []) =>
   proxyState({
     generation,
@@ -28,14 +28,14 @@ test("applying the change between two states reproduces the second state", () =>
     pool.set(name + port, found);
     return found;
   };
-  const listed = (chosen: Record<string, number>) =>
+  const listenersOf = (chosen: Record<string, number>) =>
     Object.entries(chosen)
       .sort(([a], [b]) => (a < b ? -1 : 1))
       .map(([name, port]) => pooled(name, port));
   fc.assert(
     fc.property(ports, ports, names, names, (before, after, namesBefore, namesAfter) => {
-      const from = state(1, listed(before), namesBefore.sort().map(named));
-      const to = state(2, listed(after), namesAfter.sort().map(named));
+      const from = state(1, listenersOf(before), namesBefore.sort().map(namedService));
+      const to = state(2, listenersOf(after), namesAfter.sort().map(namedService));
       const change = changeBetween(from, to);
       if (change === undefined) throw new Error("only lists differ");
       const result = changedState(from, JSON.parse(JSON.stringify(change)));

@@ -35,15 +35,15 @@ const isSame = (a: unknown, b: unknown) => a === b || JSON.stringify(a) === JSON
  * change is too large or affects a field that StateChange does not cover.
  */
 export function changeBetween(from: ProxyState, to: ProxyState): StateChange | undefined {
-  const rest = (state: ProxyState) => {
+  const otherFields = (state: ProxyState) => {
     const { serviceCidr, otherClusterIps, clusterCidr, nodePortRange, http, names } = state;
-    return [serviceCidr, otherClusterIps, clusterCidr, nodePortRange, http, names && restOf(names)];
+    return [serviceCidr, otherClusterIps, clusterCidr, nodePortRange, http, names && withoutServices(names)];
   };
   const named = [from.names?.services ?? [], to.names?.services ?? []] as const;
   const areSorted =
     [from, to].every(({ listeners }) => isSorted(listeners, listenerKey)) &&
     named.every((services) => isSorted(services, namedKey));
-  if (!areSorted || !isSame(rest(from), rest(to))) return undefined;
+  if (!areSorted || !isSame(otherFields(from), otherFields(to))) return undefined;
   const change = {
     from: from.generation,
     to: to.generation,
@@ -56,10 +56,10 @@ export function changeBetween(from: ProxyState, to: ProxyState): StateChange | u
   return change.listeners.put.length * 2 > to.listeners.length + 100 ? undefined : change;
 }
 
-const restOf = (names: ClusterRecords) => ({ ...names, services: [] });
+const withoutServices = (names: ClusterRecords) => ({ ...names, services: [] });
 
 export function changedState(from: ProxyState, change: StateChange): ProxyState {
-  const { listeners, named, from: before, to: generation, ...rest } = change;
+  const { listeners, named, from: before, to: generation, ...otherFields } = change;
   if (before !== from.generation)
     throw new Error(
       `Cannot change state ${from.generation}: the change is based on state ${before}; send the full state`,
@@ -70,7 +70,7 @@ export function changedState(from: ProxyState, change: StateChange): ProxyState 
       : { ...from.names, services: changedList(from.names.services, named, namedKey) };
   return {
     ...from,
-    ...rest,
+    ...otherFields,
     generation,
     listeners: changedList(from.listeners, listeners, listenerKey),
     ...(names === undefined ? {} : { names }),
@@ -98,17 +98,18 @@ function isSorted<T>(list: readonly T[], keyOf: (item: T) => string): boolean {
  * Returns the difference between two lists, which must be sorted by key. An item counts as unchanged only if it is the
  * same object.
  */
-function listChange<T>(old: readonly T[], now: readonly T[], keyOf: (item: T) => string): ListChange<T> {
+function listChange<T>(old: readonly T[], current: readonly T[], keyOf: (item: T) => string): ListChange<T> {
   const put: T[] = [];
   const drop: string[] = [];
   let at = 0;
-  for (const item of now) {
+  for (const item of current) {
     if (old[at] === item) {
       at++;
       continue;
     }
     const key = keyOf(item);
-    for (let other = old[at]; other !== undefined && keyOf(other) < key; other = old[++at]) drop.push(keyOf(other));
+    for (let oldItem = old[at]; oldItem !== undefined && keyOf(oldItem) < key; oldItem = old[++at])
+      drop.push(keyOf(oldItem));
     const before = old[at];
     if (before !== undefined && keyOf(before) === key) at++;
     if (before !== item) put.push(item);

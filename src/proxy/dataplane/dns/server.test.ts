@@ -4,7 +4,7 @@ import { overrideRecords } from "../../../dns/corefile.ts";
 import { queryOf } from "../../../dns/dns.test_support.ts";
 import { type Exchange, Forwarder } from "../../../dns/forwarder.ts";
 import { Resolver } from "../../../dns/resolver.ts";
-import { framed } from "../../../dns/tcp_framing.ts";
+import { frameMessage } from "../../../dns/tcp_framing.ts";
 import { realClock } from "../../../env/real/clock.ts";
 import { realRandom } from "../../../env/real/random.ts";
 import { checkDnsState } from "../control/dns_validation.ts";
@@ -33,9 +33,9 @@ async function serve(tcp: TcpSockets, exchange: Exchange) {
 }
 
 /** An upstream server with 3000 addresses for every name, which it returns only over TCP. */
-const large: Exchange = async (_, query, over) => {
+const largeUpstream: Exchange = async (_, query, transport) => {
   const { id = 0, questions = [] } = decode(Buffer.from(query));
-  if (over === "udp") return encode({ type: "response", id, flags: TRUNCATED_RESPONSE, questions });
+  if (transport === "udp") return encode({ type: "response", id, flags: TRUNCATED_RESPONSE, questions });
   const answers = Array.from(
     { length: 3000 },
     (_, n): Answer => ({ name: "a", type: "A", data: `10.0.${n >> 8}.${n & 255}` }),
@@ -49,13 +49,13 @@ describe.each([
 ] as const)("over %s", (_, tcp) => {
   test("forwards a large response through two servers, truncated over UDP and complete over TCP", async () => {
     const exchange = upstreamExchange(bunUdp, tcp);
-    const through =
+    const exchangeWith =
       (server: { udpPort: number; tcpPort: number }): Exchange =>
-      (_, query, over, signal) =>
-        exchange(`${address}:${over === "udp" ? server.udpPort : server.tcpPort}`, query, over, signal);
-    const send = through(await serve(tcp, through(await serve(tcp, large))));
-    const reply = async (over: "udp" | "tcp") =>
-      decode(Buffer.from(await send("", queryOf("a", "A"), over, new AbortController().signal)));
+      (_, query, transport, signal) =>
+        exchange(`${address}:${transport === "udp" ? server.udpPort : server.tcpPort}`, query, transport, signal);
+    const send = exchangeWith(await serve(tcp, exchangeWith(await serve(tcp, largeUpstream))));
+    const reply = async (transport: "udp" | "tcp") =>
+      decode(Buffer.from(await send("", queryOf("a", "A"), transport, new AbortController().signal)));
     expect(await reply("udp")).toMatchObject({ flag_tc: true, answers: { length: 29 } });
     expect(await reply("tcp")).toMatchObject({ flag_tc: false, answers: { length: 3000 } });
   });
@@ -81,15 +81,15 @@ test("applies backpressure to a client that pipelines queries without reading th
     );
     return { port: 1, stop() {} };
   };
-  await serve({ ...bunTcp, listen }, large);
-  const settled = () => new Promise((resolve) => setImmediate(resolve));
-  events?.data(Buffer.concat(new Array(500).fill(framed(queryOf("cluster.local", "SOA")))));
+  await serve({ ...bunTcp, listen }, largeUpstream);
+  const nextTick = () => new Promise((resolve) => setImmediate(resolve));
+  events?.data(Buffer.concat(new Array(500).fill(frameMessage(queryOf("cluster.local", "SOA")))));
   events?.ended();
-  await settled();
+  await nextTick();
   expect(client).toMatchObject({ responses: 16, isPaused: true, isClosed: false });
   client.isFull = false;
   events?.drained();
-  await settled();
+  await nextTick();
   expect(client).toMatchObject({ responses: 500, isClosed: true });
 });
 

@@ -1,5 +1,5 @@
 import type { Resolver } from "../../../dns/resolver.ts";
-import { framed, MessageReader } from "../../../dns/tcp_framing.ts";
+import { frameMessage, MessageReader } from "../../../dns/tcp_framing.ts";
 import { type Clock, sleep } from "../../../env/clock.ts";
 import type { Listening, Stream, StreamEvents, TcpSockets } from "../relay/stream.ts";
 import type { UdpSocket, UdpSockets } from "../relay/udp_sockets.ts";
@@ -69,33 +69,33 @@ class QueryStream implements StreamEvents {
   readonly #onClosed: () => void;
   readonly #closed = new AbortController();
   readonly #reader = new MessageReader();
-  #lastMs: number;
+  #lastQueryMs: number;
   #inFlight = 0;
   #isEnded = false;
-  #isFull = false;
+  #isWriteBufferFull = false;
   #isPaused = false;
 
   constructor(stream: Stream, options: DnsServerOptions, onClosed: () => void) {
     this.stream = stream;
     this.#options = options;
     this.#onClosed = onClosed;
-    this.#lastMs = options.clock.monotonicMs();
+    this.#lastQueryMs = options.clock.monotonicMs();
     this.#closeWhenIdle();
   }
 
   data(chunk: Uint8Array): void {
     this.#reader.push(chunk);
-    this.#proceed();
+    this.#processQueries();
   }
 
   /** Processes the buffered queries. Pauses reading if the write buffer is full or too many queries are in flight. */
-  #proceed(): void {
+  #processQueries(): void {
     if (this.#closed.signal.aborted) return;
-    const isBusy = () => this.#isFull || this.#inFlight >= maxPipelined;
+    const isBusy = () => this.#isWriteBufferFull || this.#inFlight >= maxPipelined;
     while (!isBusy()) {
       const message = this.#reader.next();
       if (message === undefined) break;
-      this.#lastMs = this.#options.clock.monotonicMs();
+      this.#lastQueryMs = this.#options.clock.monotonicMs();
       this.#answer(message);
     }
     if (isBusy() !== this.#isPaused) {
@@ -103,7 +103,7 @@ class QueryStream implements StreamEvents {
       if (this.#isPaused) this.stream.pause();
       else this.stream.resume();
     }
-    if (this.#isEnded && this.#inFlight === 0 && !this.#isFull) this.stream.close();
+    if (this.#isEnded && this.#inFlight === 0 && !this.#isWriteBufferFull) this.stream.close();
   }
 
   async #answer(message: Uint8Array): Promise<void> {
@@ -112,18 +112,18 @@ class QueryStream implements StreamEvents {
     this.#inFlight--;
     if (this.#closed.signal.aborted) return;
     if (reply === undefined) return this.stream.reset();
-    if (!this.stream.write(framed(reply))) this.#isFull = true;
-    this.#proceed();
+    if (!this.stream.write(frameMessage(reply))) this.#isWriteBufferFull = true;
+    this.#processQueries();
   }
 
   drained(): void {
-    this.#isFull = false;
-    this.#proceed();
+    this.#isWriteBufferFull = false;
+    this.#processQueries();
   }
 
   ended(): void {
     this.#isEnded = true;
-    this.#proceed();
+    this.#processQueries();
   }
 
   closed(): void {
@@ -134,7 +134,7 @@ class QueryStream implements StreamEvents {
   async #closeWhenIdle(): Promise<void> {
     const { clock } = this.#options;
     while (!this.#closed.signal.aborted) {
-      const remainingMs = this.#lastMs + idleTimeoutMs - clock.monotonicMs();
+      const remainingMs = this.#lastQueryMs + idleTimeoutMs - clock.monotonicMs();
       if (remainingMs <= 0) return this.stream.reset();
       await sleep(clock, remainingMs, this.#closed.signal);
     }

@@ -1,5 +1,5 @@
 import type { Exchange } from "../../../dns/forwarder.ts";
-import { framed, MessageReader } from "../../../dns/tcp_framing.ts";
+import { frameMessage, MessageReader } from "../../../dns/tcp_framing.ts";
 import { isReplyTo } from "../../../dns/upstream_reply.ts";
 import type { EndpointAddress } from "../../state.ts";
 import type { Stream, TcpSockets } from "../relay/stream.ts";
@@ -10,10 +10,12 @@ import type { UdpSocket, UdpSockets } from "../relay/udp_sockets.ts";
  * the port and the query ID.
  */
 export function upstreamExchange(udp: UdpSockets, tcp: TcpSockets): Exchange {
-  return (server, query, over, signal) => {
+  return (server, query, transport, signal) => {
     const colon = server.lastIndexOf(":");
     const endpoint = { address: server.slice(0, colon), port: Number(server.slice(colon + 1)) };
-    return over === "udp" ? queryOverUdp(udp, endpoint, query, signal) : queryOverTcp(tcp, endpoint, query, signal);
+    return transport === "udp"
+      ? queryOverUdp(udp, endpoint, query, signal)
+      : queryOverTcp(tcp, endpoint, query, signal);
   };
 }
 
@@ -53,7 +55,7 @@ async function queryOverTcp(tcp: TcpSockets, endpoint: EndpointAddress, query: U
   const connecting = tcp.connect(endpoint, {
     opened(opened) {
       stream = opened;
-      queueMicrotask(() => opened.write(framed(query)));
+      queueMicrotask(() => opened.write(frameMessage(query)));
       return {
         data(chunk) {
           reader.push(chunk);

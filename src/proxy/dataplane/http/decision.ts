@@ -73,9 +73,9 @@ export function decide(
     return { live, route, responseChanges: none, call: { backend, head, mirrors: none, affinity } };
   }
 
-  const own = [...(route.filters ?? none), ...(backend?.state.filters ?? none)];
+  const ownFilters = [...(route.filters ?? none), ...(backend?.state.filters ?? none)];
   const inherited = inheritedGuards(match);
-  const filters = [...own, ...inherited.map(({ filter }) => filter)];
+  const filters = [...ownFilters, ...inherited.map(({ filter }) => filter)];
   const plan = new Plan(client, request, match, dependencies.fraction);
   const releases: (() => void)[] = [];
   const finish = (): Decision => {
@@ -89,18 +89,19 @@ export function decide(
     return { live, route, responseChanges, releases, call: { backend, head, mirrors, affinity } };
   };
   const applyFrom = (from: number): Decision | Promise<Decision> => {
-    const stop = plan.applyFilters(filters, from);
-    if (stop === undefined) return finish();
-    const otherMatch = stop.next > own.length ? inherited[stop.next - own.length - 1]?.match : undefined;
+    const pendingCheck = plan.applyFilters(filters, from);
+    if (pendingCheck === undefined) return finish();
+    const otherMatch =
+      pendingCheck.next > ownFilters.length ? inherited[pendingCheck.next - ownFilters.length - 1]?.match : undefined;
     const proceed = ({ denial, requestChange, responseChange, release }: AccessVerdict) => {
       // The identity headers from the matched route's authentication take precedence over those from another route.
       if (requestChange !== undefined) plan.requestChanges[otherMatch ? "unshift" : "push"](requestChange);
       if (responseChange !== undefined) plan.responseChanges.push(responseChange);
       if (release !== undefined) releases.push(release);
       plan.response = denial;
-      return applyFrom(stop.next);
+      return applyFrom(pendingCheck.next);
     };
-    const verdict = dependencies.access.check(stop.access, { client, request, match: otherMatch ?? match });
+    const verdict = dependencies.access.check(pendingCheck.access, { client, request, match: otherMatch ?? match });
     return verdict instanceof Promise ? verdict.then(proceed) : proceed(verdict);
   };
   return applyFrom(0);

@@ -31,8 +31,8 @@ const pages = new Map<number, LocalResponse>();
 
 /** A short HTML page for visitors. */
 export function errorPage(status: number): LocalResponse {
-  const known = pages.get(status);
-  if (known !== undefined) return known;
+  const cached = pages.get(status);
+  if (cached !== undefined) return cached;
   const [title, text] = explanations[status] ?? ["Error", "The server cannot complete this request."];
   const body = `<!doctype html><html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width"><title>${title}</title>
 <style>body{font:18px/1.5 system-ui,sans-serif;max-width:32em;margin:15vh auto;padding:0 1em;color:#234}small{color:#678}</style>

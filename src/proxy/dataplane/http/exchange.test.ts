@@ -51,12 +51,12 @@ describe("an HTTP/1.1 connection", () => {
   });
 
   test("closes after the error response to a malformed request", async () => {
-    const seen: string[] = [];
-    const any = bench.backend((request) => {
-      seen.push(request.url);
+    const requestedUrls: string[] = [];
+    const recordingBackend = bench.backend((request) => {
+      requestedUrls.push(request.url);
       return new Response("ok");
     });
-    await bench.apply({ "": [{ to: [any] }] });
+    await bench.apply({ "": [{ to: [recordingBackend] }] });
     for (const [text, status] of [
       ["GET / HTTP/1.1\r\n\r\n", 400],
       ["POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", 400],
@@ -68,7 +68,7 @@ describe("an HTTP/1.1 connection", () => {
       expect(received).toStartWith(`HTTP/1.1 ${status} `);
       expect(received.match(/HTTP\/1.1/g)).toHaveLength(1);
     }
-    expect(seen).toEqual([]);
+    expect(requestedUrls).toEqual([]);
   });
 
   test("sends 100 Continue before it reads a body", async () => {

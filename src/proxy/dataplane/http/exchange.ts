@@ -61,13 +61,13 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   readonly #request: ClientRequest;
   readonly #table: RouteTable<LiveRoute>;
   readonly #startedMs: number;
-  #live: LiveRoute | undefined;
+  #liveRoute: LiveRoute | undefined;
   #route: HttpRoute | undefined;
   #backend: LiveBackend | undefined;
   #affinity: Affinity | undefined;
   #head: UpstreamRequestHead | undefined;
   #endpoint: Endpoint | undefined;
-  #tried: Set<Endpoint> | undefined;
+  #triedEndpoints: Set<Endpoint> | undefined;
   #failedSends = 0;
   /** The number of retries under the route's retry policy. */
   #retries = 0;
@@ -134,7 +134,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
       return;
     }
     this.#releases = releases;
-    this.#live = live;
+    this.#liveRoute = live;
     this.#route = route;
     this.#responseChanges = responseChanges;
     if (response !== undefined || call === undefined) {
@@ -145,7 +145,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     const isFiltered = route?.filters !== undefined || backend.state.filters !== undefined;
     const head = isFiltered || call.head.target !== this.#request.target ? checkedHead(call.head) : call.head;
     if (head === undefined) {
-      this.#respondLocally(this.#invalid("request"));
+      this.#respondLocally(this.#invalidMessageResponse("request"));
       return;
     }
     if (this.#receivedBytes > (route?.maxBodyBytes ?? never)) {
@@ -159,15 +159,15 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     this.isGrpc =
       backend.state.protocol.startsWith("h2") &&
       headerValue(head.headers, "content-type")?.startsWith("application/grpc") === true;
-    if (call.mirrors.length > 0) this.#mirrors = call.mirrors.map((mirrored) => this.#mirror(mirrored, head));
+    if (call.mirrors.length > 0) this.#mirrors = call.mirrors.map((mirrored) => this.#startMirror(mirrored, head));
     this.#attempt();
   }
 
-  #invalid(message: "request" | "response"): LocalResponse {
+  #invalidMessageResponse(message: "request" | "response"): LocalResponse {
     this.#dependencies.edge.warn(
       `responded 500 because a route's settings produced an invalid ${message}; check its rewrites, redirects and headers`,
       {
-        route: this.#live?.key ?? "-",
+        route: this.#liveRoute?.key ?? "-",
       },
     );
     return errorPage(500);
@@ -180,7 +180,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     if (!this.#isFinished) this.#fail(500);
   }
 
-  #mirror(backend: LiveBackend, head: UpstreamRequestHead): Mirror {
+  #startMirror(backend: LiveBackend, head: UpstreamRequestHead): Mirror {
     const { deadlines, monotonicMs } = this.#dependencies;
     const mirror = new Mirror(backend, { ...head, upgrade: undefined }, deadlines, monotonicMs() + mirrorTimeoutMs);
     for (const part of this.#replayBody ?? []) mirror.data(part, 0, part.length);
@@ -198,10 +198,10 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     }
     this.#endpoint = endpoint;
     // If the previous attempt failed on a reused connection, open a new connection this time.
-    const open = this.#isReused ? undefined : endpoint.take(idempotent.has(this.#request.method));
-    this.#isReused = open !== undefined;
-    if (open !== undefined) {
-      this.connected(open);
+    const idleConnection = this.#isReused ? undefined : endpoint.take(idempotent.has(this.#request.method));
+    this.#isReused = idleConnection !== undefined;
+    if (idleConnection !== undefined) {
+      this.connected(idleConnection);
       return;
     }
     this.#connecting = endpoint.connect(this);
@@ -218,7 +218,8 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     this.#cancelUpstream();
     this.#responseDeadlineMs = never;
     this.#isReused = false;
-    if (this.#backend?.balancer.endpoints.every((endpoint) => this.#tried?.has(endpoint))) this.#tried?.clear();
+    if (this.#backend?.balancer.endpoints.every((endpoint) => this.#triedEndpoints?.has(endpoint)))
+      this.#triedEndpoints?.clear();
     const { edge, fraction } = this.#dependencies;
     const factor = Math.min(maxBackoffFactor, 2 ** this.#retries++ * (1 + fraction() / 2));
     this.#backoff = edge.clock.schedule(policy.backoffMs * factor, () => {
@@ -236,14 +237,14 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   }
 
   #mayRetry(): boolean {
-    if (this.#tried === undefined || this.#route?.retryPolicy !== undefined) return true;
+    if (this.#triedEndpoints === undefined || this.#route?.retryPolicy !== undefined) return true;
     const { maxAttempts = defaultMaxAttempts, timeoutMs = never } = this.#route?.retries ?? {};
     const isInTime = this.#dependencies.monotonicMs() - this.#startedMs < timeoutMs;
-    return isInTime && this.#tried.size < maxAttempts && this.#failedSends < maxFailedSends;
+    return isInTime && this.#triedEndpoints.size < maxAttempts && this.#failedSends < maxFailedSends;
   }
 
   #pick(): Endpoint | undefined {
-    return this.#affinity?.pick(this.#tried) ?? this.#backend?.balancer.pick("", this.#tried);
+    return this.#affinity?.pick(this.#triedEndpoints) ?? this.#backend?.balancer.pick("", this.#triedEndpoints);
   }
 
   connected(connection: EndpointConnection): void {
@@ -274,8 +275,8 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     const endpoint = this.#endpoint;
     if (endpoint === undefined) return;
     this.#backend?.balancer.failed(endpoint);
-    this.#tried ??= new Set();
-    this.#tried.add(endpoint);
+    this.#triedEndpoints ??= new Set();
+    this.#triedEndpoints.add(endpoint);
   }
 
   callFailed(_reason: string, mayBeProcessed: boolean): void {
@@ -411,7 +412,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     const changed = this.#affinity?.withCookie(filtered, this.#endpoint) ?? filtered;
     if (changed !== backendHeaders && !areValidFields(changed)) {
       this.#cancelUpstream();
-      this.#respondLocally(this.#invalid("response"));
+      this.#respondLocally(this.#invalidMessageResponse("response"));
       return;
     }
     this.#status = status;
@@ -492,7 +493,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     const changed = withoutFraming(this.#applyResponseChanges(response.headers, response.status));
     const { status, headers, body } = areValidFields(changed)
       ? { ...response, headers: changed }
-      : this.#invalid("response");
+      : this.#invalidMessageResponse("response");
     this.#status = status;
     const bytes = Buffer.from(body);
     this.#sentBytes = bytes.length;
@@ -520,8 +521,8 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     const durationMs = nowMs - this.#startedMs;
     const [status, sentBytes] = [this.#status, this.#sentBytes];
     if (accessLog.isOn(nowMs))
-      accessLog.add(this.#client, this.#request, { status, sentBytes, durationMs, route: this.#live?.key ?? "-" });
-    const metrics = this.#live?.metrics;
+      accessLog.add(this.#client, this.#request, { status, sentBytes, durationMs, route: this.#liveRoute?.key ?? "-" });
+    const metrics = this.#liveRoute?.metrics;
     if (metrics === undefined) return;
     metrics.receivedBytes += this.#receivedBytes;
     metrics.sentBytes += sentBytes;

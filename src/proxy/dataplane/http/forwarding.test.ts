@@ -13,7 +13,7 @@ import {
   pseudoHeaders,
   type RawBackend,
   rawBackend,
-  reached,
+  waitForBackend,
 } from "./peers.test_support.ts";
 import { bunWires } from "./transport/wire_bun.ts";
 import { nodeWires } from "./transport/wire_node.ts";
@@ -54,7 +54,7 @@ describe("input from a client", () => {
         .send(headersFrame(1, [...pseudoHeaders("GET", "/"), name, value], true));
       expect(await http2Outcome(client, 1)).toBe(malformed);
       client.send(headersFrame(3, pseudoHeaders("POST", "/"), false)).send(dataFrame(3, "body", false));
-      const server = await reached(backend, "body");
+      const server = await waitForBackend(backend, "body");
       client.send(headersFrame(3, [name, value], true));
       expect(await http2Outcome(client, 3)).toBe(malformed);
       await server.closes();
@@ -68,7 +68,7 @@ describe("input from a client", () => {
     for (const [index, body] of ["okGET /admin HTTP/1.1\r\nHost: a\r\n\r\n", "o"].entries()) {
       const client = dial(bench).send(http2Start);
       client.send(headersFrame(1, [...pseudoHeaders("POST", "/"), "content-length", length], false));
-      const server = await reached(backend, "\r\n\r\n", index);
+      const server = await waitForBackend(backend, "\r\n\r\n", index);
       expect(await http2Outcome(client.send(dataFrame(1, body, true)))).toBe(malformed);
       await server.closes();
     }
@@ -81,7 +81,7 @@ describe("input from a client", () => {
     dial(bench).send(
       "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\nX-User: root\r\n\r\n",
     );
-    expect((await reached(backend, "\r\n0\r\n")).received).toEndWith("x\r\n0\r\n\r\n");
+    expect((await waitForBackend(backend, "\r\n0\r\n")).received).toEndWith("x\r\n0\r\n\r\n");
   });
 
   test.each([
@@ -119,7 +119,7 @@ describe("input from a client", () => {
     const backend = await rawBackend(bench);
     await bench.apply({ a: [{ to: [backend] }] });
     const client = dial(bench).send("POST / HTTP/1.1\r\nHOST: a\r\nSOAPAction: x\r\ncontent-LENGTH: 0\r\n\r\n");
-    const server = (await reached(backend)).send(
+    const server = (await waitForBackend(backend)).send(
       "HTTP/1.1 200 OK\r\nETag: 1\r\nx-lower: 2\r\nContent-Length: 4\r\n\r\ndone",
     );
     for (const line of ["HOST: a", "SOAPAction: x", "content-LENGTH: 0", `X-Real-IP: ${address}`])
@@ -131,7 +131,7 @@ describe("input from a client", () => {
     const backend = await rawBackend(bench);
     await bench.apply({ a: [{ to: [backend] }] });
     dial(bench).send("GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: chat\r\n\r\nearly");
-    const server = await reached(backend);
+    const server = await waitForBackend(backend);
     expect(server.received).not.toContain("early");
     await server.send("HTTP/1.1 101 OK\r\nConnection: upgrade\r\nUpgrade: chat\r\n\r\n").receives("early");
   });
@@ -144,7 +144,7 @@ describe("input from a backend", () => {
       const backend = await rawBackend(bench);
       await bench.apply({ a: [{ to: [backend] }] });
       const client = dial(bench).send(`GET / HTTP/1.1\r\nHost: a\r\n${headers}\r\n`);
-      (await reached(backend)).send("HTTP/1.1 101 OK\r\nConnection: upgrade\r\nUpgrade: h2c\r\n\r\n");
+      (await waitForBackend(backend)).send("HTTP/1.1 101 OK\r\nConnection: upgrade\r\nUpgrade: h2c\r\n\r\n");
       await client.receives("HTTP/1.1 502 ");
     },
   );
@@ -153,8 +153,8 @@ describe("input from a backend", () => {
     const backend = await rawBackend(bench);
     await bench.apply({ a: [{ to: [backend] }] });
     const client = dial(bench).send(get + get);
-    (await reached(backend)).send(`${ok}HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nsecret`);
-    (await reached(backend, "\r\n\r\n", 1)).send("HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nsecond");
+    (await waitForBackend(backend)).send(`${ok}HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nsecret`);
+    (await waitForBackend(backend, "\r\n\r\n", 1)).send("HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nsecond");
     await client.receives("second");
     expect(client.received).not.toContain("secret");
   });
@@ -163,7 +163,7 @@ describe("input from a backend", () => {
     const backend = await rawBackend(bench);
     await bench.apply({ a: [{ to: [backend], protocol: "h2c" }] });
     const client = dial(bench).send("POST / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
-    (await reached(backend, "trailers")).send(Buffer.concat([frame(frameType.settings, 0, 0), ...frames]));
+    (await waitForBackend(backend, "trailers")).send(Buffer.concat([frame(frameType.settings, 0, 0), ...frames]));
     await client.closes();
     return client.received;
   }
@@ -205,7 +205,7 @@ describe("output of a filter", () => {
       b: [{ to: [backend], filters: [{ type: "rewrite", host: "b\r\nx-admin: 1" }] }],
     });
     const client = dial(bench).send(get);
-    const server = (await reached(backend)).send(ok);
+    const server = (await waitForBackend(backend)).send(ok);
     await client.receives("done");
     expect(server.received + client.received).not.toMatch(/chunked|length: 7/i);
     expect((await bench.get("b", "/")).status).toBe(500);
@@ -241,7 +241,7 @@ describe("retries when a backend closes the connection after reading the request
     const backend = await rawBackend(bench);
     await bench.apply({ a: [{ to: [backend] }] });
     const client = dial(bench).send(`${get}POST /order HTTP/1.1\r\nHost: a\r\n\r\n`);
-    (await reached(backend)).send(ok);
+    (await waitForBackend(backend)).send(ok);
     await until(() => count([backend]) === 1, "the order");
     backend.connections.at(-1)?.socket.destroy();
     await client.receives(" 502 ");
@@ -255,7 +255,7 @@ describe("retries when a backend closes the connection after reading the request
       .send(http2Start)
       .send(headersFrame(1, pseudoHeaders("POST", "/order"), true));
     const refusedStream = frame(frameType.rstStream, 0, 1, uint32(errorCode.refusedStream));
-    (await reached(backend, "/order")).send(frame(frameType.settings, 0, 0)).send(refusedStream);
+    (await waitForBackend(backend, "/order")).send(frame(frameType.settings, 0, 0)).send(refusedStream);
     expect(await http2Outcome(client)).toBe(`reset ${errorCode.refusedStream}`);
   });
 });

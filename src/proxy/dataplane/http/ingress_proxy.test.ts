@@ -66,8 +66,10 @@ describe.each([
   });
 
   test("serves HTTP/2 with and without TLS", async () => {
-    const seen = bench.backend(async (request) => Response.json({ url: request.url, body: await request.text() }));
-    await bench.apply({ "": [{ to: [seen] }] });
+    const reportingBackend = bench.backend(async (request) =>
+      Response.json({ url: request.url, body: await request.text() }),
+    );
+    await bench.apply({ "": [{ to: [reportingBackend] }] });
     for (const [scheme, port] of [
       ["http", bench.port],
       ["https", bench.securePort],

@@ -29,7 +29,7 @@ export type TestRoute = Omit<HttpRoute, "key" | "backends" | "path"> & {
   readonly protocol?: HttpBackend["protocol"];
 };
 
-let count = 0;
+let benchCount = 0;
 
 export class HttpBench {
   readonly ingressProxy: IngressProxy;
@@ -47,7 +47,7 @@ export class HttpBench {
   readonly #cleanUps: (() => unknown)[] = [];
 
   /** The path of the access log. Its directory does not exist until a test creates it. */
-  readonly accessLogPath = join(tmpdir(), `wherry-http-${process.pid}-${count++}`, "access.log");
+  readonly accessLogPath = join(tmpdir(), `wherry-http-${process.pid}-${benchCount++}`, "access.log");
 
   constructor(wires: Wires = bunWires, clock: Clock = realClock) {
     this.ingressProxy = new IngressProxy({

@@ -60,7 +60,7 @@ export class IngressProxy implements HttpServer {
   readonly #edge: Edge;
   #certificates: Certificates;
   #selfSignedPair: KeyPair | undefined;
-  #retrying: Timer | undefined;
+  #retryTimer: Timer | undefined;
 
   constructor(options: IngressProxyOptions) {
     const { wires, clock, random, log, budget, lookup } = options;
@@ -184,13 +184,13 @@ export class IngressProxy implements HttpServer {
    * normally.
    */
   handOver(): void {
-    this.#retrying?.cancel();
+    this.#retryTimer?.cancel();
     for (const listener of this.#listeners.values()) listener.handOver();
   }
 
   /** Stops accepting clients. */
   stop(): void {
-    this.#retrying?.cancel();
+    this.#retryTimer?.cancel();
     for (const listener of this.#listeners.values()) this.#retire(listener);
     this.#listeners.clear();
     this.#endpoints.close();
@@ -218,19 +218,20 @@ export class IngressProxy implements HttpServer {
     const { log } = this.#options;
     for (const listener of this.#listeners.values()) {
       if (listener.isOpen) continue;
-      const before = listener.problem;
+      const previousProblem = listener.problem;
       await listener.open();
       const { problem, port } = listener;
       // Log only once, so that a persistent problem does not fill the disk.
-      if (problem !== undefined && problem !== before) log.warn("cannot serve HTTP on a port", { port, problem });
+      if (problem !== undefined && problem !== previousProblem)
+        log.warn("cannot serve HTTP on a port", { port, problem });
     }
     const isAnyClosed = [...this.#listeners.values()].some(({ isOpen }) => !isOpen);
     if (isAnyClosed) this.#retryLater();
   }
 
   #retryLater(): void {
-    this.#retrying?.cancel();
-    this.#retrying = this.#options.clock.schedule(retryIntervalMs, () => void this.#open());
+    this.#retryTimer?.cancel();
+    this.#retryTimer = this.#options.clock.schedule(retryIntervalMs, () => void this.#open());
   }
 
   #certificatesOf(certificates: HttpState["certificates"]): Certificates {
@@ -241,9 +242,9 @@ export class IngressProxy implements HttpServer {
   }
 
   #metricsOf(key: string): RouteMetrics {
-    const known = this.#metrics.get(key) ?? new RouteMetrics();
-    this.#metrics.set(key, known);
-    return known;
+    const routeMetrics = this.#metrics.get(key) ?? new RouteMetrics();
+    this.#metrics.set(key, routeMetrics);
+    return routeMetrics;
   }
 
   #pruneMetrics(state: HttpState): void {

@@ -13,11 +13,11 @@ beforeEach(() => {
 });
 afterEach(() => bench.close());
 
-const everything = { type: "prefix", value: "/" } as const;
+const matchAllPaths = { type: "prefix", value: "/" } as const;
 
 function stateFor(port: number, to: { address: string; port: number }): HttpState {
   const backends = [{ key: "a:80", weight: 1, endpoints: [to], protocol: "http" }] as const;
-  const hosts = [{ name: "", routes: [{ key: "it", path: everything, backends }] }];
+  const hosts = [{ name: "", routes: [{ key: "it", path: matchAllPaths, backends }] }];
   return { listeners: [{ port, address, tls: false, hosts }], certificates: [] };
 }
 
@@ -104,8 +104,8 @@ describe("listening ports", () => {
     bench.cleanUp(() => holder.kill());
     await holder.stdout.getReader().read();
     const to = bench.backend(() => new Response("served"));
-    const own = stateFor(port, to).listeners;
-    const both = [...own, ...own.map((listener) => ({ ...listener, address: "127.0.0.3" }))];
+    const defaultListeners = stateFor(port, to).listeners;
+    const both = [...defaultListeners, ...defaultListeners.map((listener) => ({ ...listener, address: "127.0.0.3" }))];
     await bench.ingressProxy.apply({ listeners: both, certificates: [] }).opened;
     expect(bench.ingressProxy.status.listeners.map(({ problem }) => problem)).toEqual([undefined, undefined]);
     bench.ingressProxy.handOver();

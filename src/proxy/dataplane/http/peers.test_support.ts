@@ -102,7 +102,7 @@ export async function rawBackend(
 }
 
 /** Waits until the backend's connection at `index` has received `text`, and returns that connection. */
-export async function reached(backend: RawBackend, text = "\r\n\r\n", index = 0): Promise<Peer> {
+export async function waitForBackend(backend: RawBackend, text = "\r\n\r\n", index = 0): Promise<Peer> {
   await until(
     () => backend.connections[index]?.received.includes(text) === true,
     `${JSON.stringify(text)} at the backend`,
@@ -141,14 +141,14 @@ export function http2Outcomes(received: string): Record<number, string> {
     const end = at + 9 + bytes.readUIntBE(at, 3);
     if (end > bytes.length) break;
     const [type, flags = 0, stream] = [bytes[at + 3], bytes[at + 4], bytes.readUInt32BE(at + 5)];
-    const note = (text: string) => {
+    const record = (text: string) => {
       outcomes[stream] = `${outcomes[stream] ?? ""} ${text}`.trim();
     };
     if (type === frameType.headers)
-      decoder.decode(bytes, at + 9, end, { header: (name, value) => name === ":status" && note(value) });
-    if ((type === frameType.headers || type === frameType.data) && flags & flag.endStream) note("end");
-    if (type === frameType.rstStream) note(`reset ${bytes.readUInt32BE(at + 9)}`);
-    if (type === frameType.goaway) note("goaway");
+      decoder.decode(bytes, at + 9, end, { header: (name, value) => name === ":status" && record(value) });
+    if ((type === frameType.headers || type === frameType.data) && flags & flag.endStream) record("end");
+    if (type === frameType.rstStream) record(`reset ${bytes.readUInt32BE(at + 9)}`);
+    if (type === frameType.goaway) record("goaway");
     at = end;
   }
   return outcomes;

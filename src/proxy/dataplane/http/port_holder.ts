@@ -22,7 +22,7 @@ export const wildcardAddress = "0.0.0.0";
 function listeningOn(port: number, tables = ["tcp", "tcp6"]): readonly ListeningSocket[] {
   const wanted = port.toString(16).toUpperCase().padStart(4, "0");
   return tables.flatMap((table) =>
-    read(`/proc/self/net/${table}`)
+    readFileOrEmpty(`/proc/self/net/${table}`)
       .split("\n")
       .flatMap((line) => {
         // The inode is the tenth field. State 0A is LISTEN.
@@ -60,13 +60,16 @@ export function holdersOf(address: string, port: number): readonly PortHolder[] 
   );
   if (sockets.size === 0) return [];
   const holders: PortHolder[] = [];
-  for (const name of list("/proc")) {
-    if (!/^\d+$/.test(name) || !list(`/proc/${name}/fd`).some((fd) => sockets.has(link(`/proc/${name}/fd/${fd}`))))
+  for (const name of readDirOrEmpty("/proc")) {
+    if (
+      !/^\d+$/.test(name) ||
+      !readDirOrEmpty(`/proc/${name}/fd`).some((fd) => sockets.has(readLinkOrEmpty(`/proc/${name}/fd/${fd}`)))
+    )
       continue;
     const pid = Number(name);
     if (pid === process.pid) continue;
-    const command = read(`/proc/${name}/cmdline`).split("\0").slice(0, -1);
-    holders.push({ pid, processName: read(`/proc/${name}/comm`).trim(), command });
+    const command = readFileOrEmpty(`/proc/${name}/cmdline`).split("\0").slice(0, -1);
+    holders.push({ pid, processName: readFileOrEmpty(`/proc/${name}/comm`).trim(), command });
   }
   return holders;
 }
@@ -83,7 +86,7 @@ export function enableAcceptQueueMigration(): void {
   }
 }
 
-function read(path: string): string {
+function readFileOrEmpty(path: string): string {
   try {
     return readFileSync(path, "latin1");
   } catch {
@@ -91,7 +94,7 @@ function read(path: string): string {
   }
 }
 
-function list(path: string): string[] {
+function readDirOrEmpty(path: string): string[] {
   try {
     return readdirSync(path);
   } catch {
@@ -99,7 +102,7 @@ function list(path: string): string[] {
   }
 }
 
-function link(path: string): string {
+function readLinkOrEmpty(path: string): string {
   try {
     return readlinkSync(path);
   } catch {

@@ -31,14 +31,14 @@ afterAll(() => bench.close());
 async function run(input: string, sizes: readonly number[], respond = (_: number) => "HTTP/1.1 204 OK\r\n\r\n") {
   const client = wires.dial();
   client.feed(input, sizes);
-  const served = new Map<MemoryWire, { bytes: number; count: number }>();
+  const progressByBackend = new Map<MemoryWire, { bytes: number; count: number }>();
   let responses = 0;
   try {
     await wires.settle((backend) => {
-      const before = served.get(backend) ?? { bytes: 0, count: 0 };
+      const before = progressByBackend.get(backend) ?? { bytes: 0, count: 0 };
       if (backend.output.length === before.bytes) return;
       const count = readStrictly(backend.output, "request").filter(({ isComplete }) => isComplete).length;
-      served.set(backend, { bytes: backend.output.length, count });
+      progressByBackend.set(backend, { bytes: backend.output.length, count });
       // The proxy must wait for the response before it sends the next request on this connection.
       expect(count - before.count).toBeLessThanOrEqual(1);
       if (count > before.count) backend.feed(respond(responses++));
@@ -58,14 +58,16 @@ const fragments = [
   ...["Content-Length: 0\r\n", "Transfer-Encoding: chunked\r\n", "Connection: x-real-ip, content-length\r\n"],
   ...["/admin", "/../admin/", "//admin/", "/%61dmin/", "/%2e%2e/admin/", "%2f", "%0d%0a", "http://a/admin", smuggled],
 ];
-const nasty = fc.array(fc.constantFrom(...fragments), { minLength: 1, maxLength: 3 }).map((parts) => parts.join(""));
+const hostileText = fc
+  .array(fc.constantFrom(...fragments), { minLength: 1, maxLength: 3 })
+  .map((parts) => parts.join(""));
 const sizes = fc.array(fc.integer({ min: 1, max: 200 }), { maxLength: 4 });
 const requests = fc.array(
   fc.record({
     method: fc.constantFrom("GET", "POST", "PUT", "DELETE"),
     isAdmin: fc.boolean(),
     isSignedIn: fc.boolean(),
-    chunks: fc.array(fc.oneof(nasty, fc.string({ minLength: 1 })), { maxLength: 3 }),
+    chunks: fc.array(fc.oneof(hostileText, fc.string({ minLength: 1 })), { maxLength: 3 }),
     isChunked: fc.boolean(),
     hasTrailers: fc.boolean(),
   }),
@@ -92,8 +94,8 @@ function asHttp1(request: Request, index: number): string {
 }
 
 /** Encodes the requests as HTTP/2 frames. `change` is applied to every header name, header value and body chunk. */
-function asHttp2(all: readonly Request[], change: (text: string) => string = (text) => text): string {
-  const frames = all.flatMap((request, index) => {
+function asHttp2(requestList: readonly Request[], change: (text: string) => string = (text) => text): string {
+  const frames = requestList.flatMap((request, index) => {
     const stream = index * 2 + 1;
     const head = [...pseudoHeaders(request.method, pathOf(request, index)), ...fieldsOf(request)];
     return [
@@ -106,7 +108,7 @@ function asHttp2(all: readonly Request[], change: (text: string) => string = (te
 }
 
 const edits = fc.array(
-  fc.record({ at: fc.nat(2000), cut: fc.constantFrom(0, 0, 1, 2, 20), text: fc.oneof(nasty, fc.constant("")) }),
+  fc.record({ at: fc.nat(2000), cut: fc.constantFrom(0, 0, 1, 2, 20), text: fc.oneof(hostileText, fc.constant("")) }),
   {
     minLength: 1,
     maxLength: 3,
@@ -114,8 +116,8 @@ const edits = fc.array(
 );
 type Edit = { readonly at: number; readonly cut: number; readonly text: string };
 
-function edited(original: string, all: readonly Edit[]): string {
-  return all.reduce((text, edit) => {
+function applyEdits(original: string, requestList: readonly Edit[]): string {
+  return requestList.reduce((text, edit) => {
     // Half of the edits are next to a separator, where parsers differ most.
     const offsets = [...text.matchAll(/[ :\r\n]/g)].map(({ index }) => index + (edit.at % 4) / 2);
     const at =
@@ -125,8 +127,8 @@ function edited(original: string, all: readonly Edit[]): string {
 }
 
 const summary = ({ line, body }: Pick<StrictMessage, "line" | "body">) => `${line} ${body}`;
-const expected = (all: readonly Request[]) =>
-  all.flatMap((request, index) =>
+const expected = (requestList: readonly Request[]) =>
+  requestList.flatMap((request, index) =>
     isAuthorised(request) ? [`${request.method} ${pathOf(request, index)} HTTP/1.1 ${request.chunks.join("")}`] : [],
   );
 
@@ -143,10 +145,12 @@ function expectAuthorised(seen: readonly StrictMessage[]): void {
 }
 
 test("forwards exactly the authorised HTTP/1.1 requests, however the bytes are split", async () => {
-  const property = fc.asyncProperty(requests, sizes, async (all, sizes) => {
+  const property = fc.asyncProperty(requests, sizes, async (requestList, sizes) => {
     // The connection closes after a request with a body is denied.
-    const last = all.findIndex((request) => !isAuthorised(request) && (request.isChunked || request.chunks.length > 0));
-    const sent = last < 0 ? all : all.slice(0, last + 1);
+    const last = requestList.findIndex(
+      (request) => !isAuthorised(request) && (request.isChunked || request.chunks.length > 0),
+    );
+    const sent = last < 0 ? requestList : requestList.slice(0, last + 1);
     const { client, seen } = await run(sent.map(asHttp1).join(""), sizes);
     expect(seen.map(summary)).toEqual(expected(sent));
     const statuses = readStrictly(client.output, "response").map(({ line }) => line.split(" ")[1]);
@@ -156,16 +160,16 @@ test("forwards exactly the authorised HTTP/1.1 requests, however the bytes are s
 });
 
 test("forwards exactly the authorised HTTP/2 requests, however the bytes are split", async () => {
-  const property = fc.asyncProperty(requests, sizes, async (all, sizes) => {
-    const { seen } = await run(asHttp2(all), sizes);
-    expect(seen.map(summary).sort()).toEqual(expected(all).sort());
+  const property = fc.asyncProperty(requests, sizes, async (requestList, sizes) => {
+    const { seen } = await run(asHttp2(requestList), sizes);
+    expect(seen.map(summary).sort()).toEqual(expected(requestList).sort());
   });
   await fc.assert(property, parameters);
 });
 
 test("forwards only authorised requests from corrupted HTTP/1.1 input", async () => {
-  const property = fc.asyncProperty(requests, edits, sizes, async (all, edits, sizes) => {
-    const input = edited(all.map(asHttp1).join(""), edits);
+  const property = fc.asyncProperty(requests, edits, sizes, async (requestList, edits, sizes) => {
+    const input = applyEdits(requestList.map(asHttp1).join(""), edits);
     const [whole, split] = [await run(input, []), await run(input, sizes)];
     expectAuthorised([...whole.seen, ...split.seen]);
     const complete = ({ seen }: typeof whole) => seen.filter(({ isComplete }) => isComplete).map(summary);
@@ -181,20 +185,20 @@ test("forwards only authorised requests from corrupted HTTP/1.1 input", async ()
 });
 
 test("forwards only authorised requests when HTTP/2 fields are corrupted", async () => {
-  const changes = fc.array(fc.record({ at: fc.nat(40), text: nasty, where: fc.nat(2) }), {
+  const changes = fc.array(fc.record({ at: fc.nat(40), text: hostileText, where: fc.nat(2) }), {
     minLength: 1,
     maxLength: 3,
   });
-  const property = fc.asyncProperty(requests, changes, sizes, async (all, changes, sizes) => {
+  const property = fc.asyncProperty(requests, changes, sizes, async (requestList, changes, sizes) => {
     let count = 0;
     const change = (original: string) => {
       const { text, where = 0 } = changes.find(({ at }) => at === count) ?? {};
       count++;
       return text === undefined ? original : ([text, original + text, text + original][where] ?? "");
     };
-    const { seen } = await run(asHttp2(all, change), sizes);
+    const { seen } = await run(asHttp2(requestList, change), sizes);
     expectAuthorised(seen);
-    expect(seen.length).toBeLessThanOrEqual(all.length);
+    expect(seen.length).toBeLessThanOrEqual(requestList.length);
   });
   await fc.assert(property, parameters);
 });
@@ -205,7 +209,7 @@ test("a corrupted backend response does not affect the next response", async () 
       ? `HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n${chunked([`body ${n}`])}X-Sum: 1\r\n\r\n`
       : `HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nbody ${n}`;
   const property = fc.asyncProperty(fc.boolean(), edits, fc.boolean(), async (isChunked, edits, hasExtra) => {
-    const first = edited(response(0, isChunked), edits) + (hasExtra ? response(9, false) : "");
+    const first = applyEdits(response(0, isChunked), edits) + (hasExtra ? response(9, false) : "");
     const input = "POST / HTTP/1.1\r\nHost: a\r\n\r\n".repeat(2);
     const { client } = await run(input, [], (n) => (n === 0 ? first : response(n, false)));
     const [, second, ...more] = readStrictly(client.output, "response").filter(

@@ -12,8 +12,8 @@ import {
   type Peer,
   pseudoHeaders,
   rawBackend,
-  reached,
   SteppedClock,
+  waitForBackend,
 } from "./peers.test_support.ts";
 import { bunWires } from "./transport/wire_bun.ts";
 import { nodeWires } from "./transport/wire_node.ts";
@@ -87,7 +87,7 @@ describe.each([
   test("headers that trickle in get 408 after 60 s", async () => {
     const { backend, client } = await setUp();
     client.send(`${get}GET / HTTP/1.1\r\nX: `);
-    (await reached(backend)).send(ok);
+    (await waitForBackend(backend)).send(ok);
     await client.receives("done");
     clock.advance(50 * second);
     client.send("more");
@@ -98,11 +98,11 @@ describe.each([
   test("a stalled request body gets 408 after 60 s, over HTTP/1.1 and HTTP/2", async () => {
     const { backend, client } = await setUp();
     client.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\n");
-    await reached(backend);
+    await waitForBackend(backend);
     const client2 = dial(bench, isSecure)
       .send(http2Start)
       .send(headersFrame(1, pseudoHeaders("POST", "/"), false));
-    await reached(backend, "\r\n\r\n", 1);
+    await waitForBackend(backend, "\r\n\r\n", 1);
     clock.advance(61 * second);
     await client.receives("HTTP/1.1 408 ");
     expect(await http2Outcome(client2)).toStartWith("408 end");
@@ -126,18 +126,18 @@ describe.each([
     client.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 6\r\n\r\n");
     for (const piece of ["<1", "<2", "<3"]) {
       client.send(piece);
-      await reached(backend, piece);
+      await waitForBackend(backend, piece);
       if (piece !== "<3") clock.advance(50 * second);
     }
     clock.advance(2 * second);
-    (await reached(backend)).send(ok);
+    (await waitForBackend(backend)).send(ok);
     await client.receives("done");
   });
 
   test("the read timeout applies between two reads of the response", async () => {
     const { backend, client } = await setUp({ readTimeoutMs: 3 * second });
     client.send(get);
-    const server = (await reached(backend)).send("HTTP/1.1 200 OK\r\nContent-Length: 99\r\n\r\n");
+    const server = (await waitForBackend(backend)).send("HTTP/1.1 200 OK\r\nContent-Length: 99\r\n\r\n");
     for (const piece of ["<1", "<2", "<3"]) {
       server.send(piece);
       await client.receives(piece);
@@ -151,13 +151,13 @@ describe.each([
   test("waits up to an hour for a backend's response before sending 504", async () => {
     const { backend, client } = await setUp();
     client.send(get);
-    const server = await reached(backend);
+    const server = await waitForBackend(backend);
     clock.advance(59 * minute);
     server.received = "";
     server.send(ok);
     await client.receives("done");
     client.send(get);
-    await reached(backend);
+    await waitForBackend(backend);
     clock.advance(hour + second);
     await client.receives("HTTP/1.1 504 ");
   });
@@ -172,7 +172,7 @@ describe.each([
   ])("closes an idle %s only after a day without traffic", async (_, headers, response) => {
     const { backend, client } = await setUp();
     client.send(`GET / HTTP/1.1\r\nHost: a\r\n${headers}\r\n`);
-    const server = (await reached(backend)).send(`HTTP/1.1 ${response}\r\n\r\n`);
+    const server = (await waitForBackend(backend)).send(`HTTP/1.1 ${response}\r\n\r\n`);
     await client.receives("\r\n\r\n");
     clock.advance(23 * hour);
     server.send("still here");
@@ -188,7 +188,7 @@ describe.each([
     client
       .send(http2Start)
       .send(headersFrame(1, [...pseudoHeaders("POST", "/"), "content-type", "application/grpc"], false));
-    const server = (await reached(backend, "application/grpc")).send(frame(frameType.settings, 0, 0));
+    const server = (await waitForBackend(backend, "application/grpc")).send(frame(frameType.settings, 0, 0));
     clock.advance(3 * hour);
     client.send(dataFrame(1, "late message", false));
     await server.receives("late message");
@@ -197,7 +197,7 @@ describe.each([
   test("resets both connections if the client stops reading", async () => {
     const { backend, client } = await setUp();
     client.send(get).socket.pause();
-    const server = (await reached(backend)).send("HTTP/1.1 200 OK\r\n\r\n");
+    const server = (await waitForBackend(backend)).send("HTTP/1.1 200 OK\r\n\r\n");
     flood(server);
     expect(await timeUntilClosed()).toBeWithin(minute, 2 * hour);
     await server.closes();
@@ -207,7 +207,7 @@ describe.each([
     const { backend, client } = await setUp();
     client.send(preface).send(frame(frameType.settings, 0, 0, settingsPayload([setting.initialWindowSize, 1])));
     client.send(headersFrame(1, pseudoHeaders("GET", "/"), true));
-    (await reached(backend)).send("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\n\xfe234");
+    (await waitForBackend(backend)).send("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\n\xfe234");
     await client.receives("\xfe");
     clock.advance(63 * second);
     expect(await http2Outcome(client)).toBe(`200 reset ${errorCode.cancel}`);
@@ -216,7 +216,7 @@ describe.each([
   test("responds with 504 after the send timeout if the backend stops reading the upload", async () => {
     const { backend, client } = await setUp({ sendTimeoutMs: 5 * second });
     client.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 99999999999\r\n\r\n");
-    (await reached(backend)).socket.pause();
+    (await waitForBackend(backend)).socket.pause();
     flood(client);
     const metrics = () => bench.ingressProxy.metrics["a/0"];
     await until(() => {
@@ -229,7 +229,7 @@ describe.each([
   test("a slow client receives the complete response before the connection closes", async () => {
     const { backend, client } = await setUp();
     client.send("GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n").socket.pause();
-    (await reached(backend)).send(`HTTP/1.1 200 OK\r\nContent-Length: 300003\r\n\r\n${"x".repeat(300_000)}END`);
+    (await waitForBackend(backend)).send(`HTTP/1.1 200 OK\r\nContent-Length: 300003\r\n\r\n${"x".repeat(300_000)}END`);
     await until(() => bench.ingressProxy.metrics["a/0"]?.requests === 1, "the response");
     clock.advance(30 * second);
     client.socket.resume();
@@ -250,7 +250,10 @@ describe("a backend that accepts connections but never responds", () => {
       await bench.apply({ a: [{ to: [backend], protocol: "h2", filters: [mirror] }] });
       for (const index of [0, 1]) {
         const client = dial(bench).send(get);
-        const [server, copied] = [await reached(backend, "h2", index), await reached(copy, "\r\n\r\n", index)];
+        const [server, copied] = [
+          await waitForBackend(backend, "h2", index),
+          await waitForBackend(copy, "\r\n\r\n", index),
+        ];
         clock.advance(61 * second);
         await Promise.all([client.receives("HTTP/1.1 504 "), server.closes(), copied.closes()]);
       }

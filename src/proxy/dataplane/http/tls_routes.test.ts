@@ -24,7 +24,7 @@ const [proxyPair, podPair, clientPair] = [
 let bench: HttpBench;
 afterEach(() => bench?.close());
 
-async function listening(server: net.Server): Promise<Endpoint> {
+async function startServer(server: net.Server): Promise<Endpoint> {
   await once(server.listen(0, address), "listening");
   bench.cleanUp(() => server.close());
   return { address, port: (server.address() as net.AddressInfo).port };
@@ -66,8 +66,8 @@ describe.each([
 ])("with the sockets of %s", (_, wires) => {
   test("selects passthrough, termination or HTTPS on one port by server name", async () => {
     bench = new HttpBench(wires);
-    const secure = backendAt([await listening(tls.createServer(podPair, echo))]);
-    const plain = backendAt([await listening(net.createServer(echo))]);
+    const secure = backendAt([await startServer(tls.createServer(podPair, echo))]);
+    const plain = backendAt([await startServer(net.createServer(echo))]);
     const tlsRoutes = [
       route("*.example.com", "passthrough", secure),
       route("plain.example.com", "terminate", plain),
@@ -86,8 +86,8 @@ describe.each([
   test("a TLSRoute skips dead endpoints and rejects unknown or denied clients", async () => {
     bench = new HttpBench(wires);
     const closed = net.createServer();
-    const dead = await listening(closed);
-    const live = await listening(tls.createServer(podPair, echo));
+    const dead = await startServer(closed);
+    const live = await startServer(tls.createServer(podPair, echo));
     await once(closed.close(), "close");
     const tlsRoutes = [
       route("db.test", "passthrough", backendAt([dead, live])),
@@ -105,7 +105,7 @@ describe.each([
 
   test("verifies a backend's alternative names and presents the Gateway's client certificate", async () => {
     bench = new HttpBench(wires);
-    const pod = await listening(tls.createServer({ ...podPair, ca: clientPair.cert, requestCert: true }, echo));
+    const pod = await startServer(tls.createServer({ ...podPair, ca: clientPair.cert, requestCert: true }, echo));
     const to = (value: string, identity: object) => {
       const verify = { name: "other.internal", ca: podPair.cert, altNames: [{ type: "DNS", value }] } as const;
       return backendAt([pod], { protocol: "https", tls: { serverName: "other.internal", verify, ...identity } });
@@ -159,7 +159,7 @@ test("a Gateway's client validation does not disconnect the clients of another G
 test("parses split ClientHellos and never throws on corrupt input", async () => {
   bench = new HttpBench();
   const first = Promise.withResolvers<Buffer>();
-  const { port } = await listening(
+  const { port } = await startServer(
     net.createServer((socket) => socket.on("error", () => {}).once("data", first.resolve)),
   );
   const client = tls.connect({ host: address, port, servername: "DB.example.com" }).on("error", () => {});

@@ -52,7 +52,7 @@ export class TlsStream implements ClientConnection, StreamEvents, TunnelOwner {
   readonly #backend: LiveBackend;
   readonly #tried = new Set<Endpoint>();
   /** The bytes that the client sent before the backend was connected. Reading is paused until the backend connects. */
-  #early: Uint8Array[];
+  #earlyData: Uint8Array[];
   #hasEnded = false;
   #connecting: { readonly endpoint: Endpoint; cancel(): void } | undefined;
   #upstream: Wire | undefined;
@@ -61,13 +61,13 @@ export class TlsStream implements ClientConnection, StreamEvents, TunnelOwner {
   constructor(link: ClientLink, backend: LiveBackend, first: Uint8Array) {
     this.#link = link;
     this.#backend = backend;
-    this.#early = [first];
+    this.#earlyData = [first];
     link.wire.events = this;
     this.#connect();
   }
 
   get bufferedBytes(): number {
-    return this.#upstream?.unwrittenBytes ?? this.#early.reduce((sum, { length }) => sum + length, 0);
+    return this.#upstream?.unwrittenBytes ?? this.#earlyData.reduce((sum, { length }) => sum + length, 0);
   }
 
   #connect(): void {
@@ -97,8 +97,8 @@ export class TlsStream implements ClientConnection, StreamEvents, TunnelOwner {
 
   #join(wire: Wire): void {
     const client = this.#link.wire;
-    const rest = Buffer.concat(this.#early);
-    this.#early = [];
+    const rest = Buffer.concat(this.#earlyData);
+    this.#earlyData = [];
     this.#connecting = undefined;
     this.#upstream = wire;
     joinWires({ wire: client, rest }, { wire, rest: new Uint8Array() }, this);
@@ -130,7 +130,7 @@ export class TlsStream implements ClientConnection, StreamEvents, TunnelOwner {
   // Socket events from the client. These handlers apply only until the backend is connected.
 
   data(chunk: Uint8Array): void {
-    this.#early.push(chunk);
+    this.#earlyData.push(chunk);
     this.#link.wire.pause();
   }
 

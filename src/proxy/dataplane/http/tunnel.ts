@@ -40,9 +40,9 @@ class Side implements StreamEvents {
   }
 
   data(chunk: Uint8Array): void {
-    const takesMore = this.#to.write(chunk, 0, chunk.length);
-    if (!takesMore) this.#from.pause();
-    this.#tunnel.owner.tunnelActive(!takesMore);
+    const canWriteMore = this.#to.write(chunk, 0, chunk.length);
+    if (!canWriteMore) this.#from.pause();
+    this.#tunnel.owner.tunnelActive(!canWriteMore);
   }
 
   /** This wire is writable again, so resume reading from the other. */

@@ -37,25 +37,25 @@ export function elementBatch(
       ]),
     );
   const edge = (type: number) => netlinkMessage({ type, flags: 0, family: 0, resource: nfTables });
-  return joined([edge(batchBegin), ...messages, edge(batchEnd)]);
+  return concatBytes([edge(batchBegin), ...messages, edge(batchEnd)]);
 }
 
-interface List {
+interface ElementList {
   readonly type: number;
   readonly flags: number;
   readonly setName: SetName;
   readonly elements: Element[];
 }
 
-function listsOf(elements: readonly Element[], type: number, flags: number): List[] {
-  const lists: List[] = [];
-  const open = new Map<SetName, List>();
+function listsOf(elements: readonly Element[], type: number, flags: number): ElementList[] {
+  const lists: ElementList[] = [];
+  const currentLists = new Map<SetName, ElementList>();
   for (const element of elements) {
     const { setName } = element;
-    let list = open.get(setName);
+    let list = currentLists.get(setName);
     if (list === undefined || list.elements.length === elementsPerMessage) {
       list = { type, flags, setName, elements: [] };
-      open.set(setName, list);
+      currentLists.set(setName, list);
       lists.push(list);
     }
     list.elements.push(element);
@@ -67,7 +67,7 @@ function elementOf({ setName, key, value }: Element, withValue: boolean): Attrib
   const network = setName === "sources" ? key.slice(key.lastIndexOf(" ") + 1) : undefined;
   const attributes: Attribute[] = [[1, [[1, keyBytes(key, network && "first", setName === "other_ports_targets")]]]];
   if (network !== undefined) attributes.push([10, [[1, keyBytes(key, "last")]]]);
-  if (withValue && value !== "") attributes.push([2, [resultOf(value)]]);
+  if (withValue && value !== "") attributes.push([2, [valueAttribute(value)]]);
   return attributes;
 }
 
@@ -83,7 +83,7 @@ function keyBytes(key: string, edge?: "first" | "last" | "", isPortless = false)
   for (const [at, part] of parts.entries()) {
     const protocol = protocols[part];
     if (protocol !== undefined) bytes[at * 4] = protocol;
-    else if (part.includes(".")) view.setUint32(at * 4, edge ? edgeOf(part, edge) : ipv4ToNumber(part));
+    else if (part.includes(".")) view.setUint32(at * 4, edge ? rangeBoundary(part, edge) : ipv4ToNumber(part));
     else if (hasPort) view.setUint32(at * 4, Number(part), true);
     else {
       view.setUint16(at * 4, Number(part));
@@ -93,7 +93,7 @@ function keyBytes(key: string, edge?: "first" | "last" | "", isPortless = false)
   return bytes;
 }
 
-function edgeOf(network: string, edge: "first" | "last"): number {
+function rangeBoundary(network: string, edge: "first" | "last"): number {
   const [address = "", bits] = network.split("/");
   const size = bits === undefined ? 1 : 2 ** (32 - Number(bits));
   const first = Math.floor(ipv4ToNumber(address) / size) * size;
@@ -101,7 +101,7 @@ function edgeOf(network: string, edge: "first" | "last"): number {
 }
 
 /** Encodes an element's value: "goto cluster_3", "drop", "10.42.0.5 . 8080" or "40001". */
-function resultOf(value: string): Attribute {
+function valueAttribute(value: string): Attribute {
   const [keyword = "", chain] = value.split(" ");
   const verdict = verdicts[keyword];
   if (verdict !== undefined) {
@@ -115,7 +115,7 @@ function resultOf(value: string): Attribute {
 
 const text = (value: string) => new TextEncoder().encode(`${value}\0`);
 
-function joined(messages: readonly Uint8Array[]): Uint8Array {
+function concatBytes(messages: readonly Uint8Array[]): Uint8Array {
   const bytes = new Uint8Array(messages.reduce((sum, message) => sum + message.length, 0));
   let at = 0;
   for (const message of messages) {

@@ -21,9 +21,9 @@ import { forwardedMark, outsiderMark } from "./chains.ts";
 const ruleSuffix = "-m comment --comment wherry-proxy -j ACCEPT";
 const bothMarks = `0x${(Number(forwardedMark) | Number(outsiderMark)).toString(16)}`;
 /** Accepts both directions of a connection that the kernel forwarded to an endpoint. */
-const forwarded = `-m connmark --mark ${forwardedMark}/${bothMarks} ${ruleSuffix}`;
+const forwardedRule = `-m connmark --mark ${forwardedMark}/${bothMarks} ${ruleSuffix}`;
 /** Accepts a connection that was redirected to the userspace proxy's sockets. */
-const relayed = (address: string) =>
+const relayedRule = (address: string) =>
   `-d ${address}/32 -m conntrack --ctstate DNAT -m connmark --mark 0x0/${outsiderMark} ${ruleSuffix}`;
 
 const ownRules = (saved: string): string[] => saved.match(/(?<=^-A ).*--comment wherry-proxy .*/gm) ?? [];
@@ -39,10 +39,10 @@ export function missingRules(saved: string, address?: string): string[] {
     (line) => line.startsWith(":INPUT DROP") || (line.startsWith("-A INPUT ") && !isOurs(line)),
   );
   const forward = address === undefined ? undefined : blockingForwardChain(saved);
-  const input = address === undefined ? [forwarded] : [relayed(address), forwarded];
+  const input = address === undefined ? [forwardedRule] : [relayedRule(address), forwardedRule];
   const wanted = [
     ...(isClosed ? input.map((rule) => `INPUT ${rule}`) : []),
-    ...(forward === undefined ? [] : [`${forward} ${forwarded}`]),
+    ...(forward === undefined ? [] : [`${forward} ${forwardedRule}`]),
   ];
   return wanted.filter((rule) => !lines.includes(`-A ${rule}`));
 }
@@ -58,7 +58,7 @@ function outdatedRules(saved: string): string[] {
  */
 export async function addAcceptRules(address: string, withIpv6: boolean): Promise<string[]> {
   const opened = new Set<string>();
-  const open = async (tool: IptablesTool, family: string, to?: string) => {
+  const addRulesWith = async (tool: IptablesTool, family: string, to?: string) => {
     // If the tool is not installed, treat its ruleset as empty.
     const saved = (await savedRules(tool)) ?? "";
     const [missing, outdated] = [missingRules(saved, to), outdatedRules(saved)];
@@ -66,8 +66,8 @@ export async function addAcceptRules(address: string, withIpv6: boolean): Promis
     if (outdated.length > 0) await changeRules(tool, "-D", outdated).catch(() => undefined);
     for (const rule of missing) opened.add(`rule in ${family}' ${rule.split(" ")[0]}`);
   };
-  for (const tool of await iptablesTools()) await open(tool, "iptables", address);
-  if (withIpv6) for (const tool of await ip6tablesTools()) await open(tool, "ip6tables");
+  for (const tool of await iptablesTools()) await addRulesWith(tool, "iptables", address);
+  if (withIpv6) for (const tool of await ip6tablesTools()) await addRulesWith(tool, "ip6tables");
   return [...opened];
 }
 

@@ -62,14 +62,14 @@ export class LinuxNetwork implements HostNetwork {
   /** The chains in the table, including those that no element jumps to any more. */
   #chains = new Set<string>();
   #netlink: Netlink | undefined;
-  #unreplied: UnrepliedConnections | undefined;
+  #unrepliedConnections: UnrepliedConnections | undefined;
   /** Detects ruleset changes by other processes. Without netlink, this needs a monitor process. */
   #rules: RulesMonitor | RulesGeneration | undefined;
   #round = 0;
 
   async canForward(): Promise<boolean> {
     this.#netlink ??= await openNetlink();
-    this.#unreplied ??= this.#netlink && new UnrepliedConnections(this.#netlink);
+    this.#unrepliedConnections ??= this.#netlink && new UnrepliedConnections(this.#netlink);
     this.#rules ??= this.#netlink === undefined ? new RulesMonitor() : new RulesGeneration(this.#netlink);
     return nft(probeTable()).then(
       () => true,
@@ -121,7 +121,7 @@ export class LinuxNetwork implements HostNetwork {
     }
     if (current === undefined) await deleteStaleFlowsAtStartup(view, this.#netlink);
     else await deleteFlows(staleFlows(change, view.privateAddress), this.#netlink);
-    this.#unreplied?.deleteSoon(removedTcpEndpoints(change));
+    this.#unrepliedConnections?.deleteSoon(removedTcpEndpoints(change));
     if (isSameTable) await deleteAffinities(staleAffinities(change), view);
   }
 
@@ -193,8 +193,8 @@ export async function removeFromHost(serviceCidr: string, privateAddress = defau
   await publishIpv6Ports(serviceCidr, []);
   await removeRoute(serviceCidr);
   // Keep the private address and the accept rules if another proxy in this network namespace still uses them.
-  const others = await runOrThrow("ip", ["-4", "route", "show", "proto", String(routeProtocol)]);
-  if (others.trim() !== "") return;
+  const remainingRoutes = await runOrThrow("ip", ["-4", "route", "show", "proto", String(routeProtocol)]);
+  if (remainingRoutes.trim() !== "") return;
   await runOrThrow("ip", ["address", "del", `${privateAddress}/32`, "dev", "lo"]).catch(() => {});
   await removeAcceptRules();
 }

@@ -136,14 +136,19 @@ describe("the kernel's table", () => {
       [pod(5), pod(6)],
       [pod(6), pod(7)],
     ].map((endpoints) => elementsFor(listenerAt("10.43.0.5", endpoints)));
-    const rest = elementsFor(listenerAt("10.43.0.6"));
-    const change = changedElements(view({ a: before ?? [], rest }), view({ a: after ?? [], rest }));
+    const unchanged = elementsFor(listenerAt("10.43.0.6"));
+    const change = changedElements(
+      view({ a: before ?? [], rest: unchanged }),
+      view({ a: after ?? [], rest: unchanged }),
+    );
     expect(changeText(change, baseView.serviceCidr)).toBe(
       `delete element ip wherry-proxy-10.43.0.0-16 endpoints { 10.43.0.5 . tcp . 80 . 0, 10.43.0.5 . tcp . 80 . 1 }
 add element ip wherry-proxy-10.43.0.0-16 endpoints { 10.43.0.5 . tcp . 80 . 0 : 10.42.0.6 . 8080, 10.43.0.5 . tcp . 80 . 1 : 10.42.0.7 . 8080 }
 `,
     );
-    expect(changeText(changedElements(view({ rest }), view({ rest })), baseView.serviceCidr)).toBe("");
+    expect(
+      changeText(changedElements(view({ rest: unchanged }), view({ rest: unchanged })), baseView.serviceCidr),
+    ).toBe("");
     expect(addChains([], baseView.serviceCidr)).toBe("");
     expect([...chainsOf([before ?? []])]).toEqual(["pick_2"]);
   });
@@ -159,7 +164,7 @@ add element ip wherry-proxy-10.43.0.0-16 endpoints { 10.43.0.5 . tcp . 80 . 0 : 
           list.map(({ setName: set, key, value }) => [`${set} ${name}${key}`, value] as const),
         ),
       );
-    const named = (parts: Record<string, readonly Element[]>) =>
+    const withPrefixedKeys = (parts: Record<string, readonly Element[]>) =>
       Object.fromEntries(
         Object.entries(parts).map(([name, list]) => [
           name,
@@ -169,7 +174,7 @@ add element ip wherry-proxy-10.43.0.0-16 endpoints { 10.43.0.5 . tcp . 80 . 0 : 
     fc.assert(
       fc.property(anyParts, anyParts, (before, after) => {
         const kernel = contents(before);
-        const { removed, added } = changedElements(view(named(before)), view(named(after)));
+        const { removed, added } = changedElements(view(withPrefixedKeys(before)), view(withPrefixedKeys(after)));
         for (const { setName: set, key, value } of removed) {
           // nft fails to delete an element that does not exist.
           expect(kernel.get(`${set} ${key}`)).toBe(value);

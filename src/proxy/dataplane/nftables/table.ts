@@ -95,10 +95,10 @@ export function fullTable(view: KernelView): string {
       if (list === undefined) elements.set(element.setName, [formatElement(element)]);
       else list.push(formatElement(element));
     }
-  const known = Object.entries(setDeclarations).filter(
+  const activeDeclarations = Object.entries(setDeclarations).filter(
     ([setName]) => view.kernelForwards || !needsKernelForwarding(setName),
   );
-  const declared = known.map(([setName, declaration]) => {
+  const declared = activeDeclarations.map(([setName, declaration]) => {
     // Safe cast: the keys of `setDeclarations` are set names.
     const list = elements.get(setName as SetName);
     return `  ${declaration}\n${list === undefined ? "" : `    elements = { ${list.join(", ")} }\n`}  }\n`;

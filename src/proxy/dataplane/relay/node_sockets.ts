@@ -6,7 +6,7 @@ import type { Listening } from "./stream.ts";
  * Starts listening. Throws if the port cannot be bound. Later errors are ignored, because they concern only connections
  * that have not been accepted yet.
  */
-export function listening(server: net.Server, options: net.ListenOptions): Promise<Listening> {
+export function startListening(server: net.Server, options: net.ListenOptions): Promise<Listening> {
   return new Promise((resolve, reject) => {
     server.once("error", reject);
     server.listen({ ...options, backlog: 1024 }, () => {
@@ -25,7 +25,7 @@ export function listening(server: net.Server, options: net.ListenOptions): Promi
  * Waits for a socket to connect. Calls `opened` when `event` fires, or `failed` on an error. Calls neither after
  * `cancel`.
  */
-export function opening(
+export function watchConnect(
   socket: net.Socket,
   event: "connect" | "secureConnect",
   { opened, failed }: { opened(): void; failed(error: Error): void },

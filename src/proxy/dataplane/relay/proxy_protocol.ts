@@ -7,7 +7,7 @@ const signature = [0x0d, 0x0a, 0x0d, 0x0a, 0x00, 0x0d, 0x0a, 0x51, 0x55, 0x49, 0
 /**
  * The fixed bytes of a version 2 header: the version and PROXY command, TCP over IPv4, and the address block's length.
  */
-const [proxied, tcpOverIpv4, addressBytes] = [0x21, 0x11, 12];
+const [proxyCommand, tcpOverIpv4, addressBytes] = [0x21, 0x11, 12];
 
 export function proxyProtocolHeader(version: 1 | 2, client: EndpointAddress, server: EndpointAddress): Uint8Array {
   if (version === 1)
@@ -16,7 +16,7 @@ export function proxyProtocolHeader(version: 1 | 2, client: EndpointAddress, ser
   const bytes = ({ port }: EndpointAddress) => [port >> 8, port & 255];
   return Uint8Array.from([
     ...signature,
-    proxied,
+    proxyCommand,
     tcpOverIpv4,
     0,
     addressBytes,

@@ -46,7 +46,7 @@ function relay(count: number) {
   balancer.replace(Array.from({ length: count }, (_, n) => ({ address: "10.42.0.5", port: n })));
   const client = new RecordingStream();
   const state = { finished: 0 };
-  const subject = new Relay(client, () => "10.42.0.9", {
+  const connection = new Relay(client, () => "10.42.0.9", {
     sockets,
     balancer,
     clock,
@@ -63,7 +63,7 @@ function relay(count: number) {
     if (events === undefined) throw new Error("nothing was tried");
     return events;
   };
-  return { subject, client, backend, attempts, clock, state, open, fromClient: subject.clientEvents };
+  return { subject: connection, client, backend, attempts, clock, state, open, fromClient: connection.clientEvents };
 }
 const text = (value: string) => new TextEncoder().encode(value);
 
@@ -169,11 +169,11 @@ describe("Relay", () => {
   });
 
   test("keep-alive is enabled once on both sides, after the backend connects", () => {
-    const { subject, client, backend, open } = relay(1);
-    subject.keepAlive();
+    const { subject: connection, client, backend, open } = relay(1);
+    connection.keepAlive();
     open();
-    subject.keepAlive();
-    subject.keepAlive();
+    connection.keepAlive();
+    connection.keepAlive();
     expect([client.calls, backend.calls]).toEqual([["keepAlive"], ["keepAlive"]]);
   });
 });

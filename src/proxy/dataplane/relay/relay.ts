@@ -105,16 +105,16 @@ export class Relay {
         this.#client.attach(backend);
         return backend;
       },
-      failed: () => this.#failed(endpoint),
+      failed: () => this.#handleConnectFailure(endpoint),
     });
     this.#attempt = attempt;
     this.#timer = clock.schedule(connectTimeoutMs, () => {
       attempt.cancel();
-      this.#failed(endpoint);
+      this.#handleConnectFailure(endpoint);
     });
   }
 
-  #failed(endpoint: EndpointAddress): void {
+  #handleConnectFailure(endpoint: EndpointAddress): void {
     this.#timer?.cancel();
     this.#attempt = undefined;
     if (this.#isFinished) return;
@@ -132,7 +132,7 @@ class Side implements StreamEvents {
   peer: Side | undefined;
   isClosed = false;
   #ended = false;
-  #early: Uint8Array[] | undefined;
+  #earlyData: Uint8Array[] | undefined;
   #earlyBytes = 0;
   readonly #relay: Relay;
 
@@ -144,19 +144,19 @@ class Side implements StreamEvents {
   attach(peer: Side): void {
     this.peer = peer;
     let isWritable = true;
-    for (const chunk of this.#early ?? []) isWritable = peer.stream?.write(chunk) !== false && isWritable;
+    for (const chunk of this.#earlyData ?? []) isWritable = peer.stream?.write(chunk) !== false && isWritable;
     if (this.#ended) peer.stream?.finish();
     else if (!isWritable) this.stream?.pause();
     else if (this.#earlyBytes > earlyLimitBytes) this.stream?.resume();
-    this.#early = undefined;
+    this.#earlyData = undefined;
   }
 
   data(chunk: Uint8Array): void {
     if (this.isClosed) return;
     const peer = this.peer;
     if (peer === undefined) {
-      this.#early ??= [];
-      this.#early.push(new Uint8Array(chunk));
+      this.#earlyData ??= [];
+      this.#earlyData.push(new Uint8Array(chunk));
       this.#earlyBytes += chunk.length;
       if (this.#earlyBytes > earlyLimitBytes) this.stream?.pause();
     } else if (peer.stream === undefined || peer.isClosed) {

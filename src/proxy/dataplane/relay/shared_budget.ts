@@ -1,6 +1,6 @@
 import type { ConnectionBudget } from "./tcp.ts";
 
-const shares = { main: 0, thread: 1 } as const;
+const threadIndexes = { main: 0, thread: 1 } as const;
 
 /**
  * One connection limit for both threads of the proxy. Each thread counts its own connections, and may use the capacity
@@ -10,36 +10,36 @@ export class SharedBudget implements ConnectionBudget {
   readonly total: number;
   /** Shared counters: the open connections of each thread, followed by the refused connections of each thread. */
   readonly counts: Int32Array;
-  readonly #own: number;
+  readonly #threadIndex: number;
 
   constructor(
     total: number,
     counts: Int32Array = new Int32Array(new SharedArrayBuffer(16)),
-    thread: keyof typeof shares = "main",
+    thread: keyof typeof threadIndexes = "main",
   ) {
     this.total = total;
     this.counts = counts;
-    this.#own = shares[thread];
+    this.#threadIndex = threadIndexes[thread];
   }
 
   get limit(): number {
-    return this.total - Atomics.load(this.counts, 1 - this.#own);
+    return this.total - Atomics.load(this.counts, 1 - this.#threadIndex);
   }
 
   get open(): number {
-    return Atomics.load(this.counts, this.#own);
+    return Atomics.load(this.counts, this.#threadIndex);
   }
 
   set open(count: number) {
-    Atomics.store(this.counts, this.#own, count);
+    Atomics.store(this.counts, this.#threadIndex, count);
   }
 
   get refused(): number {
-    return Atomics.load(this.counts, 2 + this.#own);
+    return Atomics.load(this.counts, 2 + this.#threadIndex);
   }
 
   set refused(count: number) {
-    Atomics.store(this.counts, 2 + this.#own, count);
+    Atomics.store(this.counts, 2 + this.#threadIndex, count);
   }
 
   /** The totals of both threads. */

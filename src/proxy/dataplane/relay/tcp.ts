@@ -61,7 +61,7 @@ export async function listenTcp(options: TcpListenerOptions): Promise<TcpListene
     if (budget.open >= budget.limit || relays.size >= maxConnections) {
       budget.refused++;
       queueMicrotask(() => stream.reset());
-      return ignored;
+      return noopEvents;
     }
     budget.open++;
     const relay: Relay = new Relay(stream, clientAddress, {
@@ -96,4 +96,4 @@ export async function listenTcp(options: TcpListenerOptions): Promise<TcpListene
   };
 }
 
-const ignored = { data() {}, drained() {}, ended() {}, closed() {} };
+const noopEvents = { data() {}, drained() {}, ended() {}, closed() {} };

@@ -218,14 +218,14 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
 
     test("a backend that does not read pauses the client", async () => {
       const bytes = 64 * 1024 * 1024;
-      const held = Promise.withResolvers<net.Socket>();
+      const pausedBackend = Promise.withResolvers<net.Socket>();
       const endpoint = await backend((socket) => {
         socket.pause();
-        held.resolve(socket);
+        pausedBackend.resolve(socket);
       });
       const socket = await client((await proxy([endpoint])).port);
       send(socket, bytes, 5);
-      const backendSocket = await held.promise;
+      const backendSocket = await pausedBackend.promise;
       let before = -1;
       await until(() => {
         const now = socket.bytesWritten - socket.writableLength;
@@ -243,18 +243,18 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
       const old = await backend((socket) => socket.on("data", (chunk) => socket.write(`old ${chunk}`)));
       const next = await backend((socket) => socket.on("data", (chunk) => socket.write(`new ${chunk}`)));
       const listener = await proxy([old]);
-      const kept = await client(listener.port);
-      expect(await exchange(kept, "1")).toBe("old 1");
+      const openSocket = await client(listener.port);
+      expect(await exchange(openSocket, "1")).toBe("old 1");
       listener.balancer.replace([next]);
       for (let n = 0; n < 3; n++) expect(await exchange(await client(listener.port), "2")).toBe("new 2");
-      expect(await exchange(kept, "3")).toBe("old 3");
+      expect(await exchange(openSocket, "3")).toBe("old 3");
     });
 
     test("a stopped listener refuses new connections and keeps open ones", async () => {
       const endpoint = await backend((socket) => socket.pipe(socket));
       const listener = await proxy([endpoint]);
-      const kept = await client(listener.port);
-      expect(await exchange(kept, "a")).toBe("a");
+      const openSocket = await client(listener.port);
+      expect(await exchange(openSocket, "a")).toBe("a");
       listener.stop();
       expect(
         await client(listener.port).then(
@@ -262,8 +262,8 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
           (error) => error.code,
         ),
       ).toBe("ECONNREFUSED");
-      expect(await exchange(kept, "b")).toBe("b");
-      kept.end();
+      expect(await exchange(openSocket, "b")).toBe("b");
+      openSocket.end();
       await until(() => listener.connections === 0);
     });
 

@@ -1,5 +1,5 @@
 import net from "node:net";
-import { listening, opening } from "./node_sockets.ts";
+import { startListening, watchConnect } from "./node_sockets.ts";
 import type { Stream, StreamEvents, TcpSockets } from "./stream.ts";
 
 const keepAliveMs = 60_000;
@@ -65,7 +65,7 @@ export const nodeTcp: TcpSockets = {
         ),
       );
     });
-    return listening(server, { host: address, port });
+    return startListening(server, { host: address, port });
   },
 
   connect(endpoint, outcome) {
@@ -75,7 +75,7 @@ export const nodeTcp: TcpSockets = {
       allowHalfOpen: true,
       noDelay: true,
     });
-    return opening(socket, "connect", {
+    return watchConnect(socket, "connect", {
       opened() {
         const stream = new NodeStream(socket);
         stream.listen(outcome.opened(stream));

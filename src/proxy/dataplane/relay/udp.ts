@@ -62,7 +62,7 @@ export async function listenUdp(options: UdpListenerOptions): Promise<UdpListene
   let sweep: Timer | undefined;
   let closed = false;
 
-  const end = (key: string, flow: Flow) => {
+  const closeFlow = (key: string, flow: Flow) => {
     if (flow.ended) return;
     flow.ended = true;
     budget.open--;
@@ -75,12 +75,12 @@ export async function listenUdp(options: UdpListenerOptions): Promise<UdpListene
     sweep = clock.schedule(idleTimeoutMs / 2, () => {
       sweep = undefined;
       const nowMs = clock.monotonicMs();
-      for (const [key, flow] of flows) if (nowMs - flow.lastMs >= idleTimeoutMs) end(key, flow);
+      for (const [key, flow] of flows) if (nowMs - flow.lastMs >= idleTimeoutMs) closeFlow(key, flow);
       sweepLater();
     });
   };
 
-  const start = (key: string, client: EndpointAddress): Flow | undefined => {
+  const openFlow = (key: string, client: EndpointAddress): Flow | undefined => {
     const endpoint = balancer.pick(client.address);
     if (endpoint === undefined) return undefined;
     if (flows.size >= maxFlows || budget.open >= budget.limit) {
@@ -89,7 +89,7 @@ export async function listenUdp(options: UdpListenerOptions): Promise<UdpListene
       // This listener has no flow to evict, because other listeners use the entire budget. Drop the datagram: UDP
       // clients retry.
       if (oldest === undefined) return undefined;
-      end(...oldest);
+      closeFlow(...oldest);
     }
     budget.open++;
     const flow = new Flow(client, endpoint, clock.monotonicMs());
@@ -97,7 +97,7 @@ export async function listenUdp(options: UdpListenerOptions): Promise<UdpListene
     sweepLater();
     const fail = () => {
       balancer.failed(endpoint);
-      end(key, flow);
+      closeFlow(key, flow);
     };
     sockets
       .connect(endpoint, {
@@ -120,7 +120,7 @@ export async function listenUdp(options: UdpListenerOptions): Promise<UdpListene
   const listener = await sockets.bind(options.address, options.port, {
     message: (datagram, from) => {
       const key = `${from.address}:${from.port}`;
-      const flow = flows.get(key) ?? start(key, from);
+      const flow = flows.get(key) ?? openFlow(key, from);
       if (flow === undefined) return;
       flow.lastMs = clock.monotonicMs();
       if (flow.socket !== undefined) flow.socket.send(datagram);
@@ -137,14 +137,14 @@ export async function listenUdp(options: UdpListenerOptions): Promise<UdpListene
       return flows.size;
     },
     endpointsChanged() {
-      for (const [key, flow] of flows) if (!balancer.has(flow.endpoint)) end(key, flow);
+      for (const [key, flow] of flows) if (!balancer.has(flow.endpoint)) closeFlow(key, flow);
     },
     close() {
       if (closed) return;
       closed = true;
       sweep?.cancel();
       listener.close();
-      for (const [key, flow] of flows) end(key, flow);
+      for (const [key, flow] of flows) closeFlow(key, flow);
     },
   };
 }

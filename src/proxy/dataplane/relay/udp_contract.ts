@@ -108,9 +108,9 @@ export function udpContract(name: string, sockets: UdpSockets): void {
     test("a client keeps its endpoint, and new clients are distributed round robin", async () => {
       const [a, b] = [await echo("a"), await echo("b")];
       const subject = await proxy([a.endpoint, b.endpoint]);
-      const [sender, two] = [await client(), await client()];
+      const [sender, secondSender] = [await client(), await client()];
       const first = await sender.request(subject.port, "");
-      expect(await two.request(subject.port, "")).not.toBe(first);
+      expect(await secondSender.request(subject.port, "")).not.toBe(first);
       for (let n = 0; n < 5; n++) expect(await sender.request(subject.port, "")).toBe(first);
     });
 
@@ -176,16 +176,16 @@ export function udpContract(name: string, sockets: UdpSockets): void {
       const clock = new VirtualClock();
       const server = await echo("");
       const subject = await proxy([server.endpoint], { clock });
-      const [quiet, talking] = [await client(), await client()];
-      await quiet.request(subject.port, "once");
-      await talking.request(subject.port, "1");
+      const [idle, active] = [await client(), await client()];
+      await idle.request(subject.port, "once");
+      await active.request(subject.port, "1");
       await clock.advance(45_000);
-      await talking.request(subject.port, "2");
+      await active.request(subject.port, "2");
       await clock.advance(45_000);
       expect(subject.listener.flows).toBe(1);
       await clock.advance(60_000);
       expect(subject.listener.flows).toBe(0);
-      expect(await quiet.request(subject.port, "again")).toBe("again");
+      expect(await idle.request(subject.port, "again")).toBe("again");
     });
 
     test("listeners share a flow limit but evict only their own flows", async () => {

@@ -37,7 +37,7 @@ export const bunUdp: UdpSockets = {
     });
     return {
       port: socket.port,
-      send: (datagram, to) => to !== undefined && attempt(() => socket.send(datagram, to.port, to.address), events),
+      send: (datagram, to) => to !== undefined && trySend(() => socket.send(datagram, to.port, to.address), events),
       close: () => socket.close(),
     };
   },
@@ -52,14 +52,14 @@ export const bunUdp: UdpSockets = {
     });
     return {
       port: socket.port,
-      send: (datagram) => attempt(() => socket.send(datagram), events),
+      send: (datagram) => trySend(() => socket.send(datagram), events),
       close: () => socket.close(),
     };
   },
 };
 
 /** Calls `send`, and passes any exception to `events.error`. Bun throws a pending ICMP error from the next send. */
-function attempt(send: () => boolean, events: UdpEvents): boolean {
+function trySend(send: () => boolean, events: UdpEvents): boolean {
   try {
     return send();
   } catch (error) {

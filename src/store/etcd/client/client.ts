@@ -41,7 +41,7 @@ export interface EtcdClientOptions {
   readonly log: Log;
   readonly requestTimeoutMs: number;
   /** Called when the client switches to another etcd member. */
-  readonly onLeave: () => void;
+  readonly onSwitchMember: () => void;
   readonly hasSeveralEndpoints: boolean;
 }
 
@@ -50,7 +50,7 @@ const maxBackoffMs = 500;
 /** The timeout of one attempt of a repeatable request, after which the client tries another etcd member. */
 const attemptMs = 3000;
 /** The minimum interval between switches to another member. */
-const leaveEveryMs = 1000;
+const minSwitchIntervalMs = 1000;
 /** How long etcd must be unavailable before a warning is logged. */
 const outageWarningMs = 3000;
 
@@ -62,7 +62,7 @@ export class EtcdClient {
   memberId = 0n;
   readonly #options: EtcdClientOptions;
   readonly #shutdown = new AbortController();
-  #leftAtMs = Number.NEGATIVE_INFINITY;
+  #switchedAtMs = Number.NEGATIVE_INFINITY;
   /** When the current outage began. Undefined if there is no outage. */
   #outageSinceMs: number | undefined;
   #isOutageLogged = false;
@@ -83,20 +83,20 @@ export class EtcdClient {
     const { channel } = this.#options;
     this.checkOpen();
     const bytes = method.request.encode(request);
-    const result = await this.again(options, async (timeoutMs) => {
+    const result = await this.withRetries(options, async (timeoutMs) => {
       try {
         return await channel.unary(method.path, bytes, { timeoutMs });
       } catch (error) {
-        throw options.repeatable ? error : inDoubt(error, bytes.length);
+        throw options.repeatable ? error : asUnknownOutcome(error, bytes.length);
       }
     });
     const response = method.response.decode(result);
-    if (response.header !== undefined) this.seen(response.header);
+    if (response.header !== undefined) this.recordHeader(response.header);
     return response;
   }
 
   /** Retries `work` until it succeeds, fails permanently or times out. */
-  async again<T>(options: CallOptions, work: (remainingMs: number) => Promise<T>): Promise<T> {
+  async withRetries<T>(options: CallOptions, work: (remainingMs: number) => Promise<T>): Promise<T> {
     const { clock, random, requestTimeoutMs, hasSeveralEndpoints } = this.#options;
     const attemptTimeoutMs = hasSeveralEndpoints && options.repeatable ? attemptMs : Number.POSITIVE_INFINITY;
     const { what, repeatable, timeoutMs = requestTimeoutMs, isPermanent = () => false } = options;
@@ -112,7 +112,7 @@ export class EtcdClient {
       } catch (cause) {
         this.checkOpen();
         const { error, again, isTimeout, isUnreachable } = failureOf(cause, what);
-        if (isTimeout || isUnreachable) this.leave();
+        if (isTimeout || isUnreachable) this.switchMember();
         // Keep an earlier error, because it is more informative than a timeout.
         if (failure === undefined || !isTimeout) failure = error;
         if (error.code === "Unavailable") this.#recordOutage(failure);
@@ -144,16 +144,16 @@ export class EtcdClient {
   }
 
   /** Switches to another member, because the current one does not respond or has lost quorum. */
-  leave(): void {
-    const { channel, clock, hasSeveralEndpoints, onLeave } = this.#options;
+  switchMember(): void {
+    const { channel, clock, hasSeveralEndpoints, onSwitchMember: onLeave } = this.#options;
     const now = clock.monotonicMs();
-    if (!hasSeveralEndpoints || this.isClosed || now - this.#leftAtMs < leaveEveryMs) return;
-    this.#leftAtMs = now;
+    if (!hasSeveralEndpoints || this.isClosed || now - this.#switchedAtMs < minSwitchIntervalMs) return;
+    this.#switchedAtMs = now;
     channel.leave();
     onLeave();
   }
 
-  seen(header: Header): void {
+  recordHeader(header: Header): void {
     if (header.revision > this.revision) this.revision = header.revision;
     this.clusterId = header.clusterId;
     this.memberId = header.memberId;
@@ -181,7 +181,7 @@ const safeRequestBytes = 256 * 1024;
  * Converts a "too large" error for a small request into an unknown outcome. In that case the response was too large,
  * not the request, so etcd may have applied the request.
  */
-function inDoubt(error: unknown, requestBytes: number): unknown {
+function asUnknownOutcome(error: unknown, requestBytes: number): unknown {
   if (!(error instanceof GrpcError) || error.code !== grpcCodes.resourceExhausted) return error;
   if (requestBytes > safeRequestBytes || !isTooLarge(error)) return error;
   return new GrpcCallError(grpcCodes.unknown, error.message, { sent: true, cause: error });

@@ -68,14 +68,14 @@ export class EtcdCompaction {
       return;
     }
     if (current.revision === last.revision) return;
-    const counted = await store.txn({
+    const claim = await store.txn({
       compare: [{ key, target: "version", result: "=", operand: last.rounds }],
       success: [{ type: "put", key, value: keyOf(String(last.revision)) }],
       failure: [],
     });
     this.#last = undefined;
-    if (!counted.succeeded) return;
-    this.#last = { rounds: last.rounds + 1, revision: counted.revision };
+    if (!claim.succeeded) return;
+    this.#last = { rounds: last.rounds + 1, revision: claim.revision };
     try {
       await store.compact(last.revision);
       log.debug("etcd was compacted", { revision: last.revision });

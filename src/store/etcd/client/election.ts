@@ -38,11 +38,11 @@ export class Election {
   }
 
   onLeadership(listener: (term: number | undefined) => void): () => void {
-    const own = (term: number | undefined) => listener(term);
-    this.#listeners.add(own);
-    own(this.term);
+    const subscription = (term: number | undefined) => listener(term);
+    this.#listeners.add(subscription);
+    subscription(this.term);
     if (!this.#shutdown.signal.aborted) this.#running ??= this.#run(this.#shutdown.signal);
-    return () => this.#listeners.delete(own);
+    return () => this.#listeners.delete(subscription);
   }
 
   /** Stops campaigning and resigns, so that the next leader does not have to wait for the lease to expire. */
@@ -122,7 +122,7 @@ export class Election {
 }
 
 /** Wraps a transaction in a comparison that succeeds only while the election key of `term` exists. */
-export function whileTerm(request: TxnRequest, term: number): TxnRequest {
+export function guardedByTerm(request: TxnRequest, term: number): TxnRequest {
   const { compare, success, failure } = request;
   return {
     compare: [{ key, target: "create", result: "=", operand: term }],
@@ -150,7 +150,7 @@ class HeldLease {
     this.#options = options;
     this.#id = id;
     this.lost = AbortSignal.any([this.#shutdown.signal, signal]);
-    this.#renewed(requestedAtMs);
+    this.#extendDeadline(requestedAtMs);
     void this.#renewLoop();
   }
 
@@ -162,7 +162,7 @@ class HeldLease {
   /**
    * Extends the deadline after a renewal. Counts from when the request was sent, because etcd reset the TTL after that.
    */
-  #renewed(requestedAtMs: number): void {
+  #extendDeadline(requestedAtMs: number): void {
     const { clock, ttlSeconds } = this.#options;
     this.#deadline?.cancel();
     const expiresAtMs = requestedAtMs + ttlSeconds * 1000 - marginMs;
@@ -177,7 +177,7 @@ class HeldLease {
       const requestedAtMs = clock.monotonicMs();
       try {
         await store.leaseKeepAlive(this.#id);
-        if (!this.lost.aborted) this.#renewed(requestedAtMs);
+        if (!this.lost.aborted) this.#extendDeadline(requestedAtMs);
       } catch (error) {
         if (error instanceof StoreError && error.code === "LeaseNotFound") {
           this.drop();

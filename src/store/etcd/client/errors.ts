@@ -46,13 +46,15 @@ export function isUnavailable(error: unknown): boolean {
 }
 
 export function isTooLarge(error: GrpcError): boolean {
-  return byText.some(([code, text, is]) => is === "TooLarge" && code === error.code && error.message.includes(text));
+  return byText.some(
+    ([code, text, mappedCode]) => mappedCode === "TooLarge" && code === error.code && error.message.includes(text),
+  );
 }
 
-export function failureOf(error: unknown, what: string): CallFailure {
+export function failureOf(error: unknown, operation: string): CallFailure {
   if (!(error instanceof GrpcError))
     return {
-      error: new StoreError("Unavailable", `Cannot ${what}`, { cause: error }),
+      error: new StoreError("Unavailable", `Cannot ${operation}`, { cause: error }),
       again: "never",
       isTimeout: false,
       isUnreachable: false,
@@ -60,13 +62,13 @@ export function failureOf(error: unknown, what: string): CallFailure {
   const { code, message } = error;
   const fail = (storeCode: StoreErrorCode, again: CallFailure["again"]): CallFailure => ({
     // Skip one level of the cause chain, because the message already includes that error's text.
-    error: new StoreError(storeCode, `Cannot ${what}: ${message}`, { cause: error.cause }),
+    error: new StoreError(storeCode, `Cannot ${operation}: ${message}`, { cause: error.cause }),
     again,
     isTimeout: code === grpcCodes.deadlineExceeded,
     isUnreachable: isUnavailable(error),
   });
-  const known = byText.find(([wanted, text]) => wanted === code && message.includes(text));
-  if (known !== undefined) return fail(known[2], "never");
+  const match = byText.find(([expectedCode, text]) => expectedCode === code && message.includes(text));
+  if (match !== undefined) return fail(match[2], "never");
   switch (code) {
     case grpcCodes.invalidArgument:
     case grpcCodes.permissionDenied:

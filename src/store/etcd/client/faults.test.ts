@@ -35,20 +35,20 @@ const put = (key: string, value: string | Uint8Array): Operation => ({
   key: bytes(key),
   value: typeof value === "string" ? bytes(value) : value,
 });
-const of = (...success: Operation[]): TxnRequest => ({ compare: [], success, failure: [] });
+const txnOf = (...success: Operation[]): TxnRequest => ({ compare: [], success, failure: [] });
 
 const cleanups: (() => Promise<void>)[] = [];
 afterEach(async () => {
   for (const end of cleanups.splice(0).reverse()) await end();
 });
 
-async function open(endpoint: string, more: Partial<EtcdStoreOptions> = {}): Promise<Store> {
+async function open(endpoint: string, overrides: Partial<EtcdStoreOptions> = {}): Promise<Store> {
   const store = await openEtcdStore({
     ...realEffects,
     endpoints: [endpoint],
     name: "test",
     compaction: "off",
-    ...more,
+    ...overrides,
   });
   cleanups.push(() => store.close());
   return store;
@@ -86,7 +86,7 @@ function onStreamEnd(channel: GrpcChannel, ended: (error: GrpcError | undefined)
   };
 }
 
-function follow(store: Store, startRevision: number) {
+function recordWatch(store: Store, startRevision: number) {
   const batches: { readonly revision: number; readonly events: readonly WatchEvent[] }[] = [];
   const reasons: StoreError[] = [];
   const watch = store.watch(
@@ -113,10 +113,10 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     cleanups.push(() => proxy.close());
     const writer = await open(etcd.url);
     const store = await open(proxy.url);
-    const watched = follow(store, 2);
+    const watched = recordWatch(store, 2);
     const revisions: number[] = [];
     for (let at = 0; at < 200; at++) {
-      const { revision } = await writer.txn(of(put(`k${at % 7}`, `${at}`), put("k", `${at}`), put("kx", `${at}`)));
+      const { revision } = await writer.txn(txnOf(put(`k${at % 7}`, `${at}`), put("k", `${at}`), put("kx", `${at}`)));
       revisions.push(revision);
       if (at % 10 === 5) {
         // Wait for events first, so that each cut interrupts an active stream.
@@ -132,7 +132,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     const changed = watched.batches.slice(7).flatMap(({ events }) => events);
     expect(changed.every(({ kv, previous }) => (previous?.modRevision ?? 0) < kv.modRevision)).toBe(true);
     expect(changed.every(({ previous }) => previous !== undefined)).toBe(true);
-    expect(proxy.count).toBeGreaterThan(15);
+    expect(proxy.connectionCount).toBeGreaterThan(15);
   });
 
   test("reads wait for etcd to restart, and acknowledged writes survive", async () => {
@@ -140,12 +140,12 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     const store = await open(etcd.url, {
       openChannel: (options) => onStreamEnd(openChannel(options), () => losses++),
     });
-    const watched = follow(store, 2);
-    await store.txn(of(put("k1", "1")));
+    const watched = recordWatch(store, 2);
+    await store.txn(txnOf(put("k1", "1")));
     await etcd.kill();
     await until(() => losses > 0);
     const read = store.range(all);
-    const written = store.txn(of(put("k2", "2")));
+    const written = store.txn(txnOf(put("k2", "2")));
     await etcd.launch();
     expect((await read).kvs.map((kv) => text(kv.value))).toContain("1");
     // The write was never sent to the dead etcd, so it is safe to retry.
@@ -156,9 +156,9 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
 
   test("logs an outage and its recovery once each", async () => {
     const logged: string[] = [];
-    const note = (message: string, fields?: Readonly<Record<string, unknown>>) =>
+    const record = (message: string, fields?: Readonly<Record<string, unknown>>) =>
       logged.push(`${message} ${fields?.reason ?? ""}`);
-    const log = { ...silentLog, warn: note, info: note };
+    const log = { ...silentLog, warn: record, info: record };
     const store = await open(etcd.url, { log: { ...log, with: () => log }, requestTimeoutMs: 3500 });
     logged.length = 0;
     await etcd.kill();
@@ -176,9 +176,9 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     const direct = await open(etcd.url);
     const store = await open(proxy.url);
     proxy.dropsResponses = true;
-    const written = codeOf(store.txn(of(put("k1", "1"))));
+    const written = codeOf(store.txn(txnOf(put("k1", "1"))));
     const read = store.range(all);
-    const watched = follow(direct, 2);
+    const watched = recordWatch(direct, 2);
     await until(() => watched.batches.length >= 1);
     proxy.cut();
     expect(await written).toBe("Unavailable");
@@ -191,12 +191,12 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
   test("an oversized response makes a write's outcome unknown, and fails a read with TooLarge", async () => {
     const maxResponseBytes = 100_000;
     const store = await open(etcd.url, { openChannel: (options) => openChannel({ ...options, maxResponseBytes }) });
-    await store.txn(of(put("k1", new Uint8Array(200_000))));
+    await store.txn(txnOf(put("k1", new Uint8Array(200_000))));
     const reads: Operation = { type: "range", request: all };
-    expect(await codeOf(store.txn(of(put("k2", "2"), reads)))).toBe("Unavailable");
+    expect(await codeOf(store.txn(txnOf(put("k2", "2"), reads)))).toBe("Unavailable");
     expect((await store.range({ key: bytes("k2") })).kvs).toHaveLength(1);
     expect(await codeOf(store.range(all))).toBe("TooLarge");
-    expect(await codeOf(store.txn(of(put("k3", new Uint8Array(3_000_000)))))).toBe("TooLarge");
+    expect(await codeOf(store.txn(txnOf(put("k3", new Uint8Array(3_000_000)))))).toBe("TooLarge");
     expect((await store.range({ key: bytes("k3") })).kvs).toHaveLength(0);
   });
 
@@ -205,8 +205,8 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     const large = new Uint8Array(350_000).fill(1);
     const revisions: number[] = [];
     for (let at = 0; at < 8; at++)
-      revisions.push((await store.txn(of(...["ka", "kb", "kc", "kd"].map((key) => put(key, large))))).revision);
-    const watched = follow(store, 2);
+      revisions.push((await store.txn(txnOf(...["ka", "kb", "kc", "kd"].map((key) => put(key, large))))).revision);
+    const watched = recordWatch(store, 2);
     await until(() => watched.batches.length >= 8);
     expect(watched.batches.map(({ revision }) => revision)).toEqual(revisions);
     expect(watched.batches.every(({ events }) => events.length === 4)).toBe(true);
@@ -220,15 +220,15 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     second.onLeadership((term) => terms[1]?.push(term));
     const term = terms[0]?.at(-1) ?? 0;
     expect([first, second].map((store) => store.status().isLeader)).toEqual([true, false]);
-    await first.txn({ ...of(put("k1", "1")), term });
+    await first.txn({ ...txnOf(put("k1", "1")), term });
     await first.close();
     expect(terms[0]).toEqual([undefined, term, undefined]);
     await until(() => terms[1]?.at(-1) !== undefined);
     const next = terms[1]?.at(-1) ?? 0;
     expect(next).toBeGreaterThan(term);
     expect(second.status().term).toBe(next);
-    expect(await codeOf(second.txn({ ...of(put("k1", "2")), term }))).toBe("Unavailable");
-    await second.txn({ ...of(put("k1", "3")), term: next });
+    expect(await codeOf(second.txn({ ...txnOf(put("k1", "2")), term }))).toBe("Unavailable");
+    await second.txn({ ...txnOf(put("k1", "3")), term: next });
     expect((await second.range({ key: bytes("k1") })).kvs.map((kv) => kv.version)).toEqual([2]);
   });
 
@@ -238,18 +238,18 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     const leaderTtlSeconds = 2;
     const first = await open(proxy.url, { leaderTtlSeconds, requestTimeoutMs: 3000 });
     const second = await open(etcd.url, { leaderTtlSeconds });
-    const seen: string[] = [];
+    const observed: string[] = [];
     let term = 0;
     first.onLeadership((now) => {
-      seen.push(`first ${now === undefined ? "rests" : "leads"}`);
+      observed.push(`first ${now === undefined ? "rests" : "leads"}`);
       if (now !== undefined) term = now;
     });
-    await until(() => seen.includes("first leads"));
-    second.onLeadership((now) => seen.push(`second ${now === undefined ? "rests" : "leads"}`));
-    proxy.isHeld = true;
-    await until(() => seen.includes("second leads"));
-    expect(seen).toEqual(["first rests", "first leads", "second rests", "first rests", "second leads"]);
-    expect(await codeOf(second.txn({ ...of(put("k1", "late")), term }))).toBe("Unavailable");
+    await until(() => observed.includes("first leads"));
+    second.onLeadership((now) => observed.push(`second ${now === undefined ? "rests" : "leads"}`));
+    proxy.dropsAllData = true;
+    await until(() => observed.includes("second leads"));
+    expect(observed).toEqual(["first rests", "first leads", "second rests", "first rests", "second leads"]);
+    expect(await codeOf(second.txn({ ...txnOf(put("k1", "late")), term }))).toBe("Unavailable");
     expect((await second.range(all)).kvs).toEqual([]);
   });
 
@@ -258,42 +258,42 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     const terms: (number | undefined)[] = [];
     store.onLeadership((term) => terms.push(term));
     await until(() => terms.at(-1) !== undefined);
-    await store.txn(of({ type: "deleteRange", key: bytes("/wherry/leader") }));
+    await store.txn(txnOf({ type: "deleteRange", key: bytes("/wherry/leader") }));
     await until(() => terms.length >= 4);
     const [, first, , second] = terms;
     expect(second ?? 0).toBeGreaterThan(first ?? 0);
-    expect(await codeOf(store.txn({ ...of(put("k1", "1")), term: first ?? 0 }))).toBe("Unavailable");
+    expect(await codeOf(store.txn({ ...txnOf(put("k1", "1")), term: first ?? 0 }))).toBe("Unavailable");
   });
 
   test("only one server compacts in each round", async () => {
     const [store, other] = [await open(etcd.url), await open(etcd.url)];
-    let leads = true;
-    const make = (of: Store) =>
-      new EtcdCompaction({ store: of, clock: realClock, log: silentLog, everyMs: 3_600_000, leads: () => leads });
-    const [mine, theirs] = [make(store), make(other)];
+    let isLeader = true;
+    const createCompactor = (txnOf: Store) =>
+      new EtcdCompaction({ store: txnOf, clock: realClock, log: silentLog, everyMs: 3_600_000, leads: () => isLeader });
+    const [firstCompactor, secondCompactor] = [createCompactor(store), createCompactor(other)];
     cleanups.push(async () => {
-      mine.close();
-      theirs.close();
+      firstCompactor.close();
+      secondCompactor.close();
     });
     const readAt = (revision: number) => codeOf(store.range({ ...all, revision }));
-    for (let at = 0; at < 5; at++) await store.txn(of(put("k1", `${at}`)));
-    await mine.round();
-    await theirs.round();
+    for (let at = 0; at < 5; at++) await store.txn(txnOf(put("k1", `${at}`)));
+    await firstCompactor.round();
+    await secondCompactor.round();
     expect(await readAt(2)).toBe("done");
     // With no writes since the last round, this round writes nothing.
-    await mine.round();
+    await firstCompactor.round();
     expect((await store.range(all)).revision).toBe(6);
-    await store.txn(of(put("k1", "5")));
-    await mine.round();
+    await store.txn(txnOf(put("k1", "5")));
+    await firstCompactor.round();
     expect([await readAt(5), await readAt(6)]).toEqual(["Compacted", "done"]);
     // The other server sees that this round is already done.
     const { revision } = await store.range(all);
-    await theirs.round();
+    await secondCompactor.round();
     expect((await store.range(all)).revision).toBe(revision);
-    leads = false;
-    await store.txn(of(put("k1", "6")));
-    await mine.round();
-    await mine.round();
+    isLeader = false;
+    await store.txn(txnOf(put("k1", "6")));
+    await firstCompactor.round();
+    await firstCompactor.round();
     expect(await readAt(6)).toBe("done");
   });
 
@@ -302,14 +302,14 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     cleanups.push(() => proxy.close());
     const direct = await open(etcd.url);
     const store = await open(proxy.url);
-    const watched = follow(store, 2);
-    await direct.txn(of(put("k1", "1")));
+    const watched = recordWatch(store, 2);
+    await direct.txn(txnOf(put("k1", "1")));
     await until(() => watched.batches.length === 1);
-    proxy.isHeld = true;
-    for (let at = 0; at < 5; at++) await direct.txn(of(put("k1", `${at}`)));
+    proxy.dropsAllData = true;
+    for (let at = 0; at < 5; at++) await direct.txn(txnOf(put("k1", `${at}`)));
     await direct.compact(6);
     proxy.cut();
-    proxy.isHeld = false;
+    proxy.dropsAllData = false;
     await until(() => watched.reasons.length > 0);
     expect(watched.reasons.map(({ code, compactRevision }) => [code, compactRevision])).toEqual([["Compacted", 6]]);
     expect(watched.batches).toHaveLength(1);
@@ -317,7 +317,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
 
   test("writes by other clients are watched and advance the known revision", async () => {
     const store = await open(etcd.url);
-    const watched = follow(store, 2);
+    const watched = recordWatch(store, 2);
     const revision = await putFromElsewhere(etcd, "k1", "theirs");
     await until(() => watched.batches.length >= 1);
     expect(watched.batches.map((batch) => batch.revision)).toEqual([revision]);
@@ -333,13 +333,13 @@ describe.skipIf(Bun.which("etcd") === null)("A three-member etcd cluster (needs 
       for (const member of members) await member.dispose();
     });
   });
-  const openAll = (more: Partial<EtcdStoreOptions> = {}) =>
-    open(members[0]?.url ?? "", { endpoints: members.map(({ url }) => url), ...more });
+  const openAll = (overrides: Partial<EtcdStoreOptions> = {}) =>
+    open(members[0]?.url ?? "", { endpoints: members.map(({ url }) => url), ...overrides });
 
   test("fails over to another member when one is killed or paused", async () => {
     const store = await openAll({ requestTimeoutMs: 2000 });
-    const watched = follow(store, 2);
-    const revisions = [(await store.txn(of(put("k1", "0")))).revision];
+    const watched = recordWatch(store, 2);
+    const revisions = [(await store.txn(txnOf(put("k1", "0")))).revision];
     const [first, second, third] = members;
     const read = async (): Promise<RangeResponse> => {
       while (true)
@@ -349,12 +349,12 @@ describe.skipIf(Bun.which("etcd") === null)("A three-member etcd cluster (needs 
           if (!(error instanceof StoreError && error.code === "Unavailable")) throw error;
         }
     };
-    const go = async (value: string) => {
+    const writeAndAwaitEvent = async (value: string) => {
       let written: number | undefined;
       // After an unknown outcome, read the key to see whether the write was applied.
       while (written === undefined)
         try {
-          written = (await store.txn(of(put("k1", value)))).revision;
+          written = (await store.txn(txnOf(put("k1", value)))).revision;
         } catch (error) {
           if (!(error instanceof StoreError && error.code === "Unavailable")) throw error;
           const [kv] = (await read()).kvs;
@@ -364,19 +364,19 @@ describe.skipIf(Bun.which("etcd") === null)("A three-member etcd cluster (needs 
       await until(() => watched.batches.at(-1)?.revision === written);
     };
     await first?.kill();
-    await go("the first was killed");
+    await writeAndAwaitEvent("the first was killed");
     await first?.launch();
     second?.signal("SIGSTOP");
     await read();
-    await go("the second stands still");
+    await writeAndAwaitEvent("the second stands still");
     second?.signal("SIGCONT");
-    await go("it goes on");
+    await writeAndAwaitEvent("it goes on");
     await third?.kill();
-    await go("the third was killed");
+    await writeAndAwaitEvent("the third was killed");
     expect(watched.reasons).toEqual([]);
-    const seen = watched.batches.map(({ revision }) => revision);
-    expect(seen).toEqual([...new Set(seen)].sort((a, b) => a - b));
-    for (const revision of revisions) expect(seen).toContain(revision);
+    const observed = watched.batches.map(({ revision }) => revision);
+    expect(observed).toEqual([...new Set(observed)].sort((a, b) => a - b));
+    for (const revision of revisions) expect(observed).toContain(revision);
   });
 
   test("watches resume after etcd loses and regains quorum", async () => {
@@ -385,14 +385,14 @@ describe.skipIf(Bun.which("etcd") === null)("A three-member etcd cluster (needs 
     const store = await open(first?.url ?? "", {
       openChannel: (options) => onStreamEnd(openChannel(options), (error) => reasons.push(error?.message ?? "")),
     });
-    const watched = follow(store, 2);
-    await store.txn(of(put("k1", "1")));
+    const watched = recordWatch(store, 2);
+    await store.txn(txnOf(put("k1", "1")));
     await until(() => watched.batches.length === 1);
     for (const member of others) await member.kill();
     await until(() => reasons.some((reason) => reason.includes("no leader")));
     for (const member of others) await member.launch();
     await store.range(all);
-    const { revision } = await store.txn(of(put("k1", "2")));
+    const { revision } = await store.txn(txnOf(put("k1", "2")));
     await until(() => watched.batches.length >= 2);
     expect(watched.batches.map((batch) => batch.revision)).toEqual([2, revision]);
     expect(watched.reasons).toEqual([]);
@@ -407,13 +407,13 @@ test.skipIf(Bun.which("etcd") === null)(
     const store = await open(etcd.url, { statusEveryMs: 50 });
     let code = "done";
     // etcd checks its size only periodically.
-    while (code === "done") code = await codeOf(store.txn(of(put("k1", new Uint8Array(200_000)))));
+    while (code === "done") code = await codeOf(store.txn(txnOf(put("k1", new Uint8Array(200_000)))));
     expect(code).toBe("NoSpace");
     await until(() => store.status().alarm === "NOSPACE");
     expect(store.status().bytesOnDisk).toBeGreaterThan(200_000);
     // Reads and deletions still work.
     expect((await store.range(all)).kvs).toHaveLength(1);
-    await store.txn(of({ type: "deleteRange", ...all }));
+    await store.txn(txnOf({ type: "deleteRange", ...all }));
   },
 );
 
@@ -446,16 +446,16 @@ test("an etcd that is too old is rejected", async () => {
 describe.skipIf(Bun.which("etcd") === null)("An etcd with TLS (needs etcd)", () => {
   let directory: string;
   let etcd: RealEtcd;
-  let authority: KeyPair;
+  let ca: KeyPair;
   let client: KeyPair;
   const pki = realPki(realClock, realRandom);
 
   beforeAll(async () => {
     directory = mkdtempSync(join(tmpdir(), "wherry-etcd-tls-"));
-    authority = await pki.createCa("etcd-ca", 30);
+    ca = await pki.createCa("etcd-ca", 30);
     const common = { validDays: 30, ipAddresses: ["127.0.0.1"] };
-    const server = await pki.issue(authority, { ...common, commonName: "etcd", usages: ["server", "client"] });
-    client = await pki.issue(authority, { ...common, commonName: "wherry", usages: ["client"] });
+    const server = await pki.issue(ca, { ...common, commonName: "etcd", usages: ["server", "client"] });
+    client = await pki.issue(ca, { ...common, commonName: "wherry", usages: ["client"] });
     const file = (name: string, content: string) => {
       const path = join(directory, name);
       writeFileSync(path, content, { mode: 0o600 });
@@ -465,7 +465,7 @@ describe.skipIf(Bun.which("etcd") === null)("An etcd with TLS (needs etcd)", () 
       tls: {
         certificate: file("server.crt", server.certificatePem),
         key: file("server.key", server.privateKeyPem),
-        clientCa: file("ca.crt", authority.certificatePem),
+        clientCa: file("ca.crt", ca.certificatePem),
       },
     });
   });
@@ -476,12 +476,12 @@ describe.skipIf(Bun.which("etcd") === null)("An etcd with TLS (needs etcd)", () 
 
   test("accepts a client with a certificate", async () => {
     const tls = {
-      authority: authority.certificatePem,
+      authority: ca.certificatePem,
       certificate: client.certificatePem,
       key: client.privateKeyPem,
     };
     const store = await open(etcd.url, { tls });
-    await store.txn(of(put("k1", "1")));
+    await store.txn(txnOf(put("k1", "1")));
     expect((await store.range(all)).kvs).toHaveLength(1);
   });
 
@@ -491,7 +491,7 @@ describe.skipIf(Bun.which("etcd") === null)("An etcd with TLS (needs etcd)", () 
   });
 
   test("rejects a client without a certificate", async () => {
-    const tls = { authority: authority.certificatePem };
+    const tls = { authority: ca.certificatePem };
     await expect(open(etcd.url, { tls, startTimeoutMs: 1000 })).rejects.toThrow(`Cannot use the etcd at ${etcd.url}`);
   });
 });

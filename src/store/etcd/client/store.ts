@@ -19,7 +19,7 @@ import {
 import { methods } from "../protocol/services.ts";
 import { EtcdClient, internalKeys, keyOf } from "./client.ts";
 import { EtcdCompaction } from "./compaction.ts";
-import { Election, staleTermError, whileTerm } from "./election.ts";
+import { Election, guardedByTerm, staleTermError } from "./election.ts";
 import { rangeMessage, rangeResult, txnMessage, txnResult } from "./messages.ts";
 import { EtcdWatches } from "./watches.ts";
 
@@ -104,7 +104,7 @@ class EtcdStore implements Store {
       log,
       requestTimeoutMs,
       hasSeveralEndpoints: endpoints.length > 1,
-      onLeave: () => this.#watches.renew(),
+      onSwitchMember: () => this.#watches.renew(),
     });
     const client = this.#client;
     this.#watches = new EtcdWatches({
@@ -112,8 +112,8 @@ class EtcdStore implements Store {
       clock,
       random,
       log,
-      seen: (header) => client.seen(header),
-      leave: () => client.leave(),
+      onHeader: (header) => client.recordHeader(header),
+      switchMember: () => client.switchMember(),
       fence: async () => {
         const put = { key: keyOf(internalKeys.fence) };
         const { header } = await client.call(methods.put, put, { what: "write the fence key", repeatable: true });
@@ -126,25 +126,25 @@ class EtcdStore implements Store {
 
   async start(): Promise<void> {
     const { clock, log, endpoints, startTimeoutMs = 30_000, compaction } = this.#options;
-    const where = endpoints.join(", ");
+    const endpointList = endpoints.join(", ");
     // Retrying does not fix an untrusted certificate.
     const isPermanent = ({ message }: StoreError) => /certificate|unknown ca/i.test(message);
-    const call = { what: `use the etcd at ${where}`, repeatable: true, timeoutMs: startTimeoutMs, isPermanent };
+    const call = { what: `use the etcd at ${endpointList}`, repeatable: true, timeoutMs: startTimeoutMs, isPermanent };
     const waiting = clock.schedule(slowStartWarningMs, () =>
-      log.warn("the store is waiting for etcd", { etcd: where }),
+      log.warn("the store is waiting for etcd", { etcd: endpointList }),
     );
     const { version } = await this.#client.call(methods.status, {}, call).finally(() => waiting.cancel());
     if (!isSupportedVersion(version))
       throw new StoreError(
         "InvalidArgument",
-        `The etcd at ${where} is version ${version}, but 3.4 or later is required`,
+        `The etcd at ${endpointList} is version ${version}, but 3.4 or later is required`,
       );
     // A linearizable read proves that there is a quorum, and returns the current revision.
     await this.#client.call(methods.range, { key: keyOf(internalKeys.election), countOnly: true }, call);
     await this.#pollStatus();
     const { alarm } = this.#lastStatus;
     const { revision } = this.#client;
-    log.info("store is open", { etcd: where, version, revision, ...(alarm === undefined ? {} : { alarm }) });
+    log.info("store is open", { etcd: endpointList, version, revision, ...(alarm === undefined ? {} : { alarm }) });
     this.#scheduleStatusPoll();
     if (compaction === "off") return;
     this.#compaction = new EtcdCompaction({
@@ -167,14 +167,14 @@ class EtcdStore implements Store {
     const { term } = request;
     // Term 0 would pass the comparison when there is no leader, because a missing key has create revision 0.
     if (term !== undefined && term <= 0) throw staleTermError(term);
-    const sent = txnMessage(term === undefined ? request : whileTerm(request, term));
+    const sent = txnMessage(term === undefined ? request : guardedByTerm(request, term));
     const options = { what: "execute a transaction", repeatable: isReadOnly(request) };
     let response: TxnResponse;
     try {
       const reply = await this.#client.call(methods.txn, sent, options);
       response = txnResult(reply, reply.header?.revision ?? 0);
     } catch (error) {
-      if (error instanceof StoreError && error.code === "NoSpace") this.#noteNoSpace();
+      if (error instanceof StoreError && error.code === "NoSpace") this.#pollAfterNoSpace();
       throw error;
     }
     if (term === undefined) return response;
@@ -215,23 +215,27 @@ class EtcdStore implements Store {
   }
 
   async leaseKeepAlive(id: bigint): Promise<{ readonly ttlSeconds: number }> {
-    const what = `keep lease ${id} alive`;
+    const operation = `keep lease ${id} alive`;
     const request = methods.leaseKeepAlive.request.encode({ id });
-    const reply = await this.#client.again({ what, repeatable: true }, (remainingMs) =>
+    const reply = await this.#client.withRetries({ what: operation, repeatable: true }, (remainingMs) =>
       firstResponse(this.#channel, this.#options.clock, methods.leaseKeepAlive.path, request, remainingMs),
     );
     const { header, ttl } = methods.leaseKeepAlive.response.decode(reply);
-    if (header !== undefined) this.#client.seen(header);
-    if (ttl <= 0) throw noLease(what);
+    if (header !== undefined) this.#client.recordHeader(header);
+    if (ttl <= 0) throw leaseNotFoundError(operation);
     return { ttlSeconds: ttl };
   }
 
   async leaseTimeToLive(
     id: bigint,
   ): Promise<{ readonly grantedSeconds: number; readonly remainingSeconds: number; readonly keys: Uint8Array[] }> {
-    const what = `look up lease ${id}`;
-    const reply = await this.#client.call(methods.leaseTimeToLive, { id, keys: true }, { what, repeatable: true });
-    if (reply.ttl < 0) throw noLease(what);
+    const operation = `look up lease ${id}`;
+    const reply = await this.#client.call(
+      methods.leaseTimeToLive,
+      { id, keys: true },
+      { what: operation, repeatable: true },
+    );
+    if (reply.ttl < 0) throw leaseNotFoundError(operation);
     return { grantedSeconds: reply.grantedTtl, remainingSeconds: reply.ttl, keys: [...reply.keys] };
   }
 
@@ -273,7 +277,7 @@ class EtcdStore implements Store {
     const status = await this.#client.call(methods.status, {}, options);
     const { alarms } = await this.#client.call(methods.alarm, { action: "GET" }, options);
     const before = this.#lastStatus.alarm;
-    const has = (wanted: string) => alarms.some(({ alarm }) => alarm === wanted);
+    const has = (alarmType: string) => alarms.some(({ alarm }) => alarm === alarmType);
     const alarm = has("CORRUPT") ? "CORRUPT" : has("NOSPACE") ? "NOSPACE" : undefined;
     this.#lastStatus = {
       leaderId: status.leader,
@@ -304,7 +308,7 @@ class EtcdStore implements Store {
     });
   }
 
-  #noteNoSpace(): void {
+  #pollAfterNoSpace(): void {
     if (this.#lastStatus.alarm === undefined && this.#closing === undefined) this.#scheduleStatusPoll(0);
   }
 
@@ -319,18 +323,18 @@ class EtcdStore implements Store {
     this.#compaction?.close();
     // Wait at most a second to resign. If etcd does not respond, the lease expires anyway.
     let timer: Timer | undefined;
-    const late = new Promise<void>((resolve) => {
+    const timeout = new Promise<void>((resolve) => {
       timer = clock.schedule(1000, resolve);
     });
-    await Promise.race([this.#election.close(), late]);
+    await Promise.race([this.#election.close(), timeout]);
     timer?.cancel();
     this.#watches.close();
     this.#client.close();
   }
 }
 
-function noLease(what: string): StoreError {
-  return new StoreError("LeaseNotFound", `Cannot ${what}: it has expired or was revoked`);
+function leaseNotFoundError(operation: string): StoreError {
+  return new StoreError("LeaseNotFound", `Cannot ${operation}: it has expired or was revoked`);
 }
 
 /** Accepts etcd 3.4 and later. Versions look like "3.4.23" or "3.5.0-rc.1". */
@@ -348,7 +352,7 @@ function firstResponse(
   timeoutMs: number,
 ): Promise<Uint8Array> {
   return new Promise((resolve, reject) => {
-    const late = new GrpcCallError(grpcCodes.deadlineExceeded, `No response to ${path} within ${timeoutMs} ms`, {
+    const timeout = new GrpcCallError(grpcCodes.deadlineExceeded, `No response to ${path} within ${timeoutMs} ms`, {
       sent: true,
     });
     const done = () => {
@@ -356,7 +360,7 @@ function firstResponse(
       stream?.cancel();
     };
     const timer = clock.schedule(timeoutMs, () => {
-      reject(late);
+      reject(timeout);
       done();
     });
     let stream: ReturnType<GrpcChannel["stream"]> | undefined;

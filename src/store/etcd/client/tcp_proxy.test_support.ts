@@ -4,11 +4,11 @@ import { connect, createServer, type Server, type Socket } from "node:net";
 export class TcpProxy {
   readonly port: number;
   /** Drops data in both directions, but keeps the connections open. */
-  isHeld = false;
+  dropsAllData = false;
   /** Forwards requests but drops responses. */
   dropsResponses = false;
   /** The number of connections accepted so far. */
-  count = 0;
+  connectionCount = 0;
   readonly #server: Server;
   readonly #pairs = new Set<readonly [Socket, Socket]>();
 
@@ -23,7 +23,7 @@ export class TcpProxy {
     const address = server.address();
     if (address === null || typeof address === "string") throw new Error("no port");
     const proxy = new TcpProxy(server, address.port);
-    server.on("connection", (near) => proxy.#take(near, target));
+    server.on("connection", (clientSocket) => proxy.#accept(clientSocket, target));
     return proxy;
   }
 
@@ -31,30 +31,30 @@ export class TcpProxy {
     return `http://127.0.0.1:${this.port}`;
   }
 
-  #take(near: Socket, target: number): void {
-    this.count++;
-    const far = connect({ host: "127.0.0.1", port: target });
-    const pair = [near, far] as const;
+  #accept(clientSocket: Socket, target: number): void {
+    this.connectionCount++;
+    const serverSocket = connect({ host: "127.0.0.1", port: target });
+    const pair = [clientSocket, serverSocket] as const;
     this.#pairs.add(pair);
     const end = () => {
       this.#pairs.delete(pair);
-      near.destroy();
-      far.destroy();
+      clientSocket.destroy();
+      serverSocket.destroy();
     };
     for (const socket of pair) socket.on("error", end).on("close", end).setNoDelay(true);
-    near.on("data", (chunk) => {
-      if (!this.isHeld) far.write(chunk);
+    clientSocket.on("data", (chunk) => {
+      if (!this.dropsAllData) serverSocket.write(chunk);
     });
-    far.on("data", (chunk) => {
-      if (!this.isHeld && !this.dropsResponses) near.write(chunk);
+    serverSocket.on("data", (chunk) => {
+      if (!this.dropsAllData && !this.dropsResponses) clientSocket.write(chunk);
     });
   }
 
   /** Closes all open connections. New ones are still accepted. */
   cut(): void {
-    for (const [near, far] of [...this.#pairs]) {
-      near.destroy();
-      far.destroy();
+    for (const [clientSocket, serverSocket] of [...this.#pairs]) {
+      clientSocket.destroy();
+      serverSocket.destroy();
     }
   }
 

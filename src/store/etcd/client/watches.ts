@@ -17,9 +17,9 @@ export interface WatchesOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
-  readonly seen: (header: Decoded<typeof responseHeader>) => void;
+  readonly onHeader: (header: Decoded<typeof responseHeader>) => void;
   /** Switches to another member, because the current one has lost quorum. */
-  readonly leave: () => void;
+  readonly switchMember: () => void;
   /**
    * Writes the fence key, a marker used to report watch progress (see `EtcdWatches`), and returns the write's revision.
    */
@@ -142,7 +142,7 @@ export class EtcdWatches {
       },
       ended: (error) => {
         isEnded = true;
-        this.#lost(error);
+        this.#onStreamEnded(error);
       },
     });
     if (isEnded) return;
@@ -150,11 +150,11 @@ export class EtcdWatches {
     for (const watcher of this.#watchers) this.#create(watcher);
   }
 
-  #lost(error: GrpcError | undefined): void {
+  #onStreamEnded(error: GrpcError | undefined): void {
     if (this.#isClosed) return;
     this.#stream = undefined;
     this.#byId.clear();
-    if (isUnavailable(error)) this.#options.leave();
+    if (isUnavailable(error)) this.#options.switchMember();
     for (const watcher of this.#watchers) watcher.held = [];
     const { clock, random, log } = this.#options;
     this.#waitMs = nextBackoffMs(this.#waitMs, maxBackoffMs, initialBackoffMs);
@@ -200,7 +200,7 @@ export class EtcdWatches {
   }
 
   /** Cancels the watch on the server. Responses that are already in flight are ignored. */
-  #forget(watcher: Watcher): void {
+  #cancelOnServer(watcher: Watcher): void {
     if (!this.#byId.delete(watcher.id)) return;
     this.#stream?.send(methods.watch.request.encode({ cancelRequest: { watchId: watcher.id } }));
   }
@@ -209,7 +209,7 @@ export class EtcdWatches {
     if (watcher.isEnded) return;
     watcher.isEnded = true;
     this.#watchers.delete(watcher);
-    this.#forget(watcher);
+    this.#cancelOnServer(watcher);
   }
 
   #end(watcher: Watcher, reason: StoreError): void {
@@ -221,7 +221,7 @@ export class EtcdWatches {
   // Responses
 
   #receive(response: Response): void {
-    if (response.header !== undefined) this.#options.seen(response.header);
+    if (response.header !== undefined) this.#options.onHeader(response.header);
     // Some etcd versions omit the ID when they reject a create request. Responses come in request order, so the
     // rejection belongs to the oldest unconfirmed watch.
     const isRejected = response.created && response.canceled && !this.#byId.has(response.watchId);
@@ -230,17 +230,17 @@ export class EtcdWatches {
       : this.#byId.get(response.watchId);
     if (watcher === undefined || watcher.isEnded) return;
     if (response.canceled) {
-      this.#canceled(watcher, response);
+      this.#onCanceled(watcher, response);
       return;
     }
     this.#waitMs = 0;
     if (response.created) watcher.isCreated = true;
-    else if (response.events.length > 0) this.#events(watcher, response);
+    else if (response.events.length > 0) this.#onEvents(watcher, response);
     // A periodic progress notification: all events up to this revision have been delivered.
     else if (!response.fragment && response.header !== undefined) this.#advance(watcher, response.header.revision + 1);
   }
 
-  #canceled(watcher: Watcher, response: Response): void {
+  #onCanceled(watcher: Watcher, response: Response): void {
     this.#byId.delete(watcher.id);
     const { compactRevision, cancelReason } = response;
     if (compactRevision > 0) {
@@ -250,12 +250,12 @@ export class EtcdWatches {
       this.#end(watcher, new StoreError("InvalidArgument", `etcd rejected the watch: ${cancelReason}`));
     // The member has lost quorum or is shutting down, so try another one.
     else {
-      this.#options.leave();
+      this.#options.switchMember();
       this.#stream?.cancel();
     }
   }
 
-  #events(watcher: Watcher, response: Response): void {
+  #onEvents(watcher: Watcher, response: Response): void {
     const held = watcher.held;
     watcher.held = [];
     for (const received of response.events) {
@@ -303,7 +303,7 @@ export class EtcdWatches {
     watcher.progressAt = Number.POSITIVE_INFINITY;
     watcher.listener.progress?.(watcher.next - 1);
     if (watcher.isEnded || !watcher.isWide || watcher.wantsProgress) return;
-    this.#forget(watcher);
+    this.#cancelOnServer(watcher);
     watcher.isWide = false;
     this.#create(watcher);
   }
@@ -313,10 +313,10 @@ export class EtcdWatches {
   #requestProgress(watcher: Watcher): void {
     if (watcher.isEnded || watcher.wantsProgress) return;
     watcher.wantsProgress = true;
-    this.#fence();
+    this.#writeFence();
   }
 
-  #fence(): void {
+  #writeFence(): void {
     if (this.#isFencing || this.#isClosed) return;
     const requesting = [...this.#watchers].filter(({ wantsProgress }) => wantsProgress);
     if (requesting.length === 0) return;
@@ -325,25 +325,25 @@ export class EtcdWatches {
     fence().then(
       (revision) => {
         this.#isFencing = false;
-        for (const watcher of requesting) this.#fenced(watcher, revision);
-        this.#fence();
+        for (const watcher of requesting) this.#onFenceWritten(watcher, revision);
+        this.#writeFence();
       },
       (error: unknown) => {
         log.debug("watch progress request failed; retrying", { error: describeError(error) });
         clock.schedule(maxBackoffMs, () => {
           this.#isFencing = false;
-          this.#fence();
+          this.#writeFence();
         });
       },
     );
   }
 
-  #fenced(watcher: Watcher, revision: number): void {
+  #onFenceWritten(watcher: Watcher, revision: number): void {
     if (watcher.isEnded) return;
     watcher.wantsProgress = false;
     watcher.progressAt = Math.min(watcher.progressAt, revision);
     if (watcher.next <= watcher.progressAt && !watcher.isWide && !contains(watcher.request, fenceKey)) {
-      this.#forget(watcher);
+      this.#cancelOnServer(watcher);
       watcher.isWide = true;
       if (isEmptyRange(watcher.request)) this.#advance(watcher, revision + 1);
       else this.#create(watcher);
@@ -357,17 +357,17 @@ function isEmptyRange({ key, end }: WatchRequest): boolean {
   return end !== undefined && end.length > 0 && !isOpenEnd(end) && compareBytes(key, end) >= 0;
 }
 
-function contains({ key, end }: WatchRequest, wanted: Uint8Array): boolean {
-  if (end === undefined || end.length === 0) return compareBytes(key, wanted) === 0;
-  return compareBytes(key, wanted) <= 0 && (isOpenEnd(end) || compareBytes(wanted, end) < 0);
+function contains({ key, end }: WatchRequest, candidate: Uint8Array): boolean {
+  if (end === undefined || end.length === 0) return compareBytes(key, candidate) === 0;
+  return compareBytes(key, candidate) <= 0 && (isOpenEnd(end) || compareBytes(candidate, end) < 0);
 }
 
 /** The smallest range that contains both the requested range and the fence key. */
 function widened({ key, end }: WatchRequest): { readonly key: Uint8Array; readonly rangeEnd: Uint8Array } {
   const low = compareBytes(key, fenceKey) < 0 ? key : fenceKey;
   if (end !== undefined && isOpenEnd(end)) return { key: low, rangeEnd: end };
-  const own = end === undefined || end.length === 0 ? Uint8Array.of(...key, 0) : end;
-  return { key: low, rangeEnd: compareBytes(own, afterFence) > 0 ? own : afterFence };
+  const requestedEnd = end === undefined || end.length === 0 ? Uint8Array.of(...key, 0) : end;
+  return { key: low, rangeEnd: compareBytes(requestedEnd, afterFence) > 0 ? requestedEnd : afterFence };
 }
 
 function isWanted(request: WatchRequest, event: WatchEvent): boolean {

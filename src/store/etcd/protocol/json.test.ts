@@ -77,7 +77,7 @@ describe("a stream of objects", () => {
     );
     fc.assert(
       fc.property(fc.array(object, { maxLength: 4 }), fc.array(fc.nat(7)), (objects, cuts) => {
-        const all = Buffer.from(objects.map((one) => JSON.stringify(one)).join("\n "));
+        const all = Buffer.from(objects.map((item) => JSON.stringify(item)).join("\n "));
         const splitter = new JsonSplitter(10_000);
         const found: unknown[] = [];
         for (let at = 0, cut = 0; at < all.length; cut++) {

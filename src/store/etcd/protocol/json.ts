@@ -63,10 +63,13 @@ export function fromJson(message: Message, json: unknown, path = ""): Members {
   return value;
 }
 
-const known = new WeakMap<Message, ReadonlyMap<string, { readonly member: string; readonly field: Field }>>();
+const fieldsByNameCache = new WeakMap<
+  Message,
+  ReadonlyMap<string, { readonly member: string; readonly field: Field }>
+>();
 
 function fieldsByName(message: Message) {
-  const cached = known.get(message);
+  const cached = fieldsByNameCache.get(message);
   if (cached !== undefined) return cached;
   const byName = new Map<string, { readonly member: string; readonly field: Field }>();
   for (const [member, field] of Object.entries(message.fields)) {
@@ -74,7 +77,7 @@ function fieldsByName(message: Message) {
     for (const spelling of [name, name.replace(/_([a-z])/g, (_, letter: string) => letter.toUpperCase())])
       byName.set(spelling, { member, field });
   }
-  known.set(message, byName);
+  fieldsByNameCache.set(message, byName);
   return byName;
 }
 

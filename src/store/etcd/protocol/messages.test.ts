@@ -71,19 +71,19 @@ function arbitraryValue(of: FieldType, depth: number): fc.Arbitrary<unknown> | u
 }
 
 /** Normalizes a message for comparison: fills in defaults, and converts bytes and numbers to strings. */
-function plain(message: Message, value: unknown): unknown {
+function normalize(message: Message, value: unknown): unknown {
   if (typeof value !== "object" || value === null) return value;
-  const given = new Map(Object.entries(value));
+  const fieldValues = new Map(Object.entries(value));
   return Object.entries(message.fields).map(([member, { of, repeated, inOneof }]) => {
-    const one = (item: unknown): unknown => {
-      if (of.type === "message") return plain(of.message(), item);
+    const convert = (item: unknown): unknown => {
+      if (of.type === "message") return normalize(of.message(), item);
       if (of.type === "bytes" && item instanceof Uint8Array) return `bytes ${Buffer.from(item).toString("hex")}`;
       if (of.type === "enum") return typeof item === "number" ? of.names[item] : item;
       return String(item);
     };
-    const item = given.get(member);
-    if (repeated) return [member, Array.isArray(item) ? item.map(one) : []];
-    if (item !== undefined && item !== null) return [member, one(item)];
+    const item = fieldValues.get(member);
+    if (repeated) return [member, Array.isArray(item) ? item.map(convert) : []];
+    if (item !== undefined && item !== null) return [member, convert(item)];
     if (of.type === "message" || inOneof) return [member, undefined];
     if (of.type === "enum") return [member, of.names[0]];
     return [member, of.type === "bytes" ? "bytes " : of.type === "string" ? "" : of.type === "bool" ? "false" : "0"];
@@ -96,13 +96,14 @@ function forReference(message: Message, value: unknown): Record<string, unknown>
   return Object.fromEntries(
     Object.entries(value).map(([member, item]) => {
       const of = message.fields[member]?.of;
-      const one = (one: unknown): unknown => {
-        if (of?.type === "message") return forReference(of.message(), one);
-        if (of?.type === "enum") return of.names.indexOf(String(one));
-        if (of?.type === "int64" || of?.type === "uint64") return Long.fromString(String(one), of.type === "uint64");
-        return one;
+      const convert = (convert: unknown): unknown => {
+        if (of?.type === "message") return forReference(of.message(), convert);
+        if (of?.type === "enum") return of.names.indexOf(String(convert));
+        if (of?.type === "int64" || of?.type === "uint64")
+          return Long.fromString(String(convert), of.type === "uint64");
+        return convert;
       };
-      return [member, Array.isArray(item) ? item.map(one) : one(item)];
+      return [member, Array.isArray(item) ? item.map(convert) : convert(item)];
     }),
   );
 }
@@ -114,10 +115,10 @@ describe("messages", () => {
       fc.assert(
         fc.property(arbitraryOf(message), (value) => {
           const bytes = message.encode(value);
-          expect(plain(message, message.decode(bytes))).toEqual(plain(message, value));
-          expect(plain(message, type.decode(bytes))).toEqual(plain(message, value));
-          const theirs = type.encode(forReference(message, value)).finish();
-          expect(plain(message, message.decode(theirs))).toEqual(plain(message, value));
+          expect(normalize(message, message.decode(bytes))).toEqual(normalize(message, value));
+          expect(normalize(message, type.decode(bytes))).toEqual(normalize(message, value));
+          const referenceBytes = type.encode(forReference(message, value)).finish();
+          expect(normalize(message, message.decode(referenceBytes))).toEqual(normalize(message, value));
         }),
         { numRuns: 40 },
       );

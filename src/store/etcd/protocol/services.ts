@@ -37,7 +37,7 @@ function serverStream<Request extends Message, Response extends Message>(
   return { path, request, response, requestStream: false, responseStream: true, http };
 }
 
-function bothStreams<Request extends Message, Response extends Message>(
+function bidiStream<Request extends Message, Response extends Message>(
   path: string,
   request: Request,
   response: Response,
@@ -58,7 +58,7 @@ export const methods = {
   txn: unary("/etcdserverpb.KV/Txn", kv.txnRequest, kv.txnResponse, "/v3/kv/txn"),
   compact: unary("/etcdserverpb.KV/Compact", kv.compactionRequest, kv.compactionResponse, "/v3/kv/compaction"),
 
-  watch: bothStreams("/etcdserverpb.Watch/Watch", kv.watchRequest, kv.watchResponse, "/v3/watch"),
+  watch: bidiStream("/etcdserverpb.Watch/Watch", kv.watchRequest, kv.watchResponse, "/v3/watch"),
 
   leaseGrant: unary(
     "/etcdserverpb.Lease/LeaseGrant",
@@ -73,7 +73,7 @@ export const methods = {
     "/v3/lease/revoke",
     "/v3/kv/lease/revoke",
   ),
-  leaseKeepAlive: bothStreams(
+  leaseKeepAlive: bidiStream(
     "/etcdserverpb.Lease/LeaseKeepAlive",
     cluster.leaseKeepAliveRequest,
     cluster.leaseKeepAliveResponse,

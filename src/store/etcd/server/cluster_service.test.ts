@@ -78,7 +78,7 @@ describe("Cluster", () => {
 
   test("removes, updates and promotes members, and rejects invalid changes with etcd's errors", async () => {
     const done: string[] = [];
-    const cannot = () => Promise.reject(new StoreError("InvalidArgument", "it cannot be"));
+    const rejectChange = () => Promise.reject(new StoreError("InvalidArgument", "it cannot be"));
     const members = [member(1n, "voter"), member(2n, "learner")];
     const store = storeOf(members, {
       memberRemove: async (id) => void done.push(`remove ${id}`),
@@ -90,7 +90,7 @@ describe("Cluster", () => {
     await callOn(store, methods.memberUpdate, { id: 1n, peerUrls: ["https://192.0.2.7:2380"] });
     expect(done).toEqual(["remove 1", "promote 2", "update 1 192.0.2.7:2380"]);
 
-    const strict = storeOf(members, { memberRemove: cannot, memberPromote: cannot });
+    const strict = storeOf(members, { memberRemove: rejectChange, memberPromote: rejectChange });
     const failures = [
       [callOn(store, methods.memberRemove, { id: 9n }), grpcCodes.notFound, "etcdserver: member not found"],
       [callOn(store, methods.memberPromote, { id: 9n }), grpcCodes.notFound, "etcdserver: member not found"],
@@ -184,7 +184,7 @@ describe("Maintenance", () => {
     const stream = new TestStream(etcdServer, methods.snapshot);
     stream.send({});
     stream.halfClose();
-    const all = Buffer.concat((await stream.rest()).map(({ blob }) => blob));
+    const all = Buffer.concat((await stream.remainingResponses()).map(({ blob }) => blob));
     expect(all.length % 512).toBe(32);
     const [backup, hash] = [all.subarray(0, -32), all.subarray(-32)];
     expect(createHash("sha256").update(backup).digest().equals(hash)).toBe(true);
@@ -212,10 +212,10 @@ describe("Maintenance", () => {
     const silent = storeOf([member(1n, "voter")], {
       moveLeader: () => Promise.reject(new StoreError("InvalidArgument", "it does not answer")),
     });
-    const late = "etcdserver: request timed out, leader transfer took too long";
+    const timeoutText = "etcdserver: request timed out, leader transfer took too long";
     expect(await errorFrom(callOn(silent, methods.moveLeader, { targetId: 1n }))).toEqual({
       code: grpcCodes.unknown,
-      text: late,
+      text: timeoutText,
     });
   });
 });

@@ -27,17 +27,17 @@ export function clusterService(store: ClusterStore): Handler[] {
       );
     }),
     unaryHandler(store, methods.memberRemove, async ({ id }) => {
-      knownMember(store, id);
+      requireMember(store, id);
       await mapRejection(store.memberRemove(id), "memberNotEnoughStarted");
       return headerAndMembers();
     }),
     unaryHandler(store, methods.memberUpdate, async ({ id, peerUrls }) => {
-      knownMember(store, id);
+      requireMember(store, id);
       await store.memberUpdate(id, { peerAddresses: peerUrls.map(peerAddressOf) });
       return headerAndMembers();
     }),
     unaryHandler(store, methods.memberPromote, async ({ id }) => {
-      if (knownMember(store, id).role !== "learner") throw etcdError("memberNotLearner");
+      if (requireMember(store, id).role !== "learner") throw etcdError("memberNotLearner");
       await mapRejection(store.memberPromote(id), "learnerNotReady");
       return headerAndMembers();
     }),
@@ -88,7 +88,7 @@ function peerAddressOf(text: string): string {
   return url.host;
 }
 
-function knownMember(store: ClusterStore, id: bigint): Member {
+function requireMember(store: ClusterStore, id: bigint): Member {
   const member = store.members().find((member) => member.id === id);
   if (member === undefined) throw etcdError("memberNotFound");
   return member;
@@ -127,18 +127,18 @@ async function handleAlarm(
   memberId: bigint,
   kind: "NONE" | "NOSPACE" | "CORRUPT",
 ): Promise<Encodable<typeof messages.alarmResponse>> {
-  const shown = () =>
+  const matchingAlarms = () =>
     store
       .alarms()
       .filter(({ alarm }) => kind === "NONE" || alarm === kind)
       .map(({ alarm, member }) => ({ alarm, memberId: member }));
-  if (action === "GET") return { header: headerOf(store), alarms: shown() };
+  if (action === "GET") return { header: headerOf(store), alarms: matchingAlarms() };
   if (action === "ACTIVATE")
     throw new GrpcError(
       grpcCodes.unimplemented,
       "wherry: alarms cannot be raised manually. The store raises them when its quota is exceeded or its members' data is inconsistent",
     );
-  const active = shown().filter((alarm) => alarm.memberId === memberId);
+  const active = matchingAlarms().filter((alarm) => alarm.memberId === memberId);
   for (const { alarm } of active) await store.clearAlarm({ alarm, member: memberId });
   return { header: headerOf(store), alarms: active };
 }

@@ -19,27 +19,27 @@ beforeAll(async () => {
 });
 afterAll(() => etcdServer.close());
 
-let names = 0;
-const fresh = () => bytes(`r${++names}`);
+let nameCount = 0;
+const uniqueName = () => bytes(`r${++nameCount}`);
 const grant = async () => (await callUnary(etcdServer, methods.leaseGrant, { ttl: 60 })).id;
 const keysUnder = async (name: Uint8Array) => {
   const [key, rangeEnd] = [`${text(name)}/`, `${text(name)}0`].map(bytes);
   return (await callUnary(etcdServer, methods.range, { key, rangeEnd })).kvs.map(({ key }) => text(key));
 };
 /** Waits until the lock's queue has this length. */
-async function queue(name: Uint8Array, length: number): Promise<void> {
+async function untilQueueLength(name: Uint8Array, length: number): Promise<void> {
   while ((await keysUnder(name)).length !== length);
 }
 
 describe("Lock", () => {
   test("the holder keeps the lock if it requests it again and cancels that request", async () => {
-    const name = fresh();
+    const name = uniqueName();
     const lease = await grant();
     const { key } = await callUnary(etcdServer, methods.lock, { name, lease });
     const lock = etcdServices(etcdServer.store, realClock).get(methods.lock.path);
     if (lock?.kind !== "unary") throw new Error("a lock is asked for once");
     const again = lock.handle(methods.lock.request.encode({ name, lease }), {
-      onCancel: (gone) => gone(),
+      onCancel: (listener) => listener(),
       header: () => undefined,
     });
     await Promise.allSettled([again]);
@@ -47,33 +47,33 @@ describe("Lock", () => {
   });
 
   test("a second client waits until the holder unlocks", async () => {
-    const name = fresh();
+    const name = uniqueName();
     const [first, second] = [await grant(), await grant()];
     const { key } = await callUnary(etcdServer, methods.lock, { name, lease: first });
     expect(text(key)).toBe(`${text(name)}/${first.toString(16)}`);
     // Locking again with the same lease returns the same key.
     expect((await callUnary(etcdServer, methods.lock, { name, lease: first })).key).toEqual(key);
-    let got = false;
+    let hasLock = false;
     const waiting = callUnary(etcdServer, methods.lock, { name, lease: second }).then((response) => {
-      got = true;
+      hasLock = true;
       return response;
     });
-    await queue(name, 2);
-    expect(got).toBe(false);
+    await untilQueueLength(name, 2);
+    expect(hasLock).toBe(false);
     await callUnary(etcdServer, methods.unlock, { key });
     expect(text((await waiting).key)).toBe(`${text(name)}/${second.toString(16)}`);
   });
 
   test("a timeout removes a waiter from the queue, and revoking a lease releases its lock", async () => {
-    const name = fresh();
+    const name = uniqueName();
     const [first, second] = [await grant(), await grant()];
     await callUnary(etcdServer, methods.lock, { name, lease: first });
     const request = methods.lock.request.encode({ name, lease: second });
     const impatient = etcdServer.channel.unary(methods.lock.path, request, { timeoutMs: 50 });
     expect(await errorFrom(impatient)).toMatchObject({ code: grpcCodes.deadlineExceeded });
-    await queue(name, 1);
+    await untilQueueLength(name, 1);
     const third = callUnary(etcdServer, methods.lock, { name });
-    await queue(name, 2);
+    await untilQueueLength(name, 2);
     await callUnary(etcdServer, methods.leaseRevoke, { id: first });
     expect(await keysUnder(name)).toEqual([text((await third).key)]);
   });
@@ -81,7 +81,7 @@ describe("Lock", () => {
 
 describe("Election", () => {
   test("the next candidate takes over when the leader resigns", async () => {
-    const name = fresh();
+    const name = uniqueName();
     expect(await errorFrom(callUnary(etcdServer, methods.leader, { name }))).toEqual({
       code: grpcCodes.unknown,
       text: "election: no leader",
@@ -92,7 +92,7 @@ describe("Election", () => {
     const { leader } = await callUnary(etcdServer, methods.campaign, { name, lease: first, value: bytes("one") });
     expect(text((await observer.next()).kv?.value)).toBe("one");
     const waiting = callUnary(etcdServer, methods.campaign, { name, lease: second, value: bytes("two") });
-    await queue(name, 2);
+    await untilQueueLength(name, 2);
     const values = Array.from({ length: 20 }, (_, at) => `uno ${at}`);
     for (const value of [...values, "uno"])
       await callUnary(etcdServer, methods.proclaim, { leader, value: bytes(value) });

@@ -22,7 +22,7 @@ const defaultLeaseSeconds = 60;
  */
 export function concurrencyService(store: ClusterStore): Handler[] {
   const notLeader = () => new GrpcError(grpcCodes.unknown, "election: not leader");
-  const noLeaderGiven = () => new GrpcError(grpcCodes.unknown, '"leader" field must be provided');
+  const missingLeaderField = () => new GrpcError(grpcCodes.unknown, '"leader" field must be provided');
   return [
     unaryHandler(store, methods.lock, async ({ name, lease }, call) => {
       const { key } = await acquire(store, name, lease, noBytes, call);
@@ -38,20 +38,20 @@ export function concurrencyService(store: ClusterStore): Handler[] {
       return { header: headerOf(store), leader: { name, key: held.key, rev: held.createRevision, lease: held.lease } };
     }),
     unaryHandler(store, methods.proclaim, async ({ leader, value }) => {
-      if (leader === undefined) throw noLeaderGiven();
+      if (leader === undefined) throw missingLeaderField();
       const { key, rev, lease } = leader;
       const { succeeded, revision } = await store.txn(ifHeld(key, rev, { type: "put", key, value, lease }));
       if (!succeeded) throw notLeader();
       return { header: headerOf(store, revision) };
     }),
     unaryHandler(store, methods.leader, async ({ name }) => {
-      const { kv, revision } = await oldest(store, prefixOf(name));
+      const { kv, revision } = await readOldestKey(store, prefixOf(name));
       if (kv === undefined) throw new GrpcError(grpcCodes.unknown, "election: no leader");
       return { header: headerOf(store, revision), kv };
     }),
     serverStreamHandler(store, methods.observe, ({ name }, responses) => observe(store, name, responses)),
     unaryHandler(store, methods.resign, async ({ leader }) => {
-      if (leader === undefined) throw noLeaderGiven();
+      if (leader === undefined) throw missingLeaderField();
       const { key, rev } = leader;
       const { revision } = await store.txn(ifHeld(key, rev, { type: "deleteRange", key }));
       return { header: headerOf(store, revision) };
@@ -79,26 +79,26 @@ function prefixOf(name: Uint8Array): Required<KeyRange> {
 async function acquire(
   store: ClusterStore,
   name: Uint8Array,
-  givenLease: bigint,
+  requestedLease: bigint,
   value: Uint8Array,
   call: UnaryCall,
 ): Promise<KeyValue> {
   const cancellation = new AbortController();
   call.onCancel(() => cancellation.abort());
-  const lease = givenLease === 0n ? (await store.leaseGrant(defaultLeaseSeconds)).id : givenLease;
+  const lease = requestedLease === 0n ? (await store.leaseGrant(defaultLeaseSeconds)).id : requestedLease;
   const prefix = prefixOf(name);
   const key = Buffer.concat([prefix.key, Buffer.from(lease.toString(16))]);
-  const { own, isHeld } = await enqueue(store, prefix, key, lease, value);
+  const { own: ownKv, isHeld } = await enqueue(store, prefix, key, lease, value);
   // An earlier call acquired the lock, so a failure of this call must not release it.
-  if (isHeld) return own;
+  if (isHeld) return ownKv;
   try {
-    await untilOldest(store, prefix, own, cancellation.signal);
+    await untilOldest(store, prefix, ownKv, cancellation.signal);
     const held = (await store.range({ key })).kvs[0];
-    if (held?.createRevision !== own.createRevision)
+    if (held?.createRevision !== ownKv.createRevision)
       throw new GrpcError(grpcCodes.unknown, "mutex: session is expired");
     return held;
   } catch (error) {
-    await store.txn(ifHeld(key, own.createRevision, { type: "deleteRange", key })).catch(() => undefined);
+    await store.txn(ifHeld(key, ownKv.createRevision, { type: "deleteRange", key })).catch(() => undefined);
     throw error;
   }
 }
@@ -114,34 +114,34 @@ async function enqueue(
   const compare = { key, target: "create", result: "=", operand: 0 } as const;
   const put = { type: "put", key, value, lease } as const;
   const get = { type: "range", request: { key } } as const;
-  const first = { type: "range", request: oldestOf(prefix) } as const;
+  const first = { type: "range", request: oldestKeyRequest(prefix) } as const;
   const { results } = await store.txn({ compare: [compare], success: [put, get], failure: [get, first] });
-  const [own, holder] = results.flatMap((result) => (result.type === "range" ? result.kvs : []));
-  if (own === undefined) throw new Error("A key that was just written is missing");
-  const isHeld = holder?.createRevision === own.createRevision;
+  const [ownKv, holder] = results.flatMap((result) => (result.type === "range" ? result.kvs : []));
+  if (ownKv === undefined) throw new Error("A key that was just written is missing");
+  const isHeld = holder?.createRevision === ownKv.createRevision;
   // The key was already queued with a different value, so update it.
-  if (Buffer.compare(own.value, value) !== 0) await store.txn(ifHeld(key, own.createRevision, put));
-  return { own, isHeld };
+  if (Buffer.compare(ownKv.value, value) !== 0) await store.txn(ifHeld(key, ownKv.createRevision, put));
+  return { own: ownKv, isHeld };
 }
 
 /** Resolves when no older key is left under `prefix`. Throws if `signal` is aborted. */
 async function untilOldest(
   store: ClusterStore,
   prefix: Required<KeyRange>,
-  own: KeyValue,
+  ownKv: KeyValue,
   signal: AbortSignal,
 ): Promise<void> {
   while (!signal.aborted) {
     const { kvs, revision } = await store.range({
       ...prefix,
-      maxCreateRevision: own.createRevision - 1,
+      maxCreateRevision: ownKv.createRevision - 1,
       sort: { by: "create", order: "descend" },
       limit: 1,
       keysOnly: true,
     });
-    const before = kvs[0];
-    if (before === undefined) return;
-    await untilDeleted(store, before.key, revision, signal);
+    const predecessor = kvs[0];
+    if (predecessor === undefined) return;
+    await untilDeleted(store, predecessor.key, revision, signal);
   }
   throw new GrpcError(grpcCodes.cancelled, "context canceled");
 }
@@ -184,14 +184,14 @@ function nextChange(
   });
 }
 
-const oldestOf = (prefix: KeyRange): RangeRequest => ({
+const oldestKeyRequest = (prefix: KeyRange): RangeRequest => ({
   ...prefix,
   sort: { by: "create", order: "ascend" },
   limit: 1,
 });
 
-async function oldest(store: ClusterStore, prefix: KeyRange) {
-  const { kvs, revision } = await store.range(oldestOf(prefix));
+async function readOldestKey(store: ClusterStore, prefix: KeyRange) {
+  const { kvs, revision } = await store.range(oldestKeyRequest(prefix));
   return { kv: kvs[0], revision };
 }
 
@@ -203,7 +203,7 @@ async function observe(
 ): Promise<void> {
   const prefix = prefixOf(name);
   while (!responses.signal.aborted) {
-    const { kv, revision } = await oldest(store, prefix);
+    const { kv, revision } = await readOldestKey(store, prefix);
     if (kv === undefined) {
       await nextChange(store, prefix, revision + 1, responses.signal, { noDelete: true });
       continue;
@@ -223,7 +223,7 @@ async function streamUntilDeleted(
   let sent = Promise.resolve();
   let unsent = 0;
   await nextChange(store, { key }, startRevision, responses.signal, {}, (revision, { type, kv }) => {
-    if (type === "delete" || unsent >= maxUnsent) return true;
+    if (type === "delete" || unsent >= maxUnsentValues) return true;
     unsent++;
     sent = sent.then(async () => {
       await responses.send({ header: headerOf(store, revision), kv });
@@ -235,7 +235,7 @@ async function streamUntilDeleted(
 }
 
 /** The maximum number of values queued for a slow observer. Beyond this limit, the stream skips to the newest value. */
-const maxUnsent = 1000;
+const maxUnsentValues = 1000;
 
 /** How often a health watch polls for changes. */
 const healthPollMs = 1000;

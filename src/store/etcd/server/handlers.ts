@@ -6,7 +6,7 @@ import { toEtcdError } from "../protocol/errors.ts";
 export type Handler = readonly [path: string, method: UnaryMethod | StreamMethod];
 
 /** A method from `services.ts`, which determines the request and response types. */
-export interface CallOf<Request, Response> {
+export interface MethodSpec<Request, Response> {
   readonly path: string;
   readonly request: { decode(bytes: Uint8Array): Request };
   readonly response: { encode(response: Response): Uint8Array };
@@ -15,7 +15,7 @@ export interface CallOf<Request, Response> {
 /** Creates the handler for a unary method. Errors from `handle` are converted to etcd's errors. */
 export function unaryHandler<Request, Response>(
   store: ClusterStore,
-  { path, request, response }: CallOf<Request, Response>,
+  { path, request, response }: MethodSpec<Request, Response>,
   handle: (request: Request, call: UnaryCall) => Promise<Response> | Response,
 ): Handler {
   const method: UnaryMethod = {
@@ -42,7 +42,7 @@ export interface ResponseStream<Response> {
 /** Creates the handler for a server-streaming method. The call ends when `handle` settles. */
 export function serverStreamHandler<Request, Response>(
   store: ClusterStore,
-  { path, request, response }: CallOf<Request, Response>,
+  { path, request, response }: MethodSpec<Request, Response>,
   handle: (request: Request, responses: ResponseStream<Response>) => Promise<void>,
 ): Handler {
   const open = (call: ServerStream) => {

@@ -122,8 +122,8 @@ test("several requests on one stream are handled as they arrive", async () => {
 
 test("finite streams end, and a malformed stream request gets an error", async () => {
   const { id } = await callUnary(etcdServer, methods.leaseGrant, { ttl: 60 });
-  const kept = await post("/v3/lease/keepalive", { ID: String(id) });
-  expect(JSON.parse(await kept.text()).result).toMatchObject({ ID: String(id), TTL: "60" });
+  const keepAliveResponse = await post("/v3/lease/keepalive", { ID: String(id) });
+  expect(JSON.parse(await keepAliveResponse.text()).result).toMatchObject({ ID: String(id), TTL: "60" });
   const bad = await post("/v3/watch", '{"create_request":{"key":5}}');
   expect([bad.status, (await bad.json()).code]).toEqual([400, 3]);
   const snapshot = await post("/v3/maintenance/snapshot", "");
@@ -161,21 +161,21 @@ test("a closed store is not healthy", async () => {
 
 test("a client that disconnects while waiting for a lock leaves the queue", async () => {
   const { key: held } = await callUnary(etcdServer, methods.lock, { name: bytes("l") });
-  const leaving = new AbortController();
+  const abortController = new AbortController();
   const waiting = fetch(url("/v3/lock/lock"), {
     method: "POST",
     body: JSON.stringify({ name: base64("l") }),
-    signal: leaving.signal,
+    signal: abortController.signal,
   });
-  const queue = async () =>
+  const queueLength = async () =>
     (await callUnary(etcdServer, methods.range, { key: bytes("l/"), rangeEnd: bytes("l0") })).count;
-  const until = async (length: number) => {
-    while ((await queue()) !== length) await new Promise<void>((resolve) => realClock.schedule(1, resolve));
+  const untilQueueLength = async (length: number) => {
+    while ((await queueLength()) !== length) await new Promise<void>((resolve) => realClock.schedule(1, resolve));
   };
-  await until(2);
-  leaving.abort();
+  await untilQueueLength(2);
+  abortController.abort();
   await expect(waiting).rejects.toThrow();
-  await until(1);
+  await untilQueueLength(1);
   await callUnary(etcdServer, methods.unlock, { key: held });
 });
 

@@ -130,7 +130,7 @@ function encodeRequest({ request }: Method, text: string): Uint8Array {
 }
 
 /** Reads the complete body. Throws if it is too large. */
-function bodyOf(request: IncomingMessage): Promise<string> {
+function readBody(request: IncomingMessage): Promise<string> {
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = [];
     let size = 0;
@@ -157,7 +157,7 @@ async function serveUnary(
   log: Log,
 ): Promise<void> {
   try {
-    const received = encodeRequest(method, await bodyOf(request));
+    const received = encodeRequest(method, await readBody(request));
     const onCancel = (listener: () => void) => {
       response.on("close", () => {
         if (!response.writableFinished) listener();
@@ -193,7 +193,7 @@ class StreamOverHttp implements ServerStream {
     const receiver = call.open(this);
     const messages = new JsonSplitter(maxRequestBytes);
     let received = false;
-    const take = (text: string) => {
+    const deliver = (text: string) => {
       received = true;
       receiver.message(encodeRequest(method, text));
     };
@@ -205,19 +205,19 @@ class StreamOverHttp implements ServerStream {
         this.end(toGrpcError(error));
       }
     };
-    let unread = 0;
+    let discardedBytes = 0;
     request.on("data", (chunk: Buffer) => {
-      if (this.#isEnded) unread += chunk.length;
-      if (unread > maxDiscardedBytes) request.destroy();
+      if (this.#isEnded) discardedBytes += chunk.length;
+      if (discardedBytes > maxDiscardedBytes) request.destroy();
       attempt(() => {
-        for (const text of messages.push(chunk)) take(text);
+        for (const text of messages.push(chunk)) deliver(text);
       });
     });
     request.on("end", () =>
       attempt(() => {
         messages.end();
         // If the method takes a single request, an empty body means an empty request.
-        if (!received && !method.requestStream) take("");
+        if (!received && !method.requestStream) deliver("");
         receiver.halfClosed();
       }),
     );
@@ -237,7 +237,7 @@ class StreamOverHttp implements ServerStream {
 
   send(message: Uint8Array): boolean {
     if (this.#isEnded) return true;
-    this.#begin();
+    this.#sendHeaders();
     const { response } = this.#method;
     this.#response.write(`${JSON.stringify({ result: toJson(response, response.decode(message)) })}\n`);
     return this.#response.writableLength < highWaterBytes;
@@ -264,7 +264,7 @@ class StreamOverHttp implements ServerStream {
       sendError(this.#response, error);
       return;
     }
-    this.#begin();
+    this.#sendHeaders();
     if (error !== undefined) {
       const { code, message } = error;
       const status = statusOf(code);
@@ -273,7 +273,7 @@ class StreamOverHttp implements ServerStream {
     this.#response.end();
   }
 
-  #begin(): void {
+  #sendHeaders(): void {
     if (this.#response.headersSent) return;
     this.#response.writeHead(200, { "content-type": "application/json" });
   }

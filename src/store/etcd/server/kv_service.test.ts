@@ -11,20 +11,20 @@ beforeAll(async () => {
 });
 afterAll(() => etcdServer.close());
 
-let names = 0;
+let nameCount = 0;
 /** Returns a unique key prefix, so that tests can run in any order. */
-const fresh = () => `t${++names}/`;
+const uniquePrefix = () => `t${++nameCount}/`;
 const toTheEnd = new Uint8Array([0]);
 const put = (key: string, value: string, more: Partial<Encodable<typeof messages.putRequest>> = {}) =>
   callUnary(etcdServer, methods.put, { key: bytes(key), value: bytes(value), ...more });
 const get = (key: string, more: Partial<Encodable<typeof messages.rangeRequest>> = {}) =>
   callUnary(etcdServer, methods.range, { key: bytes(key), ...more });
-const under = (prefix: string) => ({ rangeEnd: bytes(`${prefix.slice(0, -1)}0`) });
+const prefixRangeEnd = (prefix: string) => ({ rangeEnd: bytes(`${prefix.slice(0, -1)}0`) });
 const keys = (kvs: readonly { readonly key: Uint8Array }[]) => kvs.map(({ key }) => text(key));
 
 describe("KV", () => {
   test("a range returns the stored value, its revisions and the response header", async () => {
-    const name = fresh();
+    const name = uniquePrefix();
     const first = await put(name, "1");
     const second = await put(name, "2", { prevKv: true });
     expect(second.header?.revision).toBe((first.header?.revision ?? 0) + 1);
@@ -47,17 +47,17 @@ describe("KV", () => {
   });
 
   test("a range supports limit, sort order, revision, keysOnly and countOnly", async () => {
-    const name = fresh();
+    const name = uniquePrefix();
     const first = await put(`${name}a`, "3");
     await put(`${name}b`, "1");
     await put(`${name}c`, "2");
-    const all = under(name);
+    const all = prefixRangeEnd(name);
     expect(keys((await get(name, all)).kvs)).toEqual([`${name}a`, `${name}b`, `${name}c`]);
     const limited = await get(name, { ...all, limit: 2 });
     expect([keys(limited.kvs), limited.more, limited.count]).toEqual([[`${name}a`, `${name}b`], true, 3]);
     expect(keys((await get(name, { ...all, sortTarget: "VALUE" })).kvs)).toEqual([`${name}b`, `${name}c`, `${name}a`]);
-    const falling = await get(name, { ...all, sortTarget: "CREATE", sortOrder: "DESCEND" });
-    expect(keys(falling.kvs)).toEqual([`${name}c`, `${name}b`, `${name}a`]);
+    const descending = await get(name, { ...all, sortTarget: "CREATE", sortOrder: "DESCEND" });
+    expect(keys(descending.kvs)).toEqual([`${name}c`, `${name}b`, `${name}a`]);
     expect(keys((await get(name, { ...all, revision: first.header?.revision })).kvs)).toEqual([`${name}a`]);
     expect((await get(name, { ...all, keysOnly: true })).kvs.map(({ value }) => value.length)).toEqual([0, 0, 0]);
     const counted = await get(name, { ...all, countOnly: true });
@@ -66,17 +66,21 @@ describe("KV", () => {
   });
 
   test("a deletion returns the count and the previous values", async () => {
-    const name = fresh();
+    const name = uniquePrefix();
     await put(`${name}a`, "1");
     await put(`${name}b`, "2");
-    const gone = await callUnary(etcdServer, methods.deleteRange, { key: bytes(name), ...under(name), prevKv: true });
-    expect(gone.deleted).toBe(2);
-    expect(gone.prevKvs.map(({ value }) => text(value))).toEqual(["1", "2"]);
+    const deletion = await callUnary(etcdServer, methods.deleteRange, {
+      key: bytes(name),
+      ...prefixRangeEnd(name),
+      prevKv: true,
+    });
+    expect(deletion.deleted).toBe(2);
+    expect(deletion.prevKvs.map(({ value }) => text(value))).toEqual(["1", "2"]);
     expect((await callUnary(etcdServer, methods.deleteRange, { key: bytes(name) })).deleted).toBe(0);
   });
 
   test("a transaction runs one branch and returns each operation's result", async () => {
-    const name = fresh();
+    const name = uniquePrefix();
     await put(name, "1");
     const response = await callUnary(etcdServer, methods.txn, {
       compare: [
@@ -111,7 +115,7 @@ describe("KV", () => {
   });
 
   test("invalid requests fail with etcd's codes and texts", async () => {
-    const name = fresh();
+    const name = uniquePrefix();
     const key = bytes(name);
     const { header } = await put(name, "1");
     const now = header?.revision ?? 0;
@@ -157,7 +161,7 @@ describe("KV", () => {
   });
 
   test("a compacted revision cannot be read or compacted again", async () => {
-    const name = fresh();
+    const name = uniquePrefix();
     const { header } = await put(name, "1");
     const old = header?.revision ?? 0;
     const { header: later } = await put(name, "2");

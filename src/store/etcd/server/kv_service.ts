@@ -37,8 +37,8 @@ export function kvService(store: ClusterStore): Handler[] {
     }),
     unaryHandler(store, methods.txn, async (request) => {
       const { revision, succeeded, results } = await store.txn(txnOf(request, maxOperations));
-      const inside = new Responses(revision, results);
-      const responses = results.map((result) => inside.of(result));
+      const responseBuilder = new TxnResponseBuilder(revision, results);
+      const responses = results.map((result) => responseBuilder.of(result));
       return { header: headerOf(store, revision), succeeded, responses };
     }),
     unaryHandler(store, methods.compact, async ({ revision }) => {
@@ -142,18 +142,18 @@ function previousOf(result: OperationResult | undefined): KeyValue | undefined {
  * the header of a nested transaction is empty. Operations before the first write report the previous revision. The
  * first write and all later operations report the transaction's revision.
  */
-class Responses {
+class TxnResponseBuilder {
   readonly #revision: number;
-  #seen: number;
+  #reportedRevision: number;
 
   constructor(revision: number, results: readonly OperationResult[]) {
     this.#revision = revision;
-    this.#seen = results.some(hasChanged) ? revision - 1 : revision;
+    this.#reportedRevision = results.some(hasChanged) ? revision - 1 : revision;
   }
 
   of(result: OperationResult): messages.ResponseOpInput {
-    if (hasChanged(result) && result.type !== "txn") this.#seen = this.#revision;
-    const header = { revision: this.#seen };
+    if (hasChanged(result) && result.type !== "txn") this.#reportedRevision = this.#revision;
+    const header = { revision: this.#reportedRevision };
     switch (result.type) {
       case "range":
         return { responseRange: { header, kvs: result.kvs, more: result.more, count: result.count } };

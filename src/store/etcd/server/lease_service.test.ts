@@ -64,7 +64,7 @@ describe("Lease", () => {
     const stream = new TestStream(etcdServer, methods.leaseKeepAlive);
     for (const sent of [id, 999n, id]) stream.send({ id: sent });
     stream.halfClose();
-    const responses = await stream.rest();
+    const responses = await stream.remainingResponses();
     expect(responses.map(({ id, ttl }) => [id, ttl])).toEqual([
       [id, 60],
       [999n, 0],
@@ -79,8 +79,8 @@ describe("Lease", () => {
     if (call?.kind !== "stream") throw new Error("keep-alives are a stream");
     let queuedBytes = 0;
     let responses = 0;
-    const ends: unknown[] = [];
-    const unread: ServerStream = {
+    const endErrors: unknown[] = [];
+    const stalledStream: ServerStream = {
       header: () => undefined,
       get queuedBytes() {
         return queuedBytes;
@@ -91,9 +91,9 @@ describe("Lease", () => {
         return false;
       },
       drained: () => new Promise(() => undefined),
-      end: (error) => void ends.push(error),
+      end: (error) => void endErrors.push(error),
     };
-    const stream = call.open(unread);
+    const stream = call.open(stalledStream);
     const request = methods.leaseKeepAlive.request.encode({ id });
     const sendForever = async () => {
       for (let sent = 1; queuedBytes < 4 * 1024 * 1024; sent++) {
@@ -106,6 +106,6 @@ describe("Lease", () => {
       text: "etcdserver: too many requests",
     });
     expect(queuedBytes).toBeLessThan(2 * 1024 * 1024);
-    expect(ends).toEqual([]);
+    expect(endErrors).toEqual([]);
   });
 });

@@ -31,7 +31,7 @@ export function leaseService(store: ClusterStore): Handler[] {
       return { header: headerOf(store) };
     }),
     unaryHandler(store, methods.leaseTimeToLive, async ({ id, keys: wantsKeys }) => {
-      const lease = await unlessGone(store.leaseTimeToLive(id));
+      const lease = await undefinedIfNotFound(store.leaseTimeToLive(id));
       if (lease === undefined) return { header: headerOf(store), id, ttl: -1 };
       const { grantedSeconds, remainingSeconds, keys } = lease;
       const result = { header: headerOf(store), id, ttl: remainingSeconds, grantedTtl: grantedSeconds };
@@ -49,18 +49,19 @@ export function leaseService(store: ClusterStore): Handler[] {
 function keepAlive(store: ClusterStore, call: ServerStream): StreamReceiver {
   const { request, response } = methods.leaseKeepAlive;
   let responded = Promise.resolve();
-  let waiting = 0;
+  let pendingCount = 0;
   const respond = async (id: bigint, renewal: Promise<{ readonly ttlSeconds: number } | undefined>) => {
     const lease = await renewal;
-    waiting--;
+    pendingCount--;
     call.send(response.encode({ header: headerOf(store), id, ttl: lease?.ttlSeconds ?? 0 }));
   };
   const end = (error: unknown) => call.end(asEtcdError(store, error));
   return {
     message(bytes) {
       const { id } = request.decode(bytes);
-      if (++waiting > maxPendingKeepAlives || call.queuedBytes > maxQueuedBytes) throw etcdError("tooManyRequests");
-      const renewal = unlessGone(store.leaseKeepAlive(id));
+      if (++pendingCount > maxPendingKeepAlives || call.queuedBytes > maxQueuedBytes)
+        throw etcdError("tooManyRequests");
+      const renewal = undefinedIfNotFound(store.leaseKeepAlive(id));
       // Avoid an unhandled rejection while earlier responses are still pending.
       renewal.catch(() => undefined);
       responded = responded.then(() => respond(id, renewal));
@@ -71,7 +72,7 @@ function keepAlive(store: ClusterStore, call: ServerStream): StreamReceiver {
   };
 }
 
-async function unlessGone<T>(pending: Promise<T>): Promise<T | undefined> {
+async function undefinedIfNotFound<T>(pending: Promise<T>): Promise<T | undefined> {
   try {
     return await pending;
   } catch (error) {

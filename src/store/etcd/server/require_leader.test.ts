@@ -53,18 +53,18 @@ function setup() {
 
 test("ends only the streams that require a leader after three seconds without a leader", async () => {
   const { clock, state, open } = setup();
-  const wanting = open("true");
-  const other = open();
+  const leaderStream = open("true");
+  const plainStream = open();
   state.hasLeader = false;
   await clock.advance(2500);
   state.hasLeader = true;
   await clock.advance(1000);
   state.hasLeader = false;
   await clock.advance(2000);
-  expect(wanting.ends).toEqual([]);
+  expect(leaderStream.ends).toEqual([]);
   await clock.advance(1000);
-  expect(wanting.ends).toEqual([expect.objectContaining(noLeader)]);
-  expect(other.ends).toEqual([]);
+  expect(leaderStream.ends).toEqual([expect.objectContaining(noLeader)]);
+  expect(plainStream.ends).toEqual([]);
   expect(state.cancelled).toBe(1);
 });
 
@@ -78,9 +78,9 @@ test("a stream opened during an election gets a three-second grace period", asyn
   expect(duringElection.ends).toEqual([]);
   duringElection.receiver.cancelled();
   state.hasLeader = false;
-  const cutOff = open("true");
+  const partitionedStream = open("true");
   await clock.advance(3000);
-  expect(cutOff.ends).toEqual([expect.objectContaining(noLeader)]);
+  expect(partitionedStream.ends).toEqual([expect.objectContaining(noLeader)]);
 });
 
 test("the leader checks stop when all streams have ended", async () => {

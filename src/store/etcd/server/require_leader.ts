@@ -28,7 +28,7 @@ export function withRequireLeader(methods: GrpcMethods, hasLeader: () => boolean
   const streams = new LeaderStreams(hasLeader, clock);
   const guarded = new Map<string, UnaryMethod | StreamMethod>();
   for (const [path, method] of methods)
-    guarded.set(path, method.kind === "unary" ? guardedUnary(method, hasLeader) : streams.guarded(method));
+    guarded.set(path, method.kind === "unary" ? guardedUnary(method, hasLeader) : streams.guard(method));
   return guarded;
 }
 
@@ -55,7 +55,7 @@ class LeaderStreams {
     this.#clock = clock;
   }
 
-  guarded(method: StreamMethod): StreamMethod {
+  guard(method: StreamMethod): StreamMethod {
     return {
       kind: "stream",
       open: (call) => {
@@ -80,7 +80,7 @@ class LeaderStreams {
   #check(): void {
     this.#timer = this.#clock.schedule(checkIntervalMs, () => this.#check());
     this.#leaderlessChecks = this.#hasLeader() ? 0 : this.#leaderlessChecks + 1;
-    if (this.#leaderlessChecks >= maxLeaderlessChecks) for (const stream of [...this.#open]) stream.leaderless();
+    if (this.#leaderlessChecks >= maxLeaderlessChecks) for (const stream of [...this.#open]) stream.failWithNoLeader();
   }
 }
 
@@ -97,7 +97,7 @@ class LeaderStream implements ServerStream, StreamReceiver {
     this.#receiver = method.open(this);
   }
 
-  leaderless(): void {
+  failWithNoLeader(): void {
     this.end(etcdError("noLeader"));
     this.#receiver.cancelled();
   }
@@ -119,7 +119,7 @@ class LeaderStream implements ServerStream, StreamReceiver {
   }
 
   end(error?: GrpcError): void {
-    this.#settle();
+    this.#markEnded();
     this.#call.end(error);
   }
 
@@ -132,11 +132,11 @@ class LeaderStream implements ServerStream, StreamReceiver {
   }
 
   cancelled(): void {
-    this.#settle();
+    this.#markEnded();
     this.#receiver.cancelled();
   }
 
-  #settle(): void {
+  #markEnded(): void {
     if (this.isOver) return;
     this.isOver = true;
     this.#onEnd(this);

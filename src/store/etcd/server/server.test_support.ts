@@ -103,18 +103,18 @@ export class TestStream<Request, Response> {
       const response = this.#responses.shift();
       if (response !== undefined) return response;
       if (this.end !== undefined) throw this.end.error ?? new Error("The stream has ended");
-      await this.#change();
+      await this.#nextEvent();
     }
   }
 
   /** Returns all remaining responses. Throws if the stream ends with an error. */
-  async rest(): Promise<Response[]> {
-    while (this.end === undefined) await this.#change();
+  async remainingResponses(): Promise<Response[]> {
+    while (this.end === undefined) await this.#nextEvent();
     if (this.end.error !== undefined) throw this.end.error;
     return this.#responses.splice(0);
   }
 
-  #change(): Promise<void> {
+  #nextEvent(): Promise<void> {
     return new Promise((resolve) => {
       this.#wake = resolve;
     });

@@ -20,14 +20,14 @@ afterAll(() => etcdServer.close());
 type WatchResponse = Decoded<typeof messages.watchResponse>;
 type Create = Encodable<typeof messages.watchCreateRequest>;
 
-let names = 0;
-const fresh = () => `w${++names}/`;
+let nameCount = 0;
+const uniquePrefix = () => `w${++nameCount}/`;
 const put = async (key: string, value: string) => {
   const { header } = await callUnary(etcdServer, methods.put, { key: bytes(key), value: bytes(value) });
   return header?.revision ?? 0;
 };
 const remove = (key: string) => callUnary(etcdServer, methods.deleteRange, { key: bytes(key) });
-const under = (prefix: string) => ({ key: bytes(prefix), rangeEnd: bytes(`${prefix.slice(0, -1)}0`) });
+const prefixRange = (prefix: string) => ({ key: bytes(prefix), rangeEnd: bytes(`${prefix.slice(0, -1)}0`) });
 const eventsOf = (response: WatchResponse) =>
   response.events.map(({ type, kv, prevKv }) =>
     [type, text(kv?.key), text(kv?.value), ...(prevKv === undefined ? [] : [text(prevKv.value)])].join(" "),
@@ -42,9 +42,9 @@ async function events(stream: { next(): Promise<WatchResponse> }, count: number)
 
 describe("Watch", () => {
   test("a watch is created, delivers changes, and is cancelled", async () => {
-    const name = fresh();
+    const name = uniquePrefix();
     const stream = open();
-    stream.send({ createRequest: { ...under(name) } });
+    stream.send({ createRequest: { ...prefixRange(name) } });
     const created = await stream.next();
     expect(created).toMatchObject({ watchId: 0, created: true, canceled: false, events: [] });
     expect(created.header?.revision).toBe(etcdServer.store.status().revision);
@@ -53,9 +53,9 @@ describe("Watch", () => {
     expect(response.header?.revision).toBe(revision);
     expect(eventsOf(response)).toEqual([`PUT ${name}a 1`]);
     await remove(`${name}a`);
-    const gone = (await stream.next()).events[0];
-    expect(gone?.type).toBe("DELETE");
-    expect(gone?.kv).toEqual({
+    const deleteEvent = (await stream.next()).events[0];
+    expect(deleteEvent?.type).toBe("DELETE");
+    expect(deleteEvent?.kv).toEqual({
       key: bytes(`${name}a`),
       value: new Uint8Array(),
       createRevision: 0,
@@ -72,7 +72,7 @@ describe("Watch", () => {
   });
 
   test("a watch can start at a past revision, with previous values and filters", async () => {
-    const name = fresh();
+    const name = uniquePrefix();
     const start = await put(name, "1");
     await put(name, "2");
     await remove(name);
@@ -92,13 +92,13 @@ describe("Watch", () => {
   });
 
   test("a transaction's changes come in one response, and past revisions are batched", async () => {
-    const name = fresh();
+    const name = uniquePrefix();
     const puts = (from: number) =>
       Array.from({ length: 50 }, (_, at) => ({ requestPut: { key: bytes(`${name}${from + at}`) } }));
     const { header } = await callUnary(etcdServer, methods.txn, { success: puts(100) });
     for (let at = 0; at < 100; at++) await put(`${name}z`, String(at));
     const stream = open();
-    stream.send({ createRequest: { ...under(name), startRevision: header?.revision } });
+    stream.send({ createRequest: { ...prefixRange(name), startRevision: header?.revision } });
     await stream.next();
     const response = await stream.next();
     expect(response.events.length).toBe(150);
@@ -124,12 +124,12 @@ describe("Watch", () => {
   });
 
   test("progress is reported once all watches have caught up", async () => {
-    const name = fresh();
+    const name = uniquePrefix();
     const stream = open();
     stream.send({ progressRequest: {} });
     expect(await stream.next()).toMatchObject({ watchId: -1, created: false, events: [] });
     stream.send({ createRequest: { key: bytes(name) } });
-    stream.send({ createRequest: { ...under(name) } });
+    stream.send({ createRequest: { ...prefixRange(name) } });
     await stream.next();
     await stream.next();
     const revision = await put(name, "1");
@@ -144,7 +144,7 @@ describe("Watch", () => {
   });
 
   test("a watch from a compacted revision is cancelled with the compaction revision", async () => {
-    const name = fresh();
+    const name = uniquePrefix();
     const old = await put(name, "1");
     const revision = await put(name, "2");
     await callUnary(etcdServer, methods.compact, { revision });
@@ -184,7 +184,7 @@ class SlowClient implements ServerStream {
   }
 }
 
-function openTo(
+function openWatchStream(
   client: ServerStream,
   options: { fragmentBytes?: number; progressEveryMs?: number; clock?: VirtualClock } = {},
 ) {
@@ -206,10 +206,10 @@ async function settled(): Promise<void> {
 
 describe("a watch stream", () => {
   test("buffers a bounded amount for a slow client without losing events", async () => {
-    const name = fresh();
+    const name = uniquePrefix();
     const client = new SlowClient();
-    const stream = openTo(client);
-    stream.create({ ...under(name) });
+    const stream = openWatchStream(client);
+    stream.create({ ...prefixRange(name) });
     const value = "x".repeat(50_000);
     let peak = 0;
     for (let at = 0; at < 100; at++) {
@@ -224,15 +224,15 @@ describe("a watch stream", () => {
       client.read();
       await settled();
     }
-    const seen = client.responses.flatMap((response) => response.events).map(({ kv }) => text(kv?.key));
-    expect(seen).toEqual(Array.from({ length: 100 }, (_, at) => `${name}${at}`));
+    const receivedKeys = client.responses.flatMap((response) => response.events).map(({ kv }) => text(kv?.key));
+    expect(receivedKeys).toEqual(Array.from({ length: 100 }, (_, at) => `${name}${at}`));
     expect(client.responses.at(-1)).toMatchObject({ watchId: -1 });
     expect(client.ended).toBeUndefined();
     stream.end();
   });
 
   test("buffers a bounded amount for a slow client over a real connection", async () => {
-    const name = fresh();
+    const name = uniquePrefix();
     const [call] = watchService({ store: etcdServer.store, clock: realClock });
     if (call?.[1].kind !== "stream") throw new Error("Watch is a stream");
     const { open: openCall } = call[1];
@@ -252,15 +252,15 @@ describe("a watch stream", () => {
       te: "trailers",
     };
     const stream = session.request(headers);
-    stream.write(methods.watch.request.encodeFrame({ createRequest: { ...under(name) } }));
+    stream.write(methods.watch.request.encodeFrame({ createRequest: { ...prefixRange(name) } }));
     let received = Buffer.alloc(0);
-    const seen: string[] = [];
+    const receivedKeys: string[] = [];
     stream.on("data", (chunk: Buffer) => {
       received = Buffer.concat([received, chunk]);
       while (received.length >= 5 && received.length >= 5 + received.readUInt32BE(1)) {
         const end = 5 + received.readUInt32BE(1);
         for (const { kv } of methods.watch.response.decode(received.subarray(5, end)).events)
-          seen.push(text(kv?.key) ?? "");
+          receivedKeys.push(text(kv?.key) ?? "");
         received = received.subarray(end);
       }
     });
@@ -275,15 +275,15 @@ describe("a watch stream", () => {
     expect(peak).toBeGreaterThan(500_000);
     expect(peak).toBeLessThan(2_000_000);
     stream.resume();
-    while (seen.length < 150) await settled();
-    expect(seen).toEqual(Array.from({ length: 150 }, (_, at) => `${name}${at}`));
+    while (receivedKeys.length < 150) await settled();
+    expect(receivedKeys).toEqual(Array.from({ length: 150 }, (_, at) => `${name}${at}`));
     session.destroy();
     await server.close(0);
   });
 
   test("disconnects a client that sends requests but never reads responses", async () => {
     const client = new SlowClient();
-    const stream = openTo(client);
+    const stream = openWatchStream(client);
     client.queuedBytes = 17 * 1024 * 1024;
     stream.create({ key: bytes("a") });
     expect(client.ended?.error?.code).toBe(grpcCodes.resourceExhausted);
@@ -292,10 +292,10 @@ describe("a watch stream", () => {
   });
 
   test("splits a large response into fragments if the client requests it", async () => {
-    const name = fresh();
+    const name = uniquePrefix();
     const client = new SlowClient();
-    const stream = openTo(client, { fragmentBytes: 1000 });
-    stream.create({ ...under(name), fragment: true });
+    const stream = openWatchStream(client, { fragmentBytes: 1000 });
+    stream.create({ ...prefixRange(name), fragment: true });
     const puts = Array.from({ length: 10 }, (_, at) => ({
       requestPut: { key: bytes(`${name}${at}`), value: new Uint8Array(300) },
     }));
@@ -308,10 +308,10 @@ describe("a watch stream", () => {
   });
 
   test("an idle watch with progressNotify is sent the current revision", async () => {
-    const name = fresh();
+    const name = uniquePrefix();
     const clock = new VirtualClock();
     const client = new SlowClient();
-    const stream = openTo(client, { progressEveryMs: 60_000, clock });
+    const stream = openWatchStream(client, { progressEveryMs: 60_000, clock });
     stream.create({ key: bytes(name), progressNotify: true });
     stream.create({ key: bytes(name) });
     await settled();
@@ -345,9 +345,9 @@ describe("a watch stream", () => {
 });
 
 test("the events of concurrent writes are all delivered", async () => {
-  const name = fresh();
+  const name = uniquePrefix();
   const stream = open();
-  stream.send({ createRequest: { ...under(name) } });
+  stream.send({ createRequest: { ...prefixRange(name) } });
   await stream.next();
   const writes = Array.from({ length: 300 }, (_, at) => put(`${name}${at % 7}`, String(at)));
   const all = await events(stream, 300);

@@ -132,14 +132,14 @@ class WatchStream implements StreamReceiver {
     };
     this.#watches.set(id, watch);
     this.#respond({ watchId: id, created: true });
-    this.#begin(watch);
+    this.#startStoreWatch(watch);
     if (watch.progressNotify) this.#scheduleProgressCheck();
   }
 
   /** Returns the new watch's ID, or etcd's reason for rejecting the requested ID. */
-  #newId(wanted: number): number | string {
-    if (wanted !== 0)
-      return this.#watches.has(wanted) ? "mvcc: duplicate watch ID provided on the WatchStream" : wanted;
+  #newId(requestedId: number): number | string {
+    if (requestedId !== 0)
+      return this.#watches.has(requestedId) ? "mvcc: duplicate watch ID provided on the WatchStream" : requestedId;
     while (this.#watches.has(this.#nextId)) this.#nextId++;
     return this.#nextId++;
   }
@@ -163,13 +163,13 @@ class WatchStream implements StreamReceiver {
 
   // Events from the store
 
-  #begin(watch: ClientWatch): void {
+  #startStoreWatch(watch: ClientWatch): void {
     watch.watch = this.#store.watch(
       { ...watch.request, startRevision: watch.next },
       {
         events: (revision, events) => this.#onEvents(watch, revision, events),
-        progress: (revision) => this.#atRevision(watch, revision),
-        ended: (reason) => this.#ended(watch, reason),
+        progress: (revision) => this.#onProgress(watch, revision),
+        ended: (reason) => this.#onWatchEnded(watch, reason),
       },
     );
     if (watch.notify || this.#progress?.missing.has(watch)) watch.watch.requestProgress();
@@ -180,7 +180,7 @@ class WatchStream implements StreamReceiver {
       this.#pause(watch, revision);
       return;
     }
-    const bytes = encodedEvents(events);
+    const bytes = encodeEventsCached(events);
     if (watch.pendingBytes + bytes.length > batchBytes) this.#send(watch);
     watch.next = revision + 1;
     watch.pending.push({ revision, events, bytes });
@@ -195,17 +195,17 @@ class WatchStream implements StreamReceiver {
     });
   }
 
-  #atRevision(watch: ClientWatch, revision: number): void {
+  #onProgress(watch: ClientWatch, revision: number): void {
     this.#send(watch);
     watch.next = Math.max(watch.next, revision + 1);
     if (watch.notify) {
       watch.notify = false;
       if (!watch.busy) this.#respond({ watchId: watch.id }, revision);
     }
-    this.#hasProgress(watch, revision);
+    this.#recordProgress(watch, revision);
   }
 
-  #hasProgress(watch: ClientWatch, revision: number): void {
+  #recordProgress(watch: ClientWatch, revision: number): void {
     const progress = this.#progress;
     if (progress === undefined || !progress.missing.delete(watch)) return;
     progress.revision = Math.min(progress.revision, revision);
@@ -214,7 +214,7 @@ class WatchStream implements StreamReceiver {
     this.#respond({ watchId: -1 }, Number.isFinite(progress.revision) ? progress.revision : undefined);
   }
 
-  #ended(watch: ClientWatch, reason: StoreError): void {
+  #onWatchEnded(watch: ClientWatch, reason: StoreError): void {
     if (reason.code !== "Compacted") {
       this.#end(reason);
       return;
@@ -235,7 +235,7 @@ class WatchStream implements StreamReceiver {
     void this.#call.drained().then(() => {
       const waiting = [...this.#paused];
       this.#paused.clear();
-      if (!this.#isEnded) for (const one of waiting) this.#begin(one);
+      if (!this.#isEnded) for (const pausedWatch of waiting) this.#startStoreWatch(pausedWatch);
     });
   }
 
@@ -254,36 +254,38 @@ class WatchStream implements StreamReceiver {
       this.#sendFragments(watch, pending, maxBytes);
       return;
     }
-    const head = this.#head({ watchId: watch.id }, last.revision);
+    const head = this.#encodeWithHeader({ watchId: watch.id }, last.revision);
     this.#call.send(Buffer.concat([head, ...pending.map(({ bytes }) => bytes)]));
   }
 
   #sendFragments(watch: ClientWatch, pending: readonly EncodedRevision[], maxBytes: number): void {
     const revision = pending[pending.length - 1]?.revision;
-    let parts: Uint8Array[] = [];
+    let encodedParts: Uint8Array[] = [];
     let size = 0;
     const send = (fragment: boolean) => {
-      this.#call.send(Buffer.concat([this.#head({ watchId: watch.id, fragment }, revision), ...parts]));
-      parts = [];
+      this.#call.send(
+        Buffer.concat([this.#encodeWithHeader({ watchId: watch.id, fragment }, revision), ...encodedParts]),
+      );
+      encodedParts = [];
       size = 0;
     };
     for (const event of pending.flatMap(({ events }) => events)) {
       const bytes = encodeEvents([event]);
-      if (parts.length > 0 && size + bytes.length > maxBytes) send(true);
-      parts.push(bytes);
+      if (encodedParts.length > 0 && size + bytes.length > maxBytes) send(true);
+      encodedParts.push(bytes);
       size += bytes.length;
     }
     send(false);
   }
 
-  #head(response: Parameters<typeof methods.watch.response.encode>[0], revision?: number): Uint8Array {
+  #encodeWithHeader(response: Parameters<typeof methods.watch.response.encode>[0], revision?: number): Uint8Array {
     return methods.watch.response.encode({ ...response, header: headerOf(this.#store, revision) });
   }
 
   #respond(response: Parameters<typeof methods.watch.response.encode>[0], revision?: number): void {
     if (this.#isEnded) return;
     if (this.#call.queuedBytes > maxQueuedBytes) this.#end(etcdError("tooManyRequests"));
-    else this.#call.send(this.#head(response, revision));
+    else this.#call.send(this.#encodeWithHeader(response, revision));
   }
 
   // Cleanup
@@ -294,7 +296,7 @@ class WatchStream implements StreamReceiver {
     this.#paused.delete(watch);
     watch.watch?.cancel();
     // A pending progress request no longer waits for this watch.
-    this.#hasProgress(watch, Number.POSITIVE_INFINITY);
+    this.#recordProgress(watch, Number.POSITIVE_INFINITY);
   }
 
   #end(error: unknown): void {
@@ -317,17 +319,17 @@ class WatchStream implements StreamReceiver {
     this.#timer ??= this.#options.clock.schedule(this.#options.progressEveryMs ?? 600_000, () => {
       this.#timer = undefined;
       if (this.#isEnded) return;
-      let any = false;
+      let hasNotifyWatch = false;
       for (const watch of this.#watches.values()) {
         if (!watch.progressNotify) continue;
-        any = true;
+        hasNotifyWatch = true;
         if (!watch.busy) {
           watch.notify = true;
           watch.watch?.requestProgress();
         }
         watch.busy = false;
       }
-      if (any) this.#scheduleProgressCheck();
+      if (hasNotifyWatch) this.#scheduleProgressCheck();
     });
   }
 }
@@ -362,7 +364,7 @@ function encodeEvents(events: readonly WatchEvent[]): Uint8Array {
 let lastEvents: readonly WatchEvent[] = [];
 let lastEncoded: Uint8Array = new Uint8Array(0);
 
-function encodedEvents(events: readonly WatchEvent[]): Uint8Array {
+function encodeEventsCached(events: readonly WatchEvent[]): Uint8Array {
   if (events !== lastEvents) {
     lastEncoded = encodeEvents(events);
     lastEvents = events;

@@ -13,14 +13,14 @@ import type { Secret } from "../../../../kinds/core/secret.ts";
 import type { EndpointSlice } from "../../../../kinds/discovery/endpoint_slice.ts";
 import { address, type Endpoint, HttpBench } from "../ingress_proxy.test_support.ts";
 
-export type Texts = Readonly<Record<string, string>>;
+export type StringMap = Readonly<Record<string, string>>;
 
-export const basic = (credentials: string) => ({
+export const basicAuthHeader = (credentials: string) => ({
   authorization: `Basic ${Buffer.from(credentials).toString("base64")}`,
 });
 
 /** Builds an Ingress with ingress-nginx annotations. By default it routes "app.test" to the Service "app". */
-export function annotated(name: string, annotations: Texts, path: Partial<PathSpec> = {}) {
+export function annotatedIngress(name: string, annotations: StringMap, path: Partial<PathSpec> = {}) {
   return ingressOf(name, {
     annotations: nginxAnnotations(annotations),
     paths: [{ host: "app.test", to: "app", ...path }],
@@ -31,8 +31,8 @@ export class AccessBench extends HttpBench {
   /** Endpoints by Service name. The Service "app" responds with the request's headers as JSON. */
   readonly services = new Map<string, Endpoint[]>();
   /** Secret data, keyed by "NAMESPACE/NAME", or by "NAME" alone for the namespace "shop". */
-  readonly secrets = new Map<string, Texts>();
-  readonly configMaps = new Map<string, Texts>();
+  readonly secrets = new Map<string, StringMap>();
+  readonly configMaps = new Map<string, StringMap>();
 
   constructor() {
     super();
@@ -42,7 +42,7 @@ export class AccessBench extends HttpBench {
   }
 
   /** Configures the proxy with the Ingresses. Returns the events reported for them, as "reason: message". */
-  async serve(...ingresses: ReturnType<typeof annotated>[]): Promise<string[]> {
+  async serve(...ingresses: ReturnType<typeof annotatedIngress>[]): Promise<string[]> {
     const secrets = [...this.secrets].map(([reference, texts]) => {
       const [name = "", namespace = "shop"] = reference.split("/").reverse();
       const data = Object.entries(texts).map(([key, text]) => [key, Buffer.from(text).toString("base64")]);
@@ -70,16 +70,16 @@ export class AccessBench extends HttpBench {
     return findings.map(({ reason, message }) => `${reason}: ${message}`);
   }
 
-  async status(headers: Texts = {}, path = "/", host = "app.test"): Promise<number> {
+  async status(headers: StringMap = {}, path = "/", host = "app.test"): Promise<number> {
     const response = await this.get(host, path, { headers });
     await response.arrayBuffer();
     return response.status;
   }
 
   /** Sends a request and returns the headers that the backend received. */
-  async received(headers: Texts = {}, path = "/"): Promise<Texts> {
+  async received(headers: StringMap = {}, path = "/"): Promise<StringMap> {
     const response = await this.get("app.test", path, { headers });
     if (response.status !== 200) throw new Error(`status ${response.status}`);
-    return (await response.json()) as Texts;
+    return (await response.json()) as StringMap;
   }
 }

@@ -31,13 +31,13 @@ export class AccessControl {
   check(filter: HttpAccessFilter, access: AccessRequest): AccessVerdict | Promise<AccessVerdict> {
     try {
       const verdict = this.#run(filter, access);
-      return verdict instanceof Promise ? verdict.catch((error) => this.#failed(filter, error)) : verdict;
+      return verdict instanceof Promise ? verdict.catch((error) => this.#denyOnError(filter, error)) : verdict;
     } catch (error) {
-      return this.#failed(filter, error);
+      return this.#denyOnError(filter, error);
     }
   }
 
-  #failed({ type }: HttpAccessFilter, error: unknown): AccessVerdict {
+  #denyOnError({ type }: HttpAccessFilter, error: unknown): AccessVerdict {
     this.#options.log.error("an access filter failed, so the request gets 500", { type, error: describeError(error) });
     return denied(500);
   }
@@ -79,13 +79,14 @@ export class AccessControl {
     const admitted = { requestChange: { remove } };
     const address = access.client.address();
     if (isWithin(address, allowedSources) && !isWithin(address, deniedSources)) return admitted;
-    const byPassword = basicAuth === undefined ? denied(403) : await this.#passwords.check(basicAuth, access);
-    if (byPassword.denial === undefined) return admitted;
-    if (service === undefined) return byPassword;
-    const byService = await this.#forwardAuth.check(service, access, this.#certificates.headers(access));
-    if (byService.denial === undefined) return { ...byService, requestChange: { ...byService.requestChange, remove } };
-    if (basicAuth === undefined || ![401, 403].includes(byService.denial.status)) return byService;
+    const passwordVerdict = basicAuth === undefined ? denied(403) : await this.#passwords.check(basicAuth, access);
+    if (passwordVerdict.denial === undefined) return admitted;
+    if (service === undefined) return passwordVerdict;
+    const serviceVerdict = await this.#forwardAuth.check(service, access, this.#certificates.headers(access));
+    if (serviceVerdict.denial === undefined)
+      return { ...serviceVerdict, requestChange: { ...serviceVerdict.requestChange, remove } };
+    if (basicAuth === undefined || ![401, 403].includes(serviceVerdict.denial.status)) return serviceVerdict;
     const { signInUrl } = service.subrequest;
-    return signInUrl === undefined ? byPassword : signInRedirect(signInUrl, new RequestVariables(access));
+    return signInUrl === undefined ? passwordVerdict : signInRedirect(signInUrl, new RequestVariables(access));
   }
 }

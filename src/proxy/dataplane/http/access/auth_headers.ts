@@ -24,7 +24,7 @@ const defaultHeaders: AuthSubrequest["headers"] = [
 ];
 
 /** Authentication services trust these headers to come from the proxy, so a client must not supply them. */
-const describesRequest = /^(x-forwarded-|x-original-|forwarded$)/;
+const proxyOnlyHeaderPattern = /^(x-forwarded-|x-original-|forwarded$)/;
 
 /** The statuses to which nginx's `add_header` applies unless it is marked `always`. */
 const cookieStatuses = [200, 201, 204, 206, 301, 302, 303, 304, 307, 308];
@@ -45,7 +45,7 @@ export function subrequestHeaders(
   for (let at = 0; at < variables.forwarded.length; at += 2) {
     const [name = "", value = ""] = variables.forwarded.slice(at, at + 2);
     const canonical = canonicalName(name);
-    if (!reserved.has(canonical) && !describesRequest.test(canonical)) headers.push(name, value);
+    if (!reserved.has(canonical) && !proxyOnlyHeaderPattern.test(canonical)) headers.push(name, value);
   }
   for (const [name, value] of proxyHeaders)
     if (name !== "host" && value !== "" && isValidField(name, value)) headers.push(name, value);

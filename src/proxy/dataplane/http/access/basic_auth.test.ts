@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { realClock } from "../../../../env/real/clock.ts";
-import { AccessBench, annotated, basic } from "./access.test_support.ts";
+import { AccessBench, annotatedIngress, basicAuthHeader } from "./access.test_support.ts";
 import { FairQueue } from "./fair_queue.ts";
 import { matchesHash, matchesPortableBcrypt } from "./htpasswd.ts";
 
@@ -33,26 +33,26 @@ afterEach(() => bench.close());
 
 test.each(Object.entries(hashes))("a %s hash accepts only the correct password", async (user, hash) => {
   bench.secrets.set("users", { auth: `${user}:${hash}\n` });
-  expect(await bench.serve(annotated("web", settings))).toEqual([]);
+  expect(await bench.serve(annotatedIngress("web", settings))).toEqual([]);
   // Run twice, because the correct password is cached in the second round.
   for (let time = 0; time < 2; time++) {
-    expect(await bench.status(basic(`${user}:sécret`))).toBe(200);
+    expect(await bench.status(basicAuthHeader(`${user}:sécret`))).toBe(200);
     for (const wrong of ["Sécret", "", "sécret\0", hash])
-      expect(await bench.status(basic(`${user}:${wrong}`))).toBe(401);
+      expect(await bench.status(basicAuthHeader(`${user}:${wrong}`))).toBe(401);
   }
 });
 
 test("the password does not reach the backend", async () => {
   bench.secrets.set("users", { auth: `ann:${hashes.sha1}` });
-  await bench.serve(annotated("web", settings));
+  await bench.serve(annotatedIngress("web", settings));
   for (let time = 0; time < 2; time++)
-    expect(await bench.received(basic("ann:sécret"))).not.toHaveProperty("authorization");
+    expect(await bench.received(basicAuthHeader("ann:sécret"))).not.toHaveProperty("authorization");
 });
 
 test("missing or malformed credentials get a challenge", async () => {
   bench.secrets.set("users", { auth: `ann:${hashes.sha1}\n:${hashes.sha1}\nclear:sécret` });
-  await bench.serve(annotated("web", settings));
-  const attempts = ["sécret", ":sécret", "clear:sécret", "an:sécret"].map(basic);
+  await bench.serve(annotatedIngress("web", settings));
+  const attempts = ["sécret", ":sécret", "clear:sécret", "an:sécret"].map(basicAuthHeader);
   for (const headers of [{}, { authorization: "Basic" }, { authorization: "Bearer x" }, ...attempts]) {
     const response = await bench.get("app.test", "/", { headers });
     expect(response.status).toBe(401);
@@ -63,16 +63,18 @@ test("missing or malformed credentials get a challenge", async () => {
 test("parses an htpasswd file with a BOM, CRLF, comments and a duplicate user", async () => {
   const lines = [`\uFEFFann:${hashes.apr1}`, `#bob:${hashes.sha1}`, "", `cy:${hashes.des}:Cy`, "ann:{PLAIN}second"];
   bench.secrets.set("users", { auth: lines.join("\r\n") });
-  expect(await bench.serve(annotated("web", settings))).toEqual([]);
+  expect(await bench.serve(annotatedIngress("web", settings))).toEqual([]);
   const attempts = ["ann:sécret", "cy:sécret", "#bob:sécret", "bob:sécret", "ann:second"];
-  expect(await Promise.all(attempts.map((text) => bench.status(basic(text))))).toEqual([200, 200, 401, 401, 401]);
+  expect(await Promise.all(attempts.map((text) => bench.status(basicAuthHeader(text))))).toEqual([
+    200, 200, 401, 401, 401,
+  ]);
 });
 
 test("auth-map reads exactly one user from each Secret key", async () => {
   bench.secrets.set("users", { ann: `${hashes.sha512}\n`, bob: "{PLAIN}b\neve:{PLAIN}e" });
-  await bench.serve(annotated("web", { ...settings, "auth-secret-type": "auth-map" }));
+  await bench.serve(annotatedIngress("web", { ...settings, "auth-secret-type": "auth-map" }));
   const attempts = ["ann:sécret", "bob:b", "eve:e"];
-  expect(await Promise.all(attempts.map((text) => bench.status(basic(text))))).toEqual([200, 200, 401]);
+  expect(await Promise.all(attempts.map((text) => bench.status(basicAuthHeader(text))))).toEqual([200, 200, 401]);
 });
 
 test("a cached password stops working when its hash changes", async () => {
@@ -81,15 +83,15 @@ test("a cached password stops working when its hash changes", async () => {
     ["{PLAIN}new", 401],
   ] as const) {
     bench.secrets.set("users", { auth: `ann:${hash}` });
-    await bench.serve(annotated("web", settings));
-    expect(await bench.status(basic("ann:sécret"))).toBe(status);
+    await bench.serve(annotatedIngress("web", settings));
+    expect(await bench.status(basicAuthHeader("ann:sécret"))).toBe(status);
   }
 });
 
 test("concurrent requests with the same password share one hash check", async () => {
   bench.secrets.set("users", { auth: `ann:${hashes.sha512}` });
-  await bench.serve(annotated("web", settings));
-  const statuses = await Promise.all(Array.from({ length: 60 }, () => bench.status(basic("ann:sécret"))));
+  await bench.serve(annotatedIngress("web", settings));
+  const statuses = await Promise.all(Array.from({ length: 60 }, () => bench.status(basicAuthHeader("ann:sécret"))));
   expect(new Set(statuses)).toEqual(new Set([200]));
 });
 

@@ -25,12 +25,12 @@ export class Passwords {
   readonly #hashes = new WeakMap<BasicAuth, ReadonlyMap<string, string>>();
   /** Passwords are cached as an HMAC with this key, so that no plaintext stays in memory. */
   readonly #key = randomBytes(32);
-  readonly #correct = new Set<string>();
+  readonly #verifiedPasswords = new Set<string>();
   /**
    * Password checks in progress. A browser sends many requests with the same password at once, and these requests share
    * one check.
    */
-  readonly #checking = new Map<string, Promise<boolean | "busy">>();
+  readonly #pendingChecks = new Map<string, Promise<boolean | "busy">>();
   readonly #queue: FairQueue;
 
   constructor(clock: Clock) {
@@ -42,8 +42,8 @@ export class Passwords {
     const hash = credentials && this.#hashesOf(filter).get(credentials.user);
     if (credentials === undefined || hash === undefined) return challenge(filter.realm);
     const id = createHmac("sha256", this.#key).update(`${hash}\n`).update(credentials.password).digest("base64");
-    if (this.#correct.has(id)) return admitted;
-    const checking = this.#checking.get(id) ?? this.#verify(id, client.address(), credentials.password, hash);
+    if (this.#verifiedPasswords.has(id)) return admitted;
+    const checking = this.#pendingChecks.get(id) ?? this.#verify(id, client.address(), credentials.password, hash);
     return checking.then((result) => {
       if (result === "busy") return denied(503, ["retry-after", "1"]);
       return result ? admitted : challenge(filter.realm);
@@ -54,18 +54,18 @@ export class Passwords {
     const checking = this.#queue
       .run(clientKey(address), () => matchesHash(password, hash).catch(() => false))
       .then((result) => {
-        this.#checking.delete(id);
+        this.#pendingChecks.delete(id);
         if (result === true) this.#remember(id);
         return result;
       });
-    this.#checking.set(id, checking);
+    this.#pendingChecks.set(id, checking);
     return checking;
   }
 
   #remember(id: string): void {
-    const [oldest = ""] = this.#correct;
-    if (this.#correct.size >= maxCached) this.#correct.delete(oldest);
-    this.#correct.add(id);
+    const [oldest = ""] = this.#verifiedPasswords;
+    if (this.#verifiedPasswords.size >= maxCached) this.#verifiedPasswords.delete(oldest);
+    this.#verifiedPasswords.add(id);
   }
 
   #hashesOf(filter: BasicAuth): ReadonlyMap<string, string> {

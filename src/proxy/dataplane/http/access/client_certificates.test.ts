@@ -7,7 +7,7 @@ import { clusterOf, stored } from "../../../../ingress/objects.test_support.ts";
 import type { Secret } from "../../../../kinds/core/secret.ts";
 import { address } from "../ingress_proxy.test_support.ts";
 import { caExtension as ca, TestPki } from "../tls/pki.test_support.ts";
-import { AccessBench, annotated, type Texts } from "./access.test_support.ts";
+import { AccessBench, annotatedIngress, type StringMap } from "./access.test_support.ts";
 
 const pki = new TestPki();
 const { issue, openssl, read } = pki;
@@ -38,7 +38,7 @@ beforeEach(() => {
 });
 afterEach(() => bench.close());
 
-type TestIngress = ReturnType<typeof annotated>;
+type TestIngress = ReturnType<typeof annotatedIngress>;
 const inNamespace = (namespace: string, ingress: TestIngress): TestIngress => ({
   ...ingress,
   metadata: { ...ingress.metadata, namespace },
@@ -47,12 +47,12 @@ const inNamespace = (namespace: string, ingress: TestIngress): TestIngress => ({
 const settings = { "auth-tls-secret": "shop/ca" };
 
 /** Sends a request over TLS, with forged ssl-client-* headers and the certificate of `user`. */
-function send(user?: string, { host = "app.test", servername = host, path = "/" }: Partial<Texts> = {}) {
+function send(user?: string, { host = "app.test", servername = host, path = "/" }: Partial<StringMap> = {}) {
   const identity = user === undefined ? {} : { cert: read(`${user}.crt`), key: read(`${user}.key`) };
   const socket = connect({ host: address, port: bench.securePort, servername, rejectUnauthorized: false, ...identity });
   const forged = "ssl-client-verify: forged\r\nssl_client-subject_dn: forged\r\nSSL-Client-Cert: forged";
   socket.write(`GET ${path} HTTP/1.1\r\nhost: ${host}\r\n${forged}\r\nconnection: close\r\n\r\n`);
-  return new Promise<{ status: number; head: string; received: Texts }>((resolve, reject) => {
+  return new Promise<{ status: number; head: string; received: StringMap }>((resolve, reject) => {
     let text = "";
     socket.on("data", (chunk: Buffer) => {
       text += chunk;
@@ -75,7 +75,7 @@ test.each([
 ])(
   "mode %s with a valid certificate, no certificate, another CA's, and a server certificate",
   async (mode, statuses) => {
-    await bench.serve(annotated("web", { ...settings, "auth-tls-verify-client": mode }));
+    await bench.serve(annotatedIngress("web", { ...settings, "auth-tls-verify-client": mode }));
     const responses = await Promise.all(["ann", undefined, "stranger", "server"].map((user) => send(user)));
     expect(responses.map(({ status }) => status)).toEqual(statuses);
     expect(JSON.stringify(responses)).not.toContain("forged");
@@ -86,14 +86,14 @@ test.each([
 );
 
 test("the backend and the authentication service get the certificate's names as OpenSSL prints them", async () => {
-  let seen: Texts = {};
+  let seen: StringMap = {};
   const service = bench.backend(({ headers }) => {
     seen = Object.fromEntries(headers);
     return new Response();
   });
   bench.services.set("auth", [service]);
   const authSettings = { "auth-url": "http://auth.shop.svc/", "auth-tls-pass-certificate-to-upstream": "true" };
-  expect(await bench.serve(annotated("web", { ...settings, ...authSettings }))).toEqual([]);
+  expect(await bench.serve(annotatedIngress("web", { ...settings, ...authSettings }))).toEqual([]);
   const subject = openssl("x509", "-in", "ann.crt", "-noout", "-subject", "-nameopt", "RFC2253");
   for (const headers of [(await send("ann")).received, seen])
     expect(headers).toMatchObject({
@@ -106,38 +106,38 @@ test("the backend and the authentication service get the certificate's names as 
 
 test("auth-tls-match-cn admits only matching subjects", async () => {
   await bench.serve(
-    annotated("web", { ...settings, "auth-tls-verify-client": "optional", "auth-tls-match-cn": "CN=(ann|cy)," }),
+    annotatedIngress("web", { ...settings, "auth-tls-verify-client": "optional", "auth-tls-match-cn": "CN=(ann|cy)," }),
   );
   expect(await statusesOf("ann", "bob", undefined, "stranger")).toEqual([200, 403, 403, 400]);
 });
 
 test("auth-tls-error-page redirects", async () => {
-  await bench.serve(annotated("web", { ...settings, "auth-tls-error-page": "https://help.test/certificate" }));
+  await bench.serve(annotatedIngress("web", { ...settings, "auth-tls-error-page": "https://help.test/certificate" }));
   expect((await send()).head).toMatch(/ 302 .*location: https:\/\/help.test\/certificate/is);
 });
 
 test("a revoked certificate is rejected", async () => {
-  await bench.serve(annotated("web", settings));
+  await bench.serve(annotatedIngress("web", settings));
   expect(await statusesOf("ann", "bob")).toEqual([200, 200]);
   bench.secrets.set("ca", { "ca.crt": read("root.crt"), "ca.crl": read("root.crl") });
-  await bench.serve(annotated("web", settings));
+  await bench.serve(annotatedIngress("web", settings));
   expect(await statusesOf("ann", "bob")).toEqual([200, 400]);
 });
 
 test("auth-tls-verify-depth limits the intermediate CAs", async () => {
   bench.secrets.set("ca", { "ca.crt": read("root.crt") + read("first.crt") + read("second.crt") });
-  await bench.serve(annotated("web", settings));
+  await bench.serve(annotatedIngress("web", settings));
   expect(await statusesOf("ann", "depth1", "depth2")).toEqual([200, 200, 400]);
-  await bench.serve(annotated("web", { ...settings, "auth-tls-verify-depth": "2" }));
+  await bench.serve(annotatedIngress("web", { ...settings, "auth-tls-verify-depth": "2" }));
   expect(await statusesOf("depth2")).toEqual([200]);
 });
 
 test("neither plain HTTP nor a handshake for another host bypasses the check", async () => {
   bench.secrets.set("other", { "ca.crt": read("stranger.crt") });
   await bench.serve(
-    annotated("web", settings),
-    annotated("open", {}, { host: "open.test" }),
-    annotated("other", { "auth-tls-secret": "other" }, { host: "other.test" }),
+    annotatedIngress("web", settings),
+    annotatedIngress("open", {}, { host: "open.test" }),
+    annotatedIngress("other", { "auth-tls-secret": "other" }, { host: "other.test" }),
   );
   expect(await bench.status()).toBe(403);
   expect((await send(undefined, { host: "open.test" })).status).toBe(200);
@@ -146,7 +146,7 @@ test("neither plain HTTP nor a handshake for another host bypasses the check", a
 });
 
 test("the requirement covers every Ingress of the host, and a missing CA closes them all", async () => {
-  const ingresses = [annotated("open", {}), annotated("admin", settings, { path: "/admin" })];
+  const ingresses = [annotatedIngress("open", {}), annotatedIngress("admin", settings, { path: "/admin" })];
   await bench.serve(...ingresses);
   expect([...(await statusesOf("ann", undefined)), await bench.status()]).toEqual([200, 400, 403]);
   bench.secrets.delete("ca");
@@ -157,9 +157,9 @@ test("the requirement covers every Ingress of the host, and a missing CA closes 
 
 test("the routes of a protected wildcard stay protected under a more specific host", async () => {
   await bench.serve(
-    annotated("protected", settings, { host: "*.test", path: "/admin" }),
-    annotated("sibling", {}, { host: "*.test", path: "/sibling" }),
-    annotated("exact", {}, { path: "/own" }),
+    annotatedIngress("protected", settings, { host: "*.test", path: "/admin" }),
+    annotatedIngress("sibling", {}, { host: "*.test", path: "/sibling" }),
+    annotatedIngress("exact", {}, { path: "/own" }),
   );
   const statuses = await Promise.all(
     ["/sibling", "/own"].map(async (path) => (await send(undefined, { path })).status),
@@ -170,18 +170,21 @@ test("the routes of a protected wildcard stay protected under a more specific ho
 test("cert-manager's HTTP-01 solver stays reachable", async () => {
   const path = "/.well-known/acme-challenge/token";
   bench.services.set("cm-acme-http-solver-a", bench.services.get("app") ?? []);
-  await bench.serve(annotated("web", settings), annotated("solver", {}, { path, to: "cm-acme-http-solver-a" }));
+  await bench.serve(
+    annotatedIngress("web", settings),
+    annotatedIngress("solver", {}, { path, to: "cm-acme-http-solver-a" }),
+  );
   expect([await bench.status({}, path), await bench.status({}, `${path}-other`)]).toEqual([200, 403]);
 });
 
 test.each(["team.test", "*.team.test"])("the CA of the shared host %s does not replace a guest's CA", (host) => {
   const secret = (namespace: string, ca: string) =>
     stored<Secret>({ metadata: { namespace, name: "ca" }, data: { "ca.crt": btoa(read(ca)) } });
-  const shared = inNamespace("team", annotated("shared", { "auth-tls-secret": "ca" }, { host, path: "/team" }));
+  const shared = inNamespace("team", annotatedIngress("shared", { "auth-tls-secret": "ca" }, { host, path: "/team" }));
   const annotations = { ...shared.metadata.annotations, "wherry.io/share-hosts-with": "*" };
   const ingresses = [
-    inNamespace("shop", annotated("guard", { "auth-tls-secret": "ca" }, { host: "", path: "/a" })),
-    inNamespace("shop", annotated("guarded", {}, { host: "", path: "/b" })),
+    inNamespace("shop", annotatedIngress("guard", { "auth-tls-secret": "ca" }, { host: "", path: "/a" })),
+    inNamespace("shop", annotatedIngress("guarded", {}, { host: "", path: "/b" })),
     { ...shared, metadata: { ...shared.metadata, annotations } },
   ];
   const secrets = [secret("shop", "root.crt"), secret("team", "stranger.crt")];
@@ -199,13 +202,13 @@ function sharedWithAll(ingress: TestIngress): TestIngress {
 }
 
 /** Serves /team for the namespace "team", whose Ingress is the older one, and /shop for the namespace "shop". */
-function serveTenants(teamSecret: Texts, { owned = "", team = "", shop = "" }: Partial<Texts> = {}) {
+function serveTenants(teamSecret: StringMap, { owned = "", team = "", shop = "" }: Partial<StringMap> = {}) {
   bench.secrets.set("team/ca", teamSecret);
-  const owner = owned === "" ? [] : [sharedWithAll(inNamespace("owner", annotated("web", {}, { host: owned })))];
+  const owner = owned === "" ? [] : [sharedWithAll(inNamespace("owner", annotatedIngress("web", {}, { host: owned })))];
   return bench.serve(
     ...owner.map((ingress) => ({ ...ingress, spec: { rules: [{ host: owned }] } })),
-    inNamespace("team", annotated("web", ownCa, { host: team, path: "/team" })),
-    annotated("web", ownCa, { host: shop, path: "/shop" }),
+    inNamespace("team", annotatedIngress("web", ownCa, { host: team, path: "/team" })),
+    annotatedIngress("web", ownCa, { host: shop, path: "/shop" }),
   );
 }
 const statusesAt = (path: string, ...users: (string | undefined)[]) =>
@@ -298,8 +301,8 @@ test("the CA of a host's owner does not vouch for a client to a guest's services
   bench.secrets.set("team/ca", { "ca.crt": read("rival.crt") });
   const lenient = { ...ownCa, "auth-tls-verify-client": "optional_no_ca", "auth-url": "http://auth.shop.svc/" };
   await bench.serve(
-    sharedWithAll(inNamespace("team", annotated("web", ownCa, { path: "/team" }))),
-    annotated("web", lenient, { path: "/shop" }),
+    sharedWithAll(inNamespace("team", annotatedIngress("web", ownCa, { path: "/team" }))),
+    annotatedIngress("web", lenient, { path: "/shop" }),
   );
   const { received } = await send("eve", { path: "/shop" });
   expect([seen, received["ssl-client-verify"]]).toEqual(Array(2).fill("FAILED:unable to get local issuer certificate"));

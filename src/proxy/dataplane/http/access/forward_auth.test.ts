@@ -2,13 +2,13 @@ import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { realClock } from "../../../../env/real/clock.ts";
 import type { ForwardAuth } from "../../../../ingress/http_access.ts";
 import { address } from "../ingress_proxy.test_support.ts";
-import { AccessBench, annotated, basic, type Texts } from "./access.test_support.ts";
+import { AccessBench, annotatedIngress, basicAuthHeader, type StringMap } from "./access.test_support.ts";
 import { AuthCache } from "./auth_cache.ts";
 
 const url = { "auth-url": "http://auth.shop.svc.cluster.local/check" };
 
 let bench: AccessBench;
-let calls: { method: string; url: string; headers: Texts; body: string }[];
+let calls: { method: string; url: string; headers: StringMap; body: string }[];
 let respond: (request: Request) => Response | Promise<Response>;
 const respondWith = (status: number, headers: [string, string][] = []) => {
   respond = () => new Response(status === 204 ? null : "from the service", { status, headers });
@@ -28,7 +28,7 @@ beforeEach(() => {
 afterEach(() => bench.close());
 
 test("maps the authentication service's status: 2xx allows, 401 and 403 deny, and all others fail with 500", async () => {
-  expect(await bench.serve(annotated("web", url))).toEqual([]);
+  expect(await bench.serve(annotatedIngress("web", url))).toEqual([]);
   const expected = { 200: 200, 202: 200, 204: 200, 401: 401, 403: 403, 302: 500, 404: 500, 429: 500, 503: 500 };
   for (const [authStatus, status] of Object.entries(expected)) {
     respondWith(Number(authStatus), [["www-authenticate", "Bearer"]]);
@@ -43,7 +43,7 @@ test("the subrequest describes the original request without its body or forged h
   bench.services.set("app", [
     bench.backend(async (request) => new Response(`${request.headers.get("x-request-id")} ${await request.text()}`)),
   ]);
-  await bench.serve(annotated("web", url));
+  await bench.serve(annotatedIngress("web", url));
   const forged = ["x-original-url", "x_original_method", "x-forwarded-uri", "x-forwarded-host", "ssl-client-verify"];
   const headers = { cookie: "session=1", ...Object.fromEntries(forged.map((name) => [name, "forged"])) };
   const text = await bench.text("app.test:8080", "/a%20b?c=d", { method: "POST", body: "order", headers });
@@ -69,7 +69,7 @@ test("the method, the URL and the headers of the subrequest can be configured", 
     "auth-proxy-set-headers": "shop/extra",
     "auth-snippet": "proxy_set_header X-Forwarded-Host $http_host; # comment\nproxy_set_header Host 'sso.test';",
   };
-  expect(await bench.serve(annotated("web", settings))).toEqual([]);
+  expect(await bench.serve(annotatedIngress("web", settings))).toEqual([]);
   await bench.status({ cookie: "a=b; tenant=$host", "x-token": "a b&admin=1#", x_tenant: "forged" }, "/a?b=c");
   expect(calls).toMatchObject([
     { method: "POST", url: "http://sso.test/check?host=app.test&uri=%2Fa%3Fb%3Dc&token=a%20b%26admin=1%23" },
@@ -84,7 +84,7 @@ test("the method, the URL and the headers of the subrequest can be configured", 
 });
 
 test("a variable cannot move the subrequest outside its path", async () => {
-  await bench.serve(annotated("web", { "auth-url": `${url["auth-url"]}/$http_x_token` }));
+  await bench.serve(annotatedIngress("web", { "auth-url": `${url["auth-url"]}/$http_x_token` }));
   for (const token of ["../health", "%2e%2E%2fhealth", ".."])
     expect(await bench.status({ "x-token": token })).toBe(403);
   expect(calls).toEqual([]);
@@ -101,7 +101,7 @@ describe("auth-response-headers", () => {
     const server = Bun.listen({ hostname: address, port: 0, socket: { data } });
     bench.cleanUp(() => server.stop(true));
     bench.services.set("auth", [{ address, port: server.port }]);
-    await bench.serve(annotated("web", settings));
+    await bench.serve(annotatedIngress("web", settings));
     const received = await bench.received({ ...forged, authorization: "forged" });
     expect([name, "Jürgen"]).toContain(received["x-user"] ?? "");
     expect(JSON.stringify(received)).not.toMatch(/forged|x-other|x-groups/);
@@ -109,13 +109,17 @@ describe("auth-response-headers", () => {
 
   test("strips forged values when another check admits the client", async () => {
     bench.secrets.set("users", { auth: "ann:{PLAIN}right" });
-    await bench.serve(annotated("web", { ...settings, satisfy: "any", "allowlist-source-range": address }));
+    await bench.serve(annotatedIngress("web", { ...settings, satisfy: "any", "allowlist-source-range": address }));
     expect(JSON.stringify(await bench.received(forged))).not.toContain("forged");
-    await bench.serve(annotated("web", { ...settings, satisfy: "any", "auth-type": "basic", "auth-secret": "users" }));
-    expect(JSON.stringify(await bench.received({ ...forged, ...basic("ann:right") }))).not.toMatch(/forged|Basic/);
+    await bench.serve(
+      annotatedIngress("web", { ...settings, satisfy: "any", "auth-type": "basic", "auth-secret": "users" }),
+    );
+    expect(JSON.stringify(await bench.received({ ...forged, ...basicAuthHeader("ann:right") }))).not.toMatch(
+      /forged|Basic/,
+    );
     expect(calls).toEqual([]);
     respondWith(200, [["authorization", "Bearer t"]]);
-    expect((await bench.received(basic("ann:wrong"))).authorization).toBe("Bearer t");
+    expect((await bench.received(basicAuthHeader("ann:wrong"))).authorization).toBe("Bearer t");
     respondWith(403);
     expect(await bench.status()).toBe(401);
   });
@@ -126,7 +130,7 @@ test.each([
   [{ "auth-signin": "https://sso.test/" }, "https://sso.test/?rd=http://app.test%2Fa%3Fb%3D%2520"],
   [{ "auth-signin": "/in?x=1", "auth-signin-redirect-param": "next" }, "/in?x=1&next=http://app.test%2Fa%3Fb%3D%2520"],
 ])("redirects a 401 to the sign-in page with %j", async (settings, location) => {
-  await bench.serve(annotated("web", { ...url, ...settings }));
+  await bench.serve(annotatedIngress("web", { ...url, ...settings }));
   respondWith(401, [["set-cookie", "state=1"]]);
   const { status, headers } = await bench.get("app.test", "/a?b=%20");
   expect([status, headers.get("location"), headers.get("set-cookie")]).toEqual([302, location, "state=1"]);
@@ -143,7 +147,7 @@ test.each([
 ])(
   "forwards cookies as nginx does (auth-always-set-cookie %s, service status %d, backend status %d)",
   async (always, service, backend, isSet) => {
-    await bench.serve(annotated("web", { ...url, "auth-always-set-cookie": always }));
+    await bench.serve(annotatedIngress("web", { ...url, "auth-always-set-cookie": always }));
     respondWith(service, [
       ["set-cookie", "a=1"],
       ["set-cookie", "b=2"],
@@ -169,7 +173,7 @@ describe("authentication service failures", () => {
       [[closedPort(), ...working], 200],
     ] as const) {
       bench.services.set("auth", [...endpoints]);
-      await bench.serve(annotated("web", url));
+      await bench.serve(annotatedIngress("web", url));
       expect([await bench.status(), await bench.status()]).toEqual([status, status]);
     }
   });
@@ -200,7 +204,7 @@ describe("auth-cache-key", () => {
   test("reuses a cached response and its headers after a configuration update", async () => {
     respond = ({ headers }) => new Response(null, { headers: { "x-user": `${headers.get("a")}` } });
     for (let time = 0; time < 2; time++) {
-      await bench.serve(annotated("web", settings));
+      await bench.serve(annotatedIngress("web", settings));
       expect((await bench.received({ a: "x", b: "yz" }))["x-user"]).toBe("x");
       expect((await bench.received({ a: "xy", b: "z" }))["x-user"]).toBe("xy");
     }
@@ -208,11 +212,11 @@ describe("auth-cache-key", () => {
   });
 
   test("does not reuse a cached response for another Ingress, changed annotations or an empty key", async () => {
-    await bench.serve(annotated("web", settings), annotated("admin", settings, { path: "/admin" }));
+    await bench.serve(annotatedIngress("web", settings), annotatedIngress("admin", settings, { path: "/admin" }));
     expect([await bench.status({ a: "1" }), await bench.status()]).toEqual([200, 200]);
     respondWith(403);
     expect([await bench.status({ a: "1" }, "/admin"), await bench.status()]).toEqual([403, 403]);
-    await bench.serve(annotated("web", { ...settings, "auth-url": `${url["auth-url"]}?group=admins` }));
+    await bench.serve(annotatedIngress("web", { ...settings, "auth-url": `${url["auth-url"]}?group=admins` }));
     expect(await bench.status({ a: "1" })).toBe(403);
   });
 
@@ -241,15 +245,15 @@ describe("auth-cache-key", () => {
 });
 
 describe("an auth-url on the request's own host", () => {
-  const own = { "auth-url": "https://$host/oauth2/auth" };
-  const signIn = (host: string, annotations: Texts = {}, to = "auth") =>
-    annotated(`oauth2-${host}`, annotations, { host, path: "/oauth2", to });
+  const sameHostAuth = { "auth-url": "https://$host/oauth2/auth" };
+  const signIn = (host: string, annotations: StringMap = {}, to = "auth") =>
+    annotatedIngress(`oauth2-${host}`, annotations, { host, path: "/oauth2", to });
 
   test.each(["$host", "$http_host", "app.test"])(
     "routes the subrequest for host %s to the Ingress that serves its path",
     async (host) => {
       const limited = signIn("app.test", { "limit-rpm": "1", "limit-burst-multiplier": "0" });
-      await bench.serve(annotated("web", { "auth-url": `https://${host}/oauth2/auth` }), limited);
+      await bench.serve(annotatedIngress("web", { "auth-url": `https://${host}/oauth2/auth` }), limited);
       expect(await bench.status({}, "/page", "app.test:1")).toBe(200);
       expect(calls).toMatchObject([
         { url: "http://app.test/oauth2/auth", headers: { "x-original-url": "http://app.test:1/page" } },
@@ -260,14 +264,17 @@ describe("an auth-url on the request's own host", () => {
   );
 
   test("responds with 500 instead of looping if no other Ingress serves the URL", async () => {
-    await bench.serve(annotated("web", own));
+    await bench.serve(annotatedIngress("web", sameHostAuth));
     expect(await bench.status()).toBe(500);
-    await bench.serve(annotated("web", own, { path: "/private" }));
+    await bench.serve(annotatedIngress("web", sameHostAuth, { path: "/private" }));
     expect(await bench.status({}, "/private")).toBe(500);
   });
 
   test("does not send the subrequest to another application's catch-all route", async () => {
-    await bench.serve(annotated("web", own, { path: "/private" }), annotated("catch-all", {}, { host: "" }));
+    await bench.serve(
+      annotatedIngress("web", sameHostAuth, { path: "/private" }),
+      annotatedIngress("catch-all", {}, { host: "" }),
+    );
     expect([await bench.status(), await bench.status({}, "/private")]).toEqual([200, 500]);
   });
 
@@ -275,7 +282,7 @@ describe("an auth-url on the request's own host", () => {
     "does not let the Host header select another Ingress's authentication service (Ingress host %j)",
     async (host) => {
       respondWith(401);
-      await bench.serve(annotated("web", own, { host }), signIn(host), signIn("other.test", {}, "app"));
+      await bench.serve(annotatedIngress("web", sameHostAuth, { host }), signIn(host), signIn("other.test", {}, "app"));
       expect([await bench.status({}, "/", "any.test"), await bench.status({}, "/", "other.test")]).toEqual([401, 401]);
     },
   );

@@ -17,7 +17,7 @@ import { type SubrequestResult, sendSubrequest } from "./subrequest.ts";
 import { type AccessRequest, type AccessVerdict, denied } from "./verdict.ts";
 
 /** The part of a routing decision that a subrequest needs. */
-interface Routed {
+interface RoutingResult {
   readonly route?: { readonly key: string };
   readonly response?: LocalResponse;
   readonly call?: { readonly backend: LiveBackend; readonly head: UpstreamRequestHead };
@@ -31,7 +31,7 @@ export type LocalRouter = (
   client: Client,
   request: ClientRequest,
   isSecure: boolean,
-) => Routed | Promise<Routed> | undefined;
+) => RoutingResult | Promise<RoutingResult> | undefined;
 
 export interface ForwardAuthOptions {
   readonly clock: Clock;

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { realClock } from "../../../../env/real/clock.ts";
 import type { RateLimit } from "../../../../ingress/http_access.ts";
-import { AccessBench, annotated, basic } from "./access.test_support.ts";
+import { AccessBench, annotatedIngress, basicAuthHeader } from "./access.test_support.ts";
 import { RateLimits } from "./rate_limits.ts";
 import { isWithin } from "./sources.ts";
 
@@ -23,7 +23,7 @@ describe("source ranges", () => {
     [{ "denylist-source-range": "127.0.0.1", "allowlist-source-range": "127.0.0.0/8" }, 403],
     [{ "denylist-source-range": "127.0.0.1", "allowlist-source-range": "127.0.0.0/8", satisfy: "any" }, 403],
   ])("%j responds %d to 127.0.0.1", async (annotations, status) => {
-    await bench.serve(annotated("web", annotations));
+    await bench.serve(annotatedIngress("web", annotations));
     expect(await bench.status({ "x-forwarded-for": "10.0.0.1", "x-real-ip": "10.0.0.1" })).toBe(status);
   });
 
@@ -44,10 +44,11 @@ describe("satisfy", () => {
     ["either", { "allowlist-source-range": "127.0.0.1" }, [401, 401, 200]],
   ])("satisfy=%s combines basic authentication with %j", async (satisfy, ranges, statuses) => {
     bench.secrets.set("users", { auth: "ann:{PLAIN}right" });
-    await bench.serve(annotated("web", { satisfy, ...ranges, "auth-type": "basic", "auth-secret": "users" }));
-    const attempts = [{}, basic("ann:wrong"), basic("ann:right")];
+    await bench.serve(annotatedIngress("web", { satisfy, ...ranges, "auth-type": "basic", "auth-secret": "users" }));
+    const attempts = [{}, basicAuthHeader("ann:wrong"), basicAuthHeader("ann:right")];
     expect(await Promise.all(attempts.map((headers) => bench.status(headers)))).toEqual(statuses);
-    if (statuses[2] === 200) expect(await bench.received(basic("ann:right"))).not.toHaveProperty("authorization");
+    if (statuses[2] === 200)
+      expect(await bench.received(basicAuthHeader("ann:right"))).not.toHaveProperty("authorization");
   });
 });
 
@@ -57,7 +58,7 @@ describe("rate limits", () => {
     const limits = { "limit-rpm": "1", "limit-burst-multiplier": "2", "auth-type": "basic", "auth-secret": "users" };
     const statuses: number[] = [];
     for (let time = 0; time < 4; time++) {
-      await bench.serve(annotated("web", limits), annotated("other", limits, { path: "/other" }));
+      await bench.serve(annotatedIngress("web", limits), annotatedIngress("other", limits, { path: "/other" }));
       statuses.push(await bench.status());
     }
     expect(statuses).toEqual([401, 401, 401, 503]);
@@ -65,7 +66,9 @@ describe("rate limits", () => {
   });
 
   test.each(["limit-allowlist", "limit-whitelist"])("%s exempts clients", async (name) => {
-    await bench.serve(annotated("web", { "limit-rpm": "1", "limit-burst-multiplier": "1", [name]: "127.0.0.0/8" }));
+    await bench.serve(
+      annotatedIngress("web", { "limit-rpm": "1", "limit-burst-multiplier": "1", [name]: "127.0.0.0/8" }),
+    );
     for (let time = 0; time < 4; time++) expect(await bench.status()).toBe(200);
   });
 
@@ -77,7 +80,7 @@ describe("rate limits", () => {
       return new Response();
     };
     bench.services.set("app", [bench.backend(slow)]);
-    await bench.serve(annotated("web", { "limit-connections": "1" }));
+    await bench.serve(annotatedIngress("web", { "limit-connections": "1" }));
     const first = bench.status();
     await arrived.promise;
     expect(await bench.status()).toBe(503);
@@ -89,44 +92,46 @@ describe("rate limits", () => {
     const time = { nowMs: 1e9 };
     const limits = new RateLimits({ ...realClock, monotonicMs: () => time.nowMs }, generationSize);
     const filter: RateLimit = { type: "rateLimit", zone: "z", rates, exempt: [] };
-    const admitted = (address: string, attempts = 100) =>
+    const countAdmitted = (address: string, attempts = 100) =>
       Array.from({ length: attempts }, () => limits.check(filter, address)).filter(({ denial }) => !denial).length;
-    return { time, admitted };
+    return { time, admitted: countAdmitted };
   }
 
   test("admits burst + 1 requests immediately, then requests at the configured rate", () => {
-    const { time, admitted } = limiter([{ requests: 3, perMs: 1000, burst: 15 }]);
-    expect(admitted("192.0.2.1")).toBe(16);
+    const { time, admitted: countAdmitted } = limiter([{ requests: 3, perMs: 1000, burst: 15 }]);
+    expect(countAdmitted("192.0.2.1")).toBe(16);
     time.nowMs += 1000;
-    expect(admitted("192.0.2.1")).toBe(3);
+    expect(countAdmitted("192.0.2.1")).toBe(3);
     time.nowMs += 3_600_000;
-    expect(admitted("192.0.2.1")).toBe(16);
+    expect(countAdmitted("192.0.2.1")).toBe(16);
   });
 
   test("a request rejected by one limit does not count against the other limit", () => {
-    const { time, admitted } = limiter([
+    const { time, admitted: countAdmitted } = limiter([
       { requests: 1, perMs: 1000, burst: 0 },
       { requests: 1, perMs: 60_000, burst: 2 },
     ]);
     const perSecond = Array.from({ length: 4 }, () => {
       time.nowMs += 1000;
-      return admitted("192.0.2.1");
+      return countAdmitted("192.0.2.1");
     });
     expect(perSecond).toEqual([1, 1, 1, 0]);
   });
 
   test("treats an IPv6 /64 as one client", () => {
-    const { admitted } = limiter([{ requests: 1, perMs: 1000, burst: 0 }]);
-    expect(["2001:db8::1", "2001:db8::2", "2001:db8:0:1::1"].map((address) => admitted(address))).toEqual([1, 0, 1]);
+    const { admitted: countAdmitted } = limiter([{ requests: 1, perMs: 1000, burst: 0 }]);
+    expect(["2001:db8::1", "2001:db8::2", "2001:db8:0:1::1"].map((address) => countAdmitted(address))).toEqual([
+      1, 0, 1,
+    ]);
   });
 
   test("evicts idle clients but not active clients", () => {
-    const { admitted } = limiter([{ requests: 1, perMs: 1000, burst: 0 }], 10);
-    expect([admitted("192.0.2.1"), admitted("192.0.2.2")]).toEqual([1, 1]);
+    const { admitted: countAdmitted } = limiter([{ requests: 1, perMs: 1000, burst: 0 }], 10);
+    expect([countAdmitted("192.0.2.1"), countAdmitted("192.0.2.2")]).toEqual([1, 1]);
     for (let other = 0; other < 50; other++) {
-      admitted(`10.0.0.${other}`, 1);
-      expect(admitted("192.0.2.1", 1)).toBe(0);
+      countAdmitted(`10.0.0.${other}`, 1);
+      expect(countAdmitted("192.0.2.1", 1)).toBe(0);
     }
-    expect(admitted("192.0.2.2")).toBe(1);
+    expect(countAdmitted("192.0.2.2")).toBe(1);
   });
 });

@@ -34,7 +34,7 @@ class Subrequest implements UpstreamEvents, EndpointOutcome {
   readonly #head: UpstreamRequestHead;
   readonly #clock: Clock;
   readonly #resolve: (result: SubrequestResult) => void;
-  readonly #failed = new Set<Endpoint>();
+  readonly #failedEndpoints = new Set<Endpoint>();
   #attempts = 0;
   #endpoint: Endpoint | undefined;
   #isReused = false;
@@ -63,16 +63,17 @@ class Subrequest implements UpstreamEvents, EndpointOutcome {
   }
 
   #attempt(lastFailure: string): void {
-    const endpoint = this.#attempts++ < maxAttempts ? this.#backend.balancer.pick("", this.#failed) : undefined;
+    const endpoint =
+      this.#attempts++ < maxAttempts ? this.#backend.balancer.pick("", this.#failedEndpoints) : undefined;
     if (endpoint === undefined) {
       this.#stop(lastFailure);
       return;
     }
     this.#endpoint = endpoint;
-    const open = this.#isReused ? undefined : endpoint.take(idempotent.has(this.#head.method));
-    this.#isReused = open !== undefined;
-    if (open !== undefined) {
-      this.connected(open);
+    const idleConnection = this.#isReused ? undefined : endpoint.take(idempotent.has(this.#head.method));
+    this.#isReused = idleConnection !== undefined;
+    if (idleConnection !== undefined) {
+      this.connected(idleConnection);
       return;
     }
     this.#connectTimer = this.#clock.schedule(connectTimeoutMs, () => {
@@ -110,7 +111,7 @@ class Subrequest implements UpstreamEvents, EndpointOutcome {
   #markFailed(): void {
     if (this.#endpoint === undefined) return;
     this.#backend.balancer.failed(this.#endpoint);
-    this.#failed.add(this.#endpoint);
+    this.#failedEndpoints.add(this.#endpoint);
   }
 
   responseStarted(status: number, headers: Headers): void {

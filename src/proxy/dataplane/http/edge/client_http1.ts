@@ -56,7 +56,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
   /** If true, no more requests are accepted, and input is discarded. */
   #isClosing = false;
   #isDetached = false;
-  #dropped = 0;
+  #discardedBytes = 0;
   /** Caches the last request head, because the next one is often identical. */
   #lastText = "";
   #lastRequest: RequestHead | undefined;
@@ -362,7 +362,7 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
   }
 
   #drop(bytes: number): void {
-    this.#dropped += bytes;
-    if (this.#dropped > lingerBytes) this.#wire.reset();
+    this.#discardedBytes += bytes;
+    if (this.#discardedBytes > lingerBytes) this.#wire.reset();
   }
 }

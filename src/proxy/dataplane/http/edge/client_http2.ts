@@ -61,14 +61,14 @@ export class Http2Client implements ClientConnection, Http2ConnectionOwner {
 
   /** Starts a graceful shutdown. Requests that the client sent before it received the GOAWAY are still served. */
   drain(): void {
-    this.http2.announceLeave("another server is taking over");
+    this.http2.announceShutdown("another server is taking over");
     this.link.edge.clock.schedule(goawayGraceMs, () => this.http2.leave("another server is taking over"));
   }
 
   check(nowMs: number): void {
     const requests = this.#requests.list();
-    const isAnyMoving = requests.filter((request) => request.takeProgress()).length > 0;
-    for (const request of requests) request.check(nowMs, isAnyMoving);
+    const hasAnyProgressed = requests.filter((request) => request.takeProgress()).length > 0;
+    for (const request of requests) request.check(nowMs, hasAnyProgressed);
     if (this.#hasOpened || requests.length > 0 || this.link.wire.unwrittenBytes > 0) this.#activeMs = nowMs;
     this.#hasOpened = false;
     if (nowMs - this.#activeMs >= this.link.edge.settings.idleTimeoutMs) this.http2.end(errorCode.noError, "idle");
@@ -86,10 +86,10 @@ export class Http2Client implements ClientConnection, Http2ConnectionOwner {
     else if (typeof request === "number") this.#reject(stream, request);
     else if (!this.link.countRequests(this.#requests.size + 1)) this.http2.reset(stream, errorCode.refusedStream);
     else {
-      const served = new Http2Request(this, stream, request);
-      this.#requests.add(stream.id, served);
-      served.begin(isEnd);
-      return served;
+      const http2Request = new Http2Request(this, stream, request);
+      this.#requests.add(stream.id, http2Request);
+      http2Request.begin(isEnd);
+      return http2Request;
     }
     return discardingOwner;
   }
@@ -115,7 +115,7 @@ let lastBlockHeaders: Headers | undefined;
 let lastBlockStatus = 0;
 let lastBlockLength = 0;
 
-function blockOf(status: number, headers: Headers, length: number): Uint8Array {
+function encodeResponseHeaders(status: number, headers: Headers, length: number): Uint8Array {
   if (headers === lastBlockHeaders && status === lastBlockStatus && length === lastBlockLength) return lastBlock;
   const list = [":status", String(status), ...headers];
   if (length >= 0) list.push("content-length", String(length));
@@ -147,7 +147,7 @@ class Http2Request implements StreamOwner, Client {
    */
   #queuedBytes = 0;
   #sentBytes = 0;
-  #hasMoved = false;
+  #hasProgressed = false;
   #stalledSinceMs: number | undefined;
 
   constructor(connection: Http2Client, stream: Http2Stream, request: ClientRequest) {
@@ -162,7 +162,7 @@ class Http2Request implements StreamOwner, Client {
   begin(isEnd: boolean): void {
     this.#stream.owner = this;
     // Http2Connection calls this once the response is sent or the stream is reset.
-    this.#stream.whenSent = () => this.#connection.removeRequest(this.#stream);
+    this.#stream.onSent = () => this.#connection.removeRequest(this.#stream);
     if (isEnd) this.#exchange.requestEnded();
     this.#exchange.begin();
   }
@@ -191,18 +191,18 @@ class Http2Request implements StreamOwner, Client {
   /** Returns whether the client has read part of the response since the last call. */
   takeProgress(): boolean {
     const sentBytes = this.#queuedBytes - this.#stream.waitingBytes;
-    this.#hasMoved = sentBytes !== this.#sentBytes;
+    this.#hasProgressed = sentBytes !== this.#sentBytes;
     this.#sentBytes = sentBytes;
-    return this.#hasMoved;
+    return this.#hasProgressed;
   }
 
   /**
    * Resets the stream if the client has stopped reading it. A stream does not count as stalled if it is only waiting
    * for other streams to be sent.
    */
-  check(nowMs: number, isAnyMoving: boolean): void {
+  check(nowMs: number, hasAnyProgressed: boolean): void {
     const { waitingBytes, sendWindow } = this.#stream;
-    if (waitingBytes === 0 || this.#hasMoved || (sendWindow > 0 && isAnyMoving)) {
+    if (waitingBytes === 0 || this.#hasProgressed || (sendWindow > 0 && hasAnyProgressed)) {
       this.#stalledSinceMs = undefined;
       return;
     }
@@ -230,7 +230,7 @@ class Http2Request implements StreamOwner, Client {
     if (to > from) {
       this.#unreadBytes += to - from;
       this.#exchange.requestData(bytes, from, to);
-      if (!this.#isPaused) this.#read();
+      if (!this.#isPaused) this.#acknowledgeData();
     }
     if (isEnd) this.#end();
   }
@@ -240,10 +240,10 @@ class Http2Request implements StreamOwner, Client {
     else this.#exchange.requestEnded();
   }
 
-  #read(): void {
+  #acknowledgeData(): void {
     const bytes = this.#unreadBytes;
     this.#unreadBytes = 0;
-    if (bytes > 0) this.#connection.http2.hasRead(this.#stream, bytes);
+    if (bytes > 0) this.#connection.http2.markRead(this.#stream, bytes);
   }
 
   #reset(code: number): void {
@@ -257,7 +257,7 @@ class Http2Request implements StreamOwner, Client {
       this.#connection.http2.sendHeaders(this.#stream, encodeHeaderList([":status", "100"]));
     }
     this.#isPaused = !shouldRead;
-    if (shouldRead) this.#read();
+    if (shouldRead) this.#acknowledgeData();
   }
 
   closed(): void {
@@ -276,7 +276,7 @@ class Http2Request implements StreamOwner, Client {
 
   startResponse(status: number, headers: Headers, length: number): void {
     const hasBody = this.#request.method !== "HEAD" && status !== 204 && status !== 304;
-    const block = blockOf(status, headers, hasBody ? length : -1);
+    const block = encodeResponseHeaders(status, headers, hasBody ? length : -1);
     if (length >= 0 || length === noBody) {
       this.#head = block;
       this.#length = Math.max(0, length);
@@ -298,7 +298,7 @@ class Http2Request implements StreamOwner, Client {
       http2.sendHeaders(this.#stream, head);
     }
     http2.send(this.#stream, view);
-    return !this.#stream.wasHigh;
+    return !this.#stream.isBackpressured;
   }
 
   finish(trailers: Headers | undefined): void {

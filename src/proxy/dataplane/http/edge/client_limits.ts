@@ -30,12 +30,12 @@ export class ClientLimits {
   limits: Limits;
   readonly #total = new Usage("");
   readonly #clients = new Map<string, Usage>();
-  readonly #exceeded: (limit: LimitName, client: string) => void;
+  readonly #onExceeded: (limit: LimitName, client: string) => void;
   #isEvicting = false;
 
   constructor(limits: Limits, exceeded: (limit: LimitName, client: string) => void) {
     this.limits = limits;
-    this.#exceeded = exceeded;
+    this.#onExceeded = exceeded;
   }
 
   /**
@@ -46,7 +46,7 @@ export class ClientLimits {
     const usage = this.#clients.get(key ?? "") ?? new Usage(key ?? "");
     const isClientFull = key !== undefined && usage.connections >= this.limits.maxConnectionsPerClient;
     if (isClientFull || this.#total.connections >= this.limits.maxConnections) {
-      this.#exceeded(isClientFull ? "maxConnectionsPerClient" : "maxConnections", usage.key);
+      this.#onExceeded(isClientFull ? "maxConnectionsPerClient" : "maxConnections", usage.key);
       return undefined;
     }
     this.#total.connections++;
@@ -65,7 +65,7 @@ export class ClientLimits {
     this.#total.bufferedBytes += bytes;
     if (holder.bufferedBytes > 0) usage.holders.add(holder);
     else usage.holders.delete(holder);
-    if (bytes <= 0 || this.#isEvicting || this.#excess(usage) === undefined) return;
+    if (bytes <= 0 || this.#isEvicting || this.#exceededLimit(usage) === undefined) return;
     this.#isEvicting = true;
     try {
       this.#evict(usage);
@@ -74,7 +74,7 @@ export class ClientLimits {
     }
   }
 
-  #excess(usage: Usage): LimitName | undefined {
+  #exceededLimit(usage: Usage): LimitName | undefined {
     const { maxBufferedBytes, maxBufferedBytesPerClient } = this.limits;
     if (usage.key !== "" && usage.bufferedBytes > maxBufferedBytesPerClient) return "maxBufferedBytesPerClient";
     return this.#total.bufferedBytes > maxBufferedBytes ? "maxBufferedBytes" : undefined;
@@ -85,13 +85,13 @@ export class ClientLimits {
    */
   #evict(usage: Usage): void {
     // Measure again first. Connections do not report when their buffers shrink, so the recorded values may be too high.
-    const suspects = this.#total.bufferedBytes > this.limits.maxBufferedBytes ? this.#clients.values() : [usage];
-    for (const { holders } of suspects) for (const holder of holders) holder.remeasure();
-    for (let limit = this.#excess(usage); limit !== undefined; limit = this.#excess(usage)) {
+    const candidates = this.#total.bufferedBytes > this.limits.maxBufferedBytes ? this.#clients.values() : [usage];
+    for (const { holders } of candidates) for (const holder of holders) holder.remeasure();
+    for (let limit = this.#exceededLimit(usage); limit !== undefined; limit = this.#exceededLimit(usage)) {
       const client = limit === "maxBufferedBytes" ? fullest(this.#clients.values()) : usage;
       const holder = client && fullest(client.holders);
       if (client === undefined || holder === undefined) return;
-      this.#exceeded(limit, client.key);
+      this.#onExceeded(limit, client.key);
       holder.evict();
     }
   }

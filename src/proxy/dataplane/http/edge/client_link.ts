@@ -49,7 +49,7 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
   #isTrusted = false;
   #usage: Usage | undefined;
   /** The number of concurrent HTTP/2 requests beyond the first. Each counts as an additional connection. */
-  #extraCount = 0;
+  #extraRequestCount = 0;
   /** The received part of the PROXY header. Undefined if no header is expected. */
   #preamble: Buffer | undefined;
   /** The received part of the ClientHello. Undefined unless the owner routes by server name. */
@@ -118,11 +118,11 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
   #release(): void {
     this.edge.budget.open--;
     this.edge.unwatch(this);
-    this.#uncount();
+    this.#releaseUsage();
     this.#owner.linkClosed(this);
   }
 
-  #uncount(): void {
+  #releaseUsage(): void {
     const usage = this.#usage;
     if (usage === undefined) return;
     this.#report(0);
@@ -144,8 +144,8 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
   countRequests(count: number): boolean {
     const usage = this.#usage;
     if (usage === undefined) return false;
-    for (; this.#extraCount > Math.max(0, count - 1); this.#extraCount--) this.edge.limits.release(usage);
-    for (; this.#extraCount < count - 1; this.#extraCount++)
+    for (; this.#extraRequestCount > Math.max(0, count - 1); this.#extraRequestCount--) this.edge.limits.release(usage);
+    for (; this.#extraRequestCount < count - 1; this.#extraRequestCount++)
       if (this.edge.limits.admit(usage.key || undefined) === undefined) return false;
     return true;
   }
@@ -166,7 +166,7 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
   }
 
   evict(): void {
-    this.#uncount();
+    this.#releaseUsage();
     this.wire.reset();
   }
 
@@ -202,7 +202,7 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
       return;
     }
     this.#peer = { ...this.#peer, address: canonicalAddress(header.address ?? "") ?? this.#peer.address };
-    this.#uncount();
+    this.#releaseUsage();
     this.#admit(this.#peer.address);
     if (this.#usage === undefined) this.wire.reset();
     else this.#open(bytes.subarray(header.length));

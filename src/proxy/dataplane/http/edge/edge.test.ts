@@ -13,8 +13,8 @@ import {
   Peer,
   pseudoHeaders,
   rawBackend,
-  reached,
   SteppedClock,
+  waitForBackend,
 } from "../peers.test_support.ts";
 import { bunWires } from "../transport/wire_bun.ts";
 import { nodeWires } from "../transport/wire_node.ts";
@@ -40,7 +40,7 @@ describe.each([
       return new Response(`<${values.join(" ")}>`);
     });
 
-  async function seenBy(client: Peer, request = get()): Promise<string> {
+  async function forwardedValuesFor(client: Peer, request = get()): Promise<string> {
     client.received = "";
     await client.send(request).receives(">");
     return /<(.*)>/.exec(client.received)?.[1] ?? "";
@@ -51,7 +51,7 @@ describe.each([
     await bench.apply({ a: [{ to: [echo()] }] });
     for (const isSecure of [false, true])
       for (const host of ["::1", address])
-        expect(await seenBy(dial(bench, isSecure, { host }))).toStartWith(`${host} `);
+        expect(await forwardedValuesFor(dial(bench, isSecure, { host }))).toStartWith(`${host} `);
   });
 
   test("read X-Forwarded-* per request, and only from trusted proxies", async () => {
@@ -61,14 +61,14 @@ describe.each([
       "X-Forwarded-For: 6.6.6.6, 192.0.2.7, 10.1.1.1\r\nX-Forwarded-Proto: https\r\nX-Forwarded-Host: shop\r\n",
     );
     const proxy = dial(bench);
-    expect(await seenBy(proxy, forwardedRequest)).toBe("192.0.2.7 https 443 shop");
-    expect(await seenBy(proxy, get("X-Forwarded-For: [2001:db8::1]:5\r\nX-Forwarded-Port: 8080\r\n"))).toBe(
+    expect(await forwardedValuesFor(proxy, forwardedRequest)).toBe("192.0.2.7 https 443 shop");
+    expect(await forwardedValuesFor(proxy, get("X-Forwarded-For: [2001:db8::1]:5\r\nX-Forwarded-Port: 8080\r\n"))).toBe(
       "2001:db8::1 http 8080 a",
     );
-    expect(await seenBy(proxy, get("X-Forwarded-For: 6.6.6.6, unknown\r\nX-Forwarded-Proto: x\r\n"))).toBe(
+    expect(await forwardedValuesFor(proxy, get("X-Forwarded-For: 6.6.6.6, unknown\r\nX-Forwarded-Proto: x\r\n"))).toBe(
       `${address} http 0 a`,
     );
-    expect(await seenBy(dial(bench, false, secondClient), forwardedRequest)).toBe("127.0.0.2 http 0 a");
+    expect(await forwardedValuesFor(dial(bench, false, secondClient), forwardedRequest)).toBe("127.0.0.2 http 0 a");
   });
 
   test("serve the HTTPS routes of an Ingress if a trusted proxy has terminated TLS", async () => {
@@ -86,10 +86,10 @@ describe.each([
     await bench.ingressProxy.apply({ listeners, certificates: [], settings: { trustedProxies: [address] } }).opened;
     [bench.port = 0] = bench.ingressProxy.boundPorts;
     const https = get("X-Forwarded-Proto: https\r\n");
-    expect(await seenBy(dial(bench), https)).toBe("secure");
-    expect(await seenBy(dial(bench))).toBe("plain");
-    expect(await seenBy(dial(bench, false, secondClient), https)).toBe("plain");
-    expect(await seenBy(dial(bench), https.replace("Host: a", "Host: b"))).toBe("plain");
+    expect(await forwardedValuesFor(dial(bench), https)).toBe("secure");
+    expect(await forwardedValuesFor(dial(bench))).toBe("plain");
+    expect(await forwardedValuesFor(dial(bench, false, secondClient), https)).toBe("plain");
+    expect(await forwardedValuesFor(dial(bench), https.replace("Host: a", "Host: b"))).toBe("plain");
   });
 
   test.each([1, 2] as const)(
@@ -102,16 +102,18 @@ describe.each([
       );
       // The client's own header passes through a TCP load balancer, and must be ignored.
       const request = get("X-Forwarded-For: 6.6.6.6\r\n");
-      expect(await seenBy(dial(bench), header.toString("latin1") + request)).toStartWith("192.0.2.7 http ");
+      expect(await forwardedValuesFor(dial(bench), header.toString("latin1") + request)).toStartWith("192.0.2.7 http ");
 
       // This fake load balancer sends the PROXY header and the ClientHello in one TCP segment, as real ones do.
       const balancer = await rawBackend(bench, ({ socket }) =>
         socket.once("data", (hello: Buffer) => {
-          const onward = dial(bench, false, { port: bench.securePort }).send(Buffer.concat([header, hello]));
-          socket.pipe(onward.socket).pipe(socket);
+          const upstream = dial(bench, false, { port: bench.securePort }).send(Buffer.concat([header, hello]));
+          socket.pipe(upstream.socket).pipe(socket);
         }),
       );
-      expect(await seenBy(dial(bench, true, { port: balancer.port }), request)).toStartWith("192.0.2.7 https ");
+      expect(await forwardedValuesFor(dial(bench, true, { port: balancer.port }), request)).toStartWith(
+        "192.0.2.7 https ",
+      );
       const plain = dial(bench, false, { port: bench.securePort }).send(header);
       await until(() => bench.budget.open === 3, "the connection");
       plain.socket.removeAllListeners("data");
@@ -125,12 +127,12 @@ describe.each([
   test("require the PROXY header from listed peers, and reject it from others", async () => {
     bench.settings = { proxyProtocolFrom: [address] };
     await bench.apply({ a: [{ to: [echo()] }] });
-    const without = dial(bench).send(get());
-    await without.closes();
-    expect([without.received, bench.warnings]).toEqual(["", [expect.stringContaining("PROXY protocol")]]);
+    const clientWithoutHeader = dial(bench).send(get());
+    await clientWithoutHeader.closes();
+    expect([clientWithoutHeader.received, bench.warnings]).toEqual(["", [expect.stringContaining("PROXY protocol")]]);
     await dial(bench, false, secondClient).send(`PROXY TCP4 6.6.6.6 1.1.1.1 1 1\r\n${get()}`).receives("HTTP/1.1 400 ");
     for (const isSecure of [false, true])
-      expect(await seenBy(dial(bench, isSecure, secondClient))).toStartWith("127.0.0.2 ");
+      expect(await forwardedValuesFor(dial(bench, isSecure, secondClient))).toStartWith("127.0.0.2 ");
   });
 
   test("limit connections per client and in total, including unfinished handshakes", async () => {
@@ -139,7 +141,7 @@ describe.each([
     const held = [dial(bench), dial(bench, false, { port: bench.securePort })];
     await until(() => bench.budget.open === 2, "two connections");
     await dial(bench).closes();
-    expect(await seenBy(dial(bench, false, secondClient))).toStartWith("127.0.0.2 ");
+    expect(await forwardedValuesFor(dial(bench, false, secondClient))).toStartWith("127.0.0.2 ");
     await dial(bench, false, secondClient).closes();
     expect(bench.warnings).toEqual([
       expect.stringContaining("connections-per-client was"),
@@ -147,7 +149,7 @@ describe.each([
     ]);
     for (const { socket } of held) socket.destroy();
     await until(() => bench.budget.open === 1, "the connections to close");
-    expect(await seenBy(dial(bench))).toStartWith(`${address} `);
+    expect(await forwardedValuesFor(dial(bench))).toStartWith(`${address} `);
   });
 
   test("count concurrent HTTP/2 requests as connections, unless the client is a trusted proxy", async () => {
@@ -158,11 +160,11 @@ describe.each([
     const client = dial(bench).send(Buffer.concat([http2Start, ...[1, 3, 5].map(request)]));
     expect(await http2Outcome(client, 5)).toBe(`reset ${errorCode.refusedStream}`);
     for (const index of [0, 1])
-      (await reached(backend, "\r\n\r\n", index)).send("HTTP/1.1 204 OK\r\nConnection: close\r\n\r\n");
+      (await waitForBackend(backend, "\r\n\r\n", index)).send("HTTP/1.1 204 OK\r\nConnection: close\r\n\r\n");
     await Promise.all([http2Outcome(client, 1), http2Outcome(client, 3)]);
     client.send(request(7)).send(request(9));
     dial(bench, false, secondClient).send(Buffer.concat([http2Start, ...[1, 3, 5].map(request)]));
-    await reached(backend, "\r\n\r\n", 6);
+    await waitForBackend(backend, "\r\n\r\n", 6);
   });
 
   test.each([
@@ -173,7 +175,7 @@ describe.each([
     const large = bench.backend(() => new Response(Buffer.alloc(1 << 20)));
     await bench.apply({ a: [{ to: [echo()] }], large: [{ to: [large] }] });
     const bystander = dial(bench, false, secondClient);
-    await seenBy(bystander);
+    await forwardedValuesFor(bystander);
     const requests = Array.from({ length: 20 }, (_, at) =>
       headersFrame(at * 2 + 1, pseudoHeaders("GET", "/", "large"), true),
     );
@@ -181,7 +183,7 @@ describe.each([
       .send(Buffer.concat([http2Start, ...requests]))
       .closes();
     expect(bench.warnings).toEqual([expect.stringContaining(warning)]);
-    expect(await seenBy(bystander)).toStartWith("127.0.0.2 ");
+    expect(await forwardedValuesFor(bystander)).toStartWith("127.0.0.2 ");
   });
 
   test("pause pipelined requests until the client reads the responses", async () => {

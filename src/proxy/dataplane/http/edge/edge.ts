@@ -24,7 +24,7 @@ export class Edge {
   settings = defaultHttpSettings;
   trustedProxies = new CidrSet([]);
   proxyProtocolFrom = new CidrSet([]);
-  readonly limits = new ClientLimits(defaultHttpSettings, (limit, client) => this.#exceeded(limit, client));
+  readonly limits = new ClientLimits(defaultHttpSettings, (limit, client) => this.#warnLimitExceeded(limit, client));
   /** The file descriptor budget, shared with the Service proxy. */
   readonly budget: ConnectionBudget;
   readonly clock: Clock;
@@ -62,7 +62,7 @@ export class Edge {
     this.#log.warn(message, fields);
   }
 
-  #exceeded(limit: LimitName, client: string): void {
+  #warnLimitExceeded(limit: LimitName, client: string): void {
     const action = limit.startsWith("maxConnections") ? "rejected a connection" : "reset a slow connection";
     const hint = limit.endsWith("PerClient") ? ", or add the client to --ingress-trusted-proxies if it is a proxy" : "";
     this.warn(`${action} because ${flags[limit]} was reached; raise the limit${hint}`, {

@@ -20,9 +20,9 @@ export function corsOutcome(cors: Cors, { method, headers }: ClientRequest): Cor
   // A preflight is never forwarded, because the backend might allow more than the route does.
   if (!cors.origins.some((pattern) => matchesOrigin(pattern, origin)))
     return isPreflight ? { response: { status: 204, headers: [], body: "" } } : {};
-  const isForAll = cors.origins.includes("*") && !cors.credentials;
-  const common = [{ name: "access-control-allow-origin", value: isForAll ? "*" : origin }];
-  if (!isForAll) common.push({ name: "vary", value: "Origin" });
+  const allowsAnyOrigin = cors.origins.includes("*") && !cors.credentials;
+  const common = [{ name: "access-control-allow-origin", value: allowsAnyOrigin ? "*" : origin }];
+  if (!allowsAnyOrigin) common.push({ name: "vary", value: "Origin" });
   if (cors.credentials) common.push({ name: "access-control-allow-credentials", value: "true" });
   const { exposed = [] } = cors;
   if (exposed.length > 0) common.push({ name: "access-control-expose-headers", value: exposed.join(", ") });

@@ -4,7 +4,7 @@ import type { Client, ClientRequest } from "../interfaces.ts";
 import { RouteTable } from "../routing/route_table.ts";
 import { Plan } from "./plan.ts";
 
-const everything: HttpPathMatch = { type: "prefix", value: "/" };
+const matchAllPaths: HttpPathMatch = { type: "prefix", value: "/" };
 
 interface RequestOptions {
   readonly path?: HttpPathMatch;
@@ -16,7 +16,7 @@ interface RequestOptions {
 }
 
 function planFor(filters: readonly HttpFilter[], options: RequestOptions = {}): Plan {
-  const { path = everything, target = "/", method = "GET", headers = [], port = 80, isSecure = false } = options;
+  const { path = matchAllPaths, target = "/", method = "GET", headers = [], port = 80, isSecure = false } = options;
   const request: ClientRequest = {
     method,
     target,

@@ -27,7 +27,7 @@ const idPattern = /^[\w\-.:=+/@]{1,128}$/;
  */
 export function forwardedHeaders(client: Client, request: ClientRequest, newId: () => string): string[] {
   const { headers } = request;
-  const sent: string[] = [];
+  const forwarded: string[] = [];
   let id: string | undefined;
   let chain: string | undefined;
   let claimedHost: string | undefined;
@@ -35,14 +35,14 @@ export function forwardedHeaders(client: Client, request: ClientRequest, newId: 
     const name = headers[at] ?? "";
     const value = headers[at + 1] ?? "";
     // Fast path: most names do not start with "x" (120).
-    if (name.charCodeAt(0) !== 120 || !isProxyHeader(name)) sent.push(name, value);
+    if (name.charCodeAt(0) !== 120 || !isProxyHeader(name)) forwarded.push(name, value);
     else if (name === "x-request-id") id = value;
     else if (name === "x-forwarded-host") claimedHost = value;
     else if (name === "x-forwarded-for") chain = chain === undefined ? value : `${chain}, ${value}`;
   }
   const address = client.address();
   const scheme = client.publicListener.isSecure ? "https" : "http";
-  sent.push(
+  forwarded.push(
     "x-request-id",
     id !== undefined && idPattern.test(id) ? id : newId(),
     "x-real-ip",
@@ -60,9 +60,9 @@ export function forwardedHeaders(client: Client, request: ClientRequest, newId: 
     "x-scheme",
     scheme,
   );
-  if (chain !== undefined) sent.push("x-original-forwarded-for", chain);
-  if (claimedHost !== undefined) sent.push("x-original-forwarded-host", claimedHost);
-  return sent;
+  if (chain !== undefined) forwarded.push("x-original-forwarded-for", chain);
+  if (claimedHost !== undefined) forwarded.push("x-original-forwarded-host", claimedHost);
+  return forwarded;
 }
 
 /** Returns a generator of IDs with 32 hexadecimal digits. It fetches random bytes in batches. */

@@ -29,8 +29,8 @@ export class Mirror implements UpstreamEvents, EndpointOutcome, Expiring {
     deadlines.watch(this);
     this.#head = head;
     const endpoint: Endpoint | undefined = balancer.pick("");
-    const open = endpoint?.take(true);
-    if (open !== undefined) this.connected(open);
+    const idleConnection = endpoint?.take(true);
+    if (idleConnection !== undefined) this.connected(idleConnection);
     else if (endpoint !== undefined) this.#connecting = endpoint.connect(this);
     else this.refused();
   }

@@ -15,8 +15,8 @@ export function changedTarget(change: HttpPathChange, target: string, match: Mat
 function changedPath(type: HttpPathChange["type"], value: string, rawPath: string, match: Match<unknown>): string {
   if (type === "full") return value;
   if (type === "regex") return withCaptures(value, match);
-  const rest = afterPrefix(rawPath, match);
-  return rest === "" ? value : value.replace(/\/+$/, "") + rest;
+  const suffix = afterPrefix(rawPath, match);
+  return suffix === "" ? value : value.replace(/\/+$/, "") + suffix;
 }
 
 function withCaptures(value: string, { captures }: Match<unknown>): string {
@@ -32,9 +32,9 @@ function afterPrefix(rawPath: string, { route, path }: Match<unknown>): string {
   let end = 0;
   for (let segments = prefix.split("/").length - 1; segments > 0; segments--)
     end += /^\/*[^/]*/.exec(rawPath.slice(end))?.[0].length ?? 0;
-  const rest = rawPath.slice(end);
-  const isSameSplit = (end === 0 || normalPath(rawPath.slice(0, end)) === prefix) && !hasDotSegment.test(rest);
-  return isSameSplit ? rest : encodePath(path.slice(prefix.length));
+  const suffix = rawPath.slice(end);
+  const isSameSplit = (end === 0 || normalPath(rawPath.slice(0, end)) === prefix) && !hasDotSegment.test(suffix);
+  return isSameSplit ? suffix : encodePath(path.slice(prefix.length));
 }
 
 const hasDotSegment = /(?:\/|%2f)(?:\.|%2e){1,2}(?:\/|%2f|$)/i;

@@ -64,7 +64,7 @@ export class BadMessage extends Error {
   }
 }
 
-const bad = (message: string, status = 400) => new BadMessage(status, message);
+const badMessage = (message: string, status = 400) => new BadMessage(status, message);
 
 /** Caches the lower-case forms of header names, of which there are few in practice. */
 const lowerNames = new Map<string, string>();
@@ -72,8 +72,8 @@ const maxLowerNames = 1024;
 const maxCachedNameLength = 64;
 
 function lowerName(name: string): string {
-  const known = lowerNames.get(name);
-  if (known !== undefined) return known;
+  const cached = lowerNames.get(name);
+  if (cached !== undefined) return cached;
   const lower = name.toLowerCase();
   // Copy the strings, because a substring would retain the whole head.
   if (lowerNames.size < maxLowerNames && name.length <= maxCachedNameLength)
@@ -100,18 +100,18 @@ function readHeaders(text: string, from: number, framing: Framing): string[] {
   while (at < end) {
     const nameFrom = at;
     while (tokenChars[text.charCodeAt(at)] === 1) at++;
-    if (at === nameFrom || text.charCodeAt(at) !== 58) throw bad("invalid header name");
-    const written = text.substring(nameFrom, at);
-    const name = lowerName(written);
+    if (at === nameFrom || text.charCodeAt(at) !== 58) throw badMessage("invalid header name");
+    const originalName = text.substring(nameFrom, at);
+    const name = lowerName(originalName);
     const valueFrom = ++at;
     while (valueChars[text.charCodeAt(at)] === 1) at++;
     if (text.charCodeAt(at) !== 13 || text.charCodeAt(at + 1) !== 10)
-      throw bad(`the header ${name} contains a control character`);
+      throw badMessage(`the header ${name} contains a control character`);
     const value = trimmedValue(text, valueFrom, at);
     at += 2;
-    framing.spellings.set(name, written);
+    framing.spellings.set(name, originalName);
     if (!takeFraming(name, value, framing)) headers.push(name, value);
-    if (headers.length > maxFieldCount * 2) throw bad(`more than ${maxFieldCount} headers`, 431);
+    if (headers.length > maxFieldCount * 2) throw badMessage(`more than ${maxFieldCount} headers`, 431);
   }
   return headers;
 }
@@ -123,26 +123,27 @@ function readHeaders(text: string, from: number, framing: Framing): string[] {
 function takeFraming(name: string, value: string, framing: Framing): boolean {
   switch (name) {
     case "content-length":
-      if (framing.length !== undefined || lengthOf(value) === undefined) throw bad(`invalid Content-Length "${value}"`);
+      if (framing.length !== undefined || lengthOf(value) === undefined)
+        throw badMessage(`invalid Content-Length "${value}"`);
       framing.length = value;
       return true;
     case "transfer-encoding":
       if (framing.isChunked || value.toLowerCase() !== "chunked")
-        throw bad(`Transfer-Encoding "${value}" is not supported`, 501);
+        throw badMessage(`Transfer-Encoding "${value}" is not supported`, 501);
       framing.isChunked = true;
       return true;
     case "connection":
       framing.connection += `${framing.connection === "" ? "" : ","}${value.toLowerCase()}`;
       return true;
     case "host":
-      if (framing.host !== undefined) throw bad("more than one Host");
+      if (framing.host !== undefined) throw badMessage("more than one Host");
       framing.host = value;
       return true;
     case "upgrade":
       framing.upgrade = value;
       return true;
     case "expect":
-      if (value.toLowerCase() !== "100-continue") throw bad(`Expect "${value}" cannot be met`, 417);
+      if (value.toLowerCase() !== "100-continue") throw badMessage(`Expect "${value}" cannot be met`, 417);
       framing.expectsContinue = true;
       return true;
     // These headers are dropped too. "Proxy" is not hop-by-hop, but CGI programs would use it as HTTP_PROXY (the
@@ -194,9 +195,9 @@ const httpUpgrade = /(^|[\s,])(h2c?|http|tls)(?![\w-])/i;
  */
 export function parseRequestHead(text: string): RequestHead {
   const [line, method = "", rawTarget] = requestLine.exec(text) ?? [];
-  if (line === undefined || rawTarget === undefined || !isValidMethod(method)) throw bad("invalid request line");
+  if (line === undefined || rawTarget === undefined || !isValidMethod(method)) throw badMessage("invalid request line");
   const framing = newFraming();
-  const all = readHeaders(text, line.length, framing);
+  const allHeaders = readHeaders(text, line.length, framing);
   const isHttp10 = line.endsWith("0\r\n");
   let target = rawTarget;
   let authority = framing.host;
@@ -207,14 +208,15 @@ export function parseRequestHead(text: string): RequestHead {
       target = rest.startsWith("/") ? rest : `/${rest}`;
     }
   }
-  if (method === "CONNECT" || !isValidTarget(method, target)) throw bad(`invalid target "${rawTarget.slice(0, 100)}"`);
-  if (!framing.host && !isHttp10) throw bad("no Host");
+  if (method === "CONNECT" || !isValidTarget(method, target))
+    throw badMessage(`invalid target "${rawTarget.slice(0, 100)}"`);
+  if (!framing.host && !isHttp10) throw badMessage("no Host");
   authority ??= "";
   const host = hostOf(authority);
-  if (host === undefined) throw bad(`invalid Host "${authority.slice(0, 100)}"`);
+  if (host === undefined) throw badMessage(`invalid Host "${authority.slice(0, 100)}"`);
   if (framing.isChunked && (framing.length !== undefined || isHttp10))
-    throw bad("Transfer-Encoding together with Content-Length or HTTP/1.0");
-  const { headers, isKeepAlive, upgrade } = applyConnectionHeader(framing, all, !isHttp10);
+    throw badMessage("Transfer-Encoding together with Content-Length or HTTP/1.0");
+  const { headers, isKeepAlive, upgrade } = applyConnectionHeader(framing, allHeaders, !isHttp10);
   return {
     method,
     target,
@@ -235,11 +237,11 @@ const statusLine = /^HTTP\/1\.([01]) ([1-9]\d\d)(?: [^\r\n\0]*)?\r\n/;
 /** Parses the response to a request with `method`. Throws BadMessage. */
 export function parseResponseHead(text: string, method: string): ResponseHead {
   const [line, minor, code] = statusLine.exec(text) ?? [];
-  if (line === undefined) throw bad("invalid status line");
+  if (line === undefined) throw badMessage("invalid status line");
   const status = Number(code);
   const framing = newFraming();
-  const all = readHeaders(text, line.length, framing);
-  const { headers, isKeepAlive, upgrade } = applyConnectionHeader(framing, all, minor !== "0");
+  const allHeaders = readHeaders(text, line.length, framing);
+  const { headers, isKeepAlive, upgrade } = applyConnectionHeader(framing, allHeaders, minor !== "0");
   const { spellings } = framing;
   if (method === "HEAD" || status === 304) {
     // Forward Content-Length here, because it reports the length that a GET's body would have.

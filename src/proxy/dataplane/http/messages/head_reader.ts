@@ -11,17 +11,17 @@ const [cr, lf] = [13, 10];
 
 /** Finds HTTP/1.1 message heads (start line and headers) in a byte stream. Buffers at most one incomplete head. */
 export class HeadReader {
-  #held: Buffer = empty;
-  #heldBytes = 0;
+  #buffer: Buffer = empty;
+  #partialHeadBytes = 0;
   #text: string | undefined;
 
   /** Whether part of a head has arrived. */
   get hasPartialHead(): boolean {
-    return this.#heldBytes > 0;
+    return this.#partialHeadBytes > 0;
   }
 
   get bufferedBytes(): number {
-    return this.#held.length;
+    return this.#buffer.length;
   }
 
   /**
@@ -29,7 +29,7 @@ export class HeadReader {
    * BadMessage if the head is too large or is not HTTP.
    */
   read(chunk: Uint8Array, from: number): number {
-    const found = this.#heldBytes > 0 ? -1 : Buffer.prototype.indexOf.call(chunk, end, from);
+    const found = this.#partialHeadBytes > 0 ? -1 : Buffer.prototype.indexOf.call(chunk, end, from);
     const to = found + end.length;
     if (found < 0 || to - from > maxHeadBytes) return this.#readPart(chunk, from);
     this.#text = Buffer.prototype.latin1Slice.call(chunk, from, to);
@@ -44,21 +44,21 @@ export class HeadReader {
   }
 
   #readPart(chunk: Uint8Array, from: number): number {
-    const before = this.#heldBytes;
-    const held = this.#append(chunk.subarray(from, from + maxHeadBytes - before));
-    const found = held.indexOf(end, Math.max(0, before - 3));
+    const before = this.#partialHeadBytes;
+    const partialHead = this.#append(chunk.subarray(from, from + maxHeadBytes - before));
+    const found = partialHead.indexOf(end, Math.max(0, before - 3));
     if (found >= 0) {
-      this.#held = empty;
-      this.#heldBytes = 0;
-      this.#text = held.toString("latin1", 0, found + end.length);
+      this.#buffer = empty;
+      this.#partialHeadBytes = 0;
+      this.#text = partialHead.toString("latin1", 0, found + end.length);
       return from + found + end.length - before;
     }
     // Reject non-HTTP input and bare LF line endings now. Such input never contains the end of a head, so the sender
     // would otherwise have to wait for the timeout.
-    if (tokenChars[held[0] ?? 0] !== 1) throw new BadMessage(400, "the message is not HTTP");
-    for (let at = held.indexOf(lf, before); at >= 0; at = held.indexOf(lf, at + 1))
-      if (held[at - 1] !== cr) throw new BadMessage(400, "a line ends with LF instead of CRLF");
-    if (held.length >= maxHeadBytes) throw new BadMessage(431, `more than ${maxHeadBytes} bytes of headers`);
+    if (tokenChars[partialHead[0] ?? 0] !== 1) throw new BadMessage(400, "the message is not HTTP");
+    for (let at = partialHead.indexOf(lf, before); at >= 0; at = partialHead.indexOf(lf, at + 1))
+      if (partialHead[at - 1] !== cr) throw new BadMessage(400, "a line ends with LF instead of CRLF");
+    if (partialHead.length >= maxHeadBytes) throw new BadMessage(431, `more than ${maxHeadBytes} bytes of headers`);
     return chunk.length;
   }
 
@@ -67,14 +67,14 @@ export class HeadReader {
    * arrives byte by byte is not copied for each byte.
    */
   #append(bytes: Uint8Array): Buffer {
-    const needed = this.#heldBytes + bytes.length;
-    if (needed > this.#held.length) {
+    const needed = this.#partialHeadBytes + bytes.length;
+    if (needed > this.#buffer.length) {
       const larger = Buffer.allocUnsafeSlow(Math.min(maxHeadBytes, Math.max(256, needed * 2)));
-      this.#held.copy(larger, 0, 0, this.#heldBytes);
-      this.#held = larger;
+      this.#buffer.copy(larger, 0, 0, this.#partialHeadBytes);
+      this.#buffer = larger;
     }
-    this.#held.set(bytes, this.#heldBytes);
-    this.#heldBytes = needed;
-    return this.#held.subarray(0, needed);
+    this.#buffer.set(bytes, this.#partialHeadBytes);
+    this.#partialHeadBytes = needed;
+    return this.#buffer.subarray(0, needed);
   }
 }

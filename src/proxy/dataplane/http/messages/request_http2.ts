@@ -22,13 +22,14 @@ export type Http2RequestResult = ClientRequest | "malformed" | 400 | 431;
 export function readHttp2Request(list: HeaderList, isEnd: boolean): Http2RequestResult {
   if (list === oversizedHeaders) return 431;
   const head = readRequestHead(list);
-  if (head === undefined || !isValidMethod(head.method) || !areValidHttp2Fields(list, head.rest)) return "malformed";
+  if (head === undefined || !isValidMethod(head.method) || !areValidHttp2Fields(list, head.firstRegularIndex))
+    return "malformed";
   const headers: string[] = [];
   let authority = head.authority;
   let cookie = "";
   let length: number | undefined;
   let expectsContinue = false;
-  for (let at = head.rest; at < list.length; at += 2) {
+  for (let at = head.firstRegularIndex; at < list.length; at += 2) {
     const [name, value] = [list[at] ?? "", trimmedValue(list[at + 1] ?? "")];
     switch (name) {
       case "host":

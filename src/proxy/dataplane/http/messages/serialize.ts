@@ -29,9 +29,9 @@ export function lengthLine(length: number, spellings = noSpellings, defaults = n
 export function writeChunk(wire: Wire, bytes: Uint8Array, from: number, to: number): boolean {
   if (to === from) return true;
   wire.writeText(`${(to - from).toString(16)}\r\n`);
-  const takesMore = wire.write(bytes, from, to);
+  const canWriteMore = wire.write(bytes, from, to);
   wire.writeText("\r\n");
-  return takesMore;
+  return canWriteMore;
 }
 
 export function writeLastChunk(wire: Wire, trailers: Headers | undefined): void {

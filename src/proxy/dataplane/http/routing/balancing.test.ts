@@ -21,20 +21,20 @@ const setCookie = async (headers: Strings = {}, target = "/") =>
 
 describe("a canary", () => {
   const byHeader = { "canary-by-header": "X-Canary" };
-  const all = { "canary-weight": "100" };
+  const fullWeight = { "canary-weight": "100" };
   test.each<[Strings, Strings, string]>([
     [{}, {}, "main"],
-    [all, {}, "next"],
+    [fullWeight, {}, "next"],
     [byHeader, { "x-canary": "always" }, "next"],
-    [{ ...byHeader, ...all }, { "x-canary": "never" }, "main"],
-    [{ ...byHeader, ...all }, { "x-canary": "other" }, "next"],
+    [{ ...byHeader, ...fullWeight }, { "x-canary": "never" }, "main"],
+    [{ ...byHeader, ...fullWeight }, { "x-canary": "other" }, "next"],
     [{ ...byHeader, "canary-by-header-value": "v2" }, { "x-canary": "v2" }, "next"],
     [{ ...byHeader, "canary-by-header-value": "v2" }, { "x-canary": "always" }, "main"],
-    [{ ...byHeader, "canary-by-header-value": "v2", ...all }, { "x-canary": "never" }, "next"],
+    [{ ...byHeader, "canary-by-header-value": "v2", ...fullWeight }, { "x-canary": "never" }, "next"],
     [{ ...byHeader, "canary-by-header-pattern": "v[23].*beta$" }, { "x-canary": "app-v3-beta" }, "next"],
     [{ ...byHeader, "canary-by-header-pattern": "^v[23]" }, { "x-canary": "app-v3" }, "main"],
     [{ "canary-by-cookie": "beta" }, { cookie: "a=b; beta=always" }, "next"],
-    [{ "canary-by-cookie": "beta", ...all }, { cookie: "beta=never" }, "main"],
+    [{ "canary-by-cookie": "beta", ...fullWeight }, { cookie: "beta=never" }, "main"],
     [{ ...byHeader, "canary-by-cookie": "beta" }, { "x-canary": "never", cookie: "beta=always" }, "main"],
   ])("with %j sends %j to %s", async (annotations, headers, expected) => {
     // Create the canary first, to check that it does not take over the route by being the older Ingress.
@@ -53,7 +53,7 @@ describe("a canary", () => {
   test("inherits access control and rewrites from the main Ingress", async () => {
     const events = await bench.apply(
       main({ ...basicAuth, "rewrite-target": "/x" }),
-      canary({ ...all, "rewrite-target": "/y" }),
+      canary({ ...fullWeight, "rewrite-target": "/y" }),
     );
     expect((await bench.send("/")).status).toBe(401);
     expect((await bench.send({ target: "/", headers: credentials })).received).toMatchObject({
@@ -64,22 +64,24 @@ describe("a canary", () => {
   });
 
   test("uses its own affinity annotation only with affinity-canary-behavior: legacy", async () => {
-    const own = { ...all, affinity: "cookie" };
-    expect(await bench.apply(main(), canary(own))).toEqual([expect.stringMatching(/inherits .*: affinity$/)]);
+    const withAffinity = { ...fullWeight, affinity: "cookie" };
+    expect(await bench.apply(main(), canary(withAffinity))).toEqual([expect.stringMatching(/inherits .*: affinity$/)]);
     expect(await setCookie()).toBeUndefined();
-    expect(await bench.apply(main(), canary({ ...own, "affinity-canary-behavior": "legacy" }))).toEqual([]);
+    expect(await bench.apply(main(), canary({ ...withAffinity, "affinity-canary-behavior": "legacy" }))).toEqual([]);
     expect(await setCookie()).toStartWith("INGRESSCOOKIE=");
   });
 
   test("gets no requests if it has no pods or has an unsupported access-control annotation", async () => {
-    for (const unusable of [canary(all, "/", "empty"), canary({ ...all, "auth-type": "digest" })]) {
+    for (const unusable of [canary(fullWeight, "/", "empty"), canary({ ...fullWeight, "auth-type": "digest" })]) {
       await bench.apply(main(), unusable);
       expect(await service()).toBe("main");
     }
   });
 
   test("is not served without a main Ingress for its path", async () => {
-    expect(await bench.apply(main({}, "/a"), canary(all, "/b"))).toEqual([expect.stringMatching(/^CanaryIgnored/)]);
+    expect(await bench.apply(main({}, "/a"), canary(fullWeight, "/b"))).toEqual([
+      expect.stringMatching(/^CanaryIgnored/),
+    ]);
     expect((await bench.send("/b")).status).toBe(404);
   });
 

@@ -22,7 +22,7 @@ export class Canary {
   }
 
   /** Whether the request goes to the canary. `fraction` returns a random number in [0, 1). */
-  takes(headers: Headers, main: LiveBackend, fraction: () => number): boolean {
+  shouldReceive(headers: Headers, main: LiveBackend, fraction: () => number): boolean {
     if (this.backend.balancer.endpoints.length === 0 || cookieEndpoint(main, headers) !== undefined) return false;
     if (cookieEndpoint(this.backend, headers) !== undefined) return true;
     const { cookie, share } = this.#rule;

@@ -75,9 +75,9 @@ test("no server interprets an unguarded request's path as a guarded path", () =>
     return typeof match !== "string" && match.route.filters === undefined && !match.alsoGuardedBy?.length;
   };
   const property = fc.property(path, (target) => {
-    for (const read of Object.values(servers)) {
-      if (passes("blocklist", target)) expect(read(target)).not.toMatch(/^\/admin(\/|$)/);
-      if (passes("allowlist", target) && read(target) !== "") expect(read(target)).toMatch(/^\/open(\/|$)/);
+    for (const interpret of Object.values(servers)) {
+      if (passes("blocklist", target)) expect(interpret(target)).not.toMatch(/^\/admin(\/|$)/);
+      if (passes("allowlist", target) && interpret(target) !== "") expect(interpret(target)).toMatch(/^\/open(\/|$)/);
     }
   });
   fc.assert(property, { seed: 1, numRuns: 3000 });
@@ -180,13 +180,13 @@ test("a request cannot use .. to escape the rewrite target's directory", async (
 
 test("a default backend does not serve a guarded Service under other hostnames", async () => {
   const site = (defaultBackend: string) => ingressOf("site", { defaultBackend, paths: [{ host, to: "web" }] });
-  const elsewhere = async () => (await bench.send({ host: "unknown.test", target: "/admin" })).status;
+  const statusForUnknownHost = async () => (await bench.send({ host: "unknown.test", target: "/admin" })).status;
   expect(await bench.apply(site("web"), ingressAt("/admin", basicAuth))).toEqual([
     expect.stringMatching(/^DefaultBackendLimited/),
   ]);
-  expect(await elsewhere()).toBe(404);
+  expect(await statusForUnknownHost()).toBe(404);
   expect(await bench.apply(site("other"), ingressAt("/admin", basicAuth))).toEqual([]);
-  expect(await elsewhere()).toBe(200);
+  expect(await statusForUnknownHost()).toBe(200);
 });
 
 test("an Ingress with an unsupported access-control annotation returns 503 instead of its redirects", async () => {

@@ -16,12 +16,12 @@ const signatures = new WeakMap<HttpFilter, string>();
  */
 export function inheritedGuards<T>({ route, alsoGuardedBy = [] }: Match<T>): FilterStep<T>[] {
   if (alsoGuardedBy.length === 0) return [];
-  const seen = new Set(route.filters?.map(signatureOf));
+  const seenSignatures = new Set(route.filters?.map(signatureOf));
   const steps: FilterStep<T>[] = [];
   for (const match of alsoGuardedBy)
     for (const filter of match.route.filters ?? []) {
-      if (!isGuard(filter) || seen.has(signatureOf(filter))) continue;
-      seen.add(signatureOf(filter));
+      if (!isGuard(filter) || seenSignatures.has(signatureOf(filter))) continue;
+      seenSignatures.add(signatureOf(filter));
       steps.push({ filter, match });
     }
   return steps;

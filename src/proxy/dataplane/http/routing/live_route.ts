@@ -24,8 +24,8 @@ export interface LiveRoute {
 export class Backends {
   readonly #endpoints: Endpoints;
   readonly #nowMs: () => number;
-  #known = new Map<string, Balancer<Endpoint>>();
-  #next = new Map<string, Balancer<Endpoint>>();
+  #currentBalancers = new Map<string, Balancer<Endpoint>>();
+  #nextBalancers = new Map<string, Balancer<Endpoint>>();
 
   constructor(endpoints: Endpoints, nowMs: () => number) {
     this.#endpoints = endpoints;
@@ -34,10 +34,10 @@ export class Backends {
 
   acquire(state: HttpBackend): LiveBackend {
     const key = balancerKey(state);
-    let balancer = this.#next.get(key);
+    let balancer = this.#nextBalancers.get(key);
     if (balancer === undefined) {
-      balancer = this.#known.get(key) ?? new Balancer<Endpoint>({ nowMs: this.#nowMs });
-      this.#next.set(key, balancer);
+      balancer = this.#currentBalancers.get(key) ?? new Balancer<Endpoint>({ nowMs: this.#nowMs });
+      this.#nextBalancers.set(key, balancer);
     }
     return { state, balancer };
   }
@@ -64,13 +64,13 @@ export class Backends {
     let lastPickMs = Number.NEGATIVE_INFINITY;
     for (const state of acquired) {
       const endpoints = this.#endpoints.acquireAll(state);
-      const pickedMs = this.#next.get(balancerKey(state))?.replace(endpoints);
+      const pickedMs = this.#nextBalancers.get(balancerKey(state))?.replace(endpoints);
       lastPickMs = Math.max(lastPickMs, pickedMs ?? lastPickMs);
     }
-    for (const [key, balancer] of this.#known)
-      if (!this.#next.has(key)) lastPickMs = Math.max(lastPickMs, balancer.replace([]));
-    this.#known = this.#next;
-    this.#next = new Map();
+    for (const [key, balancer] of this.#currentBalancers)
+      if (!this.#nextBalancers.has(key)) lastPickMs = Math.max(lastPickMs, balancer.replace([]));
+    this.#currentBalancers = this.#nextBalancers;
+    this.#nextBalancers = new Map();
     this.#endpoints.commit();
     return lastPickMs;
   }
@@ -92,7 +92,7 @@ export function chooseBackend(
   fraction: () => number,
 ): LiveBackend | undefined {
   const first = backends[0];
-  if (first !== undefined && canary?.takes(headers, first, fraction)) return canary.backend;
+  if (first !== undefined && canary?.shouldReceive(headers, first, fraction)) return canary.backend;
   if (backends.length < 2) return first;
   let at = fraction() * weight;
   for (const backend of backends) {

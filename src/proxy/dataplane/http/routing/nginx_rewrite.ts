@@ -34,6 +34,8 @@ function queryFor({ query, keepsQuery }: NginxRewrite | NginxRedirect, context: 
   if (query === undefined) return original;
   // nginx escapes captures only if the path contains "%" or "+".
   const escapes = /[%+]/.test(pathOf(target));
-  const own = expand(query, context, (value, part) => (escapes && isDecoded(part) ? encodeQueryText(value) : value));
-  return encodeUnprintable(own) + (original === "" ? "" : `&${original}`);
+  const expandedQuery = expand(query, context, (value, part) =>
+    escapes && isDecoded(part) ? encodeQueryText(value) : value,
+  );
+  return encodeUnprintable(expandedQuery) + (original === "" ? "" : `&${original}`);
 }

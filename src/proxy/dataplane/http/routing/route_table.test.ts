@@ -10,7 +10,7 @@ const route = (key: string, path: HttpPathMatch, overrides: Partial<HttpRoute> =
   ...overrides,
 });
 const host = (name: string, ...routes: HttpRoute[]): HttpHost => ({ name, routes });
-const everything: HttpPathMatch = { type: "prefix", value: "/" };
+const matchAllPaths: HttpPathMatch = { type: "prefix", value: "/" };
 
 function find(
   hosts: readonly HttpHost[],
@@ -25,9 +25,9 @@ function find(
 
 describe("the host", () => {
   const hosts = [
-    host("", route("any", everything)),
-    { ...host("*.example.com", route("one", everything)), wildcardLabels: "one" as const },
-    host("*.many.com", route("many", everything)),
+    host("", route("any", matchAllPaths)),
+    { ...host("*.example.com", route("one", matchAllPaths)), wildcardLabels: "one" as const },
+    host("*.many.com", route("many", matchAllPaths)),
     host("shop.example.com", route("shop", { type: "exact", value: "/only" })),
   ];
   test.each([
@@ -82,12 +82,12 @@ test("the first route that matches the method, headers and query wins", () => {
   const hosts = [
     host(
       "",
-      route("post", everything, { method: "POST" }),
-      route("both", everything, {
+      route("post", matchAllPaths, { method: "POST" }),
+      route("both", matchAllPaths, {
         headers: [{ name: "x-version", type: "exact", value: "2" }],
         query: [{ name: "beta", type: "regex", value: "y.*" }],
       }),
-      route("rest", everything),
+      route("rest", matchAllPaths),
     ),
   ];
   expect(find(hosts, "a", "/", { method: "POST" })).toBe("post");
@@ -97,6 +97,6 @@ test("the first route that matches the method, headers and query wins", () => {
 });
 
 test("a query parameter is found after a second question mark", () => {
-  const hosts = [host("", route("it", everything, { query: [{ name: "b", type: "exact", value: "ä" }] }))];
+  const hosts = [host("", route("it", matchAllPaths, { query: [{ name: "b", type: "exact", value: "ä" }] }))];
   expect(find(hosts, "a", "/?next=/x?y&b=%C3%A4")).toBe("it");
 });

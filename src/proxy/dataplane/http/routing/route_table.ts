@@ -50,14 +50,14 @@ export class RouteTable<T> {
   readonly #exact = new Map<string, HostRoutes<T>>();
   /** The wildcard hosts, longest suffix first. */
   readonly #wildcards: Wildcard<T>[] = [];
-  #others: HostRoutes<T> = { entries: [], hasGuards: false };
+  #defaultHost: HostRoutes<T> = { entries: [], hasGuards: false };
 
   constructor(hosts: readonly HttpHost[], dataFor: (route: HttpRoute) => T) {
     for (const { name, wildcardLabels, routes } of hosts) {
       const entries = routes.map((route) => entryOf(route, dataFor(route)));
       const host = { entries, hasGuards: routes.some(isGuarded) };
-      if (host.hasGuards) noteHiddenRoutes(entries);
-      if (name === "") this.#others = host;
+      if (host.hasGuards) recordHiddenRoutes(entries);
+      if (name === "") this.#defaultHost = host;
       else if (name.startsWith("*."))
         this.#wildcards.push({ ...host, suffix: name.slice(1), isOneLabel: wildcardLabels === "one" });
       else this.#exact.set(name, host);
@@ -93,7 +93,7 @@ export class RouteTable<T> {
       if (labels <= 0 || !host.endsWith(wildcard.suffix)) continue;
       if (!wildcard.isOneLabel || !host.slice(0, labels).includes(".")) return wildcard;
     }
-    return this.#others;
+    return this.#defaultHost;
   }
 }
 
@@ -106,11 +106,11 @@ function firstMatch<T>(
     const captures = matchPath(path);
     if (captures === undefined) continue;
     if (captures === "tooLong") return captures;
-    if (conditions.length > 0 && !conditions.every((holds) => holds(request))) continue;
-    const behind = hidden.length === 0 ? "none" : firstMatch(hidden, path, request);
-    if (behind === "none") return { route, data, path, captures };
-    if (behind === "tooLong") return behind;
-    return { route, data, path, captures, alsoGuardedBy: [behind, ...(behind.alsoGuardedBy ?? [])] };
+    if (conditions.length > 0 && !conditions.every((condition) => condition(request))) continue;
+    const hiddenMatch = hidden.length === 0 ? "none" : firstMatch(hidden, path, request);
+    if (hiddenMatch === "none") return { route, data, path, captures };
+    if (hiddenMatch === "tooLong") return hiddenMatch;
+    return { route, data, path, captures, alsoGuardedBy: [hiddenMatch, ...(hiddenMatch.alsoGuardedBy ?? [])] };
   }
   return "none";
 }
@@ -134,7 +134,7 @@ function entryOf<T>(route: HttpRoute, data: T): Entry<T> {
  * Fills in each entry's `hidden` list. Routes are ordered by pattern length, so an unprotected "/(.*)" comes before a
  * protected "/api" and would otherwise bypass its access control.
  */
-function noteHiddenRoutes<T>(entries: readonly Entry<T>[]): void {
+function recordHiddenRoutes<T>(entries: readonly Entry<T>[]): void {
   const literals = entries.map(({ route: { path } }) =>
     // A single dot, as in "/.env", is almost always meant literally.
     path.type === "regex" ? literalPrefix(path.value.replace(/(?<!\\)\.(?![*+?{])/g, "\\.")) : path.value,

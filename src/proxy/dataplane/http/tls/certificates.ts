@@ -9,8 +9,8 @@ import type { KeyPair } from "../transport/wire.ts";
  */
 export class KeyPairs {
   readonly #onInvalid: (hosts: readonly string[], reason: string) => void;
-  #known = new Map<string, KeyPair | undefined>();
-  #next = new Map<string, KeyPair | undefined>();
+  #currentPairs = new Map<string, KeyPair | undefined>();
+  #nextPairs = new Map<string, KeyPair | undefined>();
 
   constructor(onInvalid: (hosts: readonly string[], reason: string) => void) {
     this.#onInvalid = onInvalid;
@@ -19,16 +19,16 @@ export class KeyPairs {
   /** Returns undefined if the certificate or key is invalid, or if they do not match. */
   acquire({ certificate, key, hosts }: HttpCertificate): KeyPair | undefined {
     const name = certificate + key;
-    if (this.#next.has(name)) return this.#next.get(name);
-    const pair = this.#known.has(name) ? this.#known.get(name) : this.#check({ certificate, key }, hosts);
-    this.#next.set(name, pair);
+    if (this.#nextPairs.has(name)) return this.#nextPairs.get(name);
+    const pair = this.#currentPairs.has(name) ? this.#currentPairs.get(name) : this.#check({ certificate, key }, hosts);
+    this.#nextPairs.set(name, pair);
     return pair;
   }
 
   /** Drops the pairs that were not acquired since the last commit. */
   commit(): void {
-    this.#known = this.#next;
-    this.#next = new Map();
+    this.#currentPairs = this.#nextPairs;
+    this.#nextPairs = new Map();
   }
 
   #check(pair: KeyPair, hosts: readonly string[]): KeyPair | undefined {
@@ -60,9 +60,9 @@ export class Certificates {
       if (certificate.id !== undefined) this.#byId.set(certificate.id, pair);
       for (const host of certificate.hosts) {
         const isWildcard = host.startsWith("*.");
-        const known = isWildcard ? this.#wildcards : this.#exact;
+        const pairsByName = isWildcard ? this.#wildcards : this.#exact;
         const name = isWildcard ? host.slice(1) : host;
-        if (!known.has(name)) known.set(name, pair);
+        if (!pairsByName.has(name)) pairsByName.set(name, pair);
       }
     }
     pairs.commit();

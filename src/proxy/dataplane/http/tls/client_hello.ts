@@ -35,7 +35,7 @@ export function parseClientHello(bytes: Buffer): { readonly serverName: string }
 }
 
 /** Reads a TLS vector with a length prefix of `size` bytes. Returns its content and the bytes that follow it. */
-function vector(
+function readVector(
   bytes: Buffer | undefined,
   size: 1 | 2,
 ): { readonly content: Buffer; readonly rest: Buffer } | undefined {
@@ -46,13 +46,13 @@ function vector(
 
 function serverNameIn(hello: Buffer): { readonly serverName: string } | "invalid" {
   // The version and the random bytes are followed by the session ID, the cipher suites and the compression methods.
-  const afterMethods = vector(vector(vector(hello.subarray(34), 1)?.rest, 2)?.rest, 1)?.rest;
-  let extensions = afterMethods?.length === 0 ? afterMethods : vector(afterMethods, 2)?.content;
+  const afterMethods = readVector(readVector(readVector(hello.subarray(34), 1)?.rest, 2)?.rest, 1)?.rest;
+  let extensions = afterMethods?.length === 0 ? afterMethods : readVector(afterMethods, 2)?.content;
   while (extensions !== undefined && extensions.length > 0) {
-    const extension = vector(extensions.subarray(2), 2);
+    const extension = readVector(extensions.subarray(2), 2);
     if (extension !== undefined && extensions.readUInt16BE(0) === serverNameExtension) {
-      const names = vector(extension.content, 2)?.content;
-      const name = names?.[0] === 0 ? vector(names.subarray(1), 2)?.content : undefined;
+      const names = readVector(extension.content, 2)?.content;
+      const name = names?.[0] === 0 ? readVector(names.subarray(1), 2)?.content : undefined;
       return name === undefined ? "invalid" : { serverName: name.toString("latin1").toLowerCase() };
     }
     extensions = extension?.rest;

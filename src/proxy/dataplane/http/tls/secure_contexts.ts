@@ -13,8 +13,8 @@ export class SecureContexts {
   of({ pair, clientTrust }: TlsHost): SecureContext {
     const byTrust = this.#contexts.get(pair) ?? new WeakMap<object, SecureContext>();
     this.#contexts.set(pair, byTrust);
-    const known = byTrust.get(clientTrust ?? noTrust);
-    if (known !== undefined) return known;
+    const cached = byTrust.get(clientTrust ?? noTrust);
+    if (cached !== undefined) return cached;
     const context = createContext(pair, clientTrust?.advertisedCas);
     byTrust.set(clientTrust ?? noTrust, context);
     return context;
@@ -28,10 +28,10 @@ export class SecureContexts {
 function createContext({ certificate, key }: KeyPair, advertisedCas: string | undefined): SecureContext {
   const server = { cert: certificate, key, minVersion: "TLSv1.2" } as const;
   if (advertisedCas === undefined) return createSecureContext(server);
-  const requesting = { ...server, requestCert: true, rejectUnauthorized: false };
+  const withClientAuth = { ...server, requestCert: true, rejectUnauthorized: false };
   try {
-    return createSecureContext({ ...requesting, ca: advertisedCas });
+    return createSecureContext({ ...withClientAuth, ca: advertisedCas });
   } catch {
-    return createSecureContext({ ...requesting, ca: "" });
+    return createSecureContext({ ...withClientAuth, ca: "" });
   }
 }

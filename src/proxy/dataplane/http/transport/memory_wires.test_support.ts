@@ -121,12 +121,12 @@ export class MemoryWires implements Wires {
    * response. Errors thrown by the proxy propagate to the caller.
    */
   async settle(serve: (backend: MemoryWire) => void = () => {}): Promise<void> {
-    for (let quiet = 0; quiet < 30; quiet++) {
+    for (let idleRounds = 0; idleRounds < 30; idleRounds++) {
       const callbacks = this.#pending.splice(0);
       for (const callback of callbacks) callback();
       for (const backend of this.backends) serve(backend);
       const delivered = [...this.backends, ...this.#clients].filter((wire) => wire.deliver());
-      if (callbacks.length + delivered.length > 0) quiet = 0;
+      if (callbacks.length + delivered.length > 0) idleRounds = 0;
       // Let asynchronous access filters run.
       else await Promise.resolve();
     }

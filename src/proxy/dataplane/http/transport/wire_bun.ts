@@ -135,10 +135,10 @@ class BunWire implements AcceptedWire {
     this.writtenBytes += at - from;
     if (at >= to) return;
     // Copy a small remainder, so that a slow reader does not cause the whole chunk to be retained.
-    const rest =
+    const remainder =
       isShared || (to - at) * 2 < bytes.length ? new Uint8Array(bytes.subarray(at, to)) : bytes.subarray(at, to);
-    this.#queue.push(rest);
-    this.#queuedBytes += rest.length;
+    this.#queue.push(remainder);
+    this.#queuedBytes += remainder.length;
   }
 
   pause(): void {

@@ -1,6 +1,6 @@
 import net from "node:net";
 import tls from "node:tls";
-import { listening, opening } from "../../relay/node_sockets.ts";
+import { startListening, watchConnect } from "../../relay/node_sockets.ts";
 import type { StreamEvents } from "../../relay/stream.ts";
 import { identityProblem } from "../tls/backend_identity.ts";
 import { SecureContexts } from "../tls/secure_contexts.ts";
@@ -97,18 +97,18 @@ class NodeWire implements AcceptedWire {
   writeText(text: string): void {
     if (this.#socket.destroyed) return;
     this.#cork();
-    this.#socket.write(text, "latin1", () => this.#wrote(text.length));
+    this.#socket.write(text, "latin1", () => this.#countWritten(text.length));
   }
 
   write(bytes: Uint8Array, from: number, to: number): boolean {
     if (this.#socket.destroyed) return true;
     this.#cork();
     return this.#socket.write(from === 0 && to === bytes.length ? bytes : bytes.subarray(from, to), () =>
-      this.#wrote(to - from),
+      this.#countWritten(to - from),
     );
   }
 
-  #wrote(bytes: number): void {
+  #countWritten(bytes: number): void {
     this.writtenBytes += bytes;
   }
 
@@ -153,7 +153,7 @@ class NodeWire implements AcceptedWire {
 }
 
 /** Returns a function that runs the server's TLS handshake on an already accepted socket. */
-function handshakes(tlsHost: (serverName: string) => TlsHost, offersHttp: boolean): Handshake {
+function createHandshake(tlsHost: (serverName: string) => TlsHost, offersHttp: boolean): Handshake {
   const contexts = new SecureContexts();
   const { certificate, key } = tlsHost("").pair;
   const pending = new Map<string, (socket: tls.TLSSocket) => void>();
@@ -186,12 +186,12 @@ function handshakes(tlsHost: (serverName: string) => TlsHost, offersHttp: boolea
 
 export const nodeWires: Wires = {
   listen({ address, port, tlsHost }, accept) {
-    const [forHttp, plain] = [true, false].map((offersHttp) => tlsHost && handshakes(tlsHost, offersHttp));
+    const [forHttp, plain] = [true, false].map((offersHttp) => tlsHost && createHandshake(tlsHost, offersHttp));
     const handshake = forHttp && plain && ((offersHttp: boolean) => (offersHttp ? forHttp : plain));
     const server = net.createServer({ allowHalfOpen: true, noDelay: true }, (socket) =>
       accept(new NodeWire(socket, handshake)),
     );
-    return listening(server, { host: address, port, reusePort: true, ipv6Only: address === "::" });
+    return startListening(server, { host: address, port, reusePort: true, ipv6Only: address === "::" });
   },
 
   connect({ address, port, tls: secure }, outcome) {
@@ -209,7 +209,7 @@ export const nodeWires: Wires = {
             ALPNProtocols: [...secure.protocols],
             ...(secure.serverName === "" ? {} : { servername: secure.serverName }),
           });
-    return opening(socket, secure === undefined ? "connect" : "secureConnect", {
+    return watchConnect(socket, secure === undefined ? "connect" : "secureConnect", {
       opened: () => outcome.opened(new NodeWire(socket)),
       failed: (error) => outcome.failed(error),
     });

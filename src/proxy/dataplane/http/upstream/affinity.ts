@@ -20,11 +20,11 @@ export interface Affinity {
 export function affinityOf(backend: LiveBackend, context: RequestContext, nowMs: () => number): Affinity | undefined {
   const { affinityCookie, hashBy } = backend.state;
   if (affinityCookie !== undefined) {
-    const known = cookieEndpoint(backend, context.request.headers);
+    const pinnedEndpoint = cookieEndpoint(backend, context.request.headers);
     return {
-      pick: (tried) => (known === undefined || tried?.has(known) ? undefined : known),
+      pick: (tried) => (pinnedEndpoint === undefined || tried?.has(pinnedEndpoint) ? undefined : pinnedEndpoint),
       withCookie: (headers, endpoint) =>
-        endpoint === undefined || endpoint === known
+        endpoint === undefined || endpoint === pinnedEndpoint
           ? headers
           : [...headers, "set-cookie", setCookie(affinityCookie, endpoint.token, context, nowMs())],
     };

@@ -47,7 +47,7 @@ export class Http2Endpoint implements Http2ConnectionOwner {
   }
 
   get canTake(): boolean {
-    return this.http2.takesStreams && this.http2.hasRoom;
+    return this.http2.acceptsStreams && this.http2.hasStreamCapacity;
   }
 
   request(head: UpstreamRequestHead, events: UpstreamEvents): UpstreamRequest {
@@ -64,7 +64,7 @@ export class Http2Endpoint implements Http2ConnectionOwner {
   }
 
   changed(): void {
-    if (!this.http2.takesStreams) this.#onLost(this);
+    if (!this.http2.acceptsStreams) this.#onLost(this);
   }
 
   ended(): void {
@@ -101,7 +101,7 @@ class Http2Call implements StreamOwner, UpstreamRequest {
 
   send(bytes: Uint8Array, from: number, to: number): boolean {
     this.#http2.send(this.#stream, from === 0 && to === bytes.length ? bytes : bytes.subarray(from, to));
-    return !this.#stream.wasHigh;
+    return !this.#stream.isBackpressured;
   }
 
   finish(trailers: Headers | undefined): void {
@@ -110,7 +110,7 @@ class Http2Call implements StreamOwner, UpstreamRequest {
 
   readResponse(shouldRead: boolean): void {
     this.#isPaused = !shouldRead;
-    if (shouldRead) this.#read();
+    if (shouldRead) this.#acknowledgeData();
   }
 
   cancel(): void {
@@ -158,15 +158,15 @@ class Http2Call implements StreamOwner, UpstreamRequest {
     if (to > from) {
       this.#unreadBytes += to - from;
       this.#events.responseData(bytes, from, to);
-      if (!this.#isPaused) this.#read();
+      if (!this.#isPaused) this.#acknowledgeData();
     }
     if (isEnd && !this.#isFinished) this.#end(undefined);
   }
 
-  #read(): void {
+  #acknowledgeData(): void {
     const bytes = this.#unreadBytes;
     this.#unreadBytes = 0;
-    if (bytes > 0) this.#http2.hasRead(this.#stream, bytes);
+    if (bytes > 0) this.#http2.markRead(this.#stream, bytes);
   }
 
   #end(trailers: Headers | undefined): void {
@@ -208,21 +208,21 @@ function readHttp2Response(list: HeaderList, method: string, isEnd: boolean): Ht
   if (list === oversizedHeaders || list[0] !== ":status" || !/^[1-9]\d\d$/.test(list[1] ?? "")) return undefined;
   const status = Number(list[1]);
   if (status === 101 || (status < 200 && isEnd) || !areValidHttp2Fields(list, 2)) return undefined;
-  let declared: number | undefined;
+  let contentLength: number | undefined;
   for (let at = 2; at < list.length; at += 2) {
     if (list[at] !== "content-length") continue;
-    if (declared !== undefined) return undefined;
-    declared = lengthOf(list[at + 1] ?? "");
-    if (declared === undefined) return undefined;
+    if (contentLength !== undefined) return undefined;
+    contentLength = lengthOf(list[at + 1] ?? "");
+    if (contentLength === undefined) return undefined;
   }
   const headers = withoutFraming(list.slice(2).map((text) => trimmedValue(text)));
   if (method === "HEAD" || status === 304)
     return {
       status,
-      headers: declared === undefined ? headers : [...headers, "content-length", String(declared)],
+      headers: contentLength === undefined ? headers : [...headers, "content-length", String(contentLength)],
       length: 0,
     };
   if (status === 204) return { status, headers, length: 0 };
-  if (isEnd && declared) return undefined;
-  return { status, headers, length: declared ?? (isEnd ? noBody : chunkedBody) };
+  if (isEnd && contentLength) return undefined;
+  return { status, headers, length: contentLength ?? (isEnd ? noBody : chunkedBody) };
 }

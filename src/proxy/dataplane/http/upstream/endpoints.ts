@@ -59,9 +59,9 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
   readonly #options: EndpointOptions;
   readonly #onIdle: () => void;
   /** The idle HTTP/1.1 connections. The most recently used one is last, and is reused first. */
-  readonly #idle: Http1Endpoint[] = [];
+  readonly #idleConnections: Http1Endpoint[] = [];
   /** The HTTP/2 connections, each of which is shared by many requests. */
-  readonly #shared: Http2Endpoint[] = [];
+  readonly #http2Connections: Http2Endpoint[] = [];
   /** The requests that wait for a new HTTP/2 connection. */
   #waiting: EndpointOutcome[] | undefined;
   #sharedAttempt: { cancel(): void } | undefined;
@@ -89,10 +89,10 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
   /** Returns a pooled connection, if there is a suitable one. */
   take(canResend: boolean): EndpointConnection | undefined {
     if (this.#isHttp2) return this.#takeShared();
-    const last = this.#idle.at(-1);
+    const last = this.#idleConnections.at(-1);
     if (last === undefined) return undefined;
     if (!canResend && this.#options.clock.monotonicMs() - last.idleSinceMs > maxIdleWithoutRetryMs) return undefined;
-    this.#idle.pop();
+    this.#idleConnections.pop();
     return last;
   }
 
@@ -106,7 +106,7 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
   }
 
   #takeShared(): Http2Endpoint | undefined {
-    const connection = this.#shared.find(({ canTake }) => canTake);
+    const connection = this.#http2Connections.find(({ canTake }) => canTake);
     if (connection !== undefined) connection.usedMs = this.#options.clock.monotonicMs();
     return connection;
   }
@@ -185,19 +185,19 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
     };
     this.#sharedAttempt = this.open({
       opened: (wire) => {
-        const lost = (connection: Http2Endpoint) => {
-          const at = this.#shared.indexOf(connection);
-          if (at >= 0) this.#shared.splice(at, 1);
+        const onLost = (connection: Http2Endpoint) => {
+          const at = this.#http2Connections.indexOf(connection);
+          if (at >= 0) this.#http2Connections.splice(at, 1);
         };
         const connection = new Http2Endpoint(
           wire,
           this.protocol === "h2" ? "https" : "http",
           wires,
           () => clock.monotonicMs(),
-          lost,
+          onLost,
         );
         connection.usedMs = clock.monotonicMs();
-        if (this.isPresent) this.#shared.push(connection);
+        if (this.isPresent) this.#http2Connections.push(connection);
         settle((waiter) => waiter.connected(connection));
         if (!this.isPresent) connection.drain();
         else this.#onIdle();
@@ -208,42 +208,43 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
   }
 
   connectionIdle(connection: Http1Endpoint): void {
-    if (!this.isPresent || this.#idle.length >= maxIdleConnections) {
+    if (!this.isPresent || this.#idleConnections.length >= maxIdleConnections) {
       connection.close();
       return;
     }
     connection.idleSinceMs = this.#options.clock.monotonicMs();
-    this.#idle.push(connection);
-    if (this.#idle.length === 1) this.#onIdle();
+    this.#idleConnections.push(connection);
+    if (this.#idleConnections.length === 1) this.#onIdle();
   }
 
   connectionLost(connection: Http1Endpoint): void {
-    const at = this.#idle.indexOf(connection);
-    if (at >= 0) this.#idle.splice(at, 1);
+    const at = this.#idleConnections.indexOf(connection);
+    if (at >= 0) this.#idleConnections.splice(at, 1);
   }
 
   /** Closes connections that have been idle for too long. Returns whether any connection remains. */
   sweep(): boolean {
     const beforeMs = this.#options.clock.monotonicMs() - idleTimeoutMs;
-    while ((this.#idle[0]?.idleSinceMs ?? Number.POSITIVE_INFINITY) < beforeMs) this.#idle.shift()?.close();
-    for (const connection of [...this.#shared])
+    while ((this.#idleConnections[0]?.idleSinceMs ?? Number.POSITIVE_INFINITY) < beforeMs)
+      this.#idleConnections.shift()?.close();
+    for (const connection of [...this.#http2Connections])
       if (connection.http2.size === 0 && connection.usedMs < beforeMs) connection.drain();
-    return this.#idle.length + this.#shared.length > 0;
+    return this.#idleConnections.length + this.#http2Connections.length > 0;
   }
 
   remove(): void {
     this.isPresent = false;
-    for (const connection of this.#idle.splice(0)) connection.close();
-    for (const connection of this.#shared.splice(0)) connection.drain();
+    for (const connection of this.#idleConnections.splice(0)) connection.close();
+    for (const connection of this.#http2Connections.splice(0)) connection.drain();
   }
 }
 
 /** The endpoints of the current state. An endpoint stays the same object for as long as it is in the state. */
 export class Endpoints {
   readonly #options: EndpointOptions;
-  #known = new Map<string, Endpoint>();
-  #next = new Map<string, Endpoint>();
-  #sweeping: Timer | undefined;
+  #currentEndpoints = new Map<string, Endpoint>();
+  #nextEndpoints = new Map<string, Endpoint>();
+  #sweepTimer: Timer | undefined;
 
   constructor(options: EndpointOptions) {
     this.#options = options;
@@ -258,30 +259,32 @@ export class Endpoints {
 
   #acquire(target: EndpointTarget): Endpoint {
     const key = `${target.protocol} ${target.address}:${target.port} ${JSON.stringify(target.tls)}`;
-    const known = this.#next.get(key) ?? this.#known.get(key);
-    const endpoint = known?.bypassesPolicy === false ? known : new Endpoint(target, this.#options, this.#sweepLater);
-    this.#next.set(key, endpoint);
+    const existing = this.#nextEndpoints.get(key) ?? this.#currentEndpoints.get(key);
+    const endpoint =
+      existing?.bypassesPolicy === false ? existing : new Endpoint(target, this.#options, this.#sweepLater);
+    this.#nextEndpoints.set(key, endpoint);
     return endpoint;
   }
 
   /** Activates the new state, and removes the endpoints that were not acquired since the last commit. */
   commit(): void {
-    for (const [key, endpoint] of this.#known) if (this.#next.get(key) !== endpoint) endpoint.remove();
-    this.#known = this.#next;
-    this.#next = new Map();
+    for (const [key, endpoint] of this.#currentEndpoints)
+      if (this.#nextEndpoints.get(key) !== endpoint) endpoint.remove();
+    this.#currentEndpoints = this.#nextEndpoints;
+    this.#nextEndpoints = new Map();
   }
 
   close(): void {
-    this.#next = new Map();
+    this.#nextEndpoints = new Map();
     this.commit();
-    this.#sweeping?.cancel();
+    this.#sweepTimer?.cancel();
   }
 
   readonly #sweepLater = (): void => {
-    this.#sweeping ??= this.#options.clock.schedule(sweepIntervalMs, () => {
-      this.#sweeping = undefined;
+    this.#sweepTimer ??= this.#options.clock.schedule(sweepIntervalMs, () => {
+      this.#sweepTimer = undefined;
       let hasConnections = false;
-      for (const endpoint of this.#known.values()) if (endpoint.sweep()) hasConnections = true;
+      for (const endpoint of this.#currentEndpoints.values()) if (endpoint.sweep()) hasConnections = true;
       if (hasConnections) this.#sweepLater();
     });
   };

@@ -18,7 +18,7 @@ export interface Watcher {
   handleEvents(events: number): void;
 }
 
-interface Pending {
+interface PendingTimer {
   readonly atMs: number;
   readonly callback: () => void;
 }
@@ -39,8 +39,8 @@ export class EventLoop implements Clock {
    * The timers, grouped by delay, so that each set's insertion order is also its firing order. There are only two or
    * three different delays.
    */
-  readonly #timers = new Map<number, Set<Pending>>();
-  #later: (() => void)[] = [];
+  readonly #timers = new Map<number, Set<PendingTimer>>();
+  #deferredWork: (() => void)[] = [];
 
   constructor() {
     if (this.#fd < 0) throw lastError("create an event loop");
@@ -64,7 +64,7 @@ export class EventLoop implements Clock {
 
   /** Runs `work` in the next iteration, which then does not block. */
   later(work: () => void): void {
-    this.#later.push(work);
+    this.#deferredWork.push(work);
   }
 
   /** Watches the descriptor until `release`. Returns false if the kernel cannot register it. */
@@ -92,7 +92,7 @@ export class EventLoop implements Clock {
 
   /** Runs one iteration, waiting at most `timeoutMs` for work. Returns false if no descriptor had an event. */
   runOnce(timeoutMs: number): boolean {
-    const waitMs = this.#later.length > 0 ? 0 : Math.min(timeoutMs, this.#untilTimerMs());
+    const waitMs = this.#deferredWork.length > 0 ? 0 : Math.min(timeoutMs, this.#untilTimerMs());
     // The count is negative if a signal interrupted the wait.
     const count = system.epoll_wait(this.#fd, this.#eventsPointer, batchSize, waitMs);
     const events = this.#events;
@@ -100,9 +100,9 @@ export class EventLoop implements Clock {
       const fd = events[at + dataAt] ?? 0;
       if (this.#serials[fd] === events[at + dataAt + 1]) this.#watchers[fd]?.handleEvents(events[at] ?? 0);
     }
-    if (this.#later.length > 0) {
-      const due = this.#later;
-      this.#later = [];
+    if (this.#deferredWork.length > 0) {
+      const due = this.#deferredWork;
+      this.#deferredWork = [];
       for (const work of due) work();
     }
     this.#fireTimers();

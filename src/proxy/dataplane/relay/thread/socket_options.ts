@@ -4,30 +4,30 @@ import { system } from "./system_calls.ts";
 /** The TCP keepalive settings, which match Bun's sockets: after 60 s of idle time, ten probes one second apart. */
 const probes = { idleSeconds: 60, intervalSeconds: 1, count: 10 };
 
-const value = new Int32Array(2);
+const optionBuffer = new Int32Array(2);
 
-function set(fd: number, level: number, name: number, first: number, bytes = 4): void {
-  value[0] = first;
-  system.setsockopt(fd, level, name, value, bytes);
+function setOption(fd: number, level: number, name: number, optionValue: number, bytes = 4): void {
+  optionBuffer[0] = optionValue;
+  system.setsockopt(fd, level, name, optionBuffer, bytes);
 }
 
 /** TCP_NODELAY. Accepted sockets inherit it from their listener. */
-export const setNoDelay = (fd: number): void => set(fd, abi.IPPROTO_TCP, abi.TCP_NODELAY, 1);
+export const setNoDelay = (fd: number): void => setOption(fd, abi.IPPROTO_TCP, abi.TCP_NODELAY, 1);
 /**
  * TCP_QUICKACK. While it is off, the handshake's final ACK waits up to 200 ms to be sent with the first data. Turning
  * it on sends a pending ACK.
  */
 export const setQuickAck = (fd: number, isEnabled: boolean): void =>
-  set(fd, abi.IPPROTO_TCP, abi.TCP_QUICKACK, Number(isEnabled));
+  setOption(fd, abi.IPPROTO_TCP, abi.TCP_QUICKACK, Number(isEnabled));
 /** SO_REUSEADDR, so that connections of a previous process do not block the port. */
-export const reuseAddress = (fd: number): void => set(fd, abi.SOL_SOCKET, abi.SO_REUSEADDR, 1);
+export const reuseAddress = (fd: number): void => setOption(fd, abi.SOL_SOCKET, abi.SO_REUSEADDR, 1);
 /** SO_LINGER with a timeout of zero, so that closing sends RST. */
 export const resetOnClose = (fd: number): void =>
-  set(fd, abi.SOL_SOCKET, abi.SO_LINGER, 1, abi["sizeof(struct linger)"]);
+  setOption(fd, abi.SOL_SOCKET, abi.SO_LINGER, 1, abi["sizeof(struct linger)"]);
 
 export function keepAlive(fd: number): void {
-  set(fd, abi.SOL_SOCKET, abi.SO_KEEPALIVE, 1);
-  set(fd, abi.IPPROTO_TCP, abi.TCP_KEEPIDLE, probes.idleSeconds);
-  set(fd, abi.IPPROTO_TCP, abi.TCP_KEEPINTVL, probes.intervalSeconds);
-  set(fd, abi.IPPROTO_TCP, abi.TCP_KEEPCNT, probes.count);
+  setOption(fd, abi.SOL_SOCKET, abi.SO_KEEPALIVE, 1);
+  setOption(fd, abi.IPPROTO_TCP, abi.TCP_KEEPIDLE, probes.idleSeconds);
+  setOption(fd, abi.IPPROTO_TCP, abi.TCP_KEEPINTVL, probes.intervalSeconds);
+  setOption(fd, abi.IPPROTO_TCP, abi.TCP_KEEPCNT, probes.count);
 }

@@ -30,20 +30,20 @@ const sockaddrLength = Int32Array.of(sockaddr.length);
 const sockaddrs = new WeakMap<EndpointAddress, Uint8Array>();
 
 function sockaddrOf(endpoint: EndpointAddress): Uint8Array {
-  let known = sockaddrs.get(endpoint);
-  if (known === undefined) {
+  let encoded = sockaddrs.get(endpoint);
+  if (encoded === undefined) {
     const { address, port } = endpoint;
-    known = new Uint8Array(sockaddr.length);
-    known.set([abi.AF_INET, 0, port >> 8, port & 255, ...ipv4Octets(address)]);
-    sockaddrs.set(endpoint, known);
+    encoded = new Uint8Array(sockaddr.length);
+    encoded.set([abi.AF_INET, 0, port >> 8, port & 255, ...ipv4Octets(address)]);
+    sockaddrs.set(endpoint, encoded);
   }
-  return known;
+  return encoded;
 }
 
 export function epollTcp(loop: EventLoop): TcpSockets {
   return {
     listen: async (address, port, accept) => new Listener(loop, { address, port }, accept),
-    connect: (endpoint, outcome) => new Attempt(loop, endpoint, outcome),
+    connect: (endpoint, outcome) => new ConnectAttempt(loop, endpoint, outcome),
   };
 }
 
@@ -109,7 +109,7 @@ class Listener implements Listening, Watcher {
   }
 }
 
-class Attempt implements Watcher {
+class ConnectAttempt implements Watcher {
   readonly #loop: EventLoop;
   readonly #outcome: ConnectOutcome;
   readonly #fd = system.socket(abi.AF_INET, abi.SOCK_STREAM | socketFlags, 0);

@@ -39,7 +39,7 @@ export async function runRelayThread(): Promise<void> {
   const { port, wakeFd, budget } = setup;
   const loop = new EventLoop();
   const relays = new LocalTcpRelays(epollTcp(loop), loop, new SharedBudget(budget.limit, budget.counts, "thread"));
-  const live = new Map<number, LiveRelay>();
+  const relaysById = new Map<number, LiveRelay>();
   let hasCommands = true;
   const handleEvents = () => {
     hasCommands = true;
@@ -50,16 +50,16 @@ export async function runRelayThread(): Promise<void> {
     switch (command.type) {
       case "open": {
         const relay = await relays.open(command.bind, command.targets);
-        live.set(command.relay, relay);
+        relaysById.set(command.relay, relay);
         return relay.port;
       }
       case "setTargets": {
-        const lastPickMs = await live.get(command.relay)?.setTargets(command.targets);
+        const lastPickMs = await relaysById.get(command.relay)?.setTargets(command.targets);
         return loop.monotonicMs() - (lastPickMs ?? Number.NEGATIVE_INFINITY);
       }
       case "stop":
-        await live.get(command.relay)?.stop();
-        live.delete(command.relay);
+        await relaysById.get(command.relay)?.stop();
+        relaysById.delete(command.relay);
         return 0;
       case "abort":
       case "end":

@@ -82,19 +82,19 @@ test("an endpoint that never accepts is skipped after two seconds", async () => 
   // Create a listening socket that never accepts, and fill its accept queue with one client.
   const silent = system.socket(2, 1, 0);
   cleanUps.push(() => system.close(silent));
-  const at = Uint8Array.of(2, 0, 0, 0, 127, 0, 0, 1, ...new Uint8Array(8));
+  const socketAddress = Uint8Array.of(2, 0, 0, 0, 127, 0, 0, 1, ...new Uint8Array(8));
   expect([
-    system.bind(silent, at, 16),
+    system.bind(silent, socketAddress, 16),
     system.listen(silent, 0),
-    system.getsockname(silent, at, Int32Array.of(16)),
+    system.getsockname(silent, socketAddress, Int32Array.of(16)),
   ]).toEqual([0, 0, 0]);
   const first = system.socket(2, 1, 0);
   cleanUps.push(() => system.close(first));
-  expect(system.connect(first, at, 16)).toBe(0);
+  expect(system.connect(first, socketAddress, 16)).toBe(0);
   const { relays } = await start();
   const { port } = await relays.open(
     bind,
-    targets({ address, port: Buffer.from(at).readUInt16BE(2) }, backend().endpoint),
+    targets({ address, port: Buffer.from(socketAddress).readUInt16BE(2) }, backend().endpoint),
   );
   expect(await roundTrip(port)).toBe("x");
 }, 30_000);

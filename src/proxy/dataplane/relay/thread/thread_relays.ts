@@ -24,16 +24,16 @@ export class ThreadRelays implements TcpRelays {
   readonly #clock: Clock;
   readonly #port: MessagePort;
   readonly #wakeFd = system.eventfd(0, abi.EFD_NONBLOCK | abi.EFD_CLOEXEC);
-  readonly #waiting: PromiseWithResolvers<number>[] = [];
-  #count = 0;
-  #failed: ThreadOptions["failed"] | undefined;
+  readonly #pendingResponses: PromiseWithResolvers<number>[] = [];
+  #nextRelayId = 0;
+  #onFailure: ThreadOptions["failed"] | undefined;
   #exitError: Error | undefined;
 
   /** Starts the thread, and resolves when it accepts commands. */
   static async start(options: ThreadOptions): Promise<ThreadRelays> {
     const relays = new ThreadRelays(options);
     await relays.#request({ type: "abort" });
-    relays.#failed = options.failed;
+    relays.#onFailure = options.failed;
     return relays;
   }
 
@@ -43,7 +43,7 @@ export class ThreadRelays implements TcpRelays {
     const { port1, port2 } = new MessageChannel();
     this.#port = port1;
     port1.on("message", (response: ThreadResponse) => {
-      const pending = this.#waiting.shift();
+      const pending = this.#pendingResponses.shift();
       if ("error" in response) pending?.reject(new Error(response.error));
       else pending?.resolve(response.value);
     });
@@ -60,21 +60,21 @@ export class ThreadRelays implements TcpRelays {
     this.#exitError = error;
     this.#port.close();
     system.close(this.#wakeFd);
-    for (const pending of this.#waiting.splice(0)) pending.reject(error);
-    this.#failed?.(error);
+    for (const pending of this.#pendingResponses.splice(0)) pending.reject(error);
+    this.#onFailure?.(error);
   }
 
   #request(command: ThreadCommand): Promise<number> {
     if (this.#exitError !== undefined) return Promise.reject(this.#exitError);
     const pending = Promise.withResolvers<number>();
-    this.#waiting.push(pending);
+    this.#pendingResponses.push(pending);
     this.#port.postMessage(command);
     system.eventfd_write(this.#wakeFd, 1);
     return pending.promise;
   }
 
   async open(bind: RelayAddress, targets: RelayTargets): Promise<LiveRelay> {
-    const relay = this.#count++;
+    const relay = this.#nextRelayId++;
     return {
       port: await this.#request({ type: "open", relay, bind, targets }),
       setTargets: async (next) => {
@@ -91,7 +91,7 @@ export class ThreadRelays implements TcpRelays {
 
   /** Resets every connection, and stops the thread. */
   end(): Promise<void> {
-    this.#failed = undefined;
+    this.#onFailure = undefined;
     return this.#requestIgnoringErrors({ type: "end" });
   }
 

@@ -13,15 +13,15 @@ beforeAll(async () => {
 afterAll(() => bench.close());
 
 const comparedRequestHeaders = /^(?:host|authorization|content-length|x-forwarded-(?:host|prefix|proto))$/;
-const only = (headers: TestResponse["headers"], names: RegExp) =>
+const filterHeaders = (headers: TestResponse["headers"], names: RegExp) =>
   Object.fromEntries(Object.entries(headers).filter(([name]) => names.test(name)));
 
-function observed({ status, headers, received }: TestResponse) {
+function comparableResult({ status, headers, received }: TestResponse) {
   return {
     status,
     location: headers.location,
-    cors: only(headers, /^access-control-/),
-    received: received && { ...received, headers: only(received.headers, comparedRequestHeaders) },
+    cors: filterHeaders(headers, /^access-control-/),
+    received: received && { ...received, headers: filterHeaders(received.headers, comparedRequestHeaders) },
   };
 }
 
@@ -29,8 +29,8 @@ interface Case {
   readonly sites: readonly Site[];
   readonly request: TestRequest;
   readonly path: string | undefined;
-  readonly ours: ReturnType<typeof observed>;
-  readonly theirs: ReturnType<typeof observed>;
+  readonly ours: ReturnType<typeof comparableResult>;
+  readonly theirs: ReturnType<typeof comparableResult>;
 }
 
 const hasGuard = ({ annotations }: Site, status: number) =>
@@ -41,10 +41,10 @@ const hasGuard = ({ annotations }: Site, status: number) =>
  */
 const mayInheritGuard = ({ sites, request }: Case) =>
   /[\\;]|\/\/|\/\.|%(?:2[35ef]|3[bf]|5c)/i.test(pathOf(request.target)) || sites.some(({ path }) => path.includes("("));
-const differsOnlyInLocation = ({ ours, theirs }: Case, normalise: (location: string) => string) =>
+const differsOnlyInLocation = ({ ours: wherry, theirs: nginx }: Case, normalise: (location: string) => string) =>
   Bun.deepEquals(
-    { ...ours, location: normalise(ours.location ?? "") },
-    { ...theirs, location: normalise(theirs.location ?? "") },
+    { ...wherry, location: normalise(wherry.location ?? "") },
+    { ...nginx, location: normalise(nginx.location ?? "") },
   );
 
 const withPlainHost = (location: string) =>
@@ -57,27 +57,29 @@ const redirectsToDecodedPath = ({ annotations }: Site) =>
 /** The intended differences from nginx. Each has a row in the table in docs/reference/ingress-nginx.md. */
 const intendedDifferences: Readonly<Record<string, (testCase: Case) => boolean>> = {
   "access control of another route": (testCase) => {
-    const { sites, ours, theirs } = testCase;
-    if (!mayInheritGuard(testCase) || theirs.received === undefined) return false;
-    if (ours.received === undefined) return sites.some((site) => hasGuard(site, ours.status));
-    const { authorization, ...headers } = theirs.received.headers;
-    const withoutPassword = { ...theirs, received: { ...theirs.received, headers } };
+    const { sites, ours: wherry, theirs: nginx } = testCase;
+    if (!mayInheritGuard(testCase) || nginx.received === undefined) return false;
+    if (wherry.received === undefined) return sites.some((site) => hasGuard(site, wherry.status));
+    const { authorization, ...headers } = nginx.received.headers;
+    const withoutPassword = { ...nginx, received: { ...nginx.received, headers } };
     return (
-      sites.some((site) => hasGuard(site, 401)) && authorization !== undefined && Bun.deepEquals(ours, withoutPassword)
+      sites.some((site) => hasGuard(site, 401)) &&
+      authorization !== undefined &&
+      Bun.deepEquals(wherry, withoutPassword)
     );
   },
-  "rewrite to a parent directory": ({ ours, theirs }) =>
-    ours.status === 400 && /[/\\]\.\.(?:[/\\;]|$)/.test(percentDecoded(pathOf(theirs.received?.target ?? ""))),
+  "rewrite to a parent directory": ({ ours: wherry, theirs: nginx }) =>
+    wherry.status === 400 && /[/\\]\.\.(?:[/\\;]|$)/.test(percentDecoded(pathOf(nginx.received?.target ?? ""))),
   "Exact path on a host with regular expressions": ({ sites, path }) =>
     sites.some(usesRegex) && sites.some((site) => site.type === "Exact" && site.path === path),
   "Prefix with a trailing slash": ({ sites, path }) =>
     sites.some((site) => site.type === "Prefix" && site.path.toLowerCase() === `${path?.toLowerCase()}/`),
   "host and port in a redirect": (testCase) => differsOnlyInLocation(testCase, withPlainHost),
   "escapes in a redirect": (testCase) => {
-    const { sites, path = "", ours, theirs } = testCase;
+    const { sites, path = "", ours: wherry, theirs: nginx } = testCase;
     if (!sites.some(redirectsToDecodedPath) || encodePath(path) === path) return false;
     // nginx copies a decoded line break into its response, which ends the header.
-    if (/[\r\n]/.test(path)) return ours.location !== undefined && ours.status === theirs.status;
+    if (/[\r\n]/.test(path)) return wherry.location !== undefined && wherry.status === nginx.status;
     return differsOnlyInLocation(testCase, (location) => percentDecoded(percentDecoded(withPlainHost(location))));
   },
 };
@@ -101,11 +103,20 @@ test.skipIf(nginxBinary === undefined)(
           (service) => bench.portsOf(service)[0] ?? 0,
           async (sendToNginx) => {
             for (const request of requests) {
-              const [ours, theirs] = [observed(await bench.send(request)), observed(await sendToNginx(request))];
-              const testCase = { sites, request, path: normalPath(pathOf(request.target)), ours, theirs };
-              const same = Bun.deepEquals(ours, theirs) ? `same ${ours.status}` : undefined;
+              const [wherry, nginx] = [
+                comparableResult(await bench.send(request)),
+                comparableResult(await sendToNginx(request)),
+              ];
+              const testCase = {
+                sites,
+                request,
+                path: normalPath(pathOf(request.target)),
+                ours: wherry,
+                theirs: nginx,
+              };
+              const same = Bun.deepEquals(wherry, nginx) ? `same ${wherry.status}` : undefined;
               const outcome = same ?? Object.entries(intendedDifferences).find(([, applies]) => applies(testCase))?.[0];
-              if (outcome === undefined) expect({ request, ...ours }).toEqual({ request, ...theirs });
+              if (outcome === undefined) expect({ request, ...wherry }).toEqual({ request, ...nginx });
               else count(outcome);
             }
           },
