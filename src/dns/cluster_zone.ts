@@ -107,8 +107,8 @@ export class ClusterZone {
   }
 
   /**
-   * Checks that the namespace exists, then calls `resolveInNamespace` to resolve the labels under it. `labels` are the labels before
-   * "svc" or "pod", so the last label is the namespace.
+   * Checks that the namespace exists, then calls `resolveInNamespace` to resolve the labels under it. `labels` are the
+   * labels before "svc" or "pod", so the last label is the namespace.
    */
   #inNamespace(labels: string[], type: number, resolveInNamespace: () => ZoneAnswer): ZoneAnswer {
     const namespace = labels.at(-1);

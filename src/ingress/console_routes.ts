@@ -36,8 +36,8 @@ export function apiServerBackend({ objects, report }: Pick<AnnotationContext, "o
 }
 
 /**
- * Replaces the routing tables of the `reserved` hosts with the tables in `consoleTables`, which contain only the routes of the
- * console's Ingress.
+ * Replaces the routing tables of the `reserved` hosts with the tables in `consoleTables`, which contain only the routes
+ * of the console's Ingress.
  */
 export function withConsoleHosts(
   hosts: readonly HttpHost[],

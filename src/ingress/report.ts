@@ -2,8 +2,8 @@
 export type Report = (reason: string, message: string) => void;
 
 /**
- * Describes an Ingress for an event in the namespace `eventNamespace`. If the Ingress is in another namespace, only that
- * namespace is revealed, not the name.
+ * Describes an Ingress for an event in the namespace `eventNamespace`. If the Ingress is in another namespace, only
+ * that namespace is revealed, not the name.
  */
 export function describeIngress(
   { metadata }: { readonly metadata: { readonly namespace?: string | undefined; readonly name: string } },

@@ -100,7 +100,9 @@ const listeningPortsPollMs = 30_000;
 interface Waiter {
   readonly address: string;
   readonly podUid: string | undefined;
-  /** The value of `#observedChanges` when the address stopped being a ready endpoint. Undefined while it is still ready. */
+  /**
+   * The value of `#observedChanges` when the address stopped being a ready endpoint. Undefined while it is still ready.
+   */
   notReadySince: number | undefined;
   resolve(): void;
 }
@@ -120,7 +122,8 @@ class Controller implements ProxyController {
   readonly #waiters = new Set<Waiter>();
   #markReady: () => void = () => {};
   /**
-   * The number of changes observed so far. `#acknowledgedChanges` is its value at the last state that the proxy acknowledged.
+   * The number of changes observed so far. `#acknowledgedChanges` is its value at the last state that the proxy
+   * acknowledged.
    */
   #observedChanges = 1;
   #acknowledgedChanges = 0;

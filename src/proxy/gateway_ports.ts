@@ -33,7 +33,8 @@ const gcd = (a: number, b: number): number => (b === 0 ? a : gcd(b, a % b));
 
 /**
  * Returns a list in which each endpoint is repeated in proportion to its backend's weight, because the kernel picks
- * uniformly from the list. If a backend has no endpoints, its share goes to `rejectEndpoint`, as the Gateway API requires.
+ * uniformly from the list. If a backend has no endpoints, its share goes to `rejectEndpoint`, as the Gateway API
+ * requires.
  */
 export function weightedEndpoints(
   backends: ForwardedPort["backends"],

@@ -41,8 +41,8 @@ export interface OpenedSource extends RestoreSource {
 }
 
 /**
- * Opens the backup at `pathOrUrl`, which is an archive file or a destination (a directory or bucket) to choose an archive
- * from. `clusterUid` identifies the running cluster to restore into.
+ * Opens the backup at `pathOrUrl`, which is an archive file or a destination (a directory or bucket) to choose an
+ * archive from. `clusterUid` identifies the running cluster to restore into.
  */
 export async function openSource(
   cli: Cli,

@@ -27,8 +27,8 @@ export function countsByWorkload({ spec }: Budget): boolean {
 }
 
 /**
- * Computes the budget's status. `pods` are the pods that the budget selects, and `desiredReplicas` is the total desired replica
- * count of their workloads.
+ * Computes the budget's status. `pods` are the pods that the budget selects, and `desiredReplicas` is the total desired
+ * replica count of their workloads.
  */
 export function planBudget(
   budget: Budget,

@@ -182,8 +182,9 @@ const isPrivate = (address: string) =>
   /^(10\.|127\.|169\.254\.|192\.168\.|172\.(1[6-9]|2\d|3[01])\.|100\.(6[4-9]|[7-9]\d|1[01]\d|12[0-7])\.)/.test(address);
 
 /**
- * Returns an error message if the host's DNS records (`found`) do not point to the nodes' addresses (`nodeAddresses`). Nodes do
- * not report their IPv6 addresses, so AAAA records are checked with an HTTP request instead (acme/http_challenges.ts).
+ * Returns an error message if the host's DNS records (`found`) do not point to the nodes' addresses (`nodeAddresses`).
+ * Nodes do not report their IPv6 addresses, so AAAA records are checked with an HTTP request instead
+ * (acme/http_challenges.ts).
  */
 export function dnsProblem(
   host: string,

@@ -56,8 +56,8 @@ function resourceScore(pod: ObservedPod, { allocatable, load }: NodeView): numbe
 }
 
 /**
- * The size range for image locality scoring. Images below `smallImageBytes` pull quickly on any node, so they score nothing.
- * The score reaches its maximum at `largeImageBytes` bytes per container.
+ * The size range for image locality scoring. Images below `smallImageBytes` pull quickly on any node, so they score
+ * nothing. The score reaches its maximum at `largeImageBytes` bytes per container.
  */
 const smallImageBytes = 23 * 1024 * 1024;
 const largeImageBytes = 1000 * 1024 * 1024;

@@ -14,8 +14,8 @@ const deprecated: Readonly<Record<string, string>> = {
 };
 
 /**
- * Returns a warning if `key` is a deprecated node label. Set `includeKey` to include the key in the warning when `path` does
- * not contain it.
+ * Returns a warning if `key` is a deprecated node label. Set `includeKey` to include the key in the warning when `path`
+ * does not contain it.
  */
 export function nodeLabelWarnings(key: string, path: string, includeKey = false): string[] {
   const text = Object.hasOwn(deprecated, key) ? deprecated[key] : undefined;

@@ -62,8 +62,8 @@ export interface Http2Options {
   readonly streamWindowBytes?: number;
   readonly connectionWindowBytes?: number;
   /**
-   * If true, received data counts against the flow-control windows until the stream's owner calls `markRead`. Otherwise,
-   * data is treated as read as soon as it arrives.
+   * If true, received data counts against the flow-control windows until the stream's owner calls `markRead`.
+   * Otherwise, data is treated as read as soon as it arrives.
    */
   readonly isPaced?: boolean;
   /** The limit on the transport's write buffer. Above it, outgoing data is queued in its stream instead. */
@@ -251,7 +251,8 @@ export class Http2Connection implements FrameSink, HeaderSink {
   #block: Uint8Array[] = [];
   #blockBytes = 0;
   /**
-   * A cache of recently decoded header blocks. It is valid while the HPACK table's change count equals `#blockCacheVersion`.
+   * A cache of recently decoded header blocks. It is valid while the HPACK table's change count equals
+   * `#blockCacheVersion`.
    */
   #blockCache: CachedBlock[] = [];
   #blockCacheVersion = -1;

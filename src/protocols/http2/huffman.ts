@@ -41,8 +41,8 @@ const isInvalid = 1 << 18;
 /**
  * The decoder's transition table, indexed by (tree node * 16 + nibble). Bits 8..15 are the next node, and bits 0..7 are
  * a symbol if `hasSymbol` is set. `mayEnd` means that the bits since the last symbol are valid padding: fewer than
- * eight, and all ones (RFC 7541, 5.2). `isInvalid` marks the end-of-string symbol. A nibble completes at most one symbol,
- * because every code has at least five bits.
+ * eight, and all ones (RFC 7541, 5.2). `isInvalid` marks the end-of-string symbol. A nibble completes at most one
+ * symbol, because every code has at least five bits.
  */
 const transitions: Int32Array = (() => {
   /** Each node has two children, which are either a node number or -1 - symbol. The root is node 0. */
