@@ -299,6 +299,14 @@ describe("proxyListeners", () => {
     ]);
   });
 
+  test.each(["wherry.io/balance", "wherry.io/proxy-protocol"])("%s rejects names of object members", (name) => {
+    const annotated = service("web", {});
+    for (const value of ["constructor", "toString", "__proto__"]) {
+      annotated.metadata.annotations = { [name]: value };
+      expect(parseProxyAnnotations(annotated)).toEqual({ problems: [expect.stringContaining(`is "${value}"`)] });
+    }
+  });
+
   test("the userspace proxy skips pods that a NetworkPolicy restricts, and reports this as a problem", () => {
     const annotated = service("web", {});
     const slices = [slice("web", [endpoint("10.42.0.2"), endpoint("10.42.0.3")])];

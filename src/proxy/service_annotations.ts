@@ -12,17 +12,17 @@ interface ProxyAnnotations {
 
 const none: ProxyAnnotations = { problems: [] };
 
+const oneOf = (choices: Readonly<Record<string, RelayOptions>>) => (value: string) =>
+  Object.hasOwn(choices, value) ? choices[value] : undefined;
+
 /** For each annotation: a parser that returns undefined for an invalid value, and a description of valid values. */
 const parsers: Readonly<Record<string, readonly [(value: string) => RelayOptions | undefined, string]>> = {
   "wherry.io/retry-refused": [(value) => (value === "true" ? {} : undefined), '"true"'],
   "wherry.io/balance": [
-    (value) => ({ "round-robin": {}, "least-connections": { balance: "leastConnections" } as const })[value],
+    oneOf({ "round-robin": {}, "least-connections": { balance: "leastConnections" } }),
     '"round-robin" or "least-connections"',
   ],
-  "wherry.io/proxy-protocol": [
-    (value) => ({ v1: { proxyProtocol: 1 } as const, v2: { proxyProtocol: 2 } as const })[value],
-    '"v1" or "v2"',
-  ],
+  "wherry.io/proxy-protocol": [oneOf({ v1: { proxyProtocol: 1 }, v2: { proxyProtocol: 2 } }), '"v1" or "v2"'],
   "wherry.io/max-connections": [
     (value) => (/^[1-9]\d{0,8}$/.test(value) ? { maxConnections: Number(value) } : undefined),
     'an integer of at least "1"',

@@ -61,9 +61,8 @@ describe("an HTTP/1.1 connection", () => {
       ["GET / HTTP/1.1\r\n\r\n", 400],
       ["POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", 400],
       [`GET / HTTP/1.1\r\nHost: a\r\nX: ${"x".repeat(70_000)}\r\n\r\n`, 431],
-      ["\x16\x03\x01", 0],
+      ["\x16\x03\x01", 400],
     ] as const) {
-      if (status === 0) continue;
       const received = await bench.raw(`${text}GET /smuggled HTTP/1.1\r\nHost: a\r\n\r\n`);
       expect(received).toStartWith(`HTTP/1.1 ${status} `);
       expect(received.match(/HTTP\/1.1/g)).toHaveLength(1);
