@@ -33,6 +33,8 @@ function expectVerdict(isValid: boolean, chain: readonly string[], trusted = ["r
     openssl(
       "verify",
       ...options,
+      "-auth_level",
+      "2",
       "-purpose",
       "sslclient",
       ...(crl ? ["-crl_check_all", "-CRLfile", "lists.pem"] : []),
@@ -145,10 +147,65 @@ test("a revocation list with a distribution point covers only the certificates t
 test.each([
   ["rsa:2048", []],
   ["rsa:2048", ["-sigopt", "rsa_padding_mode:pss"]],
+  ["rsa:2048", ["-md", "sha224"]],
   ["ed25519", []],
 ])("a CA can sign with %s %j", (type, options) => {
-  const files = ["-nodes", "-keyout", "other.key", "-out", "other.crt", "-config", "openssl.cnf"];
-  openssl("req", "-x509", "-newkey", type, "-subj", "/CN=Other", "-addext", caExtension, ...files);
+  pki.issueWith("other", undefined, "-newkey", type);
   issue("leaf", "/CN=leaf", "other");
   expectVerdict(true, ["leaf"], ["other"], pki.revocationList("other", [], ...options));
+});
+
+test.each([
+  [false, "rsa:1024", ["-newkey", "ed25519"]],
+  [false, "ed25519", ["-newkey", "rsa:1024"]],
+  [false, "rsa:2048", ["-newkey", "ed25519", "-md5"]],
+  [false, "rsa:2048", ["-newkey", "ed25519", "-sha1"]],
+  [false, "rsa:2048", ["-newkey", "ed25519", "-sha1", "-sigopt", "rsa_padding_mode:pss"]],
+  [true, "rsa:2048", ["-newkey", "ed25519", "-sigopt", "rsa_padding_mode:pss", "-sigopt", "rsa_pss_saltlen:max"]],
+])("the verdict is %p if a CA with the key %s issues a certificate with %j", (isValid, type, options) => {
+  pki.issueWith("other", undefined, "-newkey", type);
+  pki.issueWith("leaf", "other", ...options);
+  expectVerdict(isValid, ["leaf"], ["other"]);
+});
+
+test("a root's own signature may use SHA-1", () => {
+  pki.issueWith("other", undefined, "-newkey", "rsa:2048", "-sha1");
+  issue("leaf", "/CN=leaf", "other");
+  expectVerdict(true, ["leaf"], ["other"]);
+});
+
+test.each([
+  [true, ["keyUsage=keyCertSign"]],
+  [false, ["basicConstraints=CA:FALSE", "keyUsage=keyCertSign"]],
+  [true, [caExtension, "policyConstraints=critical,requireExplicitPolicy:0"]],
+])("the verdict is %p below a root with %j", (isValid, extensions) => {
+  issue("other", "/CN=Other", undefined, ...extensions);
+  issue("leaf", "/CN=leaf", "other");
+  expectVerdict(isValid, ["leaf"], ["other"]);
+});
+
+test("a root can revoke itself, and an expired list revokes nothing", () => {
+  expectVerdict(false, ["ann"], ["root"], pki.revocationList("root", ["root"]));
+  const expired = ["-crl_lastupdate", "20200101000000Z", "-crl_nextupdate", "20200102000000Z"];
+  const lists = pki.revocationList("root", ["ann"], ...expired) + pki.revocationList("root", []);
+  expectVerdict(true, ["ann"], ["root"], lists);
+});
+
+test("the number of comparisons with name constraints is limited", () => {
+  const statuses = [100, 1100].map((length) => {
+    const names = (prefix: string) => Array.from({ length }, (_, at) => `${prefix}${at}`).join();
+    issue("limited", "/CN=Limited", "root", caExtension, `nameConstraints=${names("excluded;DNS:a")}`);
+    issue("leaf", "/CN=leaf", "limited", `subjectAltName=${names("DNS:b")}`);
+    return verify(["leaf", "limited"]).status;
+  });
+  expect(statuses).toEqual(["verified", "invalid"]);
+});
+
+test("the number of revocation lists whose signature is verified is limited, without missing a revocation", () => {
+  const [own, revoking] = [pki.revocationList("root", []), pki.revocationList("root", ["ann"])];
+  const [foreign, foreignRevoking] = [pki.revocationList("namesake", []), pki.revocationList("namesake", ["ann"])];
+  const statusWith = (crl: string) => verify(["ann"], ["root"], crl).status;
+  expect(statusWith(foreign.repeat(3) + own.repeat(100))).toBe("verified");
+  expect(statusWith(foreign.repeat(100) + own)).toBe("invalid");
+  expect(statusWith(own + foreignRevoking.repeat(100) + revoking)).toBe("invalid");
 });

@@ -2,30 +2,36 @@
 
 import { X509Certificate } from "node:crypto";
 import { pemBlocks } from "../../../../ingress/pem.ts";
-import { type DerElement, derTags } from "../../../../lib/der.ts";
+import { derTags } from "../../../../lib/der.ts";
 import type { PeerCertificate } from "../transport/wire.ts";
 import { satisfiesNameConstraints } from "./name_constraints.ts";
+import { RevocationLists } from "./revocation_lists.ts";
 import {
   type CertificateFields,
   childrenOf,
-  comparableName,
   hexOf,
+  isSelfIssued,
   oids,
-  type RevocationList,
   readCertificateFields,
-  readRevocationList,
+  type Signed,
 } from "./x509_fields.ts";
 
-/** The maximum number of signatures to verify for one chain, because the client chooses the intermediate CAs. */
-const maxSignatures = 32;
+/**
+ * The limits for verifying one chain. One namespace can choose both the CAs and the client's chain, and the work blocks
+ * every other request. The signatures include those of revocation lists, and the bytes are summed over all paths tried.
+ */
+const limits = { signatures: 32, paths: 8, pathBytes: 128 << 10 } as const;
+
+/** OpenSSL's security level 2, which nginx uses by default, also rejects SHA-1 signatures. */
+const minRsaBits = 2048;
 
 const keyUsages = { digitalSignature: 0x80, keyAgreement: 0x08, keyCertSign: 0x04, crlSign: 0x02 } as const;
 /** The bit for TLS clients in the Netscape certificate type. */
 const netscapeClient = 0x80;
-/** The tag of `keyIdentifier` in an authority key identifier, and of `requireExplicitPolicy` in policy constraints. */
-const firstFieldTag = 0x80;
+/** The tag of `keyIdentifier` in an authority key identifier. */
+const keyIdentifierTag = 0x80;
 
-/** The extensions that may be critical. Policies have no effect, because no path may require an explicit policy. */
+/** The extensions that may be critical. As in nginx, policies have no effect. */
 const supportedExtensions: ReadonlySet<string> = new Set([
   oids.keyUsage,
   oids.subjectAltName,
@@ -40,6 +46,30 @@ const supportedExtensions: ReadonlySet<string> = new Set([
   oids.netscapeCertType,
 ]);
 
+const tooComplex = "certificate chain too complex";
+
+/** Counts the work for one chain against the limits. */
+class Budget {
+  #signatures = 0;
+  #paths = 0;
+  #pathBytes = 0;
+
+  get isSpent(): boolean {
+    return this.#signatures > limits.signatures || this.#paths > limits.paths || this.#pathBytes > limits.pathBytes;
+  }
+
+  /** False for every signature once the budget is spent. */
+  verifySignature(signed: Signed, issuer: CertificateFields): boolean {
+    this.#signatures++;
+    return !this.isSpent && signed.isSignedBy(issuer.x509);
+  }
+
+  chargePath(path: readonly CertificateFields[]): void {
+    this.#paths++;
+    for (const { x509 } of path) this.#pathBytes += x509.raw.length;
+  }
+}
+
 let nextId = 0;
 
 /** Verifies client certificates against one route's CAs and revocation lists, which are parsed at their first use. */
@@ -48,8 +78,8 @@ export class ClientVerifier {
   readonly ca: string;
   readonly crl: string | undefined;
   #trusted: readonly CertificateFields[] | undefined;
-  #lists: readonly RevocationList[] | undefined;
-  readonly #listsByIssuer = new WeakMap<CertificateFields, readonly RevocationList[]>();
+  #roots: ReadonlySet<CertificateFields> | undefined;
+  #lists: RevocationLists | undefined;
   /** By a connection's chain and then by depth, so that a chain is not verified for each request. */
   readonly #results = new WeakMap<readonly X509Certificate[], Map<number, PeerCertificate>>();
 
@@ -68,7 +98,7 @@ export class ClientVerifier {
     try {
       result = this.#search(certificate, chain.slice(1), depth);
     } catch {
-      result = { status: "invalid", certificate, reason: "malformed certificate or CRL" };
+      result = { status: "invalid", certificate, reason: "malformed certificate" };
     }
     this.#results.set(chain, results.set(depth, result));
     return result;
@@ -77,62 +107,67 @@ export class ClientVerifier {
   /** Searches depth first for a valid path to a self-signed CA. Trusted issuers are tried before the client's. */
   #search(certificate: X509Certificate, sent: readonly X509Certificate[], depth: number): PeerCertificate {
     const leaf = readCertificateFields(certificate);
-    let reason = certificateProblem(leaf, true);
+    let reason = validityProblem(leaf);
     if (reason !== undefined) return { status: "invalid", certificate, reason };
     this.#trusted ??= readable(pemBlocks(this.ca, "CERTIFICATE"), (pem) =>
       readCertificateFields(new X509Certificate(pem)),
     );
-    const roots = this.#trusted.filter(isSelfSigned);
-    const candidates = [...this.#trusted, ...readable(sent, readCertificateFields).filter((ca) => !isSelfSigned(ca))];
-    let signatures = 0;
+    this.#roots ??= new Set(readable(this.#trusted, (ca) => (isSelfSigned(ca) ? ca : [])));
+    const roots = this.#roots;
+    const intermediates = readable(readable(sent, readCertificateFields), (ca) => (isSelfSigned(ca) ? [] : ca));
+    const candidates = [...this.#trusted, ...intermediates];
+    const budget = new Budget();
+    const isValid = (path: readonly CertificateFields[]): boolean => {
+      const problem = path.length - 2 > depth ? "certificate chain too long" : this.#pathProblem(path, budget);
+      reason ??= problem;
+      return problem === undefined;
+    };
     const reachesRoot = (subject: CertificateFields, path: readonly CertificateFields[]): boolean =>
       candidates.some((issuer) => {
-        if (path.includes(issuer) || !subject.x509.checkIssued(issuer.x509)) return false;
-        if (++signatures > maxSignatures || !isSignedBy(subject, issuer)) return false;
-        if (!roots.includes(issuer)) return reachesRoot(issuer, [...path, issuer]);
-        const problem = path.length - 1 > depth ? "certificate chain too long" : this.#pathProblem([...path, issuer]);
-        reason ??= problem;
-        return problem === undefined;
+        if (budget.isSpent || path.includes(issuer) || !subject.x509.checkIssued(issuer.x509)) return false;
+        if (!budget.verifySignature(subject, issuer)) return false;
+        return roots.has(issuer) ? isValid([...path, issuer]) : reachesRoot(issuer, [...path, issuer]);
       });
-    const isPinned = roots.some(({ x509 }) => x509.raw.equals(certificate.raw));
-    if (isPinned) reason = this.#revocationProblem(leaf, leaf);
-    if (isPinned ? reason === undefined : reachesRoot(leaf, [leaf])) return { status: "verified", certificate };
+    const isPinned = [...roots].some(({ x509 }) => x509.raw.equals(certificate.raw));
+    if (isPinned ? isValid([leaf]) : reachesRoot(leaf, [leaf])) return { status: "verified", certificate };
     if (reason !== undefined) return { status: "invalid", certificate, reason };
     const unknownIssuer = isSelfSigned(leaf) ? "self-signed certificate" : "unable to get local issuer certificate";
     return { status: "untrusted", certificate, reason: unknownIssuer };
   }
 
-  /** Checks each CA of a path whose signatures are valid. The path starts with the leaf and ends with the root. */
-  #pathProblem(path: readonly CertificateFields[]): string | undefined {
-    for (const [at, issuer] of path.entries()) {
-      const subject = path[at - 1];
-      if (subject === undefined) continue;
+  /** Checks a path whose signatures are valid. The path starts with the leaf and ends with the root. */
+  #pathProblem(path: readonly CertificateFields[], budget: Budget): string | undefined {
+    budget.chargePath(path);
+    if (budget.isSpent) return tooComplex;
+    for (const [at, certificate] of path.entries()) {
+      const issuer = path[at + 1];
+      const isRoot = issuer === undefined;
       const problem =
-        certificateProblem(issuer, false) ??
-        issuerProblem(issuer, path.slice(0, at), at === path.length - 1) ??
-        this.#revocationProblem(subject, issuer);
+        validityProblem(certificate) ??
+        usageProblem(certificate, at === 0) ??
+        (!isRoot && certificate.digest === "sha1" ? "CA signature digest algorithm too weak" : undefined) ??
+        (at === 0 ? undefined : issuerProblem(certificate, path.slice(1, at), isRoot)) ??
+        this.#revocationProblem(certificate, issuer ?? certificate, at === 0 || !isRoot, budget);
+      // A signature that was not verified may be that of a list that revokes the certificate.
+      if (budget.isSpent) return tooComplex;
       if (problem !== undefined) return problem;
     }
-    return undefined;
+    return satisfiesNameConstraints(path) ? undefined : "name constraints violation";
   }
 
   /** As in nginx, if there is any revocation list, every CA of the path needs a current one. */
-  #revocationProblem(subject: CertificateFields, issuer: CertificateFields): string | undefined {
+  #revocationProblem(subject: CertificateFields, issuer: CertificateFields, needsList: boolean, budget: Budget) {
     if (this.crl === undefined) return undefined;
-    this.#lists ??= pemBlocks(this.crl, "X509 CRL").map(readRevocationList);
-    const lists = this.#listsByIssuer.get(issuer) ?? this.#lists.filter((list) => isListOf(issuer, list));
-    this.#listsByIssuer.set(issuer, lists);
-    if (lists.some(({ serials }) => serials.has(subject.serial))) return "certificate revoked";
-    const complete = lists.filter((list) => covers(list, subject));
-    if (complete.length === 0) return "unable to get certificate CRL";
-    const now = Date.now();
-    const isCurrent = complete.some(({ thisUpdateMs, nextUpdateMs }) => thisUpdateMs <= now && now < nextUpdateMs);
-    return isCurrent ? undefined : "CRL has expired";
+    this.#lists ??= new RevocationLists(this.crl);
+    const isAuthentic = (list: Signed) =>
+      allows(issuer, oids.keyUsage, keyUsages.crlSign) && budget.verifySignature(list, issuer);
+    if (this.#lists.isRevoked(subject, issuer, isAuthentic)) return "certificate revoked";
+    return !needsList || this.#lists.covers(subject, issuer, isAuthentic) ? undefined : "unable to get certificate CRL";
   }
 }
 
 /** Skips a malformed certificate, because the path may not need it. */
-function readable<T>(items: readonly T[], read: (item: T) => CertificateFields): CertificateFields[] {
+function readable<T>(items: readonly T[], read: (item: T) => CertificateFields | []): CertificateFields[] {
   return items.flatMap((item) => {
     try {
       return read(item);
@@ -142,24 +177,13 @@ function readable<T>(items: readonly T[], read: (item: T) => CertificateFields):
   });
 }
 
-function isSignedBy(subject: CertificateFields, issuer: CertificateFields): boolean {
-  try {
-    return subject.x509.verify(issuer.x509.publicKey);
-  } catch {
-    // The key's type is not supported.
-    return false;
-  }
-}
-
-const isSelfIssued = ({ x509 }: CertificateFields): boolean => x509.subject === x509.issuer;
-
 /** Like OpenSSL, compares names and key identifiers, and does not verify a root's own signature. */
 function isSelfSigned(certificate: CertificateFields): boolean {
   if (!isSelfIssued(certificate)) return false;
   const { extensions } = certificate;
   const ownKey = extensions.get(oids.subjectKeyIdentifier)?.value;
   const issuerKey = childrenOf(extensions.get(oids.authorityKeyIdentifier)?.value).find(
-    ({ tag }) => tag === firstFieldTag,
+    ({ tag }) => tag === keyIdentifierTag,
   );
   return ownKey === undefined || issuerKey === undefined || hexOf(ownKey) === hexOf(issuerKey);
 }
@@ -170,16 +194,19 @@ function allows({ extensions }: CertificateFields, oid: string, bits: number): b
   return extension === undefined || ((extension.value.content[1] ?? 0) & bits) !== 0;
 }
 
-/** The checks that need no other certificate. */
-function certificateProblem(certificate: CertificateFields, isLeaf: boolean): string | undefined {
-  const { x509, extensions } = certificate;
+/** The checks that also apply to a certificate from an unknown CA. */
+function validityProblem({ x509 }: CertificateFields): string | undefined {
   const now = Date.now();
   if (!(Date.parse(x509.validFrom) <= now)) return "certificate is not yet valid";
   if (!(now <= Date.parse(x509.validTo))) return "certificate has expired";
+  const { modulusLength = minRsaBits } = x509.publicKey.asymmetricKeyDetails ?? {};
+  return modulusLength < minRsaBits ? "certificate key too weak" : undefined;
+}
+
+function usageProblem(certificate: CertificateFields, isLeaf: boolean): string | undefined {
+  const { extensions } = certificate;
   if ([...extensions].some(([oid, { isCritical }]) => isCritical && !supportedExtensions.has(oid)))
     return "unhandled critical extension";
-  if (childrenOf(extensions.get(oids.policyConstraints)?.value).some(({ tag }) => tag === firstFieldTag))
-    return "no explicit policy";
   const purposes = extensions.get(oids.extendedKeyUsage)?.value;
   const isForClients = purposes === undefined || childrenOf(purposes).map(hexOf).includes(oids.clientAuth);
   const hasUsage = isLeaf
@@ -189,42 +216,17 @@ function certificateProblem(certificate: CertificateFields, isLeaf: boolean): st
   return isForClients && hasUsage ? undefined : "unsupported certificate purpose";
 }
 
-/** Whether a CA may issue the certificates `below` it, which start with the leaf. */
+/** Whether a CA may issue certificates, given the intermediate CAs `below` it. */
 function issuerProblem(ca: CertificateFields, below: readonly CertificateFields[], isRoot: boolean) {
-  const constraints = childrenOf(ca.extensions.get(oids.basicConstraints)?.value);
+  const { extensions, isVersion1 } = ca;
+  const constraints = childrenOf(extensions.get(oids.basicConstraints)?.value);
   const isCa = constraints.some(({ tag, content }) => tag === derTags.boolean && content[0] !== 0);
-  if (!isCa && !(isRoot && ca.isVersion1)) return "invalid CA certificate";
-  // A CA's certificate for its own new key is exempt from both constraints.
-  const constrained = below.filter((certificate, at) => at === 0 || !isSelfIssued(certificate));
+  // As in OpenSSL, a root needs no basic constraints if its key usage allows it to sign certificates.
+  const isImplicitCa = isVersion1 || (!extensions.has(oids.basicConstraints) && extensions.has(oids.keyUsage));
+  if (!isCa && !(isRoot && isImplicitCa)) return "invalid CA certificate";
+  // A CA's certificate for its own new key does not count.
+  const { length } = below.filter((certificate) => !isSelfIssued(certificate));
   const pathLength = constraints.find(({ tag }) => tag === derTags.integer);
-  if (pathLength !== undefined && constrained.length - 1 > Number.parseInt(hexOf(pathLength), 16))
-    return "path length constraint exceeded";
-  const hasValidNames = constrained.every((certificate, at) => satisfiesNameConstraints(ca, certificate, at === 0));
-  return hasValidNames ? undefined : "name constraints violation";
-}
-
-function isListOf(issuer: CertificateFields, list: RevocationList): boolean {
-  return (
-    comparableName(list.issuer) === comparableName(issuer.subject) &&
-    allows(issuer, oids.keyUsage, keyUsages.crlSign) &&
-    list.isSignedBy(issuer.x509.publicKey)
-  );
-}
-
-/** The tags of the fields of an issuing distribution point. */
-const scopeTags = { distributionPoint: 0xa0, onlyUserCertificates: 0x81, onlyCas: 0x82 } as const;
-
-/** Whether the list would name the certificate if it were revoked. A delta CRL has an unknown critical extension. */
-function covers({ extensions }: RevocationList, certificate: CertificateFields): boolean {
-  if ([...extensions].some(([oid, { isCritical }]) => isCritical && oid !== oids.issuingDistributionPoint))
-    return false;
-  const namesOf = (point: DerElement | undefined) => childrenOf(childrenOf(point)[0]).map(hexOf);
-  const ownNames = childrenOf(certificate.extensions.get(oids.crlDistributionPoints)?.value).flatMap((point) =>
-    namesOf(childrenOf(point).find(({ tag }) => tag === scopeTags.distributionPoint)),
-  );
-  return childrenOf(extensions.get(oids.issuingDistributionPoint)?.value).every((field) =>
-    field.tag === scopeTags.distributionPoint
-      ? namesOf(field).some((name) => ownNames.includes(name))
-      : field.tag === (certificate.x509.ca ? scopeTags.onlyCas : scopeTags.onlyUserCertificates),
-  );
+  const isTooLong = pathLength !== undefined && length > Number.parseInt(hexOf(pathLength), 16);
+  return isTooLong ? "path length constraint exceeded" : undefined;
 }

@@ -1,25 +1,68 @@
 /** Checks a certificate's names against the name constraints of a CA (RFC 5280, section 4.2.1.10). */
 
 import type { DerElement } from "../../../../lib/der.ts";
-import { attributesOf, type CertificateFields, childrenOf, comparableName, oids, textOf } from "./x509_fields.ts";
+import {
+  attributesOf,
+  type CertificateFields,
+  childrenOf,
+  comparableName,
+  isSelfIssued,
+  oids,
+  textOf,
+} from "./x509_fields.ts";
 
 /** The tags of a GeneralName. */
 const nameTags = { email: 0x81, dns: 0x82, directory: 0xa4, uri: 0x86, ip: 0x87 } as const;
 const subtreeTags = { permitted: 0xa0, excluded: 0xa1 } as const;
 
-/** A name of a type that cannot be compared violates every constraint of that type. */
-export function satisfiesNameConstraints(ca: CertificateFields, subject: CertificateFields, isLeaf: boolean): boolean {
-  const constraints = childrenOf(ca.extensions.get(oids.nameConstraints)?.value);
-  if (constraints.length === 0) return true;
-  const basesOf = (kind: number, name: DerElement) =>
-    childrenOf(constraints.find(({ tag }) => tag === kind))
-      .flatMap((subtree) => childrenOf(subtree).slice(0, 1))
-      .filter(({ tag }) => tag === name.tag);
-  return namesOf(subject, isLeaf).every((name) => {
-    const permitted = basesOf(subtreeTags.permitted, name);
-    const isPermitted = permitted.length === 0 || permitted.some((base) => isWithin(name, base) === true);
-    return isPermitted && basesOf(subtreeTags.excluded, name).every((base) => isWithin(name, base) === false);
+/** A GeneralName that is decoded once, because each name is compared with each constraint. */
+interface Name {
+  readonly tag: number;
+  readonly bytes: Uint8Array;
+  readonly text: string;
+  /** The host of a DNS name, an email address or a URI. Undefined if it is malformed. */
+  readonly host: string | undefined;
+}
+
+/** The maximum number of comparisons for one path. OpenSSL has a similar limit. */
+const maxComparisons = 1 << 16;
+const ipv6Bytes = 16;
+
+/**
+ * Checks each certificate of a path, which starts with the leaf, against the CAs above it. A name of a type that cannot
+ * be compared violates every constraint of that type.
+ */
+export function satisfiesNameConstraints(path: readonly CertificateFields[]): boolean {
+  if (!path.some(({ extensions }) => extensions.has(oids.nameConstraints))) return true;
+  let names: readonly Name[] = [];
+  let comparisons = 0;
+  return path.every((certificate, at) => {
+    const below = names;
+    // A CA's certificate for its own new key is exempt.
+    if (at === 0 || !isSelfIssued(certificate)) names = [...below, ...namesOf(certificate, at === 0).map(decode)];
+    const constraints = childrenOf(certificate.extensions.get(oids.nameConstraints)?.value);
+    const [permitted = [], excluded = []] = [subtreeTags.permitted, subtreeTags.excluded].map((kind) =>
+      childrenOf(constraints.find(({ tag }) => tag === kind)).flatMap((subtree) => childrenOf(subtree).slice(0, 1)),
+    );
+    comparisons += below.length * (permitted.length + excluded.length);
+    return comparisons <= maxComparisons && areAllowed(below, permitted.map(decode), excluded.map(decode));
   });
+}
+
+function areAllowed(names: readonly Name[], permitted: readonly Name[], excluded: readonly Name[]): boolean {
+  return names.every((name) => {
+    const bases = permitted.filter(({ tag }) => tag === name.tag);
+    const isPermitted = bases.length === 0 || bases.some((base) => isWithin(name, base) === true);
+    return isPermitted && excluded.every((base) => base.tag !== name.tag || isWithin(name, base) === false);
+  });
+}
+
+function decode(name: DerElement): Name {
+  const { tag, content: bytes } = name;
+  const text = tag === nameTags.directory ? comparableName(childrenOf(name)[0]) : textOf(name).toLowerCase();
+  if (tag === nameTags.email) return { tag, bytes, text, host: /^[^@]+@([^@]+)$/.exec(text)?.[1] };
+  if (tag === nameTags.uri) return { tag, bytes, text, host: /^[^:]+:\/\/([\w.-]+)(:\d*)?([/?#]|$)/.exec(text)?.[1] };
+  return { tag, bytes, text, host: text };
 }
 
 /** As in OpenSSL, a leaf's common name counts as a DNS name if it looks like one and the leaf has no other. */
@@ -37,25 +80,24 @@ function namesOf({ subject, extensions }: CertificateFields, isLeaf: boolean): D
 }
 
 /** Undefined if the name is malformed or its type is not supported. */
-function isWithin(name: DerElement, base: DerElement): boolean | undefined {
-  const [text, suffix] = [textOf(name).toLowerCase(), textOf(base).toLowerCase()];
-  const matchesHost = (host: string | undefined) =>
-    host === undefined ? undefined : suffix.startsWith(".") ? host.endsWith(suffix) : host === suffix;
-  switch (name.tag) {
+function isWithin({ tag, bytes, text, host }: Name, base: Name): boolean | undefined {
+  const suffix = base.text;
+  const matchesHost = host === undefined ? undefined : suffix.startsWith(".") ? host.endsWith(suffix) : host === suffix;
+  switch (tag) {
     case nameTags.dns:
-      return suffix === "" || matchesHost(text) || text.endsWith(`.${suffix}`);
+      return suffix === "" || matchesHost || (text.endsWith(suffix) && text.at(-suffix.length - 1) === ".");
     case nameTags.email:
-      return suffix.includes("@") ? text === suffix : matchesHost(/^[^@]+@([^@]+)$/.exec(text)?.[1]);
+      return suffix.includes("@") ? text === suffix : matchesHost;
     case nameTags.uri:
-      return matchesHost(/^[^:]+:\/\/([\w.-]+)(:\d*)?([/?#]|$)/.exec(text)?.[1]);
+      return matchesHost;
     case nameTags.directory:
-      return comparableName(childrenOf(name)[0]).startsWith(comparableName(childrenOf(base)[0]));
+      return text.startsWith(suffix);
     case nameTags.ip: {
       // The constraint is an address followed by its mask.
-      const { length } = name.content;
+      const { length } = bytes;
       const matches = (byte: number, at: number) =>
-        ((byte ^ (base.content[at] ?? 0)) & (base.content[length + at] ?? 0)) === 0;
-      return base.content.length === 2 * length && name.content.every(matches);
+        ((byte ^ (base.bytes[at] ?? 0)) & (base.bytes[length + at] ?? 0)) === 0;
+      return length > ipv6Bytes ? undefined : base.bytes.length === 2 * length && bytes.every(matches);
     }
     default:
       return undefined;

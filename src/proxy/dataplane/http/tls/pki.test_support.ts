@@ -44,6 +44,13 @@ export class TestPki {
     this.openssl("req", "-x509", ...key, ...signer, ...content, "-out", `${name}.crt`);
   };
 
+  /** Like `issue`, with the options of `openssl req` that choose the key and the signature. */
+  issueWith(name: string, issuer: string | undefined, ...options: string[]): void {
+    const signer = issuer === undefined ? [] : ["-CA", `${issuer}.crt`, "-CAkey", `${issuer}.key`];
+    const files = ["-nodes", "-keyout", `${name}.key`, "-out", `${name}.crt`, "-config", "openssl.cnf"];
+    this.openssl("req", "-x509", "-subj", `/CN=${name}`, "-addext", caExtension, ...signer, ...files, ...options);
+  }
+
   /** Returns a revocation list that is valid for a day. `options` are passed to `openssl ca`. */
   revocationList(issuer: string, revoked: readonly string[], ...options: string[]): string {
     this.write("index", "");

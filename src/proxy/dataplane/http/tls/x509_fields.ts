@@ -1,7 +1,7 @@
 /** Reads the fields of certificates and revocation lists (RFC 5280) that node:crypto does not expose. */
 
 import { Buffer } from "node:buffer";
-import { constants, type KeyObject, verify, type X509Certificate } from "node:crypto";
+import { constants, verify, type X509Certificate } from "node:crypto";
 import { type DerElement, derTags, readDer } from "../../../../lib/der.ts";
 
 /** Object identifiers, as the hexadecimal content of their DER encoding. */
@@ -31,7 +31,14 @@ interface Extension {
   readonly value: DerElement;
 }
 
-export interface CertificateFields {
+export interface Signed {
+  /** The digest of the signature algorithm. It is null for Ed25519, and undefined for an unsupported algorithm. */
+  readonly digest: string | null | undefined;
+  /** Never throws. */
+  isSignedBy(issuer: X509Certificate): boolean;
+}
+
+export interface CertificateFields extends Signed {
   readonly x509: X509Certificate;
   readonly isVersion1: boolean;
   readonly serial: string;
@@ -40,15 +47,27 @@ export interface CertificateFields {
   readonly extensions: ReadonlyMap<string, Extension>;
 }
 
-export interface RevocationList {
-  readonly issuer: DerElement;
+export interface RevocationList extends Signed {
+  /** See `comparableName`. */
+  readonly issuer: string;
   readonly thisUpdateMs: number;
   readonly nextUpdateMs: number;
   readonly serials: ReadonlySet<string>;
   /** By object identifier. */
   readonly extensions: ReadonlyMap<string, Extension>;
-  isSignedBy(key: KeyObject): boolean;
 }
+
+/** By the object identifier of a signature algorithm, or of a digest in the parameters of RSA-PSS. */
+const digests: ReadonlyMap<string, string | null> = new Map([
+  ["2b6570", null],
+  ...Object.entries({
+    sha1: ["2a864886f70d010105", "2a8648ce3d0401", "2b0e03021a"],
+    sha224: ["2a864886f70d01010e", "2a8648ce3d040301", "608648016503040204"],
+    sha256: ["2a864886f70d01010b", "2a8648ce3d040302", "608648016503040201"],
+    sha384: ["2a864886f70d01010c", "2a8648ce3d040303", "608648016503040202"],
+    sha512: ["2a864886f70d01010d", "2a8648ce3d040304", "608648016503040203"],
+  }).flatMap(([digest, identifiers]) => identifiers.map((oid) => [oid, digest] as const)),
+]);
 
 const tags = { utcTime: 0x17, generalizedTime: 0x18, bmpString: 0x1e, certificateExtensions: 0xa3 } as const;
 
@@ -65,11 +84,46 @@ export const childrenOf = (element: DerElement | undefined): DerElement[] =>
 
 /** Throws if the certificate is malformed. */
 export function readCertificateFields(x509: X509Certificate): CertificateFields {
-  const fields = childrenOf(childrenOf(readDer(x509.raw)?.[0])[0]);
+  const [signed, , signature] = childrenOf(readDer(x509.raw)?.[0]);
+  const fields = childrenOf(signed);
   const isVersion1 = fields[0]?.tag !== derTags.context0;
-  const [serial, , , , subject] = fields.slice(isVersion1 ? 0 : 1);
-  const extensions = readExtensions(fields.find(({ tag }) => tag === tags.certificateExtensions));
-  return { x509, isVersion1, serial: hexOf(required(serial)), subject: required(subject), extensions };
+  const [serial, algorithm, , , subject] = fields.slice(isVersion1 ? 0 : 1);
+  return {
+    x509,
+    isVersion1,
+    serial: hexOf(required(serial)),
+    subject: required(subject),
+    extensions: readExtensions(fields.find(({ tag }) => tag === tags.certificateExtensions)),
+    ...readSignature(required(signed), required(algorithm), required(signature)),
+  };
+}
+
+/** `X509Certificate.verify` is not used, because it rejects the salt length that OpenSSL 3.0 chooses for RSA-PSS. */
+function readSignature(signed: DerElement, algorithm: DerElement, signature: DerElement): Signed {
+  const [identifier, parameters] = childrenOf(algorithm);
+  const oid = hexOf(required(identifier));
+  const isPss = oid === oids.rsaPss;
+  const digest = isPss ? pssDigestOf(parameters) : digests.get(oid);
+  const padding = isPss ? { padding: constants.RSA_PKCS1_PSS_PADDING } : {};
+  return {
+    digest,
+    isSignedBy(issuer) {
+      if (digest === undefined) return false;
+      try {
+        const key = issuer.publicKey;
+        if (digest === null && key.asymmetricKeyType !== "ed25519") return false;
+        return verify(digest, signed.encoded, { key, ...padding }, signature.content.subarray(1));
+      } catch {
+        // The key's type is not supported, or does not match the algorithm.
+        return false;
+      }
+    },
+  };
+}
+
+function pssDigestOf(parameters: DerElement | undefined): Signed["digest"] {
+  const field = childrenOf(parameters).find(({ tag }) => tag === derTags.context0);
+  return field === undefined ? "sha1" : digests.get(hexOf(required(childrenOf(childrenOf(field)[0])[0])));
 }
 
 function readExtensions(tagged: DerElement | undefined): Map<string, Extension> {
@@ -88,24 +142,18 @@ function readExtensions(tagged: DerElement | undefined): Map<string, Extension> 
 /** Throws if the list is malformed. */
 export function readRevocationList(pem: string): RevocationList {
   const der = Buffer.from(pem.replace(/-----[^-]*-----/g, ""), "base64");
-  const [signed, algorithm, signature] = childrenOf(readDer(der)?.[0]);
+  const [signed, , signature] = childrenOf(readDer(der)?.[0]);
   const fields = childrenOf(signed);
-  const [, issuer, thisUpdate, ...optional] = fields.slice(fields[0]?.tag === derTags.integer ? 1 : 0);
+  const [algorithm, issuer, thisUpdate, ...optional] = fields.slice(fields[0]?.tag === derTags.integer ? 1 : 0);
   const nextUpdate = optional.find(({ tag }) => tag === tags.utcTime || tag === tags.generalizedTime);
   const entries = childrenOf(optional.find(({ tag }) => tag === derTags.sequence));
-  const padding = hexOf(required(childrenOf(algorithm)[0])) === oids.rsaPss && constants.RSA_PKCS1_PSS_PADDING;
-  const [data, signatureBytes] = [required(signed).encoded, required(signature).content.subarray(1)];
   return {
-    issuer: required(issuer),
+    issuer: comparableName(required(issuer)),
     thisUpdateMs: timeOf(required(thisUpdate)),
     nextUpdateMs: nextUpdate === undefined ? Number.POSITIVE_INFINITY : timeOf(nextUpdate),
     serials: new Set(entries.map((entry) => hexOf(required(childrenOf(entry)[0])))),
     extensions: readExtensions(optional.find(({ tag }) => tag === derTags.context0)),
-    // Trying each digest avoids a table of signature algorithms. The result is cached by the caller.
-    isSignedBy: (key) =>
-      (key.asymmetricKeyType === "ed25519" ? [null] : ["sha256", "sha384", "sha512", "sha1"]).some((digest) =>
-        verify(digest, data, { key, ...(padding && { padding }) }, signatureBytes),
-      ),
+    ...readSignature(required(signed), required(algorithm), required(signature)),
   };
 }
 
@@ -138,3 +186,5 @@ export const comparableName = (name: DerElement | undefined): string =>
   attributesOf(name)
     .map((component) => JSON.stringify(component.map(({ oid, text }) => `${oid}=${text}`).sort()))
     .join("");
+
+export const isSelfIssued = ({ x509 }: CertificateFields): boolean => x509.subject === x509.issuer;

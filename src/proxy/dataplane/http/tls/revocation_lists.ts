@@ -1,0 +1,79 @@
+import { pemBlocks } from "../../../../ingress/pem.ts";
+import type { DerElement } from "../../../../lib/der.ts";
+import {
+  type CertificateFields,
+  childrenOf,
+  comparableName,
+  hexOf,
+  oids,
+  type RevocationList,
+  readRevocationList,
+} from "./x509_fields.ts";
+
+/** The tags of the fields of an issuing distribution point. */
+const scopeTags = { distributionPoint: 0xa0, onlyUserCertificates: 0x81, onlyCas: 0x82 } as const;
+/** The extensions that may be critical. A delta CRL has another one. */
+const supportedExtensions: readonly string[] = [oids.issuingDistributionPoint, oids.authorityKeyIdentifier];
+
+interface ScopedList extends RevocationList {
+  /** Whether the list would name a revoked certificate that has these distribution points. */
+  covers(points: ReadonlySet<string>, isCa: boolean): boolean;
+}
+
+/** Whether the issuer signed the list. It is called for as few lists as possible, because it is expensive. */
+type IsAuthentic = (list: RevocationList) => boolean;
+
+/** The revocation lists of one route. If one of them is malformed, there are none, so every client is rejected. */
+export class RevocationLists {
+  readonly #byIssuer: ReadonlyMap<string, readonly ScopedList[]>;
+
+  constructor(pem: string) {
+    try {
+      const lists = pemBlocks(pem, "X509 CRL").map(readRevocationList).map(withScope);
+      this.#byIssuer = Map.groupBy(lists, ({ issuer }) => issuer);
+    } catch {
+      this.#byIssuer = new Map();
+    }
+  }
+
+  isRevoked({ serial }: CertificateFields, issuer: CertificateFields, isAuthentic: IsAuthentic): boolean {
+    return this.#currentLists(issuer).some((list) => list.serials.has(serial) && isAuthentic(list));
+  }
+
+  /** Whether a current list would name the certificate if it were revoked. */
+  covers({ extensions, x509 }: CertificateFields, issuer: CertificateFields, isAuthentic: IsAuthentic): boolean {
+    const points = new Set(
+      childrenOf(extensions.get(oids.crlDistributionPoints)?.value).flatMap((point) =>
+        namesOf(childrenOf(point).find(({ tag }) => tag === scopeTags.distributionPoint)),
+      ),
+    );
+    const isCa = x509.ca;
+    return this.#currentLists(issuer).some((list) => list.covers(points, isCa) && isAuthentic(list));
+  }
+
+  #currentLists({ subject }: CertificateFields): ScopedList[] {
+    const now = Date.now();
+    const lists = this.#byIssuer.get(comparableName(subject)) ?? [];
+    return lists.filter(({ thisUpdateMs, nextUpdateMs }) => thisUpdateMs <= now && now < nextUpdateMs);
+  }
+}
+
+const namesOf = (point: DerElement | undefined): string[] => childrenOf(childrenOf(point)[0]).map(hexOf);
+
+function withScope(list: RevocationList): ScopedList {
+  const { extensions } = list;
+  const isSupported = [...extensions].every(
+    ([oid, { isCritical }]) => !isCritical || supportedExtensions.includes(oid),
+  );
+  const scope = childrenOf(extensions.get(oids.issuingDistributionPoint)?.value);
+  const point = scope.find(({ tag }) => tag === scopeTags.distributionPoint);
+  const names = point && namesOf(point);
+  const limits = [...new Set(scope.filter((field) => field !== point).map(({ tag }) => tag))];
+  return {
+    ...list,
+    covers: (points, isCa) =>
+      isSupported &&
+      limits.every((tag) => tag === (isCa ? scopeTags.onlyCas : scopeTags.onlyUserCertificates)) &&
+      (names?.some((name) => points.has(name)) ?? true),
+  };
+}
