@@ -139,6 +139,40 @@ test("a Gateway's client validation disconnects clients without a valid certific
   }
 });
 
+test.each([{}, { tlsRoutes: [] }])(
+  "the default host's CA applies without a server name, with %j",
+  async (overrides) => {
+    bench = new HttpBench();
+    const to = [bench.backend(() => new Response())];
+    const filters = [
+      { type: "clientCertificate", verify: "on", ca: clientPair.cert, depth: 1, passCertificate: false },
+    ] as const;
+    await bench.apply({ "": [{ to, filters }], "open.example.com": [{ to }] }, [proxyPair], overrides);
+    const replies = await Promise.all(
+      [clientPair, podPair, {}].map((pair) => get(address, { ...pair, servername: "" })),
+    );
+    replies.push(await get("open.example.com"));
+    expect(replies.map((reply) => reply.split(" ").at(-1))).toEqual(["200", "400", "400", "200"]);
+  },
+);
+
+test("a Gateway's client validation does not disconnect the clients of a terminated TLSRoute", async () => {
+  bench = new HttpBench();
+  const filters = [
+    {
+      type: "clientCertificate",
+      verify: "on",
+      inHandshake: true,
+      ca: clientPair.cert,
+      depth: 8,
+      passCertificate: false,
+    },
+  ] as const;
+  const tlsRoutes = [route("db.example.com", "terminate", backendAt([await startServer(net.createServer(echo))]))];
+  await bench.apply({ "": [{ to: [bench.backend(() => new Response())], filters }] }, [proxyPair], { tlsRoutes });
+  expect(await roundTrip("db.example.com", "hello")).toBe("*.example.com - hello");
+});
+
 test("a Gateway's client validation does not disconnect the clients of another Gateway on the same host", async () => {
   bench = new HttpBench();
   const to = [bench.backend(() => new Response())];

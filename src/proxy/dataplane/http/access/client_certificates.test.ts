@@ -22,6 +22,7 @@ beforeAll(() => {
   issue("depth1", "/CN=one", "first");
   issue("depth2", "/CN=two", "second");
   issue("stranger", "/CN=ann");
+  issue("foreignServer", "/CN=server", undefined, "extendedKeyUsage=serverAuth");
   pki.write("root.crl", pki.revocationList("root", ["bob"]));
   // Another tenant's CA, with the same name as the first.
   issue("rival", "/O=Shop/CN=Root", undefined, ca);
@@ -102,6 +103,11 @@ test("the backend and the authentication service get the certificate's names as 
       "ssl-client-issuer-dn": "CN=Root,O=Shop",
       "ssl-client-cert": encodeURIComponent(read("ann.crt")),
     });
+});
+
+test("optional_no_ca does not check the purpose of a certificate from an unknown CA", async () => {
+  await bench.serve(annotatedIngress("web", { ...settings, "auth-tls-verify-client": "optional_no_ca" }));
+  expect(await statusesOf("foreignServer")).toEqual([200]);
 });
 
 test("auth-tls-match-cn admits only matching subjects", async () => {
@@ -268,6 +274,29 @@ test("each request of an HTTP/2 connection is checked against its own route's CA
   }
   session.destroy();
   expect(statuses).toEqual([200, 400, 200]);
+});
+
+test.each([
+  ["a revocation list is added", "ann", settings, 200],
+  ["its certificate is revoked", "bob", settings, 400],
+  ["the host gets its first CA", "ann", {}, 421],
+])("an open connection is checked again and then closed if %s", async (_, user, before, status) => {
+  await bench.serve(annotatedIngress("web", before));
+  const socket = connect({ host: address, port: bench.securePort, ...tlsOptionsOf(user) });
+  const session = connectHttp2(`https://${address}:${bench.securePort}`, tlsOptionsOf(user));
+  const statuses = async () => {
+    socket.write("HEAD / HTTP/1.1\r\nhost: app.test\r\n\r\n");
+    const stream = session.request({ ":path": "/", ":authority": "app.test" }).end().resume();
+    const [[response], [headers]] = await Promise.all([once(socket, "data"), once(stream, "response")]);
+    return [Number(String(response).split(" ")[1]), headers[":status"]];
+  };
+  expect(await statuses()).toEqual([200, 200]);
+  bench.secrets.set("ca", { "ca.crt": read("root.crt"), "ca.crl": read("root.crl") });
+  await bench.serve(annotatedIngress("web", settings));
+  const closed = Promise.all([once(socket, "close"), once(session, "goaway")]);
+  expect(await statuses()).toEqual([status, status]);
+  await closed;
+  session.destroy();
 });
 
 test.each(["TLSv1.2", "TLSv1.3"] as const)("a resumed %s session is checked again", async (maxVersion) => {

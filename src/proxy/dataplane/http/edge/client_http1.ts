@@ -84,7 +84,10 @@ export class Http1Client implements StreamEvents, Client, ClientConnection, Body
   }
 
   peerCertificate(ca: ClientCa): PeerCertificate {
-    return this.#link.wire.peerCertificate(ca);
+    const peer = this.#link.wire.peerCertificate(ca);
+    // The client may need a new handshake to send the right certificate.
+    if (this.#link.wire.isHandshakeOutdated) this.#isKeepAlive = false;
+    return peer;
   }
 
   buffered(): void {

@@ -34,6 +34,7 @@ export class Http2Client implements ClientConnection, Http2ConnectionOwner {
   /** When the connection last had a request. PINGs do not count. */
   #activeMs: number;
   #hasOpened = false;
+  #isDraining = false;
   /** Caches the last request head, because the next one is often identical. */
   #lastHeaders: HeaderList | undefined;
   #lastIsEnd = false;
@@ -60,9 +61,11 @@ export class Http2Client implements ClientConnection, Http2ConnectionOwner {
   }
 
   /** Starts a graceful shutdown. Requests that the client sent before it received the GOAWAY are still served. */
-  drain(): void {
-    this.http2.announceShutdown("another server is taking over");
-    this.link.edge.clock.schedule(goawayGraceMs, () => this.http2.leave("another server is taking over"));
+  drain(reason = "another server is taking over"): void {
+    if (this.#isDraining) return;
+    this.#isDraining = true;
+    this.http2.announceShutdown(reason);
+    this.link.edge.clock.schedule(goawayGraceMs, () => this.http2.leave(reason));
   }
 
   check(nowMs: number): void {
@@ -176,7 +179,11 @@ class Http2Request implements StreamOwner, Client {
   }
 
   peerCertificate(ca: ClientCa): PeerCertificate {
-    return this.#connection.link.wire.peerCertificate(ca);
+    const { wire } = this.#connection.link;
+    const peer = wire.peerCertificate(ca);
+    // The client may need a new handshake to send the right certificate.
+    if (wire.isHandshakeOutdated) this.#connection.drain("the client CAs have changed");
+    return peer;
   }
 
   get bufferedBytes(): number {

@@ -45,11 +45,13 @@ export interface AcceptedWire extends Wire {
   /**
    * Runs the server's TLS handshake and calls `secured` when it succeeds. If it fails, the wire closes instead. `first`
    * holds handshake bytes that were already read, which is possible only on a listener with `hasPreamble`. If
-   * `offersHttp` is false, no ALPN protocols are offered.
+   * `offersHttp` is false, no ALPN protocols are offered and no client certificate is requested.
    */
   startTls(first: Uint8Array, secured: () => void, options?: { readonly offersHttp: boolean }): void;
-  /** Verifies the client's certificate against this CA, if the handshake requested a certificate for it. */
+  /** Verifies the client's certificate against this CA, if the handshake requested one and the host has the CA. */
   peerCertificate(ca: ClientCa): PeerCertificate;
+  /** Set once `peerCertificate` was called for a CA or revocation list that the host got after the handshake. */
+  readonly isHandshakeOutdated?: boolean;
 }
 
 /** Both fields are in PEM format. */

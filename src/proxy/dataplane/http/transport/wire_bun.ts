@@ -25,6 +25,7 @@ import {
  * Wires on Bun.listen and Bun.connect. tcp_bun.ts lists quirks of these APIs. These apply too (Bun 1.4.5):
  * - An accepted socket starts with a timeout of 120 s that traffic does not renew.
  * - A listener gets the context for a handshake from its `serverName` handler, which node:tls also uses.
+ * - `serverName` is not called for a client that sends no server name.
  * - `handshake` is also called on failure. A TLS session is not resumed under a context with another client CA.
  * - `getPeerCertificate(false)` returns the client's chain, unlike in node:tls, and then issuers from the context.
  * - With TLS, `end()` waits for the peer's close_notify, and `close()` does not.
@@ -60,6 +61,7 @@ class BunWire implements AcceptedWire {
   socket: Socket<BunWire>;
   /** Set only for an accepted TLS connection. */
   tls: ServerTls | undefined;
+  isHandshakeOutdated = false;
   #queue: Uint8Array[] = [];
   #queuedBytes = 0;
   #finishing = false;
@@ -83,11 +85,18 @@ class BunWire implements AcceptedWire {
   startTls(first: Uint8Array, secured: () => void, { offersHttp } = { offersHttp: true }): void {
     if (this.tls === undefined || this.#isClosed) return;
     this.tls.secured = secured;
+    this.tls.offersHttp = offersHttp;
     this.tls.upgrade?.(this, first, offersHttp);
   }
 
   peerCertificate(ca: ClientCa): PeerCertificate {
-    return this.tls?.trust?.verify(this.tls.chain ?? [], ca) ?? notRequested;
+    if (this.tls === undefined) return notRequested;
+    const { trust, chain = [], tlsHost, serverName = "" } = this.tls;
+    const peer = trust?.verify(chain, ca) ?? notRequested;
+    if (peer.status !== "notRequested") return peer;
+    const current = tlsHost(serverName).clientTrust?.verify(chain, ca) ?? notRequested;
+    if (current.status !== "notRequested") this.isHandshakeOutdated = true;
+    return trust === undefined ? notRequested : current;
   }
 
   writeText(text: string): void {
@@ -225,9 +234,12 @@ class BunWire implements AcceptedWire {
 interface ServerTls {
   /** Starts the handshake on a socket that was accepted without TLS. */
   readonly upgrade: ((wire: BunWire, first: Uint8Array, offersHttp: boolean) => void) | undefined;
+  readonly tlsHost: (serverName: string) => TlsHost;
   secured?: () => void;
+  offersHttp?: boolean;
+  serverName?: string;
   /** Set if the handshake requested a client certificate. */
-  trust?: ClientTrust;
+  trust?: ClientTrust | undefined;
   chain?: readonly X509Certificate[];
 }
 
@@ -299,20 +311,30 @@ function peerChainOf(socket: Socket<BunWire>): X509Certificate[] {
   return chain;
 }
 
+/** Requests a client certificate if the host has a CA. Returns the host. */
+function selectHost(socket: Socket<BunWire>, tls: ServerTls, serverName: string): TlsHost {
+  const { pair, clientTrust } = tls.tlsHost(serverName);
+  const trust = tls.offersHttp === false ? undefined : clientTrust;
+  // Let the route reject a missing or invalid certificate, so that the client gets an HTTP error.
+  if (trust !== tls.trust) socket.setVerifyMode(trust !== undefined, false);
+  tls.trust = trust;
+  tls.serverName = serverName;
+  return { pair, clientTrust: trust };
+}
+
 /** The options and handlers of a server's TLS sockets. */
 function serverTls(tlsHost: (serverName: string) => TlsHost) {
   const contexts = new SecureContexts();
   const socket = {
     ...handlers,
+    /** The default host applies until the client sends a server name. */
+    open(socket: Socket<BunWire>) {
+      dispatch(socket.data, ({ tls }) => tls && selectHost(socket, tls, ""));
+    },
     serverName(_server: unknown, name: unknown, socket: Socket<BunWire> | undefined) {
-      const host = tlsHost(typeof name === "string" ? name.toLowerCase() : "");
+      const serverName = typeof name === "string" ? name.toLowerCase() : "";
       const tls = socket?.data?.tls;
-      if (host.clientTrust !== undefined && tls !== undefined) {
-        tls.trust = host.clientTrust;
-        // Let the route reject a missing or invalid certificate, so that the client gets an HTTP error.
-        socket?.setVerifyMode(true, false);
-      }
-      return contexts.of(host).context;
+      return contexts.of(socket && tls ? selectHost(socket, tls, serverName) : tlsHost(serverName)).context;
     },
     handshake(socket: Socket<BunWire>, succeeded: boolean) {
       const { data: wire } = socket;
@@ -375,7 +397,8 @@ export const bunWires: Wires = {
     };
     const open = (socket: Socket<BunWire>) => {
       const wire = new BunWire(socket);
-      if (secure !== undefined) wire.tls = { upgrade: hasPreamble ? upgrade : undefined };
+      if (tlsHost !== undefined) wire.tls = { upgrade: hasPreamble ? upgrade : undefined, tlsHost };
+      if (!hasPreamble) secure?.socket.open(socket);
       dispatch(wire, accept);
     };
     const common = { hostname: address, port, allowHalfOpen: true, reusePort: true, ipv6Only: address === "::" };
