@@ -69,6 +69,13 @@ const rules: Readonly<Record<string, readonly RuleSpec[]>> = {
     on(`${read} update`, "", "pods"),
     eventsRule,
   ],
+  "device-taint-eviction-controller": [
+    on(`${read} delete`, "", "pods"),
+    on("patch update", "", "pods/status"),
+    on(read, resourceGroup, "resourceclaims resourceslices deviceclasses devicetaintrules"),
+    on("patch update", resourceGroup, "devicetaintrules/status"),
+    eventsRule,
+  ],
   "disruption-controller": [
     on(read, appsAndExtensions, "deployments"),
     on(read, appsAndExtensions, "replicasets"),
@@ -110,7 +117,6 @@ const rules: Readonly<Record<string, readonly RuleSpec[]>> = {
     on("update patch", "", "persistentvolumeclaims/status"),
     on(read, "", "persistentvolumeclaims"),
     eventsRule,
-    on("get", "", "services"),
   ],
   "generic-garbage-collector": [on(`${read} patch update delete`, "*", "*"), eventsRule],
   "horizontal-pod-autoscaler": [
@@ -144,6 +150,7 @@ const rules: Readonly<Record<string, readonly RuleSpec[]>> = {
     on("patch update", "", "nodes/status"),
     on("patch update", "", "pods/status"),
     on(`${read} delete`, "", "pods"),
+    on(read, "coordination.k8s.io", "leases"),
     eventsRule,
   ],
   "persistent-volume-binder": [
@@ -156,11 +163,15 @@ const rules: Readonly<Record<string, readonly RuleSpec[]>> = {
     on("list watch", "", "nodes"),
     eventsRule,
     on("watch", "", "events"),
-    on("get", "", "services"),
   ],
   "pod-garbage-collector": [on("list watch delete", "", "pods"), on(read, "", "nodes"), on("patch", "", "pods/status")],
   "pv-protection-controller": [on(`${read} update`, "", "persistentvolumes"), eventsRule],
-  "pvc-protection-controller": [on(`${read} update`, "", "persistentvolumeclaims"), on(read, "", "pods"), eventsRule],
+  "pvc-protection-controller": [
+    on(`${read} update`, "", "persistentvolumeclaims"),
+    on("update", "", "persistentvolumeclaims/status"),
+    on(read, "", "pods"),
+    eventsRule,
+  ],
   "replicaset-controller": [
     on(`${read} update`, appsAndExtensions, "replicasets"),
     on("update", appsAndExtensions, "replicasets/status"),
@@ -179,7 +190,7 @@ const rules: Readonly<Record<string, readonly RuleSpec[]>> = {
     on(read, "", "pods"),
     on("update", "", "pods/finalizers"),
     on(`${read} create delete`, resourceGroup, "resourceclaims"),
-    on("update patch", resourceGroup, "resourceclaims resourceclaims/status"),
+    on("update patch", resourceGroup, "resourceclaims resourceclaims/status resourceclaims/binding"),
     on("update patch", "", "pods/status"),
     eventsRule,
   ],
@@ -218,6 +229,12 @@ const rules: Readonly<Record<string, readonly RuleSpec[]>> = {
     on("update delete", "", "persistentvolumeclaims"),
     on("update", "", "pods/finalizers"),
     eventsRule,
+  ],
+  "storage-version-migrator-controller": [
+    on("list patch", "*", "*"),
+    on("get", "apiextensions.k8s.io", "customresourcedefinitions"),
+    on("patch", "apiextensions.k8s.io", "customresourcedefinitions/status"),
+    on("update", "storagemigration.k8s.io", "storageversionmigrations/status"),
   ],
   podcertificaterequestcleaner: [on(`${read} delete`, "certificates.k8s.io", "podcertificaterequests")],
   "kube-apiserver-serving-clustertrustbundle-publisher": [

@@ -1,4 +1,7 @@
-/** The default roles and bindings of a Kubernetes 1.35 cluster. */
+/**
+ * The default roles and bindings of Kubernetes, and Wherry's own, whose names start with "wherry:".
+ * scripts/kubernetes_api/default_roles.test.ts compares them with the pinned Kubernetes release.
+ */
 import { gatewayGroup } from "../../kinds/gateway/gateway_kind.ts";
 import type { ClusterRole } from "../../kinds/rbac/cluster_role.ts";
 import type { ClusterRoleBinding } from "../../kinds/rbac/cluster_role_binding.ts";
@@ -33,6 +36,8 @@ const viewRules: readonly RuleSpec[] = [
   on(read, "extensions", "replicationcontrollers/scale"),
   on(read, "policy", "poddisruptionbudgets poddisruptionbudgets/status"),
   on(read, "networking.k8s.io", "networkpolicies ingresses ingresses/status"),
+  on(read, "events.k8s.io", "events"),
+  on(read, "resource.k8s.io", "resourceclaims resourceclaims/status resourceclaimtemplates"),
 ];
 
 const editRules: readonly RuleSpec[] = [
@@ -52,6 +57,8 @@ const editRules: readonly RuleSpec[] = [
   on(write, "policy", "poddisruptionbudgets"),
   on(write, "networking.k8s.io", "networkpolicies ingresses"),
   on(readWrite, "coordination.k8s.io", "leases"),
+  on(write, "events.k8s.io", "events"),
+  on(write, "resource.k8s.io", "resourceclaims resourceclaimtemplates"),
 ];
 
 const schedulerRules: readonly RuleSpec[] = [
@@ -76,11 +83,14 @@ const schedulerRules: readonly RuleSpec[] = [
   on(read, "storage.k8s.io", "csidrivers"),
   on(read, "storage.k8s.io", "csistoragecapacities"),
   on(read, "resource.k8s.io", "deviceclasses"),
-  on(`${read} update patch`, "resource.k8s.io", "resourceclaims"),
+  on(`${read} create update patch delete`, "resource.k8s.io", "resourceclaims"),
+  on("update patch", "resource.k8s.io", "resourceclaims/binding"),
   on(`${read} update patch`, "resource.k8s.io", "resourceclaims/status"),
-  on(`${read} update patch`, "", "pods/finalizers"),
-  on(read, "resource.k8s.io", "resourceslices"),
+  on("update", "", "pods/finalizers"),
+  on(read, "resource.k8s.io", "resourceslices devicetaintrules"),
 ];
+
+const leaderLockRules = [on(`${read} create update`, "coordination.k8s.io", "leases leasecandidates")];
 
 const health = "/livez /readyz /healthz";
 const issuerPaths =
@@ -89,7 +99,10 @@ const issuerPaths =
 const clusterRules: Readonly<Record<string, readonly RuleSpec[]>> = {
   "cluster-admin": [on(allVerbs, "*", "*"), paths(allVerbs, "*")],
   "system:discovery": [paths("get", `${health} /version /version/ /openapi /openapi/* /api /api/* /apis /apis/*`)],
-  "system:monitoring": [paths("get", `/metrics /metrics/slis ${health} /livez/* /readyz/* /healthz/*`)],
+  "system:monitoring": [
+    paths("get", `/metrics /metrics/slis ${health} /livez/* /readyz/* /healthz/* /flagz /statusz`),
+    on("get", "", "nodes/metrics"),
+  ],
   "system:basic-user": [
     on("create", "authorization.k8s.io", "selfsubjectaccessreviews selfsubjectrulesreviews"),
     on("create", "authentication.k8s.io", "selfsubjectreviews"),
@@ -306,17 +319,17 @@ const namespacedRoles: readonly {
   {
     namespace: "kube-system",
     name: "system::leader-locking-kube-controller-manager",
-    rules: [
-      on("watch", "", "configmaps"),
-      onNamed("get update", "", "configmaps", "kube-controller-manager"),
-      on(`${read} create update`, "coordination.k8s.io", "leases"),
+    rules: leaderLockRules,
+    subjects: [
+      user("system:kube-controller-manager"),
+      account("kube-controller-manager"),
+      account("leader-election-controller"),
     ],
-    subjects: [user("system:kube-controller-manager"), account("kube-controller-manager")],
   },
   {
     namespace: "kube-system",
     name: "system::leader-locking-kube-scheduler",
-    rules: [on("watch", "", "configmaps"), onNamed("get update", "", "configmaps", "kube-scheduler")],
+    rules: leaderLockRules,
     subjects: [user("system:kube-scheduler"), account("kube-scheduler")],
   },
   {

@@ -1,4 +1,4 @@
-import { on, type RuleSpec, read } from "./rule_builders.ts";
+import { eventsRule, on, type RuleSpec, read } from "./rule_builders.ts";
 
 /** The permissions of a kubelet. node_authorizer.ts and NodeRestriction narrow them to the node's own objects. */
 export const nodeRules: readonly RuleSpec[] = [
@@ -8,7 +8,7 @@ export const nodeRules: readonly RuleSpec[] = [
   on(`create ${read}`, "", "nodes"),
   on("update patch", "", "nodes/status"),
   on("update patch", "", "nodes"),
-  on("create update patch", "", "events"),
+  eventsRule,
   on(read, "", "pods"),
   on("create delete", "", "pods"),
   on("update patch", "", "pods/status"),
