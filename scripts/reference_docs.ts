@@ -132,7 +132,7 @@ ${wrapText(flagList(missingGlobalFlags), 120).join("\n")}
 ### Missing flags
 
 The printer flags are ${printerFlags.split(" ").map(code).join(", ")}.
-Instead of \`--template\`, write \`-o go-template=TEMPLATE\`.
+Instead of \`--template\`, write \`-o go-template=TEMPLATE\`. The output format \`-o kyaml\` is missing too.
 
 ${table(["Command", "Missing flags"], rows)}`;
 }

@@ -26,6 +26,10 @@ const terms: readonly (readonly [pattern: RegExp, instead: string])[] = [
   [/\bwhosoever\b|\bbe\s+it\b/gi, '"whether" or "if"'],
   [/\b(a|no|the)\s+way\s+back\b/gi, '"rollback" or "return path"'],
   [/\bcluster's\s+(own\s+)?authority\b/gi, '"cluster CA"'],
+  [
+    /\bempty\s+(its|their)\s+data\s+director(y|ies)\b/gi,
+    '"wherry uninstall --keep-program", which keeps the volumes in that directory',
+  ],
 ];
 
 const spaces = (text: string): string => text.replace(/[^\n]/g, " ");

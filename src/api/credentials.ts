@@ -101,7 +101,7 @@ export async function loadPeerIdentity(pki: Pki, nodeName: string, options: Cred
   if (await options.disk.exists(certificate))
     throw new CaError(
       `Cannot use this server's peer key: ${certificate} ${present === "mismatch" ? `does not belong to ${key}` : `exists, but ${key} is missing`}. ` +
-        "Restore both files from a backup. Alternatively, remove this server from the cluster (wherry member remove), empty its data directory, and join it again.",
+        "Restore both files from a backup. Alternatively, remove this server from the cluster (wherry member remove), run wherry uninstall --keep-program on it, and join it again.",
     );
   const created = await pki.createPeerIdentity(nodeName);
   await writePair(options, "peer", created);

@@ -106,7 +106,7 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
   const upFlags = settings.map(([name, value]) => ` --${name} ${value}`).join("");
   await cli.print(`To start the server, run: wherry up --data-dir ${dataDir}${upFlags}`);
   await cli.print(
-    "Then join any other servers as new members, each with an empty data directory. For a join token, run: wherry token create --role server",
+    "Then join any other servers as new members. On a former server, first run wherry uninstall --keep-program, which keeps its volumes. For a join token, run: wherry token create --role server",
   );
 }
 

@@ -97,7 +97,7 @@ export const upCommand: ServerCommand = {
         {
           name: "token",
           value: "TOKEN",
-          help: 'A join token from "wherry token create --role server" or "--role agent", for --server. Any other value sets the admin bearer token',
+          help: 'A join token from "wherry token create --role server" or "--role agent", for --server. Without --server, any other value is the admin bearer token for this start',
           defaultDescription: "generated at the first start",
         },
         {

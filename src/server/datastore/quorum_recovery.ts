@@ -72,7 +72,10 @@ function logRecovery(log: EmbeddedStoreOptions["log"], { aside, left, newest }: 
     },
   );
   if (names !== "")
-    log.warn("never restart these servers with their old data: empty their data directories, then join them again", {
-      servers: names,
-    });
+    log.warn(
+      "never restart these servers with their old data: run wherry uninstall --keep-program on each, then join them again",
+      {
+        servers: names,
+      },
+    );
 }

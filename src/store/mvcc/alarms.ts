@@ -70,7 +70,7 @@ export class Alarms {
 
 function corruptionMessage(member: bigint): string {
   const id = member.toString(16);
-  const rejoinAdvice = "then stop that server, empty its data directory, and join it again";
+  const rejoinAdvice = "then stop that server, run wherry uninstall --keep-program on it, and join it again";
   return member === anyMember
     ? `The members' data is inconsistent, and it is not known which member is wrong. All writes are rejected. Choose a member to discard (the servers' logs may help), remove it (wherry member remove NAME), ${rejoinAdvice}`
     : `The members' data is inconsistent, and the data of member ${id} is wrong. All writes are rejected. Remove that member (wherry member remove ${id}), ${rejoinAdvice}`;

@@ -14,7 +14,7 @@ import { volumeCluster } from "../../volumes/volume_cluster.ts";
 export function define(cli: Cli) {
   return new Command()
     .description(
-      "Permanently remove a member or an agent from the cluster. To add it back, join it again with an empty data directory",
+      'Permanently remove a member or an agent from the cluster. To add it back, run "wherry uninstall --keep-program" on its host, and join it again',
     )
     .argument("<member>", "Member name or ID, as shown by wherry member list")
     .addHelpText("after", "\nExample:\n  wherry member remove node3")

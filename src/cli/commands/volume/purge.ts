@@ -8,7 +8,9 @@ import { volumeCluster } from "../../volumes/volume_cluster.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Permanently delete volumes, and the objects that were kept with them, from the trash")
+    .description(
+      "Permanently delete volumes, and the objects that were kept with them, from the trash. This includes data that never expires, such as data that a restore replaced",
+    )
     .argument("[type]", "namespace (includes its claims that were deleted separately), pvc or path")
     .argument("[name]", "Name of the deleted namespace or claim, or the path")
     .option("--id <id>", 'Purge one deletion, as listed by "wherry undelete --list"')
