@@ -22,6 +22,9 @@ export const manifestSelectorOption = new Option(
  * check an unquoted number in a label would make --prune delete the object.
  */
 export function checkFilterable({ source, kind, name, object }: Manifest): void {
+  // kubectl treats any object with `items` as a list, and does not prune those items.
+  if (Array.isArray(object.items) && kind.custom === undefined)
+    throw new Error(`error validating "${source}": ${kind.kind} "${name}" has items. For a list, write kind: List`);
   const isText = (value: unknown) => value === null || typeof value === "string";
   for (const field of ["labels", "annotations"] as const) {
     const map: unknown = object.metadata?.[field] ?? {};

@@ -78,8 +78,9 @@ export function define(cli: Cli) {
         ...{ filename, recursive, isOffline, selector: flags.selector },
         compose: { profiles: profile, manifestOnlyFlag, isOffline, onLocated, onConverted },
       });
+      const composeFlags = { "--build": flags.build, "--profile": profile.length > 0, "--allow": flags.allow };
       if (project === undefined && converted.size === 0 && manifestErrors.length === 0)
-        for (const [flag, isGiven] of Object.entries({ "--build": flags.build, "--profile": profile.length > 0 }))
+        for (const [flag, isGiven] of Object.entries(composeFlags))
           if (isGiven) await cli.warn(`Warning: ${flag} has no effect without a Compose file`);
       const isConverted = ({ given }: Manifest) => converted.has(given);
       const write = async (manifest: Manifest): Promise<Applied> =>

@@ -180,14 +180,27 @@ test.each(["apply", "diff"])("%s warns about --force-conflicts without --server-
   expect(plain.err).not.toContain("--force-conflicts");
 });
 
-test.each(["--build", "--profile=debug"])("apply warns about %s only without a Compose file", async (flag) => {
-  const run = (input: string, ...flags: string[]) =>
-    wherry(["apply", "-f", "-", ...flags], { input, respond: storedObjects(old).respond });
-  const [plain, flagged] = [await run(yaml(configMap("kept"))), await run(yaml(configMap("kept")), flag)];
-  expect([flagged.code, flagged.out, flagged.requests]).toEqual([0, plain.out, plain.requests]);
-  expect(flagged.err).toContain(`${flag.split("=")[0]} has no effect without a Compose file`);
-  const compose = await run("services:\n  web: {image: nginx}\n", flag, "--dry-run=client", "-o", "yaml");
-  expect(compose).toMatchObject({ code: 0, err: expect.not.stringContaining("has no effect") });
+test.each(["--build", "--profile=debug", "--allow=x"])(
+  "apply warns about %s only without a Compose file",
+  async (flag) => {
+    const run = (input: string, ...flags: string[]) =>
+      wherry(["apply", "-f", "-", ...flags], { input, respond: storedObjects(old).respond });
+    const [plain, flagged] = [await run(yaml(configMap("kept"))), await run(yaml(configMap("kept")), flag)];
+    expect([flagged.code, flagged.out, flagged.requests]).toEqual([0, plain.out, plain.requests]);
+    expect(flagged.err).toContain(`${flag.split("=")[0]} has no effect without a Compose file`);
+    const compose = await run("services:\n  web: {image: nginx}\n", flag, "--dry-run=client", "-o", "yaml");
+    expect(compose).toMatchObject({ code: 0, err: expect.not.stringContaining("has no effect") });
+  },
+);
+
+test("does not prune the items of a list that has the kind of its items", async () => {
+  const list = { ...configMap("list", { labels: {} }), items: [configMap("old")] };
+  const { code, err, requests } = await wherry(["apply", "-f", "-", "--prune", "-l", "app=web"], {
+    input: yaml(configMap("kept"), list),
+    respond: storedObjects(old).respond,
+  });
+  expect([code, requests.filter(({ method }) => method === "DELETE")]).toEqual([1, []]);
+  expect(err).toContain("kind: List");
 });
 
 test("diff supports -l and --prune, and masks Secrets", async () => {
