@@ -532,19 +532,85 @@ describe.each(Object.entries(losses))("after %s, a cluster restore on the same h
       }),
   );
 
-  test("warns about later data in the trash, and an undelete does not claim to have brought it back", () =>
+  test("does not let an undelete report success for deleted data that the restore did not see", () =>
     simulate(1, async (sim) => {
       const shop = await boot(sim, 1);
-      await restoreAfter(sim, shop, local, async ({ write, remove }) => {
-        await write("newer");
+      const { nodes, complete, attempt, wherry, apply, write, remove, sees } = shop;
+      const [{ files, hostDisk }] = nodes as [SimulatedNode];
+      const trash = "/var/lib/wherry/storage/.trash";
+      await restoreAfter(sim, shop, local, async () => {
+        await write("deleted");
+        await remove();
+        await complete(hostDisk.rename(trash, `${trash}-unmounted`));
+      });
+      await complete(hostDisk.rename(`${trash}-unmounted`, trash));
+      const expectFailure = async () => {
+        const { code, text } = await attempt("undelete pvc data --replace");
+        const [, directory] = /copy the files from (\S+)/.exec(text) ?? [];
+        expect([code, files.text(`${directory}/file`)]).toEqual([1, "deleted"]);
+      };
+      await expectFailure();
+      await write("deleted again");
+      await remove();
+      await wherry("undelete pvc data");
+      await apply(workload(["data"]));
+      await sees("deleted again");
+      await expectFailure();
+    }));
+
+  describe.each([
+    ["a local volume", local],
+    ["two local volumes", [claim("data"), claim("wal"), workload(["data", "wal"])]],
+    ["a replicated volume", [pool, claim("data", "pool"), workload(["data"])]],
+  ])("with %s deleted after the backup", (_, objects) => {
+    async function restored(sim: Simulation) {
+      const shop = await boot(sim, 1);
+      await restoreAfter(sim, shop, objects, async ({ write, remove }) => {
+        await write("deleted");
         await remove();
       });
-      expect(shop.seen()).toEqual(["saved"]);
-      expect(sim.trace.lines.join("\n")).toContain("the trash has later data");
-      const { code, text } = await shop.attempt("undelete pvc data --replace");
-      const [, directory] = /copy the files from (\S+)/.exec(text) ?? [];
-      expect([code, shop.nodes[0]?.files.text(`${directory}/file`)]).toEqual([1, "newer"]);
-    }));
+      await shop.sees("saved");
+      const ids = async () => (await shop.trash()).filter(({ name }) => name === "data").map(({ id }) => id);
+      return { ...shop, ids };
+    }
+
+    test("warns, and keeps the later data for an undelete", () =>
+      simulate(1, async (sim) => {
+        const { trash, attempt, wherry, sees } = await restored(sim);
+        expect(sim.trace.lines.join("\n")).toContain("the trash has later data");
+        for (const { keptBecause } of await trash()) expect(keptBecause).toBeDefined();
+        expect(await attempt("undelete pvc data")).toMatchObject({
+          code: 1,
+          text: expect.stringContaining("--replace"),
+        });
+        await wherry("undelete pvc data --replace");
+        await sees("deleted");
+      }));
+
+    test("undeletes each deletion's own data if the claim is deleted again", () =>
+      simulate(1, async (sim) => {
+        const { write, remove, ids, wherry, apply, sees } = await restored(sim);
+        await write("deleted again");
+        await remove();
+        const [second, first] = await ids();
+        await wherry(`undelete pvc data --id ${second}`);
+        await apply(...objects.slice(-1));
+        await sees("deleted again");
+        await wherry(`undelete pvc data --id ${first} --replace`);
+        await sees("deleted");
+      }));
+
+    test("purges only the chosen deletion if the claim is deleted again", () =>
+      simulate(1, async (sim) => {
+        const { remove, ids, wherry, apply, sees } = await restored(sim);
+        await remove();
+        const [second, first] = await ids();
+        await wherry(`volume purge --id ${second} --yes`);
+        await wherry(`undelete pvc data --id ${first}`);
+        await apply(...objects.slice(-1));
+        await sees("deleted");
+      }));
+  });
 });
 
 test("retained claims of a deleted workload come back together, and without its pod's ephemeral volume", () =>

@@ -234,10 +234,13 @@ async function checkLaterDirectories(context: GroupContext, members: readonly Me
 async function warnAboutTrashedData(context: GroupContext, pending: Member["pending"]): Promise<void> {
   const entries = "volume" in pending ? await findTrashedData(context, pending) : [];
   if (entries.length === 0) return;
-  context.log.warn(`using the backup's data, but the trash has later data of this claim, which may expire`, {
-    item: titleOf(pending),
-    directories: entries.map(({ path, nodeName, reason }) => `${path} on ${nodeName} (${reason})`).join(", "),
-  });
+  context.log.warn(
+    `using the backup's data, but the trash has later data of this claim; see "wherry undelete --list"`,
+    {
+      item: titleOf(pending),
+      directories: entries.map(({ path, nodeName, reason }) => `${path} on ${nodeName} (${reason})`).join(", "),
+    },
+  );
 }
 
 /** True if no backup has the item, and it stays on a node that has survived. */

@@ -68,6 +68,7 @@ function host(changes: Partial<NodeRestoreOptions> = {}) {
     pool: {} as Pool,
     isInUse: async () => false,
     trash: {
+      markRestored: async () => {},
       async put({ path, volume }) {
         if (!fs.existsSync(path)) return undefined;
         if (Object.keys(read(path)).length > 0) trashed.push(read(path));
@@ -135,7 +136,7 @@ test("excluded files stay, also if the restore crashes at any step", async () =>
     const node = new NodeRestore({
       ...options,
       files: { ...files, rename: (from, to) => crash().then(() => files.rename(from, to)) },
-      trash: { put: (item) => crash().then(() => trash.put(item)) },
+      trash: { markRestored: async () => {}, put: (item) => crash().then(() => trash.put(item)) },
     });
     hasCrashed = await restore({ excludes }, node).then(
       () => false,

@@ -22,7 +22,7 @@ export interface NodeRestoreOptions {
   readonly restic: Restic;
   readonly files: RestoreFiles;
   readonly directories: Pick<StorageDirectories, "limit">;
-  readonly trash: Pick<Trash, "put">;
+  readonly trash: Pick<Trash, "put" | "markRestored">;
   readonly pool: Pool;
   readonly isInUse: (target: Target) => Promise<boolean>;
   readonly clock: Clock;
@@ -104,7 +104,7 @@ export class NodeRestore {
 
   commit(request: CommitRequest): Promise<Committed> {
     const { volume } = request.target;
-    const { isInUse, nodeName, files } = this.#options;
+    const { isInUse, nodeName, files, trash } = this.#options;
     return this.#exclusively(volume, async () => {
       const stage = this.#stages.get(volume);
       if (stage?.id !== request.stageId)
@@ -116,6 +116,9 @@ export class NodeRestore {
       this.#stages.delete(volume);
       const { directory } = stage.target;
       try {
+        // A cluster restore can bring back a claim that was deleted after the backup.
+        const claimUid = request.volume.spec.claimRef?.uid;
+        if (claimUid) await trash.markRestored(claimUid);
         const wasSwapped = directory !== undefined && (await this.#finishSwap(volume, directory));
         const { root: staged, excludes } = stage;
         if (excludes.length > 0)

@@ -118,7 +118,8 @@ export function planData(state: ClaimState, context: PlanContext): DataPlan {
   const { trash, volumes } = context;
   const { key, currentVolume } = state;
   const entries = trash.deletions.flatMap((each) => each.entries).filter((each) => dataKeyOf(each) === key);
-  const entry = entries.find((each) => !isPart(each));
+  // There are several if the claim was deleted again after a cluster restore that did not mark the first entry.
+  const [entry] = entries.filter((each) => !isPart(each)).sort((a, b) => b.trashedAtMs - a.trashedAtMs);
   const parts = entries.filter(isPart);
   const present = volumes.find((volume) => hasDataOf(volume, state));
   if (present !== undefined && !isAbandoned(present, trash)) return planPresent(state, present, entry, trash);
@@ -171,10 +172,13 @@ function planPresent(state: ClaimState, present: Volume, entry: NodeEntry | unde
     return { action: "wait", why: `its volume ${name} is still being deleted` };
   if (current?.spec.volumeName === name && current.metadata.deletionTimestamp !== undefined)
     return { action: "wait", why: "it is still being deleted, which finishes when no pod uses it" };
-  // Only a cluster restore brings back a deleted claim's UID. Its volume then has the backup's data.
-  if (entry !== undefined && current?.metadata.uid === state.key)
+  // Only a cluster restore brings back a deleted claim's UID. The entries that it did not mark, such as those on other
+  // nodes, still have that UID as their key.
+  const isRestored = current?.metadata.uid === state.key;
+  const left = entry ?? deletion.entries.find((each) => isRestored && dataKeyOf(each) === state.key);
+  if (left !== undefined && left.id !== recovery?.id)
     return missingBecause(
-      `a cluster restore has brought it back with the backup's data. To use the later data, stop its pods, and copy the files from ${entry.path} on node ${entry.nodeName}`,
+      `a cluster restore has given it other data. To use the deleted data, stop its pods, and copy the files from ${left.path} on node ${left.nodeName}`,
     );
   return { action: "rebind", volume: present, recovery };
 }

@@ -16,7 +16,15 @@ import type { DiskStats } from "../../../node/metrics/disk_stats.ts";
 import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { parentOf } from "../paths.ts";
 import { Expiry } from "./expiry.ts";
-import { dispensability, type Evidence, holderStateOf, isPart, whyKeepEntry } from "./keep.ts";
+import {
+  dataKeyOf,
+  dispensability,
+  displacementOf,
+  type Evidence,
+  holderStateOf,
+  isPart,
+  whyKeepEntry,
+} from "./keep.ts";
 import { dockerStorage, poolStorage, type Trash, TrashEntry, type TrashItem, type TrashStorage } from "./trash.ts";
 
 export interface NodeTrashOptions {
@@ -203,6 +211,17 @@ export class NodeTrash implements Trash {
       });
       await disk.remove(recordOf(entry));
     });
+  }
+
+  async markRestored(claimUid: string): Promise<void> {
+    for (const entry of await this.list()) {
+      if (entry.reason !== "deleted" || dataKeyOf(entry) !== claimUid) continue;
+      const { replacement, group } = displacementOf(entry);
+      const marked: TrashEntry = { ...entry, reason: "restored", replacement, group };
+      await this.#mutex.run(entry.id, async () => {
+        if (await this.#exists(entry.path)) await this.#options.disk.writeFileAtomic(recordOf(entry), encode(marked));
+      });
+    }
   }
 
   /** It is not an error if the entry does not exist. */

@@ -109,6 +109,11 @@ export interface Trash {
   list(): Promise<readonly TrashEntry[]>;
   /** Moves an entry's data to `path`, in the directory that it came from. Does nothing if that was done before. */
   recover(id: string, path: string): Promise<void>;
+  /**
+   * Records the deleted data of the claim with this UID as replaced by a restore. Call this before a restore gives that
+   * claim other data, because the UID then no longer identifies the deleted data.
+   */
+  markRestored(claimUid: string): Promise<void>;
   /** Permanently deletes the most dispensable entry below `directory`. Resolves to false if all must be kept. */
   purgeOldest(directory: string): Promise<boolean>;
   /** Call this at startup. Entries of a storage that is not registered are kept. */
