@@ -19,30 +19,34 @@ import { type DeploymentRecord, recordLabel } from "./record/record.ts";
 import { isWorkload } from "./record/workloads.ts";
 
 export interface ApplyBundleOptions extends PreviewOptions, ExecuteOptions {
-  /** Called after the first checks have passed, before anything is written. `mustRecreate` is called again after it. */
+  /**
+   * Called after the first checks have passed, before anything is written. The `mustRecreate` option is evaluated again
+   * afterwards.
+   */
   readonly onPreviewed?: ((preview: Preview) => Promise<void>) | undefined;
-  /** Called after all checks have passed and the namespaces exist, before the first other object is applied. */
+  /** Called after all checks have passed and the namespaces exist, before any other object is applied. */
   readonly onChecked?: ((preview: Preview) => Promise<void>) | undefined;
 }
 
 export interface ApplyResult {
   /**
-   * All steps have succeeded, and no host or port is taken. For a Compose project, no service failed to start either.
+   * True if all steps succeeded and no Ingress host or Service port is in use by another object. For a Compose project,
+   * no service may have failed to start either.
    */
   readonly isOk: boolean;
   /** The errors, which were also reported as events. */
   readonly errors: readonly string[];
   readonly preview: Preview;
   /**
-   * The stored record, with UIDs. After a failure, it also lists the objects that remain. Undefined for unnamed
-   * manifests.
+   * The stored deployment record, which lists the applied objects with their UIDs. After a failure, it also lists the
+   * objects that could not be deleted. Undefined for a set of manifests that has no name.
    */
   readonly record: DeploymentRecord | undefined;
 }
 
 /**
- * Rejects with DeployError, and changes nothing, if the preview has problems. After that, an object that fails does
- * not stop the others, except those that depend on it.
+ * Checks and applies a bundle (a set of manifests or a Compose project). Throws DeployError, and changes nothing, if
+ * the preview has problems. Once applying has begun, a failed object only blocks the objects that depend on it.
  */
 export async function applyBundle(
   given: DeployContext,
@@ -94,6 +98,7 @@ export async function applyBundle(
   return { isOk: errors.length === 0, errors, preview, record };
 }
 
+/** Wraps the context so that the text of each reported error is also collected in `errors`. */
 export function collectingErrors(given: DeployContext): { context: DeployContext; errors: readonly string[] } {
   const errors: string[] = [];
   const report: DeployContext["report"] = (event) => {
@@ -103,7 +108,10 @@ export function collectingErrors(given: DeployContext): { context: DeployContext
   return { context: { ...given, report }, errors };
 }
 
-/** Throws DeployError if the plan has problems, or is not the one that the caller has seen. */
+/**
+ * Returns the plan unchanged. Throws DeployError if the plan has problems, or if it differs from the previewed plan
+ * that `digest` identifies.
+ */
 export function approved(checked: CheckedPlan, digest: string | undefined): CheckedPlan {
   const { preview, unconfirmed } = checked;
   const { problems } = preview;
@@ -125,7 +133,10 @@ async function needsRecreation(checked: CheckedPlan, { mustRecreate }: PreviewOp
   return false;
 }
 
-/** Reports the namespaces that this apply created as new, although the last check found them already existing. */
+/**
+ * Returns the last preview, corrected to list the namespaces that this apply created as new. The last check ran after
+ * they were created, so it saw them as existing.
+ */
 function withCreated(last: Preview, first: Preview, created: readonly Manifest[]): Preview {
   const keys = created.map((one) => keyOf(refOf(one)));
   const changes = [
@@ -135,7 +146,10 @@ function withCreated(last: Preview, first: Preview, created: readonly Manifest[]
   return { ...last, changes };
 }
 
-/** Creates the bundle's new namespaces. If `work` fails before it calls `keep`, they are deleted again. */
+/**
+ * Creates the bundle's new namespaces and runs `work`. If `work` fails before it calls `keep`, the new namespaces are
+ * deleted again.
+ */
 async function withNamespaces<T>(
   context: DeployContext,
   bundle: Bundle,
@@ -167,7 +181,7 @@ async function withNamespaces<T>(
   }
 }
 
-/** Deletes the namespace, unless it has the Lease or the record of another deploy that has started in it. */
+/** Deletes the namespace, unless a concurrent deploy has already put its Lease or its deployment record there. */
 async function deleteIfEmpty({ api }: DeployContext, namespace: Manifest, uid: string | undefined): Promise<void> {
   const has = (kind: AnyKind, labelSelector?: string) =>
     readAnyList(api, kind, namespace.name, { labelSelector }).then(

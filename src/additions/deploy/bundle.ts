@@ -22,26 +22,37 @@ import type { Owner } from "./record/record.ts";
 export interface Bundle {
   /** The namespace of the objects that do not specify one. */
   readonly namespace: string;
-  /** In the order in which they are applied. */
+  /** The objects, in the order in which they are applied. */
   readonly manifests: readonly Manifest[];
   /** The value of the project label. Undefined unless the objects are a Compose project. */
   readonly project?: string | undefined;
-  /** The name of a set of manifests. Unnamed manifests have no record. */
+  /**
+   * The name that the user gave to a set of manifests. Without a name, no deployment record (the stored list of applied
+   * objects) is written.
+   */
   readonly name?: string | undefined;
-  /** The generated variables that the files were read with. An apply stores them (generated_values.ts). */
+  /**
+   * The values that Wherry generated for variables in the files, such as passwords. An apply stores them (see
+   * generated_values.ts).
+   */
   readonly generated?: Readonly<Record<string, string>> | undefined;
-  /** Default: a user. */
+  /** What manages the deployment, such as a Git source (default: a user who applies it by hand). */
   readonly owner?: Owner | undefined;
-  /** The project's exact name (default: `project`). */
+  /**
+   * The Compose project's name as the user wrote it, before it was normalized to a label value (default: `project`).
+   */
   readonly projectName?: string | undefined;
-  /** `services`, `declared` and `generalNotes` are as in `Composed`. They are empty for manifests. */
+  /**
+   * The Compose services. `services`, `declared` and `generalNotes` are copied from the converted project (see
+   * `Composed`), and are empty for plain manifests.
+   */
   readonly services: readonly ServiceInfo[];
   readonly declared: readonly string[];
   readonly generalNotes?: readonly string[] | undefined;
   readonly notes: readonly string[];
 }
 
-/** Other objects cannot be created without these kinds, so they are applied first, in this order. */
+/** The kinds that other objects may need in order to be created. They are applied first, in this order. */
 export const prerequisiteKinds: readonly string[] = [
   "Namespace",
   "CustomResourceDefinition",
@@ -53,12 +64,12 @@ export const prerequisiteKinds: readonly string[] = [
   "Role",
 ];
 
-/** Loads the parser only when it is used. */
+/** Parses the input files in the current process. The parser is imported on first use. */
 export const readInThisProcess: Reader = async (input) => (await import("./read/read.ts")).readInput(input);
 
 /**
- * Gives the objects their kinds and namespaces. `chosen` is the namespace that the user asked for. Without it,
- * manifests that name no namespace go to `fallback`.
+ * Builds a bundle from parsed files by resolving each object's kind and namespace. `chosen` is the namespace that the
+ * user asked for. If it is undefined, manifests without a namespace go to `fallback`.
  */
 export async function resolveBundle(
   api: RestClient,
@@ -110,7 +121,7 @@ export async function resolveBundle(
   };
 }
 
-/** The bundle of a project that the caller has read and converted. */
+/** Builds a bundle from a Compose project that the caller has already converted to Kubernetes objects. */
 export function composeBundle(composed: Composed, namespace: string, source: string): Bundle {
   const { project, objects, notes, services, declared, generalNotes } = composed;
   const kinds = new KindRegistry(allKinds);

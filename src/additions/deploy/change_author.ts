@@ -1,3 +1,6 @@
-/** The field manager that names a user in an object's change history. Its name is limited to 128 printable bytes. */
+/**
+ * Returns the field manager name that identifies a user in an object's change history. Kubernetes limits such names to
+ * 128 printable bytes, so the user name is sanitized and truncated.
+ */
 export const userManager = (user: string, via: "console" | "Git"): string =>
   `${user.replace(/[^ -~]/g, "?").slice(-110)} (${via})`;

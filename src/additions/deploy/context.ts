@@ -3,16 +3,18 @@ import type { Clock } from "../../env/clock.ts";
 import type { ObjectRef } from "./manifest.ts";
 import type { Hazard } from "./plan/hazard.ts";
 
-/** All effects that a deploy uses. A deploy has only the permissions of `api`. */
+/**
+ * The I/O dependencies of a deploy: API client, clock and event reporting. A deploy has only the permissions of `api`.
+ */
 export interface DeployContext {
   readonly api: RestClient;
   readonly clock: Clock;
   /** The field manager of applied objects (default: kubectl's). */
   readonly manager?: string;
-  /** Identifies the command in its lock (default: `manager`). */
+  /** The `holderIdentity` of the Lease that serializes deploys (default: `manager`). */
   readonly holder?: string | undefined;
   report(event: DeployEvent): void | Promise<void>;
-  /** Stops the waiting. Objects that are already applied stay. */
+  /** Aborts the deploy. Objects that were already applied are not rolled back. */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -29,7 +31,10 @@ export class DeployError extends Error {
   override readonly name = "DeployError";
 }
 
-/** The plan has hazards that the caller has not confirmed. The message also lists any other problems. */
+/**
+ * The plan has hazards (risky changes, such as possible data loss) that the caller has not confirmed. The message also
+ * lists any other problems.
+ */
 export class HazardError extends DeployError {
   /** Only the unconfirmed hazards. */
   readonly hazards: readonly Hazard[];

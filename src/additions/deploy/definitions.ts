@@ -1,4 +1,4 @@
-/** Custom resources whose CustomResourceDefinition is in the same bundle. */
+/** Supports applying custom resources together with their CustomResourceDefinition (CRD). */
 import { z } from "zod";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import type { DiscoveredGroup } from "../../client/rest/discovery.ts";
@@ -19,7 +19,10 @@ const Definition = z.object({
 const Status = z.object({ conditions: z.array(z.object({ type: z.string(), status: z.string() })) });
 const [pollMs, attempts] = [200, 150];
 
-/** The resources that discovery will list after the object is applied. Empty unless the object is a CRD. */
+/**
+ * Returns the API resources that discovery will list after the object is applied. The result is empty unless the object
+ * is a CRD.
+ */
 export function definedResources({ object }: { readonly object: AnyObject }): DiscoveredGroup[] {
   const { data } = Definition.safeParse(object);
   if (data === undefined) return [];
@@ -29,7 +32,7 @@ export function definedResources({ object }: { readonly object: AnyObject }): Di
   return [{ metadata: { name: group }, versions: versions.map(({ name }) => ({ version: name, resources })) }];
 }
 
-/** Rejects if the definition's resource is not served within 30 s. */
+/** Waits for the CRD's Established condition. Throws if the condition is not true within 30 s. */
 export async function waitUntilEstablished({ api, clock }: DeployContext, { kind, name }: Manifest): Promise<void> {
   for (let attempt = 0; attempt < attempts; attempt++) {
     const present = await findObject(api, resourcePath(kind, undefined, name));

@@ -6,8 +6,9 @@ import type { Observed, Plan } from "./plan/plan.ts";
 import type { Change } from "./preview_types.ts";
 
 /**
- * Identifies what a user saw in a preview: the files, the hazards, and each object that would be written with the
- * values that it would lose. It leaves out the status, and the values that the server allocates in each dry run.
+ * Returns a hash of what a user saw in a deploy preview, so that an apply can detect an outdated preview. The hash
+ * covers the manifests, the hazards (risky changes), and the current values of the fields that would be overwritten. It
+ * omits status, and values that the server allocates differently in each dry run.
  */
 export function digestOf({ objects }: Observed, { steps, hazards }: Plan, changes: readonly Change[]): string {
   const live = new Map(objects.map((one) => [keyOf(refOf(one)), one.object.metadata]));
@@ -16,7 +17,8 @@ export function digestOf({ objects }: Observed, { steps, hazards }: Plan, change
     .filter(({ action, object }) => !/^(unchanged|orphan)$/.test(action) && object.kind !== "Namespace")
     .map(({ object, action, fields }) => {
       const { uid, resourceVersion } = live.get(keyOf(object)) ?? {};
-      // Use the resourceVersion of these kinds, because `fields` hides a Secret's values and shortens long texts.
+      // For these kinds, also hash the resourceVersion, because `fields` masks Secret values and truncates long
+      // strings.
       const version = /^(Secret|ConfigMap)$/.test(object.kind) ? resourceVersion : undefined;
       return [keyOf(object), action, uid, version, fields.map(({ path, before }) => [path, before])];
     });

@@ -1,4 +1,7 @@
-/** Checks the steps of a plan with dry runs and access reviews, and finds out what each one would change. */
+/**
+ * Checks the steps of a deploy plan with server-side dry runs and access reviews, and determines what each step would
+ * change.
+ */
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject } from "../../client/rest/object.ts";
 import { podKind } from "../../kinds/core/pod.ts";
@@ -38,18 +41,20 @@ export interface CheckedPlan {
   readonly plan: Plan;
   readonly preview: Preview;
   readonly decisions: ReadonlyMap<Step, Decision>;
+  /** The hazards (risky changes) that the user has not confirmed. */
   readonly unconfirmed: readonly Hazard[];
   readonly isProject: boolean;
-  /** No step writes anything. */
+  /** True if no step writes anything. */
   readonly isIdle: boolean;
 }
 
+/** A plan to check, with the cluster state that it was computed from. */
 export interface Subject {
   readonly observed: Observed;
   readonly plan: Plan;
   readonly namespace: string;
   readonly project: string | undefined;
-  /** Undefined for a removal. */
+  /** The objects to apply. Undefined if the plan removes a deployment. */
   readonly bundle?: Bundle;
 }
 
@@ -61,11 +66,17 @@ export function liveObject({ objects }: Observed, target: Target): AnyObject | u
   return objects.find((one) => one.name === target.name && keyOf(refOf(one)) === key)?.object;
 }
 
-/** Older versions of a service's environment Secret are created and deleted without being reported. */
+/**
+ * Whether changes to the object are left out of the output. This applies to the versioned Secrets that hold a service's
+ * environment variables.
+ */
 export const isHidden = (object: AnyObject | undefined): boolean =>
   object?.metadata?.labels?.[environmentLabel] !== undefined;
 
-/** Rejects only if the cluster fails to respond. It reports no events. */
+/**
+ * Checks the plan and returns its preview. Failed checks are listed in the preview; this throws only if the cluster
+ * fails to respond. No events are reported.
+ */
 export function checkPlan(context: DeployContext, subject: Subject, options: PreviewOptions): Promise<CheckedPlan> {
   return new DryRun(context, subject, options).run();
 }
@@ -84,9 +95,9 @@ class DryRun {
   readonly #subject: Subject;
   readonly #options: PreviewOptions;
   readonly #warnings = new Set<string>();
-  /** Rights that no dry run checks. */
+  /** The RBAC permissions that the plan needs but that dry runs do not verify. */
   readonly #rights: Right[] = [];
-  /** Prerequisites of other objects that do not exist yet. */
+  /** Prerequisites, such as namespaces and CRDs, that do not exist yet because the plan would create them. */
   readonly #pending: Manifest[] = [];
 
   constructor(context: DeployContext, subject: Subject, options: PreviewOptions) {
@@ -141,7 +152,7 @@ class DryRun {
     return found;
   }
 
-  /** The last step for an object determines its reported change. */
+  /** Returns one change per object. If an object has several steps, the last step's change is used. */
   #changesOf(results: readonly StepResult[]): Change[] {
     const { observed, plan, bundle } = this.#subject;
     const changes = new Map(results.flatMap(({ change }) => (change ? [[keyOf(change.object), change] as const] : [])));
@@ -152,11 +163,13 @@ class DryRun {
     return [...changes.values()];
   }
 
-  /** Turns a rejection into a problem. */
+  /** Checks one step. If the API rejects the step, the error is returned as a problem instead of being thrown. */
   async #check(step: Step): Promise<StepResult> {
     try {
       if (step.type === "apply") return await this.#checkApply(step);
       if (step.type === "delete") return await this.#checkDelete(step.target);
+      // A "close" step applies a restricted version of an object that exposes a service. A "release" step removes owner
+      // references from a PVC.
       if (step.type === "close") {
         const live = liveObject(this.#subject.observed, step.manifest);
         await applyObject(this.#context, step.manifest, { ...this.#dryRun(step.manifest), live });
@@ -178,8 +191,8 @@ class DryRun {
   }
 
   /**
-   * Whether the namespace is missing. 403 counts as existing, because a user may have rights in it without being able
-   * to read it.
+   * Whether the namespace is missing. A 403 response is treated as "exists", because a user may have permissions in a
+   * namespace without being allowed to read the Namespace object.
    */
   #isMissing({ kind, name }: Target): Promise<boolean> {
     return findObject(this.#context.api, resourcePath(kind, undefined, name)).then(

@@ -6,7 +6,10 @@ import { ApplyFailed } from "./objects.ts";
 
 export const causeOf = (error: unknown): unknown => (error instanceof ApplyFailed ? error.cause : error);
 
-/** Rewords RBAC's denial without the object's name, so that one missing right is reported once. */
+/**
+ * If the error is an RBAC denial, returns a message that names the missing permission. The message omits the object's
+ * name, so that duplicates can be merged.
+ */
 export function missingRight(error: unknown): string | undefined {
   const denial = /User "(.*?)" cannot (\w+) resource "(.*?)" in API group ".*?"(?: in the namespace "(.*?)")?/;
   const [, user, verb = "", resource = "", namespace] =
@@ -17,7 +20,7 @@ export function missingRight(error: unknown): string | undefined {
 export const rightText = (verb: string, resource: string, namespace: string | undefined) =>
   `you do not have the right to ${verb} ${resource}${namespace === undefined ? "" : ` in the namespace ${namespace}`}. Ask an administrator for it`;
 
-/** One message for each cause, with the file and line if they are known. */
+/** Converts an API error into one message per cause, each with the manifest's file and line if they are known. */
 export function failureTexts(target: Target | Manifest, failure: unknown): string[] {
   const error = causeOf(failure);
   const right = missingRight(error);

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { fieldChanges } from "./field_diff.ts";
 
-test("list items are matched by name, and the server's own fields are ignored", () => {
+test("matches list items by name, and ignores server-managed fields", () => {
   const [a, b] = [
     { name: "A", value: "1" },
     { name: "B", value: "2" },
@@ -14,7 +14,7 @@ test("list items are matched by name, and the server's own fields are ignored", 
   ]);
 });
 
-test("a long text is reduced to the lines that differ", () => {
+test("shortens a multi-line value to the lines that differ", () => {
   const file = (line: string) => ({ data: { conf: ["1", "2", "3", line, "5", "6"].join("\n") } });
   expect(fieldChanges(file("old"), file("new"))).toEqual([
     { path: "data.conf", before: "…\n3\nold\n5\n…", after: "…\n3\nnew\n5\n…" },

@@ -6,7 +6,10 @@ import { serverFields } from "./manifest.ts";
 import { lastAppliedAnnotation } from "./patch/last_applied.ts";
 
 export interface FieldChange {
-  /** "spec.template.spec.containers[web].image". List items are identified by their name if they have one. */
+  /**
+   * The field's path, such as "spec.template.spec.containers[web].image". List items are identified by name if they
+   * have one.
+   */
   readonly path: string;
   /** Undefined if the field is added. */
   readonly before?: string | undefined;
@@ -16,7 +19,7 @@ export interface FieldChange {
 
 const [maxFields, maxValueLength] = [200, 2000];
 
-/** Ignores the status and the fields that the server maintains. The values of a Secret are masked. */
+/** Lists the fields that differ, ignoring status and server-managed metadata. Secret values are masked. */
 export function fieldChanges(before: AnyObject | undefined, after: AnyObject): FieldChange[] {
   const [old, wanted] = [leavesOf(before ?? {}), leavesOf(after)];
   const changes: FieldChange[] = [];
@@ -61,7 +64,7 @@ function leavesOf({
   return leaves;
 }
 
-/** Drops the lines that both texts start and end with, except one on each side. */
+/** Trims the common leading and trailing lines of two strings, leaving one line of context on each side. */
 function differingLines(before: string | undefined, after: string | undefined): (string | undefined)[] {
   if (before === undefined || after === undefined) return [before, after];
   const [a, b] = [before.split("\n"), after.split("\n")];

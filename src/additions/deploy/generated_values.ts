@@ -1,4 +1,7 @@
-/** Keeps a project's generated variables in one Secret, so that every entry point deploys the same values. */
+/**
+ * Stores the variable values that Wherry generates for a Compose project, such as passwords, in one Secret. The CLI,
+ * the web console and Git sync therefore all deploy the same values.
+ */
 import { type RestClient, resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readList } from "../../client/rest/object.ts";
 import type { Random } from "../../env/random.ts";
@@ -19,7 +22,7 @@ import { generatedValuesLabel, generatedValuesSecret } from "./route/protocol.ts
 type Values = Readonly<Record<string, string>>;
 
 export interface ProjectName {
-  /** The exact name, not the normalised label value. */
+  /** The project name as the user wrote it, not the normalized label value. */
   readonly name: string;
   readonly namespace: string;
 }
@@ -48,7 +51,10 @@ function valuesOf(secret: AnyObject | undefined): Values {
   return Object.fromEntries(entries.map(([name, value]) => [name, Buffer.from(String(value), "base64").toString()]));
 }
 
-/** The stored values, and new ones for the variables that have none. It writes nothing: see `Bundle.generated`. */
+/**
+ * Returns the stored values, plus newly generated values for variables that have none. The new values are not stored
+ * until the project is applied (see `storeValues`).
+ */
 export async function projectValues(
   api: RestClient,
   project: ProjectName,
@@ -66,7 +72,7 @@ export async function projectValues(
   return generatedValues(variables, random, { given, stored: valuesOf(secret), address, inUse });
 }
 
-/** The public IPv4 address of a node if there is one, or else a private one. */
+/** Returns a node's external IPv4 address, or a private address if no node has an external one. */
 async function nodeAddress(api: RestClient): Promise<string | undefined> {
   const nodes = await readList(api, nodeKind, undefined).catch((error: unknown) =>
     isForbidden(error) ? [] : Promise.reject(error),
@@ -77,7 +83,10 @@ async function nodeAddress(api: RestClient): Promise<string | undefined> {
   return (addresses.find(({ type }) => type === "ExternalIP") ?? addresses[0])?.address;
 }
 
-/** Reads files, and reads them again if they need generated values. `namespace` is the one that the user chose. */
+/**
+ * Reads the project's files. If they use generated variables, reads them again with the generated values. `namespace`
+ * is the namespace that the user chose, if any.
+ */
 export async function readWithGenerated(
   api: RestClient,
   random: Random,
@@ -109,7 +118,10 @@ export async function readWithPlaceholders(
   return first.problem === undefined || Object.keys(values).length === 0 ? first : read(withGenerated(given, values));
 }
 
-/** Adds the values that are not stored yet. Rejects with DeployError if another deploy has generated different ones. */
+/**
+ * Stores the values that the Secret does not have yet. Throws DeployError if a concurrent deploy has already stored
+ * different values.
+ */
 export async function storeValues(api: RestClient, project: ProjectName, values: Values): Promise<void> {
   if (Object.keys(values).length === 0) return;
   const present = await findSecret(api, project).catch(asProblem);

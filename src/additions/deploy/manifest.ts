@@ -3,7 +3,7 @@ import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 
-/** Names one object. */
+/** Identifies one Kubernetes object. */
 export interface Target {
   readonly kind: AnyKind;
   /** Undefined for a cluster-scoped kind. */
@@ -21,7 +21,10 @@ export interface Manifest extends Target {
   readonly lines?: Readonly<Record<string, number>> | undefined;
 }
 
-/** The metadata that the server maintains. The output of `get -o yaml` has it, and cannot be created with it. */
+/**
+ * The server-managed metadata fields. `get -o yaml` prints them, but they must be removed before that output can be
+ * used to create an object.
+ */
 export const serverFields: readonly string[] = [
   "managedFields",
   "resourceVersion",
@@ -30,7 +33,7 @@ export const serverFields: readonly string[] = [
   "creationTimestamp",
 ];
 
-/** A Target as JSON. */
+/** The JSON-serializable form of a `Target`. */
 export interface ObjectRef {
   readonly apiVersion: string;
   readonly kind: string;
@@ -42,7 +45,7 @@ export function refOf({ kind, namespace, name }: Target): ObjectRef {
   return { apiVersion: kind.apiVersion, kind: kind.kind, ...(namespace === undefined ? {} : { namespace }), name };
 }
 
-/** Equal for all versions of one object. */
+/** Returns a key that identifies the object regardless of its API version. */
 export function keyOf({ apiVersion, kind, namespace = "", name }: ObjectRef): string {
   return [apiVersion.slice(0, Math.max(0, apiVersion.indexOf("/"))), kind, namespace, name].join("/");
 }

@@ -1,4 +1,4 @@
-/** Writes to single objects: client-side apply, as kubectl does it, and deletion. */
+/** Applies (with kubectl-compatible client-side apply) and deletes individual objects. */
 import { query, type RestClient, resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject } from "../../client/rest/object.ts";
 import { isConflict } from "../../kinds/meta/status_error.ts";
@@ -20,15 +20,18 @@ export interface ApplyOptions {
   readonly dryRun?: "none" | "client" | "server";
   readonly manager?: string | undefined;
   readonly fieldValidation?: string;
-  /** Restores a variable that was switched between `value` and `valueFrom` by hand, where kubectl fails. */
+  /**
+   * Resets an environment variable that was manually switched between `value` and `valueFrom`. kubectl fails in that
+   * case.
+   */
   readonly resetsVariables?: boolean;
-  /** Removes a key that has left a Secret's `stringData`, where kubectl keeps it. */
+  /** Deletes a Secret key that was removed from the manifest's `stringData`. kubectl leaves such a key in place. */
   readonly prunesStringData?: boolean;
   /** Extra annotations. They are left out of the last applied configuration, so other applies do not remove them. */
   readonly annotations?: Readonly<Record<string, string>> | undefined;
-  /** The object as it was just read, which saves a request. */
+  /** The current object, if the caller has just read it. This saves a GET request. */
   readonly live?: AnyObject | undefined;
-  /** Receives the server's warnings, and turns off the warning about an object that `apply` did not create. */
+  /** Receives the server's warnings. Setting it also suppresses the warning about a missing last-applied annotation. */
   readonly warn?: (text: string) => void;
 }
 
@@ -39,8 +42,9 @@ export interface Applied {
   readonly operation: "created" | "configured" | "unchanged";
 }
 
-/** Names the step that failed. kubectl prints it before the server's message. */
+/** An error that wraps an API error with the step that failed, as kubectl does: `error when creating "file"`. */
 export class ApplyFailed extends Error {
+  /** The description of the step that failed. */
   readonly doing: string;
 
   constructor(doing: string, cause: unknown) {
@@ -97,7 +101,7 @@ export async function applyObject(
   }
 }
 
-/** Creates the object in the form that later applies expect. */
+/** Creates the object with the last-applied annotation, so that it can be applied later. */
 export async function createObject(
   api: RestClient,
   { kind, namespace, object }: Manifest,
@@ -133,7 +137,7 @@ const policies: Readonly<Record<Cascade, string>> = {
 };
 
 export interface DeleteOptions {
-  /** In seconds; a negative value uses the object's own grace period. */
+  /** The grace period in seconds. A negative value uses the object's own grace period. */
   readonly grace?: number;
   readonly cascade?: Cascade;
   readonly isDry?: boolean;
@@ -141,7 +145,7 @@ export interface DeleteOptions {
   readonly uid?: string | undefined;
 }
 
-/** Resolves to the UID of the object, or to "" if the server did not report it. */
+/** Deletes the object. Returns its UID, or "" if the server did not report it. */
 export async function deleteObject(
   api: RestClient,
   { kind, namespace, name }: Target,

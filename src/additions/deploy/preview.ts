@@ -1,4 +1,7 @@
-/** Finds out what applying a bundle would change, with reads and dry runs only. */
+/**
+ * Determines what applying a bundle (a set of manifests or a Compose project) would change, using only reads and dry
+ * runs.
+ */
 import type { Bundle } from "./bundle.ts";
 import type { DeployContext } from "./context.ts";
 import { type CheckedPlan, checkPlan } from "./dry_run.ts";
@@ -8,7 +11,10 @@ import { observe } from "./record/observe.ts";
 
 export type { Change, Preview, PreviewOptions } from "./preview_types.ts";
 
-/** Rejects only if the cluster fails to respond. It reports no events. */
+/**
+ * Returns the preview. Failed checks are listed in it; this throws only if the cluster fails to respond. No events are
+ * reported.
+ */
 export async function preview(context: DeployContext, bundle: Bundle, options: PreviewOptions = {}): Promise<Preview> {
   return (await checkBundle(context, bundle, options)).preview;
 }

@@ -1,4 +1,4 @@
-/** The input and output types of a preview. */
+/** The input and output types of a deploy preview. A "hazard" is a risky change that the user must confirm. */
 import type { FieldChange } from "./field_diff.ts";
 import type { Manifest, ObjectRef } from "./manifest.ts";
 import type { Hazard } from "./plan/hazard.ts";
@@ -15,15 +15,19 @@ export interface Change {
 export interface Preview {
   readonly namespace: string;
   readonly project?: string | undefined;
-  /** An object with a problem may be missing. */
+  /** The planned change for each object. An object that failed its check may be missing from this list. */
   readonly changes: readonly Change[];
   readonly notes: readonly string[];
-  /** Missing rights, invalid objects and unconfirmed hazards. The bundle is applied only if there are none. */
+  /** Missing permissions, invalid objects and unconfirmed hazards. The deploy proceeds only if this list is empty. */
   readonly problems: readonly string[];
   /** All hazards, including the confirmed ones. */
   readonly hazards: readonly Hazard[];
+  /** Objects that are no longer in the files but will not be deleted, each with the reason. */
   readonly kept: readonly KeptObject[];
-  /** Changes with the files and with the live objects that would be written, but not with their status. */
+  /**
+   * A hash of the preview. It changes if the files change, or if a live object that would be written changes (other
+   * than its status).
+   */
   readonly digest: string;
 }
 
@@ -34,6 +38,8 @@ export interface PreviewOptions extends PlanOptions {
   readonly mustRecreate?: ((manifest: Manifest) => boolean | Promise<boolean>) | undefined;
   /** Shortens the time that the containers of deleted workloads get to exit. */
   readonly graceSeconds?: number | undefined;
-  /** The objects of the version that was applied before. A Compose project finds them by its label instead. */
+  /**
+   * The objects of the previously applied version. Not needed for a Compose project, whose objects are found by label.
+   */
   readonly previous?: readonly RecordedObject[] | undefined;
 }

@@ -1,4 +1,4 @@
-/** Removes a project or apps: `down`, `delete -f` and the console's deletes. */
+/** Removes a Compose project or individual apps, for `compose down`, `delete -f` and the web console. */
 import { objectName } from "../compose/names.ts";
 import { type ApplyResult, approved, collectingErrors } from "./apply.ts";
 import type { DeployContext } from "./context.ts";
@@ -18,7 +18,7 @@ export async function previewRemoval(context: DeployContext, request: RemovalReq
   return (await checkRemoval(context, request, {})).preview;
 }
 
-/** Rejects with DeployError, and changes nothing, if the preview has problems. */
+/** Performs the removal. Throws DeployError, and changes nothing, if the preview has problems. */
 export async function applyRemoval(
   given: DeployContext,
   request: RemovalRequest,
@@ -37,11 +37,11 @@ export async function applyRemoval(
 }
 
 /**
- * Whether data may outlive the project, in a host directory or in the trash. The generated values are then kept,
- * because a database still needs its password.
+ * Whether data may outlive the project, in a host directory or in the volume trash. If so, the generated variable
+ * values are not deleted, because a database still needs its password.
  */
 function mayHaveData({ observed: { record } }: CheckedPlan): boolean {
-  // An earlier removal has deleted the record, and has kept the values on purpose.
+  // No deployment record means that an earlier removal deleted it and deliberately kept the generated values.
   if (record === undefined) return true;
   const isData = ({ backing }: RecordedMount) => backing.type !== "copy" && backing.type !== "none";
   const { objects, services } = record;

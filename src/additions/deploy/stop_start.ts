@@ -1,4 +1,4 @@
-/** Stops, starts and restarts a project's services without its files: it locks, observes, plans and executes. */
+/** Stops, starts and restarts the services of a Compose project, without needing its Compose files. */
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import { type DeployContext, DeployError, HazardError } from "./context.ts";
 import { waitForDependencies } from "./execute/dependencies.ts";
@@ -15,17 +15,20 @@ import { observeRunState } from "./record/observe.ts";
 import type { ProjectRequest, StartRequest } from "./route/protocol.ts";
 
 export interface RunOptions {
-  /** True if this runs as part of `up`, which may take the lock from another deploy. Otherwise, only a stop may. */
+  /**
+   * True if this runs as part of `compose up`, which may take over the project's lock from another deploy. Otherwise,
+   * only a stop may take over the lock.
+   */
   readonly isDeploy?: boolean | undefined;
-  /** Called before the first change. Resolves to the images that containers get in place of their own, by name. */
+  /** Called before the first change. Returns image overrides, by container name. */
   readonly imagesFor?: ((starting: readonly LiveObject[]) => Promise<ReadonlyMap<string, string>>) | undefined;
-  /** Wraps each step. A step's dependencies are met when this is called. */
+  /** Wraps the execution of each step. It is called after the step's dependencies are met. */
   readonly around?: ((step: RunStep, perform: () => Promise<void>, signal?: AbortSignal) => Promise<void>) | undefined;
 }
 
 /**
- * Plans the request without changing anything. Rejects with DeployError if the plan has a problem or an unconfirmed
- * hazard.
+ * Plans the request without changing anything. Throws DeployError if the plan has a problem or an unconfirmed hazard (a
+ * risky change).
  */
 export async function checkRunState(api: RestClient, request: RunRequest): Promise<RunPlan> {
   const plan = planRunState(await observeRunState(api, request), request);
@@ -36,7 +39,10 @@ export async function checkRunState(api: RestClient, request: RunRequest): Promi
   throw unconfirmed.length > 0 ? new HazardError(message, unconfirmed) : new DeployError(message);
 }
 
-/** Resolves to the workloads that it has started. If steps fail, it runs the unrelated ones and then rejects. */
+/**
+ * Executes the request and returns the workloads that it started. If a step fails, the independent steps still run, and
+ * then it throws.
+ */
 export function changeRunState(
   given: DeployContext,
   request: RunRequest,
@@ -72,12 +78,12 @@ async function awaitDependencies(context: DeployContext, workload: LiveObject, a
     );
 }
 
-/** The console's Stop. Resolves when no pod of the project runs. */
+/** Implements the web console's Stop button. Resolves when none of the project's pods is running. */
 export async function stopProject(context: DeployContext, request: ProjectRequest): Promise<void> {
   await changeRunState(context, { ...request, action: "stop" });
 }
 
-/** The console's Start. Resolves to false if a service did not start. */
+/** Implements the web console's Start button. Returns false if a service failed to start. */
 export async function startProject(context: DeployContext, request: StartRequest): Promise<boolean> {
   const imagesFor: RunOptions["imagesFor"] = (starting) => pinnedImages(context, starting, inspectThroughApi(context));
   return reportOutcomes(context, await changeRunState(context, { ...request, action: "resume" }, { imagesFor }));

@@ -10,7 +10,7 @@ type Waiter = Omit<DeployContext, "report">;
 
 /**
  * Calls `isDone` with the current object (undefined if it does not exist) and after each change, until it returns true.
- * Resolves to false if `timeoutMs` passes first; Infinity disables the timeout. Rejects if `isDone` throws.
+ * Returns false if `timeoutMs` passes first; Infinity disables the timeout. Errors thrown by `isDone` are propagated.
  */
 export async function waitForObject(
   context: Waiter,
@@ -68,7 +68,7 @@ async function* statesOf(
   } while (!signal.aborted);
 }
 
-/** Resolves when the object with this UID is gone. Rejects after `timeoutMs`. */
+/** Waits until the object with this UID is gone. Throws after `timeoutMs`. */
 export async function waitForDeletion(context: Waiter, target: Target, uid: string, timeoutMs: number): Promise<void> {
   const isGone = (object: AnyObject | undefined) =>
     object === undefined || (uid !== "" && object.metadata?.uid !== uid);

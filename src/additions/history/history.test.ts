@@ -97,7 +97,7 @@ test("an event is still readable two days after it expired from the store", asyn
   expect(await world.read(world.clock.now() - hourMs)).toEqual([]);
 });
 
-test("an event that repeats ten thousand times takes one line, whether one Event object reports it or many", async () => {
+test("stores an event that repeats ten thousand times as a single line", async () => {
   const world = new World();
   world.start();
   for (let at = 0; at < 10_000; at++) {
@@ -141,7 +141,7 @@ test("a power failure at any point of a write loses and duplicates no events", a
   }
 });
 
-test("an idle cluster writes nothing, and a busy one writes twice an hour", async () => {
+test("writes nothing for an idle cluster, and at most twice an hour for a busy cluster", async () => {
   const world = new World();
   world.start();
   await world.clock.advance(24 * hourMs);
@@ -158,7 +158,7 @@ test("an idle cluster writes nothing, and a busy one writes twice an hour", asyn
   expect(syncs).toBeLessThanOrEqual(20);
 });
 
-test("expired entries are deleted, and so are the oldest if the size limit is exceeded", async () => {
+test("deletes expired entries, and deletes the oldest entries above the size limit", async () => {
   const world = new World({ maxDays: 2 });
   world.start();
   for (const day of ["Monday", "Tuesday", "Wednesday", "Thursday"]) {
@@ -191,7 +191,7 @@ test("a corrupt file loses only its own entries", async () => {
   expect(await world.read()).toEqual(["Tuesday 1"]);
 });
 
-test("a replaced store, whose revision is lower, is read from the beginning", async () => {
+test("re-reads the store from the beginning if its revision goes backwards", async () => {
   const world = new World();
   world.revision = 1_000_000;
   world.start();
@@ -204,7 +204,7 @@ test("a replaced store, whose revision is lower, is read from the beginning", as
   expect(await world.read()).toEqual(["old 1", "new 1"]);
 });
 
-test("one namespace cannot push out the entries of another", async () => {
+test("a noisy namespace cannot evict the entries of another namespace", async () => {
   const world = new World({ maxBytes: 100_000 });
   const random = new SeededRandom(1);
   world.start();

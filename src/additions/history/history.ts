@@ -1,4 +1,7 @@
-/** This server's copy of the cluster's event history. DESIGN.md lists the guarantees. */
+/**
+ * Copies Kubernetes Events to this server's disk, so that they remain available after they expire from the store.
+ * DESIGN.md lists the guarantees.
+ */
 import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
@@ -17,13 +20,17 @@ export interface HistoryOptions extends HistoryFilesOptions, Pick<Env, "clock" |
   readonly recent: (afterRevision: number) => Promise<Recent>;
 }
 
-/** The store is polled often, because deleting a namespace also deletes its Events before they expire. */
+/**
+ * How often to poll the store. This is much shorter than the Event TTL, because deleting a namespace also deletes its
+ * Events early.
+ */
 const pollIntervalMs = 5 * 60_000;
 /**
- * How long events are buffered. It is half of the store's retention, so they can be read again after a power failure.
+ * How long events are buffered before they are written. This is half of the Event TTL, so buffered events that are lost
+ * in a power failure can still be re-read from the store.
  */
 const writeAfterMs = 30 * 60_000;
-/** A buffer of this many events is written immediately, to limit memory use. */
+/** The number of buffered events that triggers an immediate write, to limit memory use. */
 const maxBuffered = 4000;
 
 export class History {
@@ -83,7 +90,8 @@ export class History {
     for await (const batch of changes.events) {
       if (this.#buffer.size === 0) this.#bufferedSinceMs = clock.monotonicMs();
       for (const event of batch) addTo(this.#buffer, event);
-      // Record the old revision, because this batch is incomplete. Events that are read again are deduplicated by UID.
+      // Write with the old revision, because not all changes have been read yet. Events that are read again are
+      // deduplicated by UID.
       if (this.#buffer.size >= maxBuffered) await this.#write(recordedRevision);
     }
     this.#revision = changes.revision;

@@ -4,14 +4,18 @@ import type { Observed } from "../../kinds/kind.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
 import { changeReason, lastLinesAnnotation } from "../wherry_api/cluster/event_history.ts";
 
-/** One line of the history: an event on an object, with the number of its occurrences. */
+/** One entry of the long-term event history: a Kubernetes Event, merged with its repeats. */
 export const HistoryEvent = z.object({
   namespace: z.string(),
-  /** The namespace's UID, or "" for an earlier namespace of that name. Absent in the entries of earlier releases. */
+  /**
+   * The namespace's UID, or "" if the event belongs to a deleted namespace of the same name. Absent in entries written
+   * by older Wherry releases.
+   */
   namespaceUid: z.string().optional(),
   /** The involved object's kind, name and field path: "Pod", "web-0", "spec.containers{web}". */
   kind: z.string(),
   name: z.string(),
+  /** The involved object's `fieldPath`. */
   part: z.string().optional(),
   type: z.string(),
   reason: z.string(),
@@ -23,7 +27,7 @@ export const HistoryEvent = z.object({
   /** The UID and the count of the newest Event object that reported this. */
   uid: z.string(),
   count: z.number(),
-  /** The total count of the earlier Event objects that reported the same thing. */
+  /** The summed count of the earlier Event objects that were merged into this entry. */
   before: z.number(),
   /** The last log lines of a container that exited. */
   lastLines: z.array(z.string()).optional(),
@@ -40,7 +44,7 @@ export function belongsTo({ namespaceUid, firstMs }: HistoryEvent, { uid, create
   return namespaceUid === undefined ? firstMs >= createdMs : namespaceUid === uid;
 }
 
-/** The limit for every text field of an entry. The API does not limit the length of all fields of an Event. */
+/** The maximum length of each text field of an entry. The API leaves some Event fields unlimited. */
 const maxTextLength = 1024;
 const truncate = (text: string) => (text.length > maxTextLength ? `${text.slice(0, maxTextLength - 3)}...` : text);
 
@@ -65,7 +69,7 @@ export function historyEvent(event: Observed<Event>): HistoryEvent {
   };
 }
 
-/** The key is the same for repeats of an event, even if numbers, addresses or IDs in the message differ. */
+/** Returns a key that is equal for repeats of an event, even if numbers, addresses or IDs in the message differ. */
 export function deduplicationKey({
   namespace,
   namespaceUid,
@@ -76,7 +80,7 @@ export function deduplicationKey({
   reason,
   message,
 }: HistoryEvent): string {
-  // Numbers in a change entry are significant: user1 and user2 are different users.
+  // Do not normalize the events that record who changed a workload: user1 and user2 are different users.
   const normalized = reason === changeReason ? message : message.replace(/[0-9a-f]{12,}|\d+/g, "#");
   return JSON.stringify([namespace, namespaceUid, kind, name, part, type, reason, normalized]);
 }

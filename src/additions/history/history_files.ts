@@ -1,4 +1,7 @@
-/** The event history on disk: files that are written atomically and deleted when they are old. */
+/**
+ * Stores the long-term history of Kubernetes Events on disk, in compressed segment files that are written atomically
+ * and deleted when they expire.
+ */
 import { gunzipSync, gzipSync } from "node:zlib";
 import type { Disk } from "../../env/disk.ts";
 import { describeError, type Log } from "../../env/log.ts";
@@ -14,7 +17,7 @@ export interface HistoryFilesOptions {
 
 interface Segment {
   readonly file: string;
-  /** When the file's first and last parts were written, in the format "20261219T093000Z". */
+  /** The times of the first and last writes that the file covers, in the format "20261219T093000Z". */
   readonly from: string;
   readonly to: string;
   /** The store revision up to which the file is complete. */
@@ -22,8 +25,8 @@ interface Segment {
 }
 
 /**
- * The current day is compacted when it has more than this many files. A day with a file of this compressed size is not
- * compacted, because decompressing it takes too much memory.
+ * The current day's files are compacted once there are more than `maxSegmentsPerDay`. A day is not compacted if one of
+ * its files reaches `maxCompactedInputBytes`, because decompressing that file takes too much memory.
  */
 const [maxSegmentsPerDay, maxCompactedInputBytes] = [24, 256 * 1024];
 /** The limit on a file's decompressed size. It is far more than is ever written. */
@@ -50,7 +53,7 @@ const supersedes = (compacted: Segment, part: Segment) =>
 
 export class HistoryFiles {
   readonly #options: HistoryFilesOptions;
-  /** Past days in which no namespace exceeds its share. */
+  /** The past days that were already trimmed, so that no namespace exceeds its per-day quota. */
   readonly #trimmedDays = new Set<string>();
 
   constructor(options: HistoryFilesOptions) {
@@ -62,7 +65,10 @@ export class HistoryFiles {
     return (await this.#segments()).at(-1)?.revision ?? 0;
   }
 
-  /** The events are durable when this resolves. A power failure before that leaves the existing history intact. */
+  /**
+   * Writes the events to a new file. They are durable when this resolves, and a power failure before that leaves the
+   * existing history intact.
+   */
   async write(events: readonly HistoryEvent[], revision: number, nowMs: number): Promise<void> {
     const { disk, directory } = this.#options;
     await disk.makeDirectory(directory);
@@ -75,7 +81,7 @@ export class HistoryFiles {
     await this.#deleteOldFiles(nowMs);
   }
 
-  /** Returns the events since `sinceMs` that match `wanted`, deduplicated. */
+  /** Returns the events since `sinceMs` for which `matches` is true, deduplicated. */
   async read(sinceMs: number, matches: (event: HistoryEvent) => boolean): Promise<Map<string, HistoryEvent>> {
     const found = new Map<string, HistoryEvent>();
     for (const segment of await this.#segments())
@@ -92,8 +98,8 @@ export class HistoryFiles {
   }
 
   /**
-   * The files, oldest first. Skips those that a compacted file supersedes, which an interrupted compaction leaves
-   * behind.
+   * Lists the files, oldest first. Skips files that were already merged into a compacted file, which an interrupted
+   * compaction can leave behind.
    */
   async #segments(): Promise<Segment[]> {
     const all = await this.#listSegmentFiles();
@@ -149,8 +155,8 @@ export class HistoryFiles {
   }
 
   /**
-   * While the history is too large, reduces each namespace to its share of a day, starting with the oldest day. One
-   * namespace therefore cannot push out the entries of the others.
+   * While the history exceeds its size limit, trims each namespace to its per-day quota, starting with the oldest day.
+   * This prevents one namespace from evicting the entries of other namespaces.
    */
   async #trim(nowMs: number): Promise<void> {
     const { maxDays, maxBytes } = this.#options;

@@ -1,4 +1,7 @@
-/** Decides whether a commit may be applied: it must have no problems, and all of its hazards must be confirmed. */
+/**
+ * Decides whether a Git source (a repository that Wherry deploys from) may apply a commit. The commit's preview must
+ * have no problems, and the user must have confirmed all of its hazards (risky changes).
+ */
 import type { Bundle } from "../deploy/bundle.ts";
 import { keyOf, refOf } from "../deploy/manifest.ts";
 import { deploymentIdOf } from "../deploy/plan/comparison.ts";
@@ -21,8 +24,8 @@ export class NeedsApproval extends SourceError {
 }
 
 /**
- * Throws if the preview has problems other than hazards. The message starts with `switches`, because a renamed project
- * is the cause of its workloads' invalid selectors.
+ * Throws if the preview has problems other than hazards. `switches` (see `switchHazards`) are listed first in the
+ * message, because a renamed project is the root cause of errors such as invalid selectors.
  */
 export function requireNoProblems({ problems, hazards }: Preview, switches: readonly Hazard[] = []): void {
   const texts = hazards.map(hazardText);
@@ -32,7 +35,7 @@ export function requireNoProblems({ problems, hazards }: Preview, switches: read
   throw new SourceError(isDenied ? "Forbidden" : "Invalid", [...switches.map(hazardText), ...real].join("\n"));
 }
 
-/** `nextStep` explains how to confirm the hazards. */
+/** Throws NeedsApproval if any hazard's ID is not in `allow`. `nextStep` tells the user how to confirm the hazards. */
 export function requireConfirmed(hazards: readonly Hazard[], allow: readonly string[], nextStep: string): void {
   const unconfirmed = hazards.filter(({ id }) => !allow.includes(id));
   if (unconfirmed.length === 0) return;
@@ -41,8 +44,8 @@ export function requireConfirmed(hazards: readonly Hazard[], allow: readonly str
 }
 
 /**
- * The hazard of a source switching to another deployment. The planner cannot detect it, because it compares a
- * deployment only with its own record.
+ * Returns a hazard if the commit would switch the source to a different deployment, for example by renaming the Compose
+ * project. The deploy planner cannot detect this, because it only compares versions of the same deployment.
  */
 export function switchHazards(before: DeploymentId | undefined, bundle: Bundle): Hazard[] {
   const after = deploymentIdOf(bundle);
@@ -59,7 +62,8 @@ export function switchHazards(before: DeploymentId | undefined, bundle: Bundle):
 }
 
 /**
- * Hazards for objects of another source that has no record yet, for example because it was paused before an upgrade.
+ * Returns hazards for overwriting the objects of another source that has no deployment record yet, for example because
+ * it was paused before Wherry was upgraded.
  */
 export function unrecordedOwnerHazards(bundle: Bundle, others: readonly StoredSource[]): Hazard[] {
   const keys = new Set(bundle.manifests.map((manifest) => keyOf(refOf(manifest))));

@@ -17,7 +17,10 @@ export interface Permission {
   readonly name?: string | undefined;
 }
 
-/** Sources are not API objects, but RBAC rules can name them as the resource `sources` in the group `wherry`. */
+/**
+ * Builds the RBAC permission for a Git source (a repository that Wherry deploys from). Sources are not API objects, but
+ * RBAC rules can name them as the resource `sources` in the group `wherry`.
+ */
 export const onSources = (verb: string, namespace: string, name?: string): Permission => ({
   verb,
   group: "wherry",
@@ -31,14 +34,20 @@ export interface SourceContext {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
-  /** Has an administrator's rights. It is used for the sources' Secrets, and never for a repository's objects. */
+  /**
+   * A client with administrator permissions. It is used only for the Secrets that store sources, never for a
+   * repository's objects.
+   */
   readonly client: Client;
   readonly signingKey: Uint8Array;
   /** Parses a repository's files outside the server's process. */
   readonly read: Reader | undefined;
-  /** Sends no request after `signal` is aborted. */
+  /** Returns a client that acts as `user`. It sends no requests after `signal` is aborted. */
   clientAs(user: User, signal: AbortSignal): RestClient;
-  /** Gives the source's deployments to users. It has the server's rights, because the source's user may be gone. */
+  /**
+   * Marks the source's deployments as managed by users. It runs with the server's permissions, because the source's
+   * user may no longer exist.
+   */
   releaseRecords(sourceName: string): Promise<void>;
   isAllowed(user: User, permission: Permission): boolean;
 }

@@ -7,12 +7,12 @@ const stored = { username: "ada", token: "old" };
 const before = { version: 1 as const, namespace: "shop", user: { name: "ada", groups: [] }, spec, variables: {} };
 const credentials = (change: SourceChange) => withChange({ ...before, credentials: stored }, change).credentials;
 
-test("credentials follow a repository that moves on its server", () => {
+test("keeps the credentials if the new repository URL is on the same server", () => {
   expect(credentials({ url: "https://GIT.test:443/store.git" })).toEqual(stored);
 });
 
 test.each(["https://other.test/shop.git", "https://git.test:8443/shop.git", "http://git.test/shop.git"])(
-  "credentials are not sent to %s unasked",
+  "does not send stored credentials to %s without confirmation",
   (url) => {
     expect(() => credentials({ url })).toThrow("--keep-credentials");
     expect(() => credentials({ url, credentials: { username: "bob" } })).toThrow("--keep-credentials");

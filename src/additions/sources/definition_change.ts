@@ -1,4 +1,7 @@
-/** Merges a request into a source's definition, and checks its credentials. Pure. */
+/**
+ * Merges a change request into the definition of a Git source (a repository that Wherry deploys from), and validates
+ * its credentials. Does no I/O.
+ */
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { equalJson } from "../../lib/json/fields.ts";
 import { parseRepositoryUrl } from "./git/repository_url.ts";
@@ -34,7 +37,10 @@ function serverOf(url: string): string {
   return `${transport}://${host}:${port}`;
 }
 
-/** Stored credentials go to another host, port or protocol only if the caller says so. */
+/**
+ * Returns the stored credentials that still apply after the change. They are used for another host, port or protocol
+ * only if `keepCredentials` is set.
+ */
 function keptCredentials({ spec, credentials }: Draft, url: string, change: SourceChange): Credentials {
   if (change.keepCredentials !== undefined) return change.keepCredentials ? credentials : {};
   if (serverOf(url) === serverOf(spec.url)) return credentials;
@@ -60,7 +66,10 @@ function checkCredentials(url: string, { username, token, ca, sshKey, knownHosts
   if (username !== undefined && token === undefined) throw invalid("a user name requires a token");
 }
 
-/** Whether both deploy the same objects from the same commit. The interval and the credentials do not affect that. */
+/**
+ * Whether both definitions would deploy the same objects from a given commit. The poll interval and the credentials are
+ * ignored.
+ */
 export const deploysAlike = (a: Draft, b: Draft): boolean =>
   equalJson({ ...a.spec, intervalSeconds: 0 }, { ...b.spec, intervalSeconds: 0 }) &&
   equalJson(a.variables, b.variables);

@@ -32,17 +32,17 @@ test.each([
   ["a command", app({}, { command: ["sleep"] }), "/spec/template/spec/containers/0/command"],
   ["a deletion", undefined, "source sync shop"],
   ["no replicas", app({ replicas: 0 }), "scale deployment/app --replicas=1"],
-])("%s in the cluster is drift, although Git does not set the field", (_, live, command) => {
+])("reports drift for a manual change that Git does not specify: %s", (_, live, command) => {
   expect(drift(app(), live)).toMatchObject([{ override: { command: expect.stringContaining(command) } }]);
 });
 
-test("additions that contradict nothing in Git are not drift", () => {
+test("ignores added settings that do not conflict with Git", () => {
   expect(drift(app(), app({ replicas: 3 }, { env: [{ name: "DEBUG", value: "1" }] }))).toEqual([]);
   const stopped = app({ replicas: 0 }, { env: [{ name: "TOKEN", value: "y" }] });
   expect(drift(stopped, stopped)).toEqual([]);
 });
 
-test("a missing Job is drift, unless it deletes itself", () => {
+test("reports a missing Job as drift unless it has ttlSecondsAfterFinished", () => {
   expect(drift(manifest(jobKind, { spec: {} }), undefined)).toMatchObject([{ isMissing: true }]);
   expect(drift(manifest(jobKind, { spec: { ttlSecondsAfterFinished: 0 } }), undefined)).toEqual([]);
 });

@@ -1,4 +1,4 @@
-/** Finds the differences between the cluster and the applied commit. Pure. */
+/** Finds drift: the differences between the cluster and the Git commit that was last applied. Does no I/O. */
 import type { AnyObject } from "../../client/rest/object.ts";
 import { fieldOf, isRecord } from "../../lib/record.ts";
 import type { Bundle } from "../deploy/bundle.ts";
@@ -36,7 +36,8 @@ export function driftOf(
     const found = manifest && workload && overrideOf(sourceName, manifest, manifests, workload);
     const override = found && { message: found.message, command: found.command };
     if (paths.length === 0 && found !== undefined) paths.push(found.field);
-    // A change without differing fields is not drift. A failed Job, for example, is planned for replacement too.
+    // A planned change without differing fields is not drift. For example, a failed Job is planned for replacement
+    // although it matches Git.
     return paths.length === 0 ? [] : [{ object: plainObject(object), isMissing: false, fields: paths, override }];
   });
   const left = changes.filter(
@@ -46,8 +47,8 @@ export function driftOf(
 }
 
 /**
- * Finds a setting in the cluster that overrides the version in Git. The preview misses it, because a patch compares
- * only the fields that Git sets.
+ * Finds a setting in the cluster that overrides the version in Git. A dry-run apply misses such a setting, because it
+ * compares only the fields that Git sets.
  */
 function overrideOf(
   sourceName: string,
@@ -108,7 +109,10 @@ function podOf(object: AnyObject) {
 
 type Container = NonNullable<ReturnType<typeof podSpecOf>>["containers"][number];
 
-/** The variables that the container gets through `envFrom` from the commit's own Secrets and ConfigMaps. */
+/**
+ * Returns the names of the variables that the container gets through `envFrom` from Secrets and ConfigMaps in the same
+ * commit.
+ */
 function importedNames({ envFrom }: Container, { namespace }: Manifest, manifests: readonly Manifest[]): Set<string> {
   const names = (envFrom ?? []).flatMap(({ secretRef, configMapRef, prefix = "" }) => {
     const [kind, name] = secretRef ? ["Secret", secretRef.name] : ["ConfigMap", configMapRef?.name];

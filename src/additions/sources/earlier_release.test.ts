@@ -7,7 +7,10 @@ test.each([
   ["my-shop", "my_shop", []],
   ["my-shop", "store", ["data:deployment:store"]],
   [undefined, "store", []],
-])("if an earlier release ran the project %s, a first commit named %s has the hazards %j", async (ran, name, ids) => {
-  const bundle = await new Cluster().bundle({ name, services: service("db") });
-  expect(switchHazards(earlierDeployment(ran, bundle), bundle).map(({ id }) => id)).toEqual([...ids]);
-});
+])(
+  "if an older Wherry release deployed the project %s, deploying it as %s needs the confirmations %j",
+  async (ran, name, ids) => {
+    const bundle = await new Cluster().bundle({ name, services: service("db") });
+    expect(switchHazards(earlierDeployment(ran, bundle), bundle).map(({ id }) => id)).toEqual([...ids]);
+  },
+);

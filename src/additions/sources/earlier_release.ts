@@ -1,4 +1,7 @@
-/** Adopts the objects that a source applied under an earlier release, which kept no records. */
+/**
+ * Adopts the objects that a Git source applied under an older Wherry release. Those releases did not store a deployment
+ * record (the list of a deployment's objects).
+ */
 import type { Bundle } from "../deploy/bundle.ts";
 import { keyOf } from "../deploy/manifest.ts";
 import { recordRunning, runningProject } from "../deploy/record/adopt.ts";
@@ -12,8 +15,8 @@ import type { SourceObject } from "./source.ts";
 import type { StoredSource } from "./stored_source.ts";
 
 /**
- * Adds the UIDs of the listed objects that only this source has written. They are missing after an interrupted apply,
- * and if the source was removed and added again, which was the only way to change its URL.
+ * Fills in missing UIDs for the objects that only this source has written. UIDs are missing after an interrupted apply,
+ * or if the source was removed and re-added, which used to be the only way to change its URL.
  */
 export async function withCreatedUids({ api, manager }: Attempt, objects: Inventory): Promise<Inventory> {
   const found = await observeObjects(
@@ -26,8 +29,8 @@ export async function withCreatedUids({ api, manager }: Attempt, objects: Invent
 }
 
 /**
- * Writes a record without the repository, for a source that is paused or whose newest commit is not applied. Resolves
- * to the name of the Compose project that runs, if there is one.
+ * Writes a record without reading the repository, for a source that is paused or whose newest commit is not applied.
+ * Returns the name of the running Compose project, if any.
  */
 export async function recordWithoutCommit(
   attempt: Attempt,
@@ -35,7 +38,8 @@ export async function recordWithoutCommit(
   applied: readonly SourceObject[],
   previous: readonly RecordedObject[],
 ): Promise<string | undefined> {
-  // An earlier release chose Compose or manifests at each commit, so only the objects show which one runs.
+  // Older releases chose between Compose and manifests for each commit, so only the live objects show which type is
+  // deployed.
   const exactName = runningProject(await observeObjects(attempt.api, applied), project);
   const id = { type: exactName === undefined ? "manifests" : "compose", name: exactName ?? name, namespace } as const;
   await recordRunning(attempt, id, { type: "source", name }, previous);
@@ -43,7 +47,8 @@ export async function recordWithoutCommit(
 }
 
 /**
- * The deployment that `bundle` would replace. `project` may be the exact name or the label, which has no underscores.
+ * Returns the running Compose project if `bundle` would replace it with a differently named deployment. `project` may
+ * be the original name or its normalized label value.
  */
 export function earlierDeployment(project: string | undefined, bundle: Bundle): DeploymentId | undefined {
   if (project === undefined || [bundle.project, bundle.projectName].includes(project)) return undefined;

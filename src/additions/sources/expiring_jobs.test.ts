@@ -8,7 +8,7 @@ test.each([
   [["Failed"], 1],
   [["Succeeded"], 1],
   [["Failed", "Running"], 0],
-])("an unfinished Job with the pods %j has %d open rollouts", async (phases, count) => {
+])("an unfinished Job whose pods have the phases %j yields %d pending status entries", async (phases, count) => {
   const ref = { apiVersion: "batch/v1", kind: "Job", namespace: "shop", name: "j" };
   // Safe cast: only the pods' phases are read.
   const health = { pods: phases.map((phase) => ({ status: { phase } })) } as unknown as LiveWorkload["health"];

@@ -1,6 +1,6 @@
 /**
- * Finds the results of Jobs with a short `ttlSecondsAfterFinished`. Such a Job can fail and be deleted between two
- * checks, so its events are used.
+ * Determines the results of Jobs with a short `ttlSecondsAfterFinished` that were deployed from Git. Such a Job can
+ * fail and be deleted between two checks, so its result is read from its Events.
  */
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import { readList } from "../../client/rest/object.ts";
@@ -19,7 +19,7 @@ import type { LiveWorkload } from "./workloads.ts";
 /** How long to wait for a deleted Job's event, which the controller writes shortly after the Job's status. */
 const eventDelayMs = 15_000;
 
-/** The Jobs of an apply that delete themselves, and whose result is not known yet. */
+/** Returns the applied Jobs that have `ttlSecondsAfterFinished` and whose result is not known yet. */
 export function expiringJobs(
   { manifests }: Bundle,
   changes: readonly Change[],
@@ -38,7 +38,10 @@ export function expiringJobs(
     });
 }
 
-/** Resolves to the Jobs that are still awaited, and to a rollout for each deleted one that has not succeeded. */
+/**
+ * Checks the Jobs. Returns the Jobs to check again (`awaited`), and a status entry (`rollouts`) for each Job that
+ * failed and was deleted, or whose result is pending.
+ */
 export async function checkExpiringJobs(
   api: RestClient,
   jobs: readonly AwaitedJob[],
@@ -51,7 +54,7 @@ export async function checkExpiringJobs(
     const workload = workloads.find((one) => keyOf(one.ref) === keyOf(object));
     const live = workload?.object;
     if (live !== undefined) {
-      // A failure is reported from the Job for as long as that exists.
+      // While a failed Job exists, the caller reports the failure from the Job's own status.
       if (!isFinished(live) || fieldOf(live, "status", "completionTime") === undefined) awaited.push(job);
       // The pods are read after the Job, so they may have exited or been deleted although the Job looks unfinished.
       const hasNoPod = workload?.health?.pods.every(({ status }) => /^(Succeeded|Failed)$/.test(status.phase ?? ""));

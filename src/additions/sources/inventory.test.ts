@@ -4,7 +4,7 @@ import { SourceStatus } from "./source.ts";
 
 const job = (name: string) => ({ apiVersion: "batch/v1", kind: "Job", namespace: "shop", name });
 
-test("only an object that the source created keeps a UID, also after it is replaced or removed from Git", () => {
+test("tracks UIDs only for objects that the Git source created", () => {
   const before = [{ ...job("own"), uid: "1" }, job("adopted"), { ...job("left"), uid: "2" }];
   const actions = { own: "replace", adopted: "replace", left: "orphan", new: "create", found: "change" } as const;
   const changes = Object.entries(actions).map(([name, action]) => ({ object: job(name), action, fields: [] }));
@@ -13,13 +13,13 @@ test("only an object that the source created keeps a UID, also after it is repla
   expect(uids).toEqual(["new own", undefined, "2", "new new", undefined]);
 });
 
-test("an object stays in the list until its deletion has succeeded", () => {
+test("keeps an object in the inventory until its deletion has succeeded", () => {
   const before = ["gone", "stuck"].map((name) => ({ ...job(name), uid: name }));
   const changes = before.map((object) => ({ object, action: "delete" as const, fields: [] }));
   expect(nextInventory(before, changes, before.slice(1))).toEqual(before.slice(1));
 });
 
-test("the planner may prune neither what the source found, nor what another source applies", () => {
+test("protects pre-existing objects and objects of other sources from pruning", () => {
   const objects = [{ ...job("own"), uid: "1" }, job("found"), { ...job("shared"), uid: "2" }];
   const other = SourceStatus.parse({ objects: [job("shared"), job("own")], removed: [job("own")] });
   expect(previousObjects(objects, [other]).map(({ isAdopted }) => isAdopted)).toEqual([undefined, true, true]);

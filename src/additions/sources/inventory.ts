@@ -1,4 +1,7 @@
-/** The list of objects that a source has applied. Unlike the record, it is in the source's Secret, and is trusted. */
+/**
+ * The inventory of a Git source: the list of objects that it has applied. It is stored in the source's Secret, so it
+ * can be trusted, unlike the deployment record, which users of the namespace can edit.
+ */
 import { keyOf } from "../deploy/manifest.ts";
 import type { Change } from "../deploy/preview.ts";
 import type { RecordedObject } from "../deploy/record/record.ts";
@@ -13,7 +16,10 @@ export const plainObject = ({ apiVersion, kind, namespace, name }: SourceObject)
   name,
 });
 
-/** `recorded` is what exists after the apply. It supplies the UIDs of the objects that this apply created. */
+/**
+ * Returns the inventory after an apply. `recorded` lists the objects that now exist, and supplies the UIDs of newly
+ * created objects.
+ */
 export function nextInventory(
   before: Inventory,
   changes: readonly Change[],
@@ -36,7 +42,10 @@ export function appliedObjects({ objects, removed }: SourceStatus): Inventory {
   return objects.filter((object) => !left.has(keyOf(object)));
 }
 
-/** The list as the planner takes it. An object that another source also applies is never pruned. */
+/**
+ * Converts the inventory to the deploy planner's format. An object that this source did not create, or that another
+ * source also applies, is marked as adopted so that it is never pruned.
+ */
 export function previousObjects(objects: Inventory, others: readonly SourceStatus[]): RecordedObject[] {
   const shared = new Set(others.flatMap(appliedObjects).map(keyOf));
   return objects.map((object) =>

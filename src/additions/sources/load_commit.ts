@@ -1,4 +1,7 @@
-/** Fetches a commit and converts its files to objects. Nothing in the cluster is changed. */
+/**
+ * Fetches a commit of a Git source (a repository that Wherry deploys from) and converts its files to Kubernetes
+ * objects. Nothing in the cluster is changed.
+ */
 
 import { describeError } from "../../env/log.ts";
 import { isForbidden } from "../../kinds/meta/status_error.ts";
@@ -23,20 +26,26 @@ export interface LoadedCommit {
   readonly notes: readonly string[];
 }
 
-/** The commit itself is at fault, so fetching it again would not help. */
+/** A commit whose content is invalid, so fetching it again would not help. */
 export interface RejectedCommit {
   readonly commit: Commit;
   readonly error: SourceError;
 }
 
-/** While a source is being added, its namespace may still depend on the files. */
+/**
+ * A source definition whose namespace may be unknown. While a source is being added, the namespace can depend on its
+ * files.
+ */
 export type Draft = Omit<Definition, "namespace"> & { readonly namespace: string | undefined };
 
 const fileLimits = { bytes: limits.treeBytes, files: limits.files };
 
 export type Attempt = DeployContext & { readonly signal: AbortSignal };
 
-/** No request is sent after `signal` is aborted, so a paused source and a former leader stop writing. */
+/**
+ * Creates the context for one sync attempt, acting as the source's user. No request is sent after `signal` is aborted,
+ * so a paused source or a former leader stops writing.
+ */
 export function attemptOf(context: SourceContext, { user }: Draft, signal: AbortSignal): Attempt {
   return {
     manager: userManager(user.name, "Git"),
@@ -95,8 +104,8 @@ function otherNamespaceNotes({ namespace, manifests }: Bundle): string[] {
 }
 
 /**
- * Replaces the values of variables with their names, because an error may quote one. Short values are left, because
- * they could match unrelated text.
+ * Masks variable values in the text by replacing them with the variables' names, because an error may quote a value.
+ * Short values are not masked, because they could match unrelated text.
  */
 export function withoutSecrets(text: string, { variables }: Pick<Draft, "variables">): string {
   return Object.entries(variables)

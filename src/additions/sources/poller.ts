@@ -1,4 +1,4 @@
-/** Runs one polling loop for each source, on the leader. */
+/** Runs on the leader, with one polling loop for each Git source (a repository that Wherry deploys from). */
 import { sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import type { Secret } from "../../kinds/core/secret.ts";
@@ -17,13 +17,13 @@ interface Loop {
 }
 
 const afterStoreFailureMs = 5000;
-/** Workloads are checked at least this often, however rarely the repository is polled. */
+/** The maximum interval between workload health checks, regardless of the repository's poll interval. */
 const followMs = 60_000;
 
 export class Poller {
   readonly #context: SyncContext;
   readonly #signal: AbortSignal;
-  /** By the UID of the source's Secret. */
+  /** The running loops, keyed by the UID of the source's Secret. */
   readonly #loops = new Map<string, Loop>();
 
   constructor(context: SourceContext, signal: AbortSignal) {
@@ -70,7 +70,8 @@ export class Poller {
   }
 
   /**
-   * Releases a removed source's records again, because an apply in progress may have rewritten them after the removal.
+   * Marks a removed source's deployments as managed by users. The removal request has already done this, but an apply
+   * that was in progress may have overwritten the change.
    */
   async #release(name: string): Promise<void> {
     if (this.#signal.aborted || [...this.#loops.values()].some(({ source }) => source.name === name)) return;
@@ -109,7 +110,7 @@ export class Poller {
     let nextPollMs = clock.monotonicMs();
     let rounds = 0;
     while (!signal.aborted) {
-      // The signals that requests derive from this one are released when it is aborted.
+      // Use a separate signal per iteration, so that aborting it frees the signals that requests derived from it.
       const poll = abortedWith(signal);
       const isDue = nextPollMs <= clock.monotonicMs();
       const error = await sync[isDue ? "poll" : "follow"](source, poll.signal).then(() => "", describeError);

@@ -1,4 +1,7 @@
-/** The API of Git sources, shared by the server, the CLI and the console. */
+/**
+ * The API types for Git sources, shared by the server, the CLI and the web console. A source is a repository that
+ * Wherry polls and deploys from. A "hazard" is a risky change in a commit that a user must confirm.
+ */
 import { z } from "zod";
 import { failureReasons } from "./source_error.ts";
 
@@ -67,10 +70,13 @@ export const SourceChange = z
   .strictObject({
     ...SourceSpec.shape,
     credentials: Credentials,
-    /** If `url` names another server: whether the stored credentials are sent to that server, or deleted. */
+    /**
+     * Applies if `url` points to a different server: true sends the stored credentials to that server, and false
+     * deletes them.
+     */
     keepCredentials: z.boolean(),
     variables: z.record(variableName, z.string().nullable()),
-    /** Confirms that another user's source is to run with the caller's rights. */
+    /** Confirms that a source created by another user will run with the caller's permissions from now on. */
     takeOver: z.boolean(),
     /** The IDs of the hazards that are confirmed, for the newest commit only. */
     allow: hazardIds,
@@ -81,11 +87,16 @@ export type SourceChange = z.infer<typeof SourceChange>;
 /** The body of a POST. */
 export const NewSource = SourceChange.omit({ takeOver: true, keepCredentials: true }).extend({
   url: SourceSpec.shape.url,
-  /** The default is what the path has now. It cannot be changed later. */
+  /**
+   * Whether the source deploys a Compose project or manifests (default: detected from the files). It cannot be changed
+   * later.
+   */
   type: SourceType.optional(),
-  /** The default is the name of the repository. */
+  /** The source's name (default: the repository's name). */
   name: dnsLabel.optional(),
-  /** The default is the project's namespace for a Compose file, and `defaultNamespace` for manifests. */
+  /**
+   * The target namespace (default: the project's namespace for a Compose file, and `defaultNamespace` for manifests).
+   */
   namespace: dnsLabel.optional(),
   defaultNamespace: dnsLabel.optional(),
 });
@@ -118,53 +129,59 @@ const Failure = z.object({
   message: z.string(),
   /** The commit that was rejected or failed. */
   commit: Commit.optional(),
-  /** With the reason "NeedsApproval": what the commit would lose. */
+  /** The commit's hazards. Set if the reason is "NeedsApproval". */
   hazards: z.array(SourceHazard).optional(),
 });
 export type Failure = z.infer<typeof Failure>;
 
-/** Only the names of fields are recorded, because the status has readers who may not read the objects. */
+/**
+ * An object that differs from Git. Only field names are recorded, because users who can read the status may not be
+ * allowed to read the object.
+ */
 const Drift = z.object({
   object: SourceObject,
   isMissing: z.boolean(),
   fields: z.array(z.string()),
   /**
-   * Set if the app is stopped, or if a setting in the cluster overrides Git. `command` reverts that, which a sync may
-   * not do.
+   * Set if the app is stopped, or if a setting in the cluster overrides Git. `command` reverts the override, because a
+   * sync alone might not.
    */
   override: z.object({ message: z.string(), command: z.string() }).optional(),
 });
 export type Drift = z.infer<typeof Drift>;
 
-/** A workload of the applied commit that does not run that commit, or not yet. */
+/** A workload of the applied commit that is failing or is still rolling out. */
 const Rollout = z.object({
   object: SourceObject,
   isFailing: z.boolean(),
   message: z.string(),
-  /** A Job or a pod has failed, and is not tried again. */
+  /** True if a Job or a pod has failed and will not be retried. */
   isFinal: z.boolean().optional(),
 });
 export type Rollout = z.infer<typeof Rollout>;
 
-/** A Job that deletes itself, and that has not been seen to succeed. */
+/** A Job with `ttlSecondsAfterFinished` whose success has not been observed yet. */
 const AwaitedJob = z.object({ object: SourceObject, uid: z.string(), missingSinceMs: z.number().optional() });
 export type AwaitedJob = z.infer<typeof AwaitedJob>;
 
 export const SourceStatus = z.object({
-  /** The revision of the source that was last handled. */
+  /** The `Source.revision` that the leader last processed. */
   revision: z.string().default(""),
   /** When the status last changed. */
   changedAt: z.string().optional(),
   /** Set while a commit is being applied. */
   applying: Commit.optional(),
-  /** An apply that has begun and is to be repeated, with the stops that preceded it (stops.ts). */
+  /**
+   * An apply that started but must be retried. `stops` identifies the services that were already stopped when it
+   * started (see stops.ts).
+   */
   unfinished: z.object({ commitId: z.string(), revision: z.string(), stops: z.array(z.string()) }).optional(),
   /** The last apply. If it failed, it is not repeated until the commit or the revision changes. */
   applied: z.object({ commit: Commit, revision: z.string(), at: z.string(), error: Failure.optional() }).optional(),
   error: Failure.optional(),
   /** The last applies, newest first. */
   history: z.array(z.object({ commit: Commit, at: z.string(), isOk: z.boolean() })).optional(),
-  /** Identifies the source's record. It is set at the first poll. */
+  /** The deployment that this source manages. It is set at the first poll. */
   deployment: z.object({ type: SourceType, name: z.string(), namespace: z.string() }).optional(),
   rollouts: z.array(Rollout).optional(),
   awaitedJobs: z.array(AwaitedJob).optional(),
@@ -177,7 +194,10 @@ export const SourceStatus = z.object({
 });
 export type SourceStatus = z.infer<typeof SourceStatus>;
 
-/** Earlier clients reject any other value. `stateText` in source_text.ts is more exact. */
+/**
+ * The source's state. No values can be added, because older clients would reject them. `stateText` in source_text.ts
+ * derives a more detailed state.
+ */
 export const SourceState = z.enum(["Syncing", "Synced", "Drifted", "Failed", "Paused"]);
 export type SourceState = z.infer<typeof SourceState>;
 
@@ -188,12 +208,12 @@ export const Source = z.object({
   /** The Compose project, if the source had a Compose file when it was added or changed. */
   project: z.string().optional(),
   type: SourceType.optional(),
-  /** The user whose rights the source has. */
+  /** The user whose permissions the source runs with. */
   user: z.string(),
   spec: SourceSpec,
   credentials: z.array(z.string()),
   variables: z.array(z.string()),
-  /** Changes with the settings, and with each request to sync. */
+  /** An ID that changes whenever the settings change or a sync is requested. */
   revision: z.string(),
   pausedBy: z.string().optional(),
   state: SourceState,

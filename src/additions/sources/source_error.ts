@@ -1,4 +1,4 @@
-/** Stable names for scripts. */
+/** The reasons why deploying from a Git source can fail. Scripts depend on these names, so they must not change. */
 export const failureReasons = [
   "GitMissing",
   "Unreachable",
@@ -8,15 +8,18 @@ export const failureReasons = [
   "Invalid",
   "Forbidden",
   "ApplyFailed",
-  /** The commit has hazards, and nothing was changed. */
+  /** The commit contains risky changes that a user must approve. Nothing was changed. */
   "NeedsApproval",
-  /** The commit was applied, but one of its workloads does not run it. */
+  /** The commit was applied, but one of its workloads is failing. */
   "Degraded",
 ] as const;
 
 export type FailureReason = (typeof failureReasons)[number];
 
-/** The message is shown to users. It never contains credentials or text that a remote server sent. */
+/**
+ * A failure of a Git source. The message is shown to users, so it never contains credentials or text from a remote
+ * server.
+ */
 export class SourceError extends Error {
   override readonly name = "SourceError";
   readonly reason: FailureReason;

@@ -1,4 +1,7 @@
-/** Where sources are stored. Every server loads this file; the rest of the module is loaded on first use. */
+/**
+ * The names of the Secrets that store Git sources (repositories that Wherry deploys from). Every server loads this file
+ * at startup; the rest of this directory is loaded on first use.
+ */
 
 import { sourceSecretPrefix as prefix } from "../wherry_api/deploy/source_secret.ts";
 

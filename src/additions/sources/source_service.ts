@@ -1,4 +1,8 @@
-/** The operations on sources. Every method authorizes its caller, and rejects with StatusError or SourceError. */
+/**
+ * Implements the API operations on Git sources (repositories that Wherry deploys from). Every method authorizes its
+ * caller, and throws StatusError or SourceError on failure. A source runs with the permissions of its "user". A
+ * "hazard" is a risky change in a commit that must be confirmed.
+ */
 
 import { nameSuffix } from "../../env/random.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
@@ -67,14 +71,14 @@ export class SourceService {
       if (!isNotFound(error)) throw error;
     });
     const source = secret && readStoredSource(secret);
-    // A user without any right to the source does not learn its namespace.
+    // Respond with 404 if the caller has no permission on the source, so that its namespace is not revealed.
     if (!source || ![verb, "get"].some((each) => this.#may(each, source.definition.namespace, name)))
       throw new StatusError(404, "NotFound", `there is no source "${name}" that you may see. Run: wherry source list`);
     this.#authorize(verb, source.definition.namespace, name);
     return source;
   }
 
-  /** Stores the source only if its newest commit could be applied now. */
+  /** Adds a source. Fails unless the repository's newest commit could be applied now. */
   async add(request: NewSource, signal: AbortSignal): Promise<StoredSource> {
     const { client, signingKey } = this.#context;
     const { url, name = nameFromUrl(url), namespace, defaultNamespace = "default" } = request;
@@ -99,7 +103,7 @@ export class SourceService {
     return this.get(name, "create");
   }
 
-  /** The caller becomes the source's user. */
+  /** Updates a source's settings. From then on, the source runs with the caller's permissions. */
   async change(name: string, change: SourceChange, signal: AbortSignal): Promise<StoredSource> {
     const source = await this.#getToChange(name);
     const user = await this.#nextUser(source, change.takeOver);
@@ -109,10 +113,14 @@ export class SourceService {
     return this.#replace(source, definition, revision);
   }
 
-  /** Confirms the hazards that the leader has found in the waiting commit, and no others. */
+  /**
+   * Approves the commit that is waiting for approval. Only the hazards that the leader has already reported are
+   * confirmed.
+   */
   async approve(name: string, request: Approval): Promise<StoredSource> {
     const source = await this.#getToChange(name);
-    // An administrator's approval must not give the repository an administrator's rights.
+    // Keep the source's user if an administrator approves, so that the repository does not gain administrator
+    // permissions.
     const keepsUser = this.#isAdmin() && request.takeOver !== true;
     const user = keepsUser ? source.definition.user : await this.#nextUser(source, request.takeOver);
     const { status, pausedBy } = source;
@@ -139,7 +147,7 @@ export class SourceService {
     return source;
   }
 
-  /** The caller, if the caller may become the source's user. */
+  /** Returns the caller as the source's new user. Throws if the caller may not take the source over. */
   async #nextUser({ name, definition: before }: StoredSource, takeOver: boolean | undefined): Promise<User> {
     const user = await userToRecord(this.#context, this.#caller);
     if (user.name === before.user.name && user.uid === before.user.uid) return user;
@@ -174,16 +182,16 @@ export class SourceService {
 
   pause(name: string): Promise<StoredSource> {
     return this.#modify(name, "patch", ({ revision, pausedBy, definition: { user } }) => {
-      // Only the source's user or an administrator replaces `pausedBy`. Otherwise anyone could pause again and then
-      // resume.
+      // Only the source's user or an administrator may overwrite `pausedBy`. Otherwise anyone could pause an already
+      // paused source in order to be allowed to resume it.
       const mayReplace = this.#isAdmin() || this.#caller.name === user.name;
       return { control: { revision, pausedBy: (mayReplace ? undefined : pausedBy) ?? this.#caller.name } };
     });
   }
 
   /**
-   * Only the source's user, the user who paused it or an administrator may resume it, because it may have been paused
-   * to protect the user's rights from the repository.
+   * Resumes a paused source. Only the source's user, the user who paused it or an administrator may do so, because it
+   * may have been paused to stop an untrusted repository from using the user's permissions.
    */
   resume(name: string): Promise<StoredSource> {
     return this.#modify(name, "patch", ({ pausedBy, revision, definition: { user } }) => {
@@ -205,7 +213,10 @@ export class SourceService {
     return source;
   }
 
-  /** Fetches the newest commit and previews it as the caller. Resolves to the complete definition. */
+  /**
+   * Validates a draft definition by fetching the newest commit and previewing it as the caller. Returns the complete
+   * definition.
+   */
   async #check(check: Check, signal: AbortSignal): Promise<Definition> {
     const { name, draft, source, defaultNamespace, revision, allow = [] } = check;
     const attempt = attemptOf(this.#context, draft, signal);
@@ -213,7 +224,8 @@ export class SourceService {
       const ref = await newestCommit(this.#context, draft, signal);
       const load = (one: Draft) => loadCommit(this.#context, attempt, name, one, ref, defaultNamespace);
       let loaded = await load(draft);
-      // Try the new path without the stored type, because it may have the other type. That switch is then a hazard.
+      // If the path changed, retry without the stored type, because the new path may hold manifests instead of a
+      // Compose file or vice versa. Such a switch is then reported as a hazard.
       if ("error" in loaded && source !== undefined && source.definition.spec.path !== draft.spec.path)
         loaded = await load({ ...draft, type: undefined });
       if ("error" in loaded) throw loaded.error;
@@ -237,8 +249,8 @@ export class SourceService {
       const own =
         source === undefined ? unrecordedOwnerHazards(bundle, others) : switchHazards(source.status.deployment, bundle);
       requireNoProblems(checked, own);
-      // A change that deploys the same objects does not cause the commit's hazards, so it neither needs nor confirms
-      // them.
+      // If the change does not affect the deployed objects, ignore the commit's hazards: the change neither requires
+      // nor grants their confirmation.
       const isUnrelated = source !== undefined && allow.length === 0 && deploysAlike(source.definition, draft);
       const found = isUnrelated ? [] : [...own, ...checked.hazards];
       const hazards = [...new Map(found.map((hazard) => [hazard.id, hazard])).values()];
@@ -256,7 +268,10 @@ export class SourceService {
     }
   }
 
-  /** Retries if the leader stores a status between the read and the write. */
+  /**
+   * Updates the source's Secret. Retries on a conflict, which happens if the leader writes a status between the read
+   * and the write.
+   */
   async #modify(
     name: string,
     verb: string,

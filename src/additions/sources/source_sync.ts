@@ -1,4 +1,8 @@
-/** One source on the leader: checks its repository, applies new commits, and records the result. */
+/**
+ * Syncs one Git source (a repository that Wherry deploys from) on the leader: polls the repository, applies new
+ * commits, and stores the status. A "record" is the stored list of a deployment's objects, which older Wherry releases
+ * did not write. A "hazard" is a risky change that a user must approve.
+ */
 
 import { rfc3339 } from "../../env/clock.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
@@ -51,7 +55,7 @@ const comparable = ({ changedAt: _, ...status }: SourceStatus) => canonicalJson(
 export class SourceSync {
   checkedAt: string | undefined;
   readonly #context: SyncContext;
-  /** This object is the status's only writer, so its copy is never older than the stored one. */
+  /** The current status. Only this instance writes the status, so this copy is never older than the stored status. */
   #status: SourceStatus;
   #stored: string;
   #newest: { readonly revision: string; readonly loaded: LoadedCommit | RejectedCommit } | undefined;
@@ -59,10 +63,10 @@ export class SourceSync {
   #current: LoadedCommit | undefined;
   /** Why the newest commit is not applied, as of the last poll. */
   #failure: Failure | undefined;
-  /** The last poll stopped before it had checked everything, so only the next poll can clear its error. */
+  /** True if the last poll failed before finishing its checks. Only the next full poll may then clear the error. */
   #hasPollFailed = false;
   #hasRecord = false;
-  /** The objects that an earlier release applied are adopted only once. */
+  /** True once the objects applied by an older Wherry release have been adopted. */
   #hasAdoptedEarlierObjects = false;
   /** The Compose project that was running when an earlier release's objects were adopted. */
   #earlierProject: string | undefined;
@@ -73,12 +77,15 @@ export class SourceSync {
     this.#stored = comparable(status);
   }
 
-  /** Whether a workload does not run the applied commit yet, but is expected to. */
+  /** Whether a workload is still rolling out the applied commit. */
   get isProgressing(): boolean {
     return this.#status.rollouts?.some(({ isFailing }) => !isFailing) === true;
   }
 
-  /** Rejects only if the status cannot be stored, or if `signal` is aborted. */
+  /**
+   * Polls the repository and applies a new commit, if any. Failures go into the status; this throws only if the status
+   * cannot be stored or `signal` is aborted.
+   */
   async poll(source: StoredSource, signal: AbortSignal): Promise<void> {
     const attempt = attemptOf(this.#context, source.definition, signal);
     this.#failure = undefined;
@@ -94,7 +101,7 @@ export class SourceSync {
     this.checkedAt = rfc3339(this.#context.clock.now());
   }
 
-  /** Checks the workloads between two polls, without contacting the repository. Rejects like `poll`. */
+  /** Checks the workloads between two polls, without contacting the repository. Throws in the same cases as `poll`. */
   async follow(source: StoredSource, signal: AbortSignal): Promise<void> {
     if (this.#hasPollFailed) return;
     const attempt = attemptOf(this.#context, source.definition, signal);
@@ -106,8 +113,8 @@ export class SourceSync {
   }
 
   /**
-   * Adopts an earlier release's objects for a paused source, without changing anything that runs. Rejects if it must be
-   * retried.
+   * For a paused source, adopts the objects applied by an older Wherry release, without changing any workload. If this
+   * throws, the caller must retry.
    */
   async takeUpPaused(source: StoredSource, signal: AbortSignal): Promise<void> {
     if (!this.#isFromEarlierRelease) return;
@@ -171,7 +178,7 @@ export class SourceSync {
     if (this.#newest?.revision === revision && this.#newest.loaded.commit.id === ref.commitId)
       return this.#newest.loaded;
     const isApplied = this.#isApplied(source, ref.commitId);
-    // An earlier release chose Compose or manifests at each commit, so only the applied commit shows which one runs.
+    // Older releases chose between Compose and manifests for each commit, so detect the type from the applied commit.
     const isUnknown = isApplied && (definition.type ?? this.#status.deployment) === undefined;
     const type = isUnknown ? undefined : typeOf({ definition, status: this.#status });
     const loaded = await loadCommit(this.#context, attempt, name, { ...definition, type }, ref);
@@ -179,7 +186,7 @@ export class SourceSync {
     return loaded;
   }
 
-  /** Adopts a commit that an earlier leader or release has applied. Only its record is written. */
+  /** Adopts a commit that a previous leader or an older release has already applied. Only its record is written. */
   async #adopt(source: StoredSource, attempt: Attempt, loaded: LoadedCommit): Promise<void> {
     this.#current = loaded;
     if (this.#hasRecord) return;
@@ -195,13 +202,19 @@ export class SourceSync {
     return { previous, prunes: source.definition.spec.prune };
   }
 
-  /** An approval is for one commit, and is used up by the next completed apply. */
+  /**
+   * Returns the IDs of the approved hazards. An approval is valid for one commit, and only until the next completed
+   * apply.
+   */
   #allowed({ definition: { approval }, revision }: StoredSource, commit: Commit): readonly string[] {
     const isUnused = approval?.revision === revision && this.#status.applied?.revision !== revision;
     return isUnused && approval.commit === commit.id ? approval.hazards : [];
   }
 
-  /** If this rejects, the next poll tries again. A completed apply is not repeated, because it may have run a Job. */
+  /**
+   * Applies a commit. If this throws, the next poll retries. An apply that ran to completion is never repeated, because
+   * it may have run a Job.
+   */
   async #apply(source: StoredSource, attempt: Attempt, loaded: LoadedCommit): Promise<void> {
     const { clock, log } = this.#context;
     const { name, definition, revision } = source;
@@ -218,7 +231,7 @@ export class SourceSync {
     const nextStep = `Nothing was changed. To accept that, run: wherry source approve ${name} ${shortCommit(commit)}`;
     requireConfirmed([...switches, ...checked.hazards], allow, nextStep);
     const onChecked = async () => {
-      // Check again, because a stop may have held the lock since the first check.
+      // Check again, because a stop command may have taken the deploy lock since the first check.
       if (isRetry) await requireNoNewStop(attempt.api, bundle, unfinished.stops);
       else this.#update({ unfinished: { commitId: commit.id, revision, stops: await stopsOf(attempt.api, bundle) } });
       if (switches.length > 0) await this.#context.releaseRecords(name);
@@ -231,10 +244,12 @@ export class SourceSync {
     const holder = sourceHolder(name, shortCommit(commit));
     const result = await applyBundle({ ...attempt, holder }, bundle, { ...options, onChecked }).catch((cause) => {
       if (cause instanceof HazardError) requireConfirmed(cause.hazards, [], nextStep);
-      // Admission rejected the commit in a new namespace. Do not retry, because each retry would create and delete it.
+      // Admission rejected the commit in a new namespace. Do not retry, because each retry would create and delete that
+      // namespace.
       if (cause instanceof DeployError && createsNamespace(checked))
         this.#newest = { revision, loaded: { commit, error: new SourceError("Invalid", cause.message) } };
-      // Load the commit again, because another deploy may have stored other generated values.
+      // Reload the commit at the next poll, because a concurrent deploy may have stored different generated variable
+      // values.
       else if (cause instanceof DeployError) this.#newest = undefined;
       throw cause;
     });
@@ -258,7 +273,7 @@ export class SourceSync {
     log.info("applied a commit", { source: name, commit: commit.id, user: definition.user.name });
   }
 
-  /** An apply that a user has interrupted counts as failed, so it is not repeated. Rethrows any other cause. */
+  /** Records an apply as failed if a user interrupted it, so that it is not retried. Rethrows any other error. */
   #abandon({ name, definition, revision }: StoredSource, loaded: LoadedCommit, cause: unknown): void {
     if (!(cause instanceof LockLostError || cause instanceof StoppedError)) throw cause;
     const { commit } = loaded;
@@ -304,7 +319,9 @@ export class SourceSync {
     return failureOf(error, definition, this.#status.applied?.commit);
   }
 
-  /** Measures drift, and prunes what had to stay for as long as the old pods used it. */
+  /**
+   * Measures drift, and prunes the removed objects that could not be deleted earlier because old pods still used them.
+   */
   async #measureDrift(source: StoredSource, attempt: Attempt, workloads: readonly LiveWorkload[]): Promise<void> {
     if (this.#current === undefined) return this.#update({ drift: [] });
     const { bundle } = this.#current;

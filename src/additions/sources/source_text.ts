@@ -1,11 +1,14 @@
-/** Text that the CLI and the console both show. This file has no runtime imports, to keep the console small. */
+/**
+ * Display text for Git sources (repositories that Wherry deploys from), shared by the CLI and the web console. This
+ * file has no runtime imports, to keep the console's bundle small.
+ */
 import type { Source, SourceObject, SourceState } from "./source.ts";
 
 export const shortCommit = ({ id }: { readonly id: string }): string => id.slice(0, 7);
 
 export type StateText = SourceState | "Waiting" | "Progressing" | "Degraded";
 
-/** The state as users see it. It tells apart the causes of "Syncing" and "Failed". */
+/** Returns the state to display. It refines "Syncing" and "Failed" into more specific states. */
 export function stateText({ state, revision, status }: Pick<Source, "state" | "revision" | "status">): StateText {
   if (state === "Syncing") return status.revision === revision && !status.applying ? "Progressing" : state;
   if (state !== "Failed") return state;
@@ -13,7 +16,7 @@ export function stateText({ state, revision, status }: Pick<Source, "state" | "r
   return reason === "NeedsApproval" ? "Waiting" : reason === "Degraded" ? reason : state;
 }
 
-/** "deployment/web", followed by the object's namespace if that is not the source's. */
+/** Formats an object as "deployment/web", followed by its namespace if that differs from the source's namespace. */
 export function objectText({ kind, name, namespace }: SourceObject, sourceNamespace: string): string {
   const where = namespace === undefined || namespace === sourceNamespace ? "" : ` -n ${namespace}`;
   return `${kind.toLowerCase()}/${name}${where}`;

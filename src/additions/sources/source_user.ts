@@ -1,11 +1,17 @@
-/** The user whose rights a source has. */
+/**
+ * Checks the identity of a Git source's user. A source (a repository that Wherry deploys from) runs with that user's
+ * permissions.
+ */
 import { serviceAccountKind } from "../../kinds/core/service_account.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { onSources, type SourceContext, type User } from "./context.ts";
 import { SourceError } from "./source_error.ts";
 import type { StoredSource } from "./stored_source.ts";
 
-/** Returns undefined for other users, and null if the ServiceAccount does not exist. */
+/**
+ * Returns the UID of the user's ServiceAccount. Returns undefined if the user is not a ServiceAccount, and null if the
+ * ServiceAccount does not exist.
+ */
 async function serviceAccountUid({ client }: SourceContext, user: User): Promise<string | null | undefined> {
   const [, namespace, name] = /^system:serviceaccount:([^:]+):([^:]+)$/.exec(user.name) ?? [];
   if (name === undefined) return undefined;
@@ -18,7 +24,10 @@ async function serviceAccountUid({ client }: SourceContext, user: User): Promise
   }
 }
 
-/** An impersonated ServiceAccount has no UID in the request, so the UID is looked up. */
+/**
+ * Returns the caller's identity as it is stored in a source. A ServiceAccount's UID is looked up, because an
+ * impersonated request does not include it.
+ */
 export async function userToRecord(context: SourceContext, caller: User): Promise<User> {
   const uid = await serviceAccountUid(context, caller);
   if (uid === null) throw new SourceError("Forbidden", `the ServiceAccount ${caller.name} does not exist`);
@@ -35,7 +44,7 @@ export function requireSignature({ signingKey }: SourceContext, source: StoredSo
     );
 }
 
-/** Rejects with SourceError unless the source's user could still add the source. */
+/** Throws SourceError unless the source's user is still allowed to create this source. */
 export async function authorizeSource(context: SourceContext, source: StoredSource): Promise<void> {
   requireSignature(context, source);
   const { user, namespace } = source.definition;

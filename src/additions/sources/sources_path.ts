@@ -1,2 +1,5 @@
-/** Separate from source.ts, which would add zod to the console. */
+/**
+ * The API path for Git sources. It is not in source.ts, because importing that file would add zod to the web console's
+ * bundle.
+ */
 export const sourcesPath = "/wherry/v1/sources";

@@ -1,4 +1,7 @@
-/** Detects whether a project was stopped after an apply began, so that repeating the apply does not undo the stop. */
+/**
+ * Detects whether a user stopped a Compose project after a Git sync started applying it, so that retrying the apply
+ * does not restart the project.
+ */
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import type { Bundle } from "../deploy/bundle.ts";
 import { notedImages } from "../deploy/execute/pinned_images.ts";
@@ -10,7 +13,7 @@ export class StoppedError extends Error {
   override readonly name = "StoppedError";
 }
 
-/** An ID for the stop of each stopped service. It changes if the service is started and stopped again. */
+/** Returns one ID per stopped service. The ID changes if the service is started and stopped again. */
 export async function stopsOf(api: RestClient, { project, manifests }: Bundle): Promise<string[]> {
   if (project === undefined) return [];
   const workloads = await observeObjects(api, manifests.filter(({ kind }) => isWorkload(kind)).map(refOf));
@@ -20,7 +23,7 @@ export async function stopsOf(api: RestClient, { project, manifests }: Bundle): 
   });
 }
 
-/** Rejects with StoppedError if there is a stop that is not in `known`. */
+/** Throws StoppedError if a service was stopped since `known` was returned by `stopsOf`. */
 export async function requireNoNewStop(api: RestClient, bundle: Bundle, known: readonly string[]): Promise<void> {
   if ((await stopsOf(api, bundle)).some((stop) => !known.includes(stop)))
     throw new StoppedError("a service was stopped");

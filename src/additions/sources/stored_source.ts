@@ -1,4 +1,7 @@
-/** The stored form of a source: one Secret, in which the definition is signed together with the user. */
+/**
+ * The stored form of a Git source (a repository that Wherry deploys from): one Secret. Its definition includes the user
+ * that the source runs as, and is signed so that it cannot be forged.
+ */
 import { createHmac, hkdfSync, timingSafeEqual } from "node:crypto";
 import { z } from "zod";
 import type { Client } from "../../client/client.ts";
@@ -11,18 +14,19 @@ const Definition = z.object({
   version: z.literal(1),
   namespace: z.string(),
   project: z.string().optional(),
-  /** Missing if an earlier release wrote the definition. */
+  /** Missing if an older Wherry release wrote the definition. */
   type: SourceType.optional(),
   user: z.object({ name: z.string(), groups: z.array(z.string()), uid: z.string().exactOptional() }),
   spec: SourceSpec,
   credentials: Credentials,
   variables: z.record(z.string(), z.string()),
-  /** The hazards that are confirmed for one commit, in one revision of the source. */
+  /** The risky changes (hazards) that a user approved. Valid only for this commit and this revision of the source. */
   approval: z.object({ commit: z.string(), revision: z.string(), hazards: z.array(z.string()) }).optional(),
 });
-/** Everything that decides what is applied, and with whose rights. */
+/** The settings that determine what is applied, and with which user's permissions. */
 export type Definition = z.infer<typeof Definition>;
 
+/** The unsigned state that pause, resume and sync requests change. A new `revision` triggers a sync. */
 const Control = z.object({ revision: z.string(), pausedBy: z.string().optional() });
 export type Control = z.infer<typeof Control>;
 
@@ -36,7 +40,10 @@ export interface StoredSource extends Control {
   isSigned(key: Uint8Array): boolean;
 }
 
-/** Every server derives the same key, also after a restore. No API object contains it. */
+/**
+ * Derives the signing key from the cluster CA's key, so it is the same on every server and after a restore. No API
+ * object contains it.
+ */
 export function signingKey(caKeyPem: string): Uint8Array {
   return new Uint8Array(hkdfSync("sha256", caKeyPem.trim(), "", "wherry git sources", 32));
 }
@@ -55,13 +62,13 @@ function decodeValue<T>(schema: z.ZodType<T>, text = ""): T | undefined {
   }
 }
 
-/** The keys of the Secret that hold a definition. */
+/** Returns the Secret data that holds a definition and its signature. */
 export function signedData(key: Uint8Array, name: string, definition: Definition): Record<string, string> {
   const encoded = encodeValue(definition);
   return { definition: encoded, signature: signatureOf(key, name, encoded).toString("base64") };
 }
 
-/** Returns undefined for any other Secret, and for a format that this release does not know. */
+/** Parses a source from its Secret. Returns undefined if the Secret is not a source or has an unknown format. */
 export function readStoredSource({ metadata, type, data = {} }: Observed<Secret>): StoredSource | undefined {
   const name = sourceOfSecret(metadata.name);
   const definition = decodeValue(Definition, data.definition);
@@ -99,7 +106,10 @@ function stateOf({ pausedBy, revision, status }: StoredSource): SourceState {
   return status.rollouts?.length ? "Syncing" : "Synced";
 }
 
-/** `checkedAt` is the leader's last poll, which is not stored. */
+/**
+ * Converts a stored source to its API form. `checkedAt` is the time of the leader's last poll, which is not stored in
+ * the Secret.
+ */
 export function publicSource(stored: StoredSource, checkedAt?: string): Source {
   const { name, revision, pausedBy, status, definition } = stored;
   const { namespace, project, user, spec, credentials, variables } = definition;

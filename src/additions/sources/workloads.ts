@@ -1,4 +1,7 @@
-/** Reads a source's workloads, and finds those that do not run its commit. Their health is defined in diagnosis/. */
+/**
+ * Reads the workloads that a Git source has deployed, and finds those that are failing or still rolling out. Workload
+ * health is computed in diagnosis/.
+ */
 
 import { type RestClient, resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readList } from "../../client/rest/object.ts";
@@ -66,7 +69,10 @@ export async function readWorkloads(
   return workloads;
 }
 
-/** After an apply, a container may exit a few times until the services that it needs are up. */
+/**
+ * The grace period after an apply, during which crashes are not reported as failures. A container may exit a few times
+ * until its dependencies are up.
+ */
 const settlingMs = 45_000;
 
 export function rolloutsOf(workloads: readonly LiveWorkload[], appliedAt: string, nowMs: number): Rollout[] {
@@ -82,12 +88,18 @@ export function rolloutsOf(workloads: readonly LiveWorkload[], appliedAt: string
   });
 }
 
-/** The earlier final failures whose workloads are gone. A failed Job may delete itself, but must still be reported. */
+/**
+ * Returns the earlier permanent failures whose workloads no longer exist. A failed Job may be deleted by its TTL, but
+ * must still be reported.
+ */
 export function vanishedFailures(earlier: readonly Rollout[] = [], workloads: readonly LiveWorkload[]): Rollout[] {
   return earlier.filter(({ object, isFinal }) => isFinal && !workloads.some(({ ref }) => keyOf(ref) === keyOf(object)));
 }
 
-/** Whether the app is failing now. An app that has recovered stays degraded for a while, but does not count. */
+/**
+ * Whether the app is failing right now. This is false for a recovered app, although its health state stays "degraded"
+ * for a while.
+ */
 function isBroken({ state, ready, wanted, failingPods }: Health, nowMs: number): boolean {
   if (!hasProblem(state)) return false;
   const isUnstable = (pod: Health["pods"][number]) =>
@@ -96,7 +108,7 @@ function isBroken({ state, ready, wanted, failingPods }: Health, nowMs: number):
   return state === "failed" || ready < wanted || failingPods.some(isUnstable);
 }
 
-/** The Ingresses and Services whose host or port has another owner. */
+/** Returns a failure for each Ingress or Service whose host or port is already in use elsewhere. */
 export async function takenEntrances(api: RestClient, objects: readonly SourceObject[]): Promise<Rollout[]> {
   const taken: Rollout[] = [];
   for (const object of objects) {

@@ -8,8 +8,9 @@ import { type Manifest, podSpecOf } from "../manifest.ts";
 const secretName = /^(.*\.(?:containers|initContainers)\[(.+)\]\.env\[(.+)\])\.valueFrom\.secretKeyRef\.name$/;
 
 /**
- * An environment Secret is named after its contents, so one new value changes the reference of every variable. Lists
- * only the variables whose values differ, so that an accidental change of a password is visible.
+ * Reduces a workload's diff to the environment variables whose values really changed, so that an accidental password
+ * change stands out. The Secret that holds the variables is named after its contents, so without this, changing one
+ * value would show a new Secret reference for every variable.
  */
 export async function withChangedVariables(
   api: RestClient,

@@ -12,7 +12,7 @@ import { DeployError } from "../context.ts";
 import { derivedProjectName, isOtherProject } from "../record/project_name.ts";
 import { readRecord, undefinedIfHidden } from "../record/store.ts";
 
-/** The workloads and claims with the project's label. */
+/** Lists the workloads and PVCs that have the Compose project's label. */
 async function labelledObjects(api: RestClient, namespace: string | undefined, project: string): Promise<AnyObject[]> {
   const labelSelector = `${projectLabel}=${objectName(project)}`;
   const lists = [deploymentKind, daemonSetKind, jobKind, persistentVolumeClaimKind].map((kind) =>
@@ -21,6 +21,10 @@ async function labelledObjects(api: RestClient, namespace: string | undefined, p
   return (await Promise.all(lists)).flatMap((list) => list?.items ?? []);
 }
 
+/**
+ * Returns the project's name as the user wrote it. The label holds only a normalized form, so `my_app` and `my-app`
+ * share a label.
+ */
 async function exactName(api: RestClient, namespace: string, name: string, objects: readonly AnyObject[]) {
   const record = await readRecord(api, { type: "compose", name, namespace });
   if (record !== undefined) return record.id.name;
@@ -28,14 +32,17 @@ async function exactName(api: RestClient, namespace: string, name: string, objec
   return derivedProjectName(objectName(name), [...objects, { ...present, kind: "Namespace" }]);
 }
 
-/** The exact name of the project that has the same label as `name` in the namespace. Undefined if it is not known. */
+/**
+ * Returns the original (not normalized) name of the project in the namespace whose label matches `name`, or undefined
+ * if that name is not known.
+ */
 export async function projectNameIn(api: RestClient, namespace: string, name: string): Promise<string | undefined> {
   return exactName(api, namespace, name, await labelledObjects(api, namespace, name));
 }
 
 /**
- * Finds the project's namespace by its record. After `down`, only the record remains of a project that keeps its data
- * in host directories.
+ * Returns the first candidate namespace that holds the project's deployment record. If a project stores its data in
+ * host directories, the record is all that remains after `compose down`.
  */
 export async function recordedNamespace(
   api: RestClient,
@@ -50,8 +57,9 @@ export async function recordedNamespace(
 }
 
 /**
- * The namespace for a project if the user chose none: the one named after it, unless the project already runs in
- * `default`, where `wherry apply` puts it. Rejects with DeployError if it has objects in another one.
+ * Returns the namespace to use for a project if the user did not choose one. This is the namespace named after the
+ * project, unless the project already runs in `default`, where `wherry apply` puts it. Throws DeployError if the
+ * project has objects in any other namespace.
  */
 export async function findProjectNamespace(api: RestClient, project: string): Promise<string> {
   const own = projectNamespace(project);
@@ -67,8 +75,8 @@ export async function findProjectNamespace(api: RestClient, project: string): Pr
   if (another !== undefined)
     throw new DeployError(`the project ${project} runs in several namespaces (${[...used].join(", ")}): choose one`);
   if (other === "default") return other;
-  // Do not follow the label to another namespace: its editors could have set the label to receive the project's
-  // Secrets.
+  // Do not pick another namespace just because it has labelled objects: a user of that namespace could have set the
+  // label in order to receive the project's Secrets.
   if (other !== undefined)
     throw new DeployError(
       `the project ${project} already has objects in the namespace ${other}. To continue there, choose that namespace (-n ${other}). For a separate copy, choose ${own}`,

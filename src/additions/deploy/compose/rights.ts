@@ -1,4 +1,4 @@
-/** The rights that a project needs besides those that its dry runs check. */
+/** Checks the RBAC permissions that deploying a Compose project needs but that server-side dry runs do not verify. */
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { anyObject } from "../../../client/rest/object.ts";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
@@ -14,7 +14,7 @@ import { isWorkload } from "../record/workloads.ts";
 
 export type Right = readonly [verb: string, kind: AnyKind, namespace: string | undefined];
 
-/** The rights to wait for dependencies, and to see whether the containers start. */
+/** Returns the permissions needed to wait for `depends_on` services and to check that the containers start. */
 export function observationRights(manifests: readonly Manifest[]): Right[] {
   const hasDependencies = manifests.some(({ object }) => object.metadata?.annotations?.[dependsOnAnnotation]);
   return manifests
@@ -31,7 +31,7 @@ export function observationRights(manifests: readonly Manifest[]): Right[] {
     });
 }
 
-/** A message for each right that the user does not have. */
+/** Returns an error message for each of the permissions that the user lacks. */
 export async function missingRights(api: RestClient, rights: readonly Right[]): Promise<string[]> {
   const check = async ([verb, { group, plural }, namespace]: Right) => {
     const spec = { resourceAttributes: { verb, group, resource: plural, namespace } };

@@ -1,4 +1,7 @@
-/** Finds the services that a project has in the cluster, for `withRunningGuests`. */
+/**
+ * Finds the services of a Compose project that exist in the cluster. A "guest" is a service that runs in another
+ * service's pod. An inactive guest is one that the current Compose profiles do not select.
+ */
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
@@ -10,7 +13,10 @@ import { LiveObjects } from "../record/live_objects.ts";
 import { servicesOf } from "../record/services.ts";
 import { findProjectNamespace } from "./project_namespace.ts";
 
-/** Returns the services' object names, including those of stopped services. `project` is the exact name. */
+/**
+ * Returns the services' object names, including those of stopped services. `project` is the project name as the user
+ * wrote it.
+ */
 export async function runningServices(api: RestClient, project: string, namespace: string): Promise<string[]> {
   const live = new LiveObjects(api);
   const labelSelector = `${composeProjectLabel}=${objectName(project)}`;
@@ -19,7 +25,8 @@ export async function runningServices(api: RestClient, project: string, namespac
 }
 
 /**
- * A reader that reads a project again if one of its inactive guests runs. `namespace` is the one that the user chose.
+ * Wraps `reader` so that inactive guests that are already running stay in their pods: if there are any, the project is
+ * read again with the list of running services. `namespace` is the namespace that the user chose, if any.
  */
 export function keepingGuests(api: RestClient, reader: Reader, namespace: string | undefined): Reader {
   return async (input) => {

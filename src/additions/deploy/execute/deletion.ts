@@ -1,4 +1,7 @@
-/** The `delete` and `release` steps. */
+/**
+ * Executes the `delete` and `release` steps of a deploy plan. A `release` step detaches a PVC from its owners so that
+ * it is not deleted with them.
+ */
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject, readAnyList } from "../../../client/rest/object.ts";
 import { sleep } from "../../../env/clock.ts";
@@ -14,10 +17,13 @@ import { waitForObject } from "../wait.ts";
 import { stopTimeoutMs } from "./writers.ts";
 
 const pollMs = 250;
-/** How many times to check that a controller has not restored a reference. */
+/** How many times to try removing a PVC's owner references if a controller keeps restoring them. */
 const releaseAttempts = 8;
 
-/** Deletes the object with this UID, and waits until it is gone. For a workload, this includes its pods. */
+/**
+ * Deletes the object, provided that its UID is unchanged, and waits until it is gone. For a workload, also waits until
+ * its pods are gone.
+ */
 export async function deleteAndWait(context: DeployContext, target: LiveObject, graceSeconds?: number): Promise<void> {
   const { kind, namespace, name, object } = target;
   const uid = object.metadata?.uid;
@@ -46,8 +52,8 @@ export async function deleteAndWait(context: DeployContext, target: LiveObject, 
 }
 
 /**
- * Shortens the grace period of the workload's terminating pods. It waits for the garbage collector to delete them,
- * because a pod that is deleted before its controller would be replaced.
+ * Shortens the grace period of the workload's terminating pods, until `done` is aborted. Pods that the garbage
+ * collector has not deleted yet are skipped, because a pod that is deleted before its controller would be replaced.
  */
 export async function shortenGrace(
   context: DeployContext,
@@ -57,7 +63,7 @@ export async function shortenGrace(
 ) {
   const { api, clock } = context;
   const { namespace, object } = workload;
-  // 0 would remove the pod from the API while its containers still run.
+  // A grace period of 0 would remove the pod from the API while its containers still run.
   const grace = Math.max(1, graceSeconds);
   const shorten = async () => {
     for (const pod of (await readAnyList(api, podKind, namespace, {})).items) {
@@ -67,7 +73,8 @@ export async function shortenGrace(
     }
   };
   while (!done.aborted) {
-    // The preview has checked the rights. After another failure, the next round tries again.
+    // Ignore errors: the preview has already checked permissions, and any other failure is retried in the next
+    // iteration.
     await shorten().catch(() => undefined);
     await sleep(clock, pollMs, done);
   }
@@ -76,7 +83,7 @@ export async function shortenGrace(
 export const ownersOf = ({ objects }: Observed, uids: readonly string[]): LiveObject[] =>
   objects.filter(({ object }) => uids.includes(object.metadata?.uid ?? ""));
 
-/** Removes the claim's references to the owners, so that it outlives them. */
+/** Removes the PVC's owner references to `owners`, so that the PVC survives their deletion. */
 export async function releaseClaim(
   context: DeployContext,
   claim: Target,

@@ -8,22 +8,23 @@ import { waitForObject } from "../wait.ts";
 import { awaitOutcome, type Workload, workloadOutcome } from "./outcome.ts";
 
 export interface UnmetDependency {
+  /** The name of the service that failed. */
   readonly failed: string;
   /** Completes a sentence that starts with the service's name (default: "failed"). */
   readonly problem?: string;
 }
 
 /**
- * Completion gets longer, because a migration may be slow. It stays below the 30 minutes that the API route allows an
- * apply.
+ * How long to wait for a dependency to start or to complete. The completion timeout is longer, because a database
+ * migration may be slow, but it stays below the API's 30-minute limit for an apply request.
  */
 const [startTimeoutMs, completionTimeoutMs] = [5 * 60_000, 25 * 60_000];
-/** When to suggest `wherry why`. */
+/** How long to wait for a dependency before suggesting `wherry why`. */
 const hintDelayMs = 20_000;
 
 /**
- * Waits for the `depends_on` conditions of a service, as `docker compose up` does. Only the workloads in `all` are
- * waited for. `leftOut` has the services that have failed or were not applied, each with the cause.
+ * Waits for the `depends_on` conditions of a service, as `docker compose up` does. Dependencies that are not in `all`
+ * are ignored. `leftOut` maps each service that failed or was not applied to the cause.
  */
 export async function waitForDependencies(
   context: DeployContext,
@@ -72,8 +73,8 @@ async function waitForCondition(
   const needsCompletion = condition === "service_completed_successfully";
   let [isFailed, isAnnounced] = [false, false];
   const isKnown = await waitForObject(context, needed, Math.max(1000, untilMs - clock.monotonicMs()), async (live) => {
-    // A dependency that shares a pod with a later service does not exist yet. One that was deleted meanwhile has
-    // failed.
+    // A dependency that shares a pod with a service later in the plan does not exist yet, which is not a failure. A
+    // dependency that is deleted during the wait counts as failed.
     isFailed = live === undefined ? isAnnounced : hasFailed(live);
     if (live === undefined || isFailed || isMet(live, needsCompletion)) return true;
     if (!isAnnounced)

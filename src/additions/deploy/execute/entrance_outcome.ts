@@ -1,4 +1,7 @@
-/** Checks that the cluster serves an Ingress's hosts and a Service's ports, which may have other owners. */
+/**
+ * Checks that the cluster serves an Ingress's hosts or a Service's ports, which may already be in use elsewhere.
+ * "Entrance" here means such an Ingress or Service.
+ */
 import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject, readList, readObject } from "../../../client/rest/object.ts";
 import { eventKind } from "../../../kinds/core/event.ts";
@@ -12,13 +15,22 @@ import type { ObjectRef } from "../manifest.ts";
 import { undefinedIfHidden } from "../record/store.ts";
 import { listAt } from "../record/workloads.ts";
 
-/** "pending": too early to tell. `mayPass` marks a problem that often resolves itself within seconds. */
+/**
+ * The result of a check. "pending" means that the result is not known yet. `mayPass` marks a problem that is often
+ * transient.
+ */
 export type Outcome = "ok" | "pending" | { readonly problem: string; readonly mayPass?: boolean };
 
-/** The leader reports a rejected host after 5 s. It reports nothing for an Ingress of another controller. */
+/**
+ * How long to wait for a result. Wherry's ingress controller reports a rejected host after 5 s, and reports nothing for
+ * an Ingress that belongs to another controller.
+ */
 export const entranceTimeoutMs = 12_000;
 
-/** "ok" for other kinds, and for an object that is missing or that the caller may not read. */
+/**
+ * Checks an Ingress or a Service. Returns "ok" for other kinds, and for an object that is missing or that the caller
+ * may not read.
+ */
 export async function entranceOutcome(api: RestClient, ref: ObjectRef): Promise<Outcome> {
   const is = ({ apiVersion, kind }: Pick<ObjectRef, "apiVersion" | "kind">) =>
     apiVersion === ref.apiVersion && kind === ref.kind;
@@ -27,8 +39,8 @@ export async function entranceOutcome(api: RestClient, ref: ObjectRef): Promise<
 }
 
 /**
- * Whether the Ingress's hosts are served. The Namespace records granted hosts immediately. For a rejected host, only an
- * event names the owner.
+ * Checks whether the Ingress's hosts are served. A host that is granted to a namespace is recorded on the Namespace
+ * object immediately. If a host is rejected, only an Event shows who already uses it.
  */
 async function hostsOutcome(api: RestClient, { namespace = "", name }: ObjectRef): Promise<Outcome> {
   const [ingress, own] = await Promise.all([
@@ -38,7 +50,7 @@ async function hostsOutcome(api: RestClient, { namespace = "", name }: ObjectRef
   const roles = own && recordedHosts(own);
   const hosts = listAt(ingress, "spec", "rules").map((rule) => String(fieldOf(rule, "host") ?? "").toLowerCase());
   const ungrantedHosts = hosts.filter((host) => host !== "" && (roles?.get(host) ?? "fallback") === "fallback");
-  // Rules without a host are owned by their paths. An Ingress that has an address serves at least one rule.
+  // For rules without a host, conflicts are detected per path. An Ingress that has an address serves at least one rule.
   const subjects = hosts.includes("") ? [...ungrantedHosts, "the path"] : ungrantedHosts;
   if (subjects.length === 0) return "ok";
   const fieldSelector = `involvedObject.uid=${ingress?.metadata?.uid}`;

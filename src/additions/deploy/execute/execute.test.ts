@@ -82,7 +82,7 @@ async function startCluster(sim: Simulation) {
     names: async (path: string) => (await list(path)).map(({ metadata }) => metadata?.name),
     running: () => containers().flatMap(({ state, config }) => (state === "running" ? config.name : [])),
     maxWriters: () => writers,
-    /** A client whose writes pass through `intercept`. */
+    /** Returns an API client whose write requests pass through `intercept`. */
     client: (intercept: (request: ApiRequest, send: () => Promise<unknown>) => Promise<unknown>): RestClient => ({
       ...api,
       json: (request, signal) =>
@@ -96,7 +96,7 @@ async function startCluster(sim: Simulation) {
 const project = (services: Record<string, object>) =>
   JSON.stringify({ name: "shop", services, volumes: { data: {} } }).replace(/^\{|\}$/g, (brace) => `${brace}\n`);
 const web = { image: "nginx:1", restart: "always" };
-/** A service that ignores SIGTERM, so it writes until its grace period is over. */
+/** A service that ignores SIGTERM, so it keeps using its volume until its grace period expires. */
 const db = { ...web, command: ["sim", "ignore-sigterm"], volumes: ["data:/data"], stop_grace_period: "3s" };
 const job = (...script: string[]) => ({ image: "nginx:1", restart: "no", command: ["sim", ...script] });
 const afterJob = { ...web, depends_on: { migrate: { condition: "service_completed_successfully" } } };
@@ -115,7 +115,7 @@ test("a deploy without changes writes nothing", async () => {
   });
 });
 
-test("a deploy that is killed after any write is completed by the next, and data never has two writers", async () => {
+test("recovers from a deploy killed after any write without running two pods on one volume", async () => {
   await simulate(2, async (sim) => {
     const cluster = await startCluster(sim);
     const versions = [
@@ -149,7 +149,7 @@ test("a deploy that is killed after any write is completed by the next, and data
   });
 }, 240_000);
 
-test("a new pod waits for its predecessor, however that was stopped", async () => {
+test("starts a new pod only after the old pod has exited, regardless of how it was stopped", async () => {
   await simulate(3, async (sim) => {
     const cluster = await startCluster(sim);
     const remove = (path: string) => cluster.run(cluster.api.json({ method: "DELETE", path }));
@@ -168,7 +168,7 @@ test("a new pod waits for its predecessor, however that was stopped", async () =
   });
 });
 
-test("an image is pulled before the old pod stops, and the pull leaves no pod", async () => {
+test("pulls an image before the old pod stops, and cleans up the pull pod", async () => {
   await simulate(4, async (sim) => {
     const cluster = await startCluster(sim);
     await cluster.up(project({ web }));
@@ -189,7 +189,7 @@ test("an image is pulled before the old pod stops, and the pull leaves no pod", 
   });
 });
 
-test("a port stays closed and dependents stay unchanged if a dependency fails or is late", async () => {
+test("does not update or publish a service if its dependency fails or times out", async () => {
   await simulate(5, async (sim) => {
     const cluster = await startCluster(sim);
     await cluster.up(project({ migrate: job("exit", "0"), app: { ...afterJob, ports: ["8080:80"] } }));
@@ -206,7 +206,7 @@ test("a port stays closed and dependents stay unchanged if a dependency fails or
   });
 }, 60_000);
 
-test("a new port or route never reaches the previous version", async () => {
+test("never routes a new port or Ingress to the previous version of a service", async () => {
   await simulate(11, async (sim) => {
     const cluster = await startCluster(sim);
     await cluster.up(project({ migrate: job("exit", "0"), app: afterJob }));
@@ -227,7 +227,7 @@ test("a new port or route never reaches the previous version", async () => {
   });
 }, 60_000);
 
-test("stopped services are resumed in order, and a changed Job does not run its old version", async () => {
+test("resumes stopped services in dependency order, using the new version of a changed Job", async () => {
   await simulate(6, async (sim) => {
     const cluster = await startCluster(sim);
     const text = (version: string) =>
@@ -248,7 +248,7 @@ test("stopped services are resumed in order, and a changed Job does not run its 
   });
 });
 
-test("deploys of one project run one at a time, and a stuck one is stopped by the next", async () => {
+test("serializes the deploys of a project, and lets a new deploy interrupt a stuck one", async () => {
   await simulate(7, async (sim) => {
     const cluster = await startCluster(sim);
     await cluster.up(project({ db }));
@@ -264,7 +264,7 @@ test("deploys of one project run one at a time, and a stuck one is stopped by th
   });
 });
 
-test("a digest is outdated by a live change, but not by a new status", async () => {
+test("a spec change in the cluster invalidates the preview digest, but a status change does not", async () => {
   await simulate(8, async (sim) => {
     const cluster = await startCluster(sim);
     const first = project({ web, other: web });
@@ -281,7 +281,7 @@ test("a digest is outdated by a live change, but not by a new status", async () 
   });
 });
 
-test("manifests lose a removed stringData key, and a changed Job is replaced", async () => {
+test("applying manifests deletes a removed stringData key and replaces a changed Job", async () => {
   await simulate(9, async (sim) => {
     const cluster = await startCluster(sim);
     const text = (keys: string, word: string) => `
@@ -298,7 +298,7 @@ test("manifests lose a removed stringData key, and a changed Job is replaced", a
   });
 });
 
-test("a project does not overwrite an object that another one creates during its deploy", async () => {
+test("does not overwrite an object that another project creates during the deploy", async () => {
   await simulate(10, async (sim) => {
     const cluster = await startCluster(sim);
     await cluster.up(project({ db }));

@@ -1,4 +1,7 @@
-/** Executes the steps of a checked plan. See "The executor" in ../DESIGN.md. */
+/**
+ * Executes the steps of a deploy plan that has passed its dry run. The deployment record is the stored list of the
+ * objects that a deployment manages. See "The executor" in ../DESIGN.md.
+ */
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, findObject } from "../../../client/rest/object.ts";
 import { isAlreadyExists } from "../../../kinds/meta/status_error.ts";
@@ -27,7 +30,9 @@ import { resumptionOf } from "./stopped.ts";
 import { waitForOldWriters } from "./writers.ts";
 
 export interface ExecuteOptions extends Pick<PreviewOptions, "graceSeconds"> {
-  /** Replaces the client-side apply of each object. It is also called for the unchanged ones. */
+  /**
+   * A custom function that writes each object, instead of client-side apply. It is also called for unchanged objects.
+   */
   readonly write?: ((manifest: Manifest) => Promise<Applied>) | undefined;
   /** Workloads that are not applied, but whose dependents must wait for them. */
   readonly awaited?: readonly Manifest[] | undefined;
@@ -35,7 +40,10 @@ export interface ExecuteOptions extends Pick<PreviewOptions, "graceSeconds"> {
 
 type StepOf<Type extends Step["type"]> = Extract<Step, { readonly type: Type }>;
 
-/** Reports each failed step as an error. Rejects if it is interrupted. Resolves to the deployment's record. */
+/**
+ * Executes the plan and returns the deployment record. Reports each failed step as an error event. Throws if the deploy
+ * is interrupted.
+ */
 export function execute(
   context: DeployContext,
   checked: CheckedPlan,
@@ -49,7 +57,7 @@ class Execution {
   readonly #checked: CheckedPlan;
   readonly #options: ExecuteOptions;
   readonly #manifests: readonly Manifest[];
-  /** Whether each step that has started succeeds. */
+  /** For each step that has started, a promise of whether it succeeded. */
   readonly #results = new Map<Step, Promise<boolean>>();
   readonly #succeeded = new Set<Step>();
   readonly #applied = new Map<string, string | undefined>();
@@ -58,7 +66,10 @@ class Execution {
   readonly #failed: Manifest[] = [];
   /** The services that have failed or were not applied, each with the cause. */
   readonly #failedServices = new Map<string, UnmetDependency>();
-  /** An object that could not be deleted. It may still write to data, or bypass a restriction. */
+  /**
+   * The first object that could not be deleted. It blocks new pods, because it may still write to their volumes or
+   * bypass a restriction.
+   */
   #leftover: Target | undefined;
   #mayWriteRecord = true;
 
@@ -85,7 +96,7 @@ class Execution {
     return this.#saveRecord();
   }
 
-  /** Runs the steps concurrently, and waits for all of them, even if one rejects. Resolves to whether all succeeded. */
+  /** Runs the steps concurrently and waits for all of them, even if one throws. Returns whether all succeeded. */
   async #startAll(steps: readonly Step[]): Promise<boolean> {
     const results = steps.map((step) => this.#start(step));
     await Promise.allSettled(results);
@@ -140,6 +151,10 @@ class Execution {
       await this.#context.report({ type: "object", object: refOf(step.target), action: "deleted" });
   }
 
+  /**
+   * Restricts an object that exposes a service, before the service is updated. If the pods are already up to date,
+   * applies the object's final version instead.
+   */
   async #close(step: StepOf<"close">): Promise<void> {
     const applies = this.#checked.plan.steps.filter((one) => one.type === "apply");
     const opening = applies.find((one) => keyOfStep(one) === keyOfStep(step));
@@ -205,7 +220,10 @@ class Execution {
     return this.#options.write?.(manifest) ?? applyObject(this.#context, manifest, options);
   }
 
-  /** Rejects if the new pods could not start, would be unprotected, or could run beside their predecessor. */
+  /**
+   * Throws if the new pods must not be created: an object that they need or that protects them could not be applied, or
+   * an old object could not be deleted.
+   */
   #checkNeeds({ object }: Manifest): void {
     const isNeeded = (other: AnyObject) => uses(object, other) || (other.kind !== "Service" && selects(other, object));
     const missing = this.#failed.find((one) => isNeeded(one.object));
@@ -227,7 +245,10 @@ class Execution {
     );
   }
 
-  /** Resumes a stopped service, or replaces the pods of one that did not change. Resolves to whether it did. */
+  /**
+   * Resumes a stopped service, or restarts the pods of an unchanged service if `mustRestart` is set. Returns whether it
+   * did either.
+   */
   async #run({ kind, namespace, name }: Manifest, { before, object }: Applied, mustRestart: boolean): Promise<boolean> {
     const { api, clock } = this.#context;
     const hasSamePods = equalJson(fieldOf(before, "spec", "template"), fieldOf(object, "spec", "template"));
@@ -257,7 +278,8 @@ class Execution {
 }
 
 /**
- * Reports "unchanged" if the patch changed nothing after the server normalised it, as for `stringData` or `cpu: 0.5`.
+ * Returns the operation to report. This is "unchanged" if the server normalized the patch into a no-op, as happens with
+ * `stringData` or `cpu: 0.5`.
  */
 function operationOf({ operation, before, object }: Applied): Applied["operation"] {
   const isSame = before !== undefined && before.metadata?.resourceVersion === object.metadata?.resourceVersion;
@@ -270,7 +292,10 @@ function isNeededToPull({ kind, object }: Manifest, pulls: readonly StepOf<"pull
   return pulls.length > 0 && kind.kind === "Secret" && String(object.type).startsWith("kubernetes.io/docker");
 }
 
-/** Consecutive deletions run at the same time, in the order that their `after` gives. Other steps run alone. */
+/**
+ * Groups the steps that run concurrently. Consecutive deletions form one group, in which each deletion waits only for
+ * the objects in its `after` field. Every other step is a group by itself.
+ */
 function inGroups(steps: readonly Step[]): Step[][] {
   const groups: Step[][] = [];
   for (const step of steps) {

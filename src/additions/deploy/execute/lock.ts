@@ -1,4 +1,7 @@
-/** Keeps two deploys of one deployment from writing at the same time, with a Lease that exists only while one runs. */
+/**
+ * A lock that prevents concurrent deploys of the same project or manifest set. It is a Lease that exists only while a
+ * deploy runs.
+ */
 import { type ApiRequest, resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject } from "../../../client/rest/object.ts";
 import { rfc3339Micro, sleep } from "../../../env/clock.ts";
@@ -15,7 +18,10 @@ export interface LockName {
 }
 
 export interface LockOptions {
-  /** False: a live holder is waited for, but never interrupted (default: true). */
+  /**
+   * Whether to take the lock from an active holder after `takeoverMs` (default: true). If false, the holder is never
+   * interrupted.
+   */
   readonly takesOver?: boolean;
 }
 
@@ -24,13 +30,19 @@ export class LockLostError extends Error {
   override readonly name = "LockLostError";
 }
 
-/** Values of `DeployContext.holder`, which the command that loses or takes over the lock reports. */
+/**
+ * Lease holder identities for a stop command and for a Git sync. A command that loses or takes over the lock uses them
+ * to name the other party in its message.
+ */
 export const stopHolder = "stop";
 export const sourceHolder = (source: string, shortCommit: string) => `source/${source}@${shortCommit}`;
 
 const holderOf = (lease: AnyObject | undefined) => String(fieldOf(lease, "spec", "holderIdentity"));
 
-/** The holder writes only within `validMs` of a renewal. Each side measures time on its own clock. */
+/**
+ * The holder renews the Lease every `renewMs`, and writes only within `validMs` of its last renewal. A waiting deploy
+ * treats the Lease as expired after `expiryMs` without a renewal. Each process measures these times on its own clock.
+ */
 const [renewMs, validMs, expiryMs] = [2000, 5000, 8000];
 /**
  * A holder loses the lock after blocking another deploy for this long, so that a stuck deploy cannot block its own fix.
@@ -41,8 +53,8 @@ const [pollMs, timeoutMs] = [250, 120_000];
 const transitionsOf = (lease: AnyObject | undefined) => Number(fieldOf(lease, "spec", "leaseTransitions") ?? 0);
 
 /**
- * Runs `work` with a context whose writes fail, and whose signal is aborted, once another deploy has the lock. Without
- * a name, or without the right to use Leases, there is no lock.
+ * Runs `work` while holding the lock. If another deploy takes the lock over, writes through the context fail and its
+ * signal is aborted. `work` runs without a lock if `name` is undefined or the user may not use Leases.
  */
 export async function withLock<T>(
   context: DeployContext,
@@ -83,7 +95,7 @@ class Lock {
     this.#path = resourcePath(leaseKind, name.namespace, this.#leaseName);
   }
 
-  /** Resolves to false if the caller may not use Leases, or if the namespace does not exist. */
+  /** Acquires the lock. Returns false if the caller may not use Leases, or if the namespace does not exist. */
   async acquire(takesOver: boolean): Promise<boolean> {
     const { api, clock, signal } = this.#context;
     const startMs = clock.monotonicMs();
@@ -136,11 +148,12 @@ class Lock {
     for (;;) {
       await sleep(this.#context.clock, renewMs, done);
       if (done.aborted || this.#lost.signal.aborted) return;
-      // The next write tries again, and reports the failure.
+      // Ignore a failed renewal: the next write renews again and reports the failure.
       await this.#renew().catch(() => undefined);
     }
   }
 
+  /** Returns a context whose writes fail after the lock is lost. */
   guarded(): DeployContext {
     const { api, clock, signal } = this.#context;
     const lost = this.#lost.signal;

@@ -24,7 +24,7 @@ test.each([
   ["one of two replicas on a lost node", [pod("n1", true), pod("n2", false)], "ok"],
   ["a predecessor that is stopping", [pod("n1", false, "old")], "pending"],
   ["a predecessor on a lost node", [pod("n1", true, "old")], lost],
-] as const)("the outcome with %s", async (_, pods, expected) => {
+] as const)("reports the start result of a workload with %s", async (_, pods, expected) => {
   const metadata = { uid: "db", generation: 1, labels: { [composeProjectLabel]: "shop" } };
   const object = { metadata, spec: {}, status: { observedGeneration: 1 } };
   const set = { metadata: { uid: "set", ownerReferences: [{ uid: "db" }] }, status: { replicas: 1 } };

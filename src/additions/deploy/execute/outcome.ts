@@ -1,4 +1,7 @@
-/** Checks what the cluster does with an applied project: whether its ports are free and its pods are accepted. */
+/**
+ * Checks the result of applying a Compose project: whether its ports could be published and its pods have started. A
+ * "lost" node is a node that has stopped responding.
+ */
 
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject, readList } from "../../../client/rest/object.ts";
@@ -23,7 +26,10 @@ const [transientMs, timeoutMs] = [15_000, 60_000];
 const revisionAnnotation = "deployment.kubernetes.io/revision";
 const failedStarts = /^(ImagePullBackOff|ErrImageNeverPull|InvalidImageName|CreateContainer(Config)?Error)$/;
 
-/** The pods of the workload's current version, or the outcome if there are none to look at. */
+/**
+ * Returns the pods of the workload's current version. If there are no such pods to check, returns the workload's
+ * outcome instead.
+ */
 async function currentPods(context: DeployContext, manifest: Workload): Promise<readonly Observed<Pod>[] | Outcome> {
   const { kind, namespace, name } = manifest;
   const { api } = context;
@@ -59,8 +65,8 @@ const statusesOf = ({ status }: Observed<Pod>) => [
 ];
 
 /**
- * Whether the pod's node has stopped responding. The kubelet sets Ready and ContainersReady alike, but for a lost node
- * only Ready is cleared.
+ * Whether the pod's node has stopped responding. The kubelet sets Ready and ContainersReady to the same value, but the
+ * node controller clears only Ready.
  */
 export function isOnLostNode({ spec, status }: Observed<Pod>): boolean {
   const holds = (type: string) => status.conditions?.some((one) => one.type === type && one.status === "True");
@@ -69,14 +75,19 @@ export function isOnLostNode({ spec, status }: Observed<Pod>): boolean {
 
 export const lostNodeText = ({ spec }: Observed<Pod>) => `its node ${spec.nodeName} is not responding`;
 
-/** A new pod is not created while its predecessor may still run on a lost node. */
+/**
+ * Returns the outcome for a workload that has no new pod yet. Reports a problem if an old pod is on a lost node,
+ * because the new pod is not created while the old pod may still be running.
+ */
 async function predecessorOutcome({ api }: DeployContext, { namespace, name, object }: Workload): Promise<Outcome> {
   const labelSelector = `${projectLabel}=${object.metadata?.labels?.[projectLabel]},app.kubernetes.io/name=${name}`;
   const lost = (await readList(api, podKind, namespace, { labelSelector })).find(isOnLostNode);
   return lost === undefined ? "pending" : { problem: lostNodeText(lost), mayPass: true };
 }
 
-/** Whether the workload's containers have started, as `docker compose up -d` waits for. */
+/**
+ * Checks whether the workload's containers have started, which is the condition that `docker compose up -d` waits for.
+ */
 export async function workloadOutcome(context: DeployContext, manifest: Workload): Promise<Outcome> {
   const pods = await currentPods(context, manifest);
   if (pods === "pending") return predecessorOutcome(context, manifest);
@@ -106,7 +117,10 @@ export async function workloadOutcome(context: DeployContext, manifest: Workload
   return hasHostPorts ? hostPortOutcome(context, manifest, live) : "ok";
 }
 
-/** Only the node knows whether a process has a host port, and it reports that in an event. */
+/**
+ * Checks for a host port conflict. Only the node can detect that another process uses the port, and it reports the
+ * conflict in an Event.
+ */
 async function hostPortOutcome(
   context: DeployContext,
   { namespace }: Workload,
@@ -123,7 +137,8 @@ async function hostPortOutcome(
 }
 
 /**
- * Polls until the outcome is known. A problem with `mayPass` is reported only after it has lasted for `transientMs`.
+ * Polls `check` until the outcome is known. A possibly transient problem (`mayPass`) is returned only after it has
+ * lasted for `transientMs`.
  */
 export async function awaitOutcome(
   context: DeployContext,
@@ -146,7 +161,10 @@ export async function awaitOutcome(
 export const isPublished = ({ object }: Workload): boolean =>
   isRecord(object.spec) && object.spec.type === "LoadBalancer";
 
-/** Reports the hosts and ports that others own. It waits for a verdict only on the objects that `isChanged` selects. */
+/**
+ * Reports an error for each Ingress host or Service port that is already in use elsewhere. Waits for a result only for
+ * the objects that `isChanged` selects; the other objects are checked once.
+ */
 export async function reportEntrances<T extends Workload>(
   context: DeployContext,
   manifests: readonly T[],
@@ -161,7 +179,10 @@ export async function reportEntrances<T extends Workload>(
   }
 }
 
-/** Prints what went wrong, and what is still undecided after a minute. Resolves to false if something went wrong. */
+/**
+ * Waits up to a minute for the workloads to start and their ports to be published. Reports failures as errors, and
+ * pending results as notes. Returns false if anything failed.
+ */
 export async function reportOutcomes(context: DeployContext, manifests: readonly Workload[]): Promise<boolean> {
   const untilMs = context.clock.monotonicMs() + timeoutMs;
   const watched = manifests.filter((manifest) => isWorkload(manifest.kind) || isPublished(manifest));

@@ -1,4 +1,7 @@
-/** Pins a project to the images that it ran. Otherwise, a new pod would use whatever image has the same tag now. */
+/**
+ * Pins a restarted Compose project to the exact images that it last ran. Otherwise, a new pod would use whichever image
+ * the tag points to now.
+ */
 import { z } from "zod";
 import { query } from "../../../client/rest/api_connection.ts";
 import type { AnyObject } from "../../../client/rest/object.ts";
@@ -23,8 +26,8 @@ export type InspectImage = (node: string, reference: string) => Promise<NodeImag
 const inspectTimeoutMs = 10_000;
 
 /**
- * Inspects images through the API, which needs the right to get nodes/proxy. A node of an earlier release reports no
- * IDs.
+ * Inspects images through the API server, which requires `get` on nodes/proxy. Nodes that run an older Wherry release
+ * do not report image IDs, so their result is "unknown".
  */
 export const inspectThroughApi =
   ({ api, clock }: DeployContext): InspectImage =>
@@ -40,7 +43,9 @@ export const inspectThroughApi =
     }
   };
 
-/** The images that `stop` recorded on a workload that is still stopped. */
+/**
+ * Returns the images that the `stop` command recorded in the workload's annotation, if the workload is still stopped.
+ */
 export function notedImages(workload: AnyObject): LastImages | undefined {
   const text = workload.metadata?.annotations?.[lastImagesAnnotation];
   try {
@@ -59,8 +64,9 @@ function imagesBeforeStop({ object }: LiveObject): LastImages["containers"] {
 }
 
 /**
- * The image for each container, by its name, whose tag has moved or is pulled at every start. `imagesOfPods` gives the
- * images of a workload that still has pods.
+ * Returns a map from container name to the exact image that the container last ran. Includes only containers whose tag
+ * now points to another image, or whose pull policy is Always. `imagesOfPods` returns the images of a workload that
+ * still has pods.
  */
 export async function pinnedImages(
   { report }: Pick<DeployContext, "report">,
@@ -80,7 +86,7 @@ export async function pinnedImages(
       if (tagged === "unknown" || tagged?.id === id) continue;
       const ran = await inspect(node, id);
       if (ran === "unknown" || (ran !== undefined && ran.id === tagged?.id)) continue;
-      // A service's status has Docker's ID, but an injected sidecar's can have the registry's digest.
+      // `id` is Docker's image ID for a Compose service, but can be a registry digest for an injected sidecar.
       const digest = id.includes("@") ? id : ran?.pulledAs;
       // Prefer a digest, because other nodes can pull a digest, but not an ID.
       const pinned = ran?.digests[0] ?? (isPulled ? digest : (ran?.id ?? digest));

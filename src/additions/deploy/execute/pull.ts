@@ -1,6 +1,7 @@
 /**
- * Pulls a workload's new images while its old pods still run. A short-lived pod does it, because that needs no access
- * to the node and uses the workload's own credentials. The pod mounts nothing, and runs nothing from the image.
+ * Pre-pulls a workload's new images while its old pods still run. A short-lived "pull pod" triggers the pull, because
+ * that needs no access to the node and uses the workload's own credentials. The pull pod mounts nothing, and runs
+ * nothing from the image.
  */
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject } from "../../../client/rest/object.ts";
@@ -24,16 +25,25 @@ type Spec = PodTemplate["spec"];
 const [pollMs, startTimeoutMs, pullTimeoutMs] = [250, 30_000, 15 * 60_000];
 const maxNodes = 10;
 const failedPull = /^(ErrImagePull|ImagePullBackOff|ErrImageNeverPull|InvalidImageName)$/;
-/** The waiting reasons that show a finished pull. A node of an earlier release goes on to start the container. */
+/**
+ * The container waiting reasons that mean the pull has finished. The Create and Run reasons come from nodes of older
+ * Wherry releases, which try to start the pull pod's container.
+ */
 const afterPull = new RegExp(`^(${imagePulledReason}|CreateContainer|RunContainer)`);
-/** Tried in order, because a quota may require resources, and a LimitRange may reject these as too small. */
+/**
+ * The resource settings to try for the pull pod, in order. A quota may require requests and limits, but a LimitRange
+ * may reject these values as too small.
+ */
 const resourceChoices = [{ requests: { cpu: "1m", memory: "8Mi" }, limits: { cpu: "250m", memory: "32Mi" } }, {}];
 
 const containersOf = (spec: Spec | undefined) => [...(spec?.initContainers ?? []), ...(spec?.containers ?? [])];
 const listAt = (value: unknown, ...path: readonly string[]): unknown[] => [fieldOf(value, ...path) ?? []].flat();
 const placementOf = (spec: Spec | undefined) => canonicalJson([spec?.nodeSelector, spec?.affinity?.nodeAffinity]);
 
-/** Rejects if an image cannot be pulled. If the pod is not admitted or not started, it only reports a note. */
+/**
+ * Pulls the workload's new images. Throws if an image cannot be pulled. If the pull pod is not admitted or does not
+ * start, only reports a note.
+ */
 export async function pullImages(
   context: DeployContext,
   manifest: Manifest,
@@ -56,7 +66,10 @@ export async function pullImages(
     await context.report({ type: "note", text: `${images} is pulled only after ${manifest.name} stops: ${obstacle}` });
 }
 
-/** The nodes on which the workload, or its predecessor, has a ready pod. Its data usually keeps it there. */
+/**
+ * Returns the nodes on which the workload, or the workload that it replaces, has a ready pod. The new pod usually runs
+ * on the same node, because its volumes are there.
+ */
 function nodesOf(spec: Spec, { namespace }: Manifest, live: AnyObject | undefined, { objects }: Observed): string[] {
   const isOld = (pod: AnyObject) =>
     live === undefined ? sharesData(dataOf(pod), writableData(spec)) : isOwnedBy(pod, live);
@@ -68,7 +81,7 @@ function nodesOf(spec: Spec, { namespace }: Manifest, live: AnyObject | undefine
   return [...new Set(names)].slice(0, maxNodes);
 }
 
-/** Resolves to the reason if the pull could not be tried. */
+/** Runs a pull pod on `node`. Returns undefined on success, or the reason why the pull could not be attempted. */
 async function pullOn(
   context: DeployContext,
   { namespace, name }: Manifest,

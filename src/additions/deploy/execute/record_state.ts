@@ -1,4 +1,6 @@
-/** The record of a deployment whose plan has not been executed completely. Pure. */
+/**
+ * Computes the deployment record (the stored list of a deployment's objects) for a partly executed plan. Does no I/O.
+ */
 import { keyOf } from "../manifest.ts";
 import type { DeploymentRecord, RecordedObject } from "../record/record.ts";
 
@@ -11,8 +13,9 @@ export interface Progress {
 }
 
 /**
- * The planned record, except that an object with a pending step keeps its entry, and a service keeps its entry until
- * its workload has changed. An object that is yet to be created is listed without a UID.
+ * Returns the record to store at the current progress. It equals `planned`, except that objects with a pending step,
+ * and services whose workload is pending, keep their entries from `before`. An object that has not been created yet is
+ * listed without a UID.
  */
 export function recordAt(
   before: DeploymentRecord | undefined,

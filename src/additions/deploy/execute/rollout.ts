@@ -1,4 +1,7 @@
-/** Keeps a new port or route from reaching the previous version of a service, which may lack a protection. */
+/**
+ * Delays publishing a new port or route until a service is fully rolled out, because its previous version may lack a
+ * protection such as authentication.
+ */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import type { DeployContext } from "../context.ts";
@@ -34,7 +37,10 @@ export function isUpToDate({ observed, decisions, preview }: CheckedPlan, worklo
   return change.fields.every(({ path }) => inertField.test(path)) && hasOnlyCurrentPods(liveObject(observed, workload));
 }
 
-/** Rejects if the workload still has pods of an earlier version after five minutes, or if its new pods cannot start. */
+/**
+ * Waits until the workload has no pods of an earlier version. Throws after five minutes, or if the new pods cannot
+ * start.
+ */
 export async function waitForRollout(context: DeployContext, workload: Manifest): Promise<void> {
   const { name, namespace } = workload;
   if (await waitForObject(context, workload, quietMs, hasOnlyCurrentPods)) return;

@@ -4,7 +4,7 @@ import { Cluster, planAfter, service } from "../plan/cluster.test_support.ts";
 import { checkRunState } from "../stop_start.ts";
 import { runGroups } from "./run_groups.ts";
 
-test("a restart whose stop fails leaves the dependencies alone, and starts the rest again", async () => {
+test("if a service fails to stop during a restart, its dependencies are skipped and the other services restart", async () => {
   const cluster = new Cluster();
   const services = [service("app", "depends_on: [db]"), service("db"), service("cache")].join(", ");
   await planAfter([{ services }], cluster);

@@ -1,4 +1,7 @@
-/** Runs the steps of plan/run_state.ts in the order of `depends_on`, and collects their failures. */
+/**
+ * Stops and starts the services of a Compose project in `depends_on` order, and collects the failures. The steps come
+ * from plan/run_state.ts.
+ */
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
 import { describeError } from "../../../env/log.ts";
@@ -12,7 +15,7 @@ import { isStopped } from "./stopped.ts";
 interface Failure {
   readonly step: RunStep;
   readonly text: string;
-  /** The step was not tried, because one that it waits for has failed. */
+  /** True if the step was not attempted, because a step that it depends on failed. */
   readonly isSkipped: boolean;
 }
 
@@ -20,13 +23,17 @@ type Perform = (step: RunStep) => Promise<void>;
 
 const dependsOn = (one: RunStep, other: RunStep) => Object.hasOwn(dependenciesOf(one.target.object), other.target.name);
 
-/** No step is still running when this settles. It rejects with one error that describes all failures. */
+/**
+ * Runs all stop steps, then all start steps. Always waits for every step to finish, and then throws one error that
+ * describes all failures.
+ */
 export async function runGroups(context: DeployContext, groups: RunPlan["groups"], perform: Perform): Promise<void> {
   const steps = groups.flat();
   const [stops, starts] = [steps.filter(({ type }) => type === "stop"), steps.filter(({ type }) => type === "start")];
   const failures = await runSteps(stops, (step, earlier) => dependsOn(earlier, step), perform);
   context.signal?.throwIfAborted();
-  // A stop that has failed may have taken effect in part, so that service is started again.
+  // A failed stop may have partly taken effect, so that service is still started. Only services whose stop was skipped
+  // are not started.
   const untouched = failures.flatMap(({ step, isSkipped }) => (isSkipped ? [step.target] : []));
   const due = starts.filter(({ target }) => !untouched.includes(target));
   const unstarted = await runSteps(due, dependsOn, perform);
@@ -66,7 +73,7 @@ async function runSteps(
   return (await Promise.all(results.values())).filter((failure) => failure !== undefined);
 }
 
-/** A workload that cannot be read counts as stopped. */
+/** Returns the names of the workloads that are stopped. A workload that cannot be read counts as stopped. */
 async function stoppedNames({ api }: DeployContext, workloads: readonly LiveObject[]): Promise<string[]> {
   const names: string[] = [];
   for (const { kind, namespace, name } of workloads) {

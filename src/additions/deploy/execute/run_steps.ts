@@ -1,4 +1,4 @@
-/** The `stop` and `start` steps of plan/run_state.ts. */
+/** Stops and starts individual Compose workloads. The steps are planned in plan/run_state.ts. */
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject, readAnyList } from "../../../client/rest/object.ts";
 import { type Clock, sleep } from "../../../env/clock.ts";
@@ -19,8 +19,8 @@ type StepOf<Type extends RunStep["type"]> = Extract<RunStep, { readonly type: Ty
 const pollMs = 250;
 
 /**
- * A patch of a pod template that replaces the pods. The time has milliseconds, so that two restarts in one second
- * differ.
+ * Returns a pod template patch that triggers a rollout restart. The timestamp includes milliseconds, so that two
+ * restarts within one second both take effect.
  */
 export const restartedTemplate = (clock: Clock) => ({
   metadata: { annotations: { "kubectl.kubernetes.io/restartedAt": new Date(clock.now()).toISOString() } },
@@ -40,7 +40,7 @@ export async function stopWorkload(
   const stopping = stopPatch(target.object);
   const noted = JSON.stringify({ generation: target.object.metadata?.generation ?? 0, containers: images });
   const annotations = { ...stopping?.metadata?.annotations, [lastImagesAnnotation]: noted };
-  // If it is stopped already, the earlier stop has noted its images.
+  // Skip the patch if the workload is already stopped, because the earlier stop recorded its images.
   if (stopping !== undefined) await patch(context, target, { ...stopping, metadata: { annotations } });
   const done = new AbortController();
   const shortening = graceSeconds !== undefined && shortenGrace(context, target, graceSeconds, done.signal);
@@ -67,8 +67,8 @@ async function waitUntilStopped({ api, clock, signal }: DeployContext, workload:
 }
 
 /**
- * Starts the workload without waiting for its pods. `images` replaces the images of containers, by name, until the next
- * deploy.
+ * Starts the workload without waiting for its pods. `images` maps container names to images that override those in the
+ * pod template until the next deploy.
  */
 export async function startWorkload(
   context: DeployContext,
@@ -106,7 +106,7 @@ async function runAgain(context: DeployContext, job: LiveObject, images: Readonl
   if (original === undefined) throw new Error(`${job.name} cannot run again without its file. Use: wherry compose up`);
   const applied = anyObject(original);
   const annotations = { ...applied.metadata?.annotations, [lastAppliedAnnotation]: JSON.stringify(applied) };
-  // A Job that an earlier restart has pinned keeps that image.
+  // Use the live Job's images, because an earlier restart may have pinned them.
   const current = new Map(containersOf(job.object).map(({ name, image }) => [name, images.get(name) ?? image]));
   for (const container of containersOf(applied))
     Object.assign(container, { image: current.get(container.name) ?? container.image });

@@ -1,14 +1,17 @@
-/** Whether a workload is stopped, and how it is stopped and resumed. Applying its manifest does not undo all of it. */
+/**
+ * Detects stopped workloads, and builds the patches that stop and resume them. Resuming needs a patch, because
+ * re-applying the manifest does not remove the fields that a stop added.
+ */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { stoppedKey } from "../../wherry_api/deploy/compose_label.ts";
 import type { FieldChange } from "../field_diff.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 
-/** On a stopped workload: the images that its containers ran (pinned_images.ts). */
+/** The annotation on a stopped workload that lists the images its containers last ran (see pinned_images.ts). */
 export const lastImagesAnnotation = "compose.wherry.io/last-images";
 
-/** The field that keeps the workload from having pods, if there is one. It works on manifests and on live objects. */
+/** Returns the field that prevents the workload from having pods, if any. Accepts manifests and live objects. */
 export function stoppedBy(workload: AnyObject): "replicas" | "parallelism" | "suspend" | "nodeSelector" | undefined {
   const spec = (...path: readonly string[]) => fieldOf(workload, "spec", ...path);
   if (spec("replicas") === 0) return "replicas";
@@ -29,10 +32,11 @@ export function isFinished(object: AnyObject): boolean {
 export interface Resumption {
   /** A strategic merge patch. */
   readonly patch: unknown;
+  /** The change to show in the deploy preview. */
   readonly field: FieldChange;
 }
 
-/** Undefined unless the live workload was stopped. */
+/** Returns the patch that removes the fields that a stop added, or undefined if the workload was not stopped. */
 export function resumptionOf(live: AnyObject): Resumption | undefined {
   if (live.kind === "Job" && stoppedBy(live) === "suspend")
     return { patch: { spec: { suspend: false } }, field: { path: "spec.suspend", before: "true", after: "false" } };
@@ -49,7 +53,7 @@ export function resumptionOf(live: AnyObject): Resumption | undefined {
   };
 }
 
-/** Undefined if the workload is stopped already, or is a Job that has finished. */
+/** Returns the patch that stops the workload, or undefined if it is already stopped or is a finished Job. */
 export function stopPatch(live: AnyObject): AnyObject | undefined {
   if (isStopped(live) || isFinished(live)) return undefined;
   if (live.kind === "Deployment") {
@@ -60,7 +64,9 @@ export function stopPatch(live: AnyObject): AnyObject | undefined {
   return { spec: { template: { spec: { nodeSelector: { [stoppedKey]: "true" } } } } };
 }
 
-/** Undoes `stopPatch` without the manifest. Undefined if the workload is not stopped. */
+/**
+ * Returns the patch that undoes `stopPatch` when no manifest is available, or undefined if the workload is not stopped.
+ */
 export function startPatch(live: AnyObject): unknown {
   if (live.kind !== "Deployment") return resumptionOf(live)?.patch;
   const replicas = Number(

@@ -1,4 +1,7 @@
-/** Keeps a workload from starting while a terminating pod can still write to the workload's data. */
+/**
+ * Delays the start of a workload while an "old writer" exists: a terminating pod that can still write to the workload's
+ * volumes.
+ */
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readAnyList } from "../../../client/rest/object.ts";
 import { sleep } from "../../../env/clock.ts";
@@ -22,13 +25,13 @@ const controllerKinds = [replicaSetKind, deploymentKind, daemonSetKind, stateful
 const isDeleted = ({ metadata }: AnyObject) => metadata?.deletionTimestamp !== undefined;
 const phaseOf = (pod: AnyObject) => String(fieldOf(pod, "status", "phase"));
 
-/** The time that a pod of the object has to exit, with a margin for its node. */
+/** How long to wait for one of the object's pods to exit: its grace period, plus a margin for a slow node. */
 export const stopTimeoutMs = (object: AnyObject): number =>
   Number(podTemplateOf(object)?.spec.terminationGracePeriodSeconds ?? 30) * 1000 + marginMs;
 
 /**
- * Waits for old pods that write to the workload's data. Rejects if one outlasts its grace period. `live` is the
- * workload as it was observed.
+ * Waits until no old pod can write to the workload's volumes. Throws if such a pod outlives its grace period. `live` is
+ * the workload's state before the deploy.
  */
 export async function waitForOldWriters(
   context: DeployContext,
@@ -67,7 +70,8 @@ async function findOldWriter(
   );
   const writers = items.filter((pod) => !isFinished(pod) && sharesData(dataOf(pod), data));
   const isOwn = (pod: AnyObject) => live !== undefined && isOwnedBy(pod, live);
-  // A pod on a lost node terminates for ever. It does not block the updates of a successor that already runs.
+  // A pod on an unreachable node stays in Terminating indefinitely. If the workload already has a running replacement
+  // pod, its own old pods do not block an update.
   const hasSuccessor = writers.some((pod) => isOwn(pod) && !isDeleted(pod) && phaseOf(pod) === "Running");
   for (const pod of writers) {
     if (hasSuccessor && isOwn(pod)) continue;

@@ -7,7 +7,7 @@ interface ServerSideOptions {
   readonly fieldValidation?: string;
   /** Take ownership of fields that other managers own. */
   readonly force: boolean;
-  /** Nothing is stored. */
+  /** Perform a dry run, which stores nothing. */
   readonly isDry: boolean;
 }
 

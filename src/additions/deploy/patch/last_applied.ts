@@ -12,7 +12,10 @@ export function withLastApplied(object: AnyObject): AnyObject {
   return { ...given, metadata: { ...given.metadata, annotations } };
 }
 
-/** The annotation's content: the object without that annotation. `annotations` is always present, even if empty. */
+/**
+ * Returns the object without its last-applied annotation, which is the form stored in that annotation. `annotations` is
+ * always present, even if empty.
+ */
 export function withoutLastApplied(object: AnyObject): AnyObject {
   const { [lastAppliedAnnotation]: _, ...annotations } = object.metadata?.annotations ?? {};
   return { ...object, metadata: { ...object.metadata, annotations } };

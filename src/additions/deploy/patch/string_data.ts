@@ -7,8 +7,8 @@ const keysAt = (object: unknown, field: string) => {
 };
 
 /**
- * The server moves a Secret's `stringData` into `data`, so a three-way patch does not remove a key that left it.
- * Returns `patch` with those removals.
+ * Extends `patch` to delete the Secret keys that were removed from the manifest's `stringData`. A three-way patch
+ * misses them, because the server moves `stringData` into `data`.
  */
 export function withRemovedStringData(
   patch: unknown,

@@ -5,8 +5,9 @@ type Values = Record<string, unknown>;
 const sourceOf = ({ valueFrom }: Values) => (isRecord(valueFrom) ? Object.keys(valueFrom).join() : "value");
 
 /**
- * The last applied configuration, with the current form of each environment variable whose source has changed since. A
- * three-way patch then removes that source. Otherwise the variable would have two, which is invalid.
+ * Returns the last applied configuration, adjusted for environment variables whose source (`value` or `valueFrom`) was
+ * changed in the live object. Each such variable gets its live form, so that a three-way patch removes the live source.
+ * Otherwise the patched variable would have two sources, which is invalid.
  */
 export function withSwitchedVariables(original: Values | undefined, current: Values): Values | undefined {
   const merge = (old: unknown, now: unknown, key: string): unknown => {

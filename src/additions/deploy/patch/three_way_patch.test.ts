@@ -15,7 +15,7 @@ describe("the three-way patch", () => {
     ).toBe(undefined);
   });
 
-  test("new and changed fields are set, dropped fields are removed, and fields of other managers are kept", () => {
+  test("sets and removes the manifest's fields without touching fields of other managers", () => {
     const patch = threeWayPatch(
       configMap({ gone: "1", same: "1", other: "1" }),
       configMap({ same: "1", other: "2", fresh: "1" }),
@@ -29,7 +29,7 @@ describe("the three-way patch", () => {
     expect(threeWayPatch(configMap({ gone: "1" }), configMap({}), configMap({}), configMapKind.schema)).toBe(undefined);
   });
 
-  test("containers are merged by name, and those of other managers are kept", () => {
+  test("merges containers by name and preserves containers added by other managers", () => {
     const spec = (containers: object[]) => ({ spec: { containers } });
     const patch = threeWayPatch(
       spec([
@@ -65,7 +65,7 @@ describe("the three-way patch", () => {
     expect(patch?.spec).toMatchObject({ containers: [{ name: "a", args: ["x", "y"] }] });
   });
 
-  test("a set of scalars gets additions and deletions", () => {
+  test("adds and removes individual items in a merged list of scalars", () => {
     const finalizers = (...names: string[]) => ({ metadata: { finalizers: names } });
     const patch = threeWayPatch(
       finalizers("a", "b"),

@@ -135,8 +135,8 @@ function isSameJson(a: unknown, b: unknown): boolean {
 }
 
 /**
- * The content type of such a patch. Custom resources use a JSON merge patch, because their lists have no known merge
- * keys.
+ * Returns the content type for a three-way patch of this kind. Custom resources use a JSON merge patch, because their
+ * lists have no known merge keys.
  */
 export function patchType({ custom }: AnyKind) {
   return custom ? "application/merge-patch+json" : "application/strategic-merge-patch+json";

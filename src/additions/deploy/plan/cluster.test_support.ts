@@ -1,4 +1,8 @@
-/** An API server in memory, on which plans are observed and executed at once. */
+/**
+ * An in-memory fake API server for testing the deploy planner. It executes plans instantly, without controllers or
+ * pods. A "record" is the ConfigMap that lists a deployment's objects, and a "hazard" is a risky change that the user
+ * must confirm.
+ */
 import type { ApiRequest, RestClient } from "../../../client/rest/api_connection.ts";
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject } from "../../../client/rest/object.ts";
@@ -17,6 +21,7 @@ import { writeRecord } from "../record/store.ts";
 import { planDeploy } from "./deploy.ts";
 import type { Plan, PlanOptions } from "./plan.ts";
 
+/** One version of an app's Compose file or manifests, with the options to deploy it with. */
 export interface Version extends PlanOptions {
   /** A Compose file's `services`. */
   readonly services?: string;
@@ -31,6 +36,7 @@ export interface Version extends PlanOptions {
   /** File contents by path in the project. The content "large" stands for a file that is too large to copy. */
   readonly files?: Readonly<Record<string, string>>;
   readonly environment?: Readonly<Record<string, string>>;
+  /** The name of the Git source that deploys this version (default: a user deploys it). */
   readonly source?: string | undefined;
 }
 
@@ -77,9 +83,10 @@ export class Cluster {
     for (const path of this.objects.keys()) if (pattern.test(path)) this.objects.delete(path);
   }
 
+  /** Simulates `compose down`: deletes workloads, networking objects and Secrets, but not PVCs. */
   down = () =>
     this.remove(/(?<!kube-system)\/(deployments|daemonsets|jobs|services|ingresses|networkpolicies|secrets)\//);
-  /** Removes the records, as if an earlier release had deployed everything. */
+  /** Removes the deployment records, as if everything had been deployed by an older Wherry release that wrote none. */
   dropRecords = () => this.remove(/\/configmaps\/wherry-/);
 
   /** Gives every object a new UID, as a restore from a backup does. */
@@ -106,7 +113,7 @@ export class Cluster {
     return planDeploy(await observe(this.api, bundle, version), bundle, version);
   }
 
-  /** Executes the plan, whatever its hazards are. */
+  /** Plans the version and executes the plan, ignoring its hazards. */
   async deploy(version: Version): Promise<Plan> {
     const plan = await this.plan(version);
     const { source } = version;
@@ -179,13 +186,13 @@ async function project(version: Version): Promise<Bundle> {
   return { ...composeBundle(composed, namespace, "compose.yaml"), projectName: name };
 }
 
-/** A step of a history: a version to deploy, or another change to the cluster. */
+/** One step of a test scenario (a "history"): a version to deploy, or a function that changes the cluster. */
 export type Event = Version | ((cluster: Cluster) => void);
 export const down: Event = (cluster) => cluster.down();
 export const restore: Event = (cluster) => cluster.renewUids();
 export const upgrade: Event = (cluster) => cluster.dropRecords();
 
-/** The plan of the last event, after the others have happened. */
+/** Runs the steps of `history` in order, and returns the plan of the last deploy. */
 export async function planAfter(history: readonly Event[], cluster = new Cluster()): Promise<Plan> {
   let plan: Plan | undefined;
   for (const event of history)
@@ -195,7 +202,7 @@ export async function planAfter(history: readonly Event[], cluster = new Cluster
   return plan;
 }
 
-/** A title, a history, and the IDs of the hazards of its last deploy. */
+/** A test case: its title, its steps, and the hazard IDs expected for the last deploy. */
 export type Case = readonly [string, readonly Event[], readonly string[]];
 
 export const hazardsAfter = async (history: readonly Event[]): Promise<string[]> =>

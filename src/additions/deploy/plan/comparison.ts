@@ -1,4 +1,8 @@
-/** Compares the running version with the new one. All hazards and steps are derived from this comparison. */
+/**
+ * Compares the running version of an app with the version in its new files. The deploy plan's steps and hazards (risky
+ * changes that need confirmation) are derived from this comparison. A "service" is a Compose service, or a container in
+ * plain manifests. The "record" is the stored description of the previous deploy.
+ */
 import { canonicalJson } from "../../../lib/json/fields.ts";
 import type { Bundle } from "../bundle.ts";
 import type { Manifest } from "../manifest.ts";
@@ -18,7 +22,7 @@ export interface ServiceChange {
 
 export interface Comparison {
   readonly observed: Observed;
-  /** The new bundle, with its manifests rewritten to mount the claims and directories that already hold the data. */
+  /** The new objects, rewritten to mount the PVCs and host directories that already hold the app's data. */
   readonly bundle: Bundle;
   readonly options: PlanOptions;
   /** The manifests to apply. */
@@ -30,7 +34,7 @@ export interface Comparison {
   readonly liveOf: (manifest: Manifest) => LiveObject | undefined;
 }
 
-/** Undefined for manifests without a name, which have no record. */
+/** Returns the ID under which the bundle's record is stored. Undefined for unnamed manifests, which have no record. */
 export function deploymentIdOf({ project, projectName = project, name, namespace }: Bundle): DeploymentId | undefined {
   if (projectName !== undefined) return { type: "compose", name: projectName, namespace };
   return name === undefined ? undefined : { type: "manifests", name, namespace };
@@ -40,11 +44,14 @@ export function hazard(kind: HazardKind, subject: readonly string[], message: st
   return { id: [kind, ...subject].join(":").replace(/[^\w.:/@%+=-]/g, "_"), kind, message, remedy };
 }
 
-/** "db" for a service, and "web/sidecar" for a container that is not named after its workload. */
+/** Returns a service's display name: "db", or "web/sidecar" for a container that is not named after its workload. */
 export const titleOfService = ({ project }: Bundle, { name, workload }: RecordedService): string =>
   project !== undefined || name === workload ? name : `${workload}/${name}`;
 
-/** The services of the files, with the identities that the conversion reports. */
+/**
+ * Returns the services in the new files. For a Compose project, adds what the Compose conversion found out about each
+ * service's volumes and variables.
+ */
 export function nextServices({ manifests, services }: Bundle, { objects }: Observed) {
   const keys = new Set(manifests.map(targetKey));
   const around = [
@@ -94,10 +101,10 @@ export function serviceChanges(observed: Observed, bundle: Bundle): ServiceChang
   });
 }
 
-/** Whether the files have the service, even if its profile is not active. */
+/** Whether the Compose files define the service, even if its profile is not active. */
 export const isDeclared = ({ declared }: Bundle, name: string): boolean => declared.includes(name);
 
-/** The image's repository, without the service's name, which Compose appends to the images that it builds. */
+/** Returns the image's repository, without the service name suffix that Compose adds to the images it builds. */
 export function repositoryOf({ image, name }: RecordedService): string {
   const repository = image.replace(/(:[^/]*)?(@.*)?$/, "").replaceAll("_", "-");
   return repository.endsWith(`-${name}`) ? repository.slice(0, -name.length) : repository;
@@ -112,7 +119,10 @@ const dataOf = (service: RecordedService) =>
     ...[dataKey(backing, service.namespace) ?? []].flat(),
   ]);
 
-/** Nothing in the files marks a rename, so it is recognised by what the two services have in common. */
+/**
+ * Returns the removed service that `next` was most likely renamed from, if any. The files do not mark renames, so
+ * candidates are scored by what they share with `next`.
+ */
 function renamedFrom(next: RecordedService, departed: readonly RecordedService[], added: readonly RecordedService[]) {
   const isOnlyPair = added.length === 1 && departed.filter(({ isRemoved }) => !isRemoved).length === 1;
   const score = (old: RecordedService, candidate = next) => {

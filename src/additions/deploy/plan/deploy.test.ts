@@ -22,7 +22,10 @@ const recreated = (image: string, type = "Recreate") => ({
   manifests: [workload("db").replace("app:1", image).replace("spec: {", `spec: {strategy: {type: ${type}}, `)],
 });
 
-/** A title, a history, and the last plan's steps without those that apply inner Services, policies and claims. */
+/**
+ * Each case has a title, a sequence of deploys, and the expected steps of the last plan. Steps that apply ClusterIP
+ * Services, NetworkPolicies or PVCs are omitted.
+ */
 const cases: [string, Event[], string[]][] = [
   ["a manifest's new image", [recreated("app:1"), recreated("app:2")], ["pull db", "apply db"]],
   ["a rolling update", [recreated("app:1", "RollingUpdate"), recreated("app:2", "RollingUpdate")], ["apply db"]],
@@ -91,7 +94,7 @@ const cases: [string, Event[], string[]][] = [
   ],
 ];
 
-test.each(cases)("the steps for %s", async (_, history, expected) => {
+test.each(cases)("plans the steps for %s", async (_, history, expected) => {
   const steps = (await planAfter(history)).steps.flatMap((step) => {
     const { kind, name } = "target" in step ? step.target : step.manifest;
     const isShown = step.type !== "apply" || /Deployment|Job|Ingress/.test(kind.kind) || name.endsWith("-published");
@@ -118,7 +121,7 @@ const prunings: [string, (cluster: Cluster) => void, string | undefined][] = [
   ],
 ];
 
-test.each(prunings)("pruning and %s", async (_, change, reason) => {
+test.each(prunings)("decides whether to prune %s", async (_, change, reason) => {
   for (const owner of [{}, { source: "shop" }]) {
     const cluster = new Cluster();
     const { record } = await cluster.deploy({ ...owner, manifests: [secret("a: b"), claim("data"), workload("app")] });
@@ -134,7 +137,7 @@ test.each(prunings)("pruning and %s", async (_, change, reason) => {
   }
 });
 
-test("an unchanged deploy does not write its record, and lists nothing but records in other namespaces", async () => {
+test("an unchanged deploy writes nothing, and reads only deployment records outside its namespace", async () => {
   const cluster = new Cluster();
   const version = { services: `${mounting("db", "data:/data", "./files:/files")}, ${port("web")}`, node: "n1" };
   await cluster.deploy(version);
@@ -144,7 +147,7 @@ test("an unchanged deploy does not write its record, and lists nothing but recor
   expect(others.map((one) => one.path)).toEqual(["/api/v1/configmaps"]);
 });
 
-test("a damaged or forbidden record is derived from what runs", async () => {
+test("infers a corrupt or unreadable deployment record from the running objects", async () => {
   const record = "/api/v1/namespaces/shop/configmaps/wherry-project.shop";
   const faults: Event[] = [
     (one) => one.put(record, { ...one.objects.get(record), data: { "record.json": "{" } }),
@@ -156,7 +159,7 @@ test("a damaged or forbidden record is derived from what runs", async () => {
     ]);
 });
 
-test("a project is found by its exact name, with or without a record", async () => {
+test("finds a project's namespace by its original name, with or without a deployment record", async () => {
   const cluster = new Cluster();
   await cluster.deploy({ ...files(db("db")), name: "my_app", namespace: "default" });
   const found = () => Promise.all(["my_app", "my-app"].map((name) => findProjectNamespace(cluster.api, name)));
@@ -167,7 +170,7 @@ test("a project is found by its exact name, with or without a record", async () 
   expect(await found()).toEqual(["default", "my-app"]);
 });
 
-test("a field of the wrong type does not fail the planner, so that the server can name it", async () => {
+test("does not throw on a field of the wrong type, leaving validation to the API server", async () => {
   const container = {
     name: "a",
     image: "a",

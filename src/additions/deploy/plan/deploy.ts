@@ -1,4 +1,7 @@
-/** Plans a deploy: its steps, its hazards and the next record. Pure. See "The plan" in ../DESIGN.md. */
+/**
+ * Plans a deploy without doing any I/O. The plan contains the steps, the hazards (risky changes that the user must
+ * confirm) and the deployment record to store afterwards. See "The plan" in ../DESIGN.md.
+ */
 import { dnsAliasesOf } from "../../../kinds/core/service/annotations.ts";
 
 import type { Bundle } from "../bundle.ts";
@@ -74,7 +77,8 @@ export function planDeploy(observed: Observed, given: Bundle, options: PlanOptio
 }
 
 function compare(observed: Observed, bundle: Bundle, given: Bundle, { only, ...options }: PlanOptions): Comparison {
-  // `only` knows the manifests as they were before their claims were renamed.
+  // Evaluate the `only` filter on the original manifests, because it matches PVC names from before `keepData` renamed
+  // them.
   const chosen = new Set(given.manifests.filter((one) => only?.(one) !== false).map((one) => one.given));
   const selected = bundle.manifests.filter((one) => chosen.has(one.given));
   const services = serviceChanges(observed, bundle);

@@ -1,4 +1,4 @@
-/** Determines which ports and routes applying a Service or an Ingress would open and close. Pure. */
+/** Determines which ports and routes would be opened or closed by applying a Service or an Ingress. Does no I/O. */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf, isRecord } from "../../../lib/record.ts";
 import { closedTarget, portsOf, routesOf } from "../record/exposure.ts";
@@ -24,8 +24,9 @@ export const closesSomething = (next: AnyObject, live: AnyObject): boolean =>
   listedIn(live).some((one) => !listedIn(next).includes(one));
 
 /**
- * Returns `next` with only the ports and routes open that are open in `live`. Deleting the object instead would lose
- * any login or allow-list that a user has added to it.
+ * Returns a copy of `next` in which any port or route that is not already open in `live` is closed. The object is
+ * restricted rather than deleted, because deleting it would lose any authentication or allow-list settings that a user
+ * added to it.
  */
 export function withoutOpenings(next: AnyObject, live: AnyObject): AnyObject {
   const opens = (fields: object) => opensSomething(withSpec(next, fields), live);

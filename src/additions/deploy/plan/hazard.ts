@@ -1,26 +1,32 @@
-/** A change that would lose something. The console imports this file, so it must stay free of imports. */
+/**
+ * A hazard is a risky change in a deploy plan, such as possible data loss, that the user must confirm. The web console
+ * imports this file, so it must not import anything.
+ */
 
 export type HazardKind =
-  /** A path would get other or empty data. */
+  /** A mount path would get different data or an empty volume. */
   | "data"
-  /** Data would get a second writer. */
+  /** Two workloads would write to the same data. */
   | "writer"
-  /** A value would become blank. */
+  /** A variable or Secret key would become empty. */
   | "blank"
-  /** A restriction would be lifted. */
+  /** An access restriction, such as a NetworkPolicy, would be removed. */
   | "restriction"
-  /** An object of another owner would be taken. */
+  /** An object would be taken over from another project, deployment or Git source. */
   | "owner"
-  /** Something that is in use would be deleted. */
+  /** A Secret or ConfigMap (or a key in one) that a workload needs would be missing. */
   | "in-use";
 
 export interface Hazard {
   /** The ID that a user confirms, such as "data:db:/data". It starts with the kind, and needs no quotes in a shell. */
   readonly id: string;
   readonly kind: HazardKind;
-  /** Describes the loss. It names the data, and never contains a secret value. */
+  /** Describes the risk. It names the affected data, and never contains a secret value. */
   readonly message: string;
-  /** How to avoid the loss. Each entry point adds its own way to confirm it. */
+  /**
+   * Tells the user how to avoid the risk. The CLI and the web console each append their own instructions for confirming
+   * it.
+   */
   readonly remedy: string;
 }
 

@@ -8,7 +8,11 @@ const bound = (name = "db") => ({ services: mounting(name, "./data:/data"), prun
 const onServer = { ...bound(), node: "n1" };
 const newDb = { services: `${mounting("db", "./other:/data")}, ${bound("pg").services}`, prunes: true };
 
-/** A title, a history, and what the pods then mount, with their nodes. */
+/**
+ * Each case has a title, a sequence of deploys, and the PVCs or host paths (with their node) that the pods mount
+ * afterwards. A "key" is a volume's key in the Compose file, and the "record" is the stored description of the previous
+ * deploy. "Laptop" and "server" are where the deploy command runs: outside the cluster or on a node.
+ */
 const cases: [string, Event[], string[]][] = [
   ["a renamed key with the volume's name", [named, byName], ["data"]],
   ["a renamed key, after down", [named, down, byName], ["data"]],
@@ -31,7 +35,7 @@ const cases: [string, Event[], string[]][] = [
   ],
 ];
 
-test.each(cases)("%s keeps its data", async (_, history, expected) => {
+test.each(cases)("reuses the existing data for: %s", async (_, history, expected) => {
   const cluster = new Cluster();
   const plan = await planAfter(history, cluster);
   const mounted = plan.steps.flatMap((step) => {

@@ -1,6 +1,10 @@
 /**
- * The conversion names claims after keys and services, and its choice between a claim and a directory depends on the
- * host. This file rewrites a converted project so that the same Docker identity keeps the same data.
+ * Rewrites a converted Compose project so that each volume keeps using its existing data. This is needed because the
+ * conversion derives PVC names from volume keys and service names, which can change, and chooses between a PVC and a
+ * host directory based on where the command runs.
+ * A mount's `identity` is the data that the Compose file refers to (a named volume, an anonymous volume or a bind
+ * source). Its `backing` is where the cluster stores that data. An "image volume" is the PVC that a node creates for a
+ * VOLUME path of an image. The "record" is the stored description of the previous deploy.
  */
 
 import { canonicalJson } from "../../../lib/json/fields.ts";
@@ -112,8 +116,8 @@ function withTemplateKept({ objects }: Observed, manifest: Manifest, changes: re
 }
 
 /**
- * Keeps the Recreate strategy of a service with image volumes, because a rolling update would give the new pod empty
- * ones. The node sets that strategy, but an apply would remove it if the previous manifest had set it too.
+ * Keeps the Recreate strategy for a service with image volumes, because a rolling update would give the new pod empty
+ * volumes. The node sets that strategy, but an apply would remove it if the previous manifest had also set it.
  */
 function withStrategyKept({ objects }: Observed, manifest: Manifest, changes: readonly ServiceChange[]): Manifest {
   const live = findIn(objects, "Deployment", manifest.namespace, manifest.name);
@@ -171,7 +175,10 @@ class DataLocator {
     return this.#listedImageVolume(change, mount) ?? this.#unusedClaim(identity, backing);
   }
 
-  /** Whether the deploy applies this claim. It only mounts a claim that a node or another project has created. */
+  /**
+   * Whether the deploy applies this PVC. A PVC that was created by a node or by another project is only mounted, not
+   * applied.
+   */
   isApplied(claim: string): boolean {
     const { namespace, project } = this.#bundle;
     const live = this.#claim(claim);
@@ -223,13 +230,15 @@ class DataLocator {
   }
 
   /**
-   * If the file now lists a VOLUME path of the image, reuses that image volume's claim. This needs a single replica.
+   * If the Compose file now lists one of the image's VOLUME paths as an anonymous volume, returns the existing image
+   * volume's PVC for reuse. Applies only to services with a single replica.
    */
   #listedImageVolume(
     { manifest, next }: ServiceChange,
     { identity, path, backing }: RecordedMount,
   ): Backing | undefined {
-    // Keep an existing claim, because a project without a record may have listed the path long ago.
+    // If the generated PVC already exists, keep using it: a project without a record may have listed the path in an
+    // earlier deploy.
     const hasClaim = backing.type === "claim" && this.#claim(backing.name) !== undefined;
     if (identity?.type !== "anonymous" || hasClaim || replicasOf(manifest.object) > 1) return undefined;
     const { namespace, project } = this.#bundle;
@@ -240,8 +249,9 @@ class DataLocator {
   }
 
   /**
-   * Picks another claim name if the generated one belongs to other data. If the files no longer mount that data, the
-   * claim is reused, as when a volume becomes external. Two bind mount sources never share a claim.
+   * Returns the backing with a different PVC name if the generated name already belongs to another volume. If the files
+   * no longer mount that other volume, its PVC is reused, as when a volume becomes external. Two bind mount sources
+   * never share a PVC.
    */
   #unusedClaim(identity: DataIdentity, backing: Backing & { type: "claim" }): Backing {
     const holder = (name: string) =>

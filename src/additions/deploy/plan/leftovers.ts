@@ -1,4 +1,6 @@
-/** Classifies the objects that exist but are not in the files, and decides which of them this deployment may delete. */
+/**
+ * Classifies the live objects of a deployment that are not in its new files, and decides which of them may be deleted.
+ */
 
 import { fieldOf } from "../../../lib/record.ts";
 import { environmentLabel } from "../../wherry_api/deploy/compose_label.ts";
@@ -14,13 +16,13 @@ import { belongsToAny, selects } from "./usage.ts";
 export interface Leftovers {
   /** Workloads whose services now run in a workload of another kind or name. */
   readonly superseded: readonly LiveObject[];
-  /** The Services and Ingresses that an applied service no longer has. */
+  /** The Services and Ingresses that a redeployed Compose service no longer needs. */
   readonly closed: readonly LiveObject[];
-  /** The policies that an applied service no longer has. */
+  /** The NetworkPolicies that a redeployed Compose service no longer needs. */
   readonly policies: readonly LiveObject[];
-  /** Earlier environment Secrets. */
+  /** Old versions of the Secrets that hold the services' environment variables. */
   readonly environments: readonly LiveObject[];
-  /** Everything else that has left the files. */
+  /** All other objects that were removed from the files. */
   readonly orphans: readonly LiveObject[];
 }
 
@@ -79,7 +81,10 @@ export function leftoversOf(comparison: Comparison): Leftovers {
   return { superseded, closed, policies, environments, orphans };
 }
 
-/** Namespaces, volumes, CRDs and custom resources are not listed, because deleting them can delete data. */
+/**
+ * The kinds that may be pruned, by API group. Namespaces, volumes, CRDs and custom resources are excluded, because
+ * deleting them can delete data.
+ */
 const prunableKinds: Readonly<Record<string, readonly string[]>> = {
   "": ["ConfigMap", "Pod", "Secret", "Service", "ServiceAccount"],
   apps: ["DaemonSet", "Deployment", "StatefulSet"],
@@ -90,7 +95,7 @@ const prunableKinds: Readonly<Record<string, readonly string[]>> = {
   "rbac.authorization.k8s.io": ["ClusterRole", "ClusterRoleBinding", "Role", "RoleBinding"],
 };
 
-/** Completes "it is kept, because ...". Undefined if the orphan may be pruned. */
+/** Returns why the orphan must not be pruned, worded to follow "it is kept, because". Undefined if it may be pruned. */
 export function whyNotPruned({ observed, bundle, options }: Comparison, orphan: LiveObject): string | undefined {
   const { kind, object } = orphan;
   if (!prunableKinds[kind.group]?.includes(kind.kind)) return "deleting it could delete data";
@@ -107,13 +112,14 @@ export function whyNotPruned({ observed, bundle, options }: Comparison, orphan: 
   );
   if (stranger !== undefined) return `${stranger} has applied it since`;
   const entry = (isSource ? options.previous : observed.record?.objects)?.find((one) => keyOf(one) === key);
-  // A project's recorded objects are always its own, because it never adopts objects without its label.
+  // A Compose project never adopts objects that lack its label, so every object from its previous deploy is safe to
+  // prune.
   if (bundle.project !== undefined && entry !== undefined) return undefined;
   const isCreated = entry !== undefined && !entry.isAdopted && entry.uid !== undefined && entry.uid === uid;
   return isCreated && (isSource || appliers.length > 0) ? undefined : "this deployment did not create it";
 }
 
-/** Whether it makes pods reachable from outside the cluster. */
+/** Whether the object makes pods reachable from outside the cluster. */
 export const isEntrance = (one: LiveObject): boolean =>
   isKind(one, "Ingress") ||
   (isKind(one, "Service") && ["LoadBalancer", "NodePort"].includes(String(fieldOf(one.object, "spec", "type"))));

@@ -1,4 +1,7 @@
-/** The record of a deployment after its plan has succeeded. */
+/**
+ * Computes the deployment record to store after a plan succeeds. The record lists a deployment's objects and services,
+ * and which PVC holds the data of each Compose volume (its `identity`).
+ */
 import { keyOf, refOf } from "../manifest.ts";
 import type { DeploymentRecord, RecordedData, RecordedObject, RecordedService } from "../record/record.ts";
 import { imageVolumeClaims, isSameBacking, serviceKey, withImageVolumes } from "../record/services.ts";
@@ -73,15 +76,15 @@ function servicesAfter({ observed, bundle, changes }: Comparison, deleted: reado
 }
 
 /**
- * Maps identities to claims one to one. If there is a conflict, the applied services take precedence over the old
- * record.
+ * Returns a one-to-one mapping of Compose volumes to PVCs. If there is a conflict, the applied services take precedence
+ * over the old record.
  */
 function dataAfter({ observed }: Comparison, services: readonly RecordedService[]): RecordedData[] {
   const mounts = services.flatMap((service) => service.mounts);
   const data: RecordedData[] = [];
   for (const { identity, backing } of [...mounts, ...(observed.record?.data ?? [])]) {
     const isListed = data.some((one) => isSameIdentity(one.identity, identity) || isSameBacking(one.backing, backing));
-    // Forget the claim of an identity that now uses a host directory, so that later deploys do not switch back.
+    // Drop the PVC of a volume that now uses a host directory, so that later deploys do not switch back to the PVC.
     const hasMoved = mounts.find((one) => isSameIdentity(one.identity, identity))?.backing.type === "hostPath";
     if (identity !== undefined && backing.type === "claim" && !isListed && !hasMoved) data.push({ identity, backing });
   }

@@ -1,74 +1,86 @@
-/** The planner's input and output types. See "The plan" in ../DESIGN.md. */
+/**
+ * The input and output types of the deploy planner. A "record" is the stored description of a deployment's last deploy.
+ * A "hazard" is a risky change that the user must confirm. See "The plan" in ../DESIGN.md.
+ */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import type { Mount } from "../../compose/mounts.ts";
 import type { Manifest, ObjectRef, Target } from "../manifest.ts";
 import type { DeploymentRecord, RecordedObject } from "../record/record.ts";
 import type { Hazard } from "./hazard.ts";
 
-/** `object` has its `apiVersion` and `kind`. */
+/** An object that was read from the cluster. `object` always includes `apiVersion` and `kind`. */
 export interface LiveObject extends Target {
   readonly object: AnyObject;
 }
 
 /** The state of the cluster, as far as the caller may read it. */
 export interface Observed {
-  /** Stored, or derived from the objects of an earlier release. Undefined for a new or unnamed deployment. */
+  /**
+   * This deployment's record. If an older Wherry release stored none, it is inferred from the live objects. Undefined
+   * for a new or unnamed deployment.
+   */
   readonly record: DeploymentRecord | undefined;
   /** The records of other deployments. */
   readonly others: readonly DeploymentRecord[];
   /**
-   * Every object that the files or the record name, and in their namespaces all workloads, pods, claims, Services,
-   * Ingresses and NetworkPolicies, and the Secrets and ConfigMaps that have the project's label.
+   * Every object listed in the files or in the record. Also includes, from the namespaces of those objects, all
+   * workloads, pods, PVCs, Services, Ingresses and NetworkPolicies, and the Secrets and ConfigMaps with the project's
+   * label.
    */
   readonly objects: readonly LiveObject[];
   /** The workloads and claims of other namespaces. They are read only if the files add data that could be shared. */
   readonly elsewhere?: readonly LiveObject[] | undefined;
   /**
-   * The lists that the caller may not read. An object is not deleted if a workload in one of them could be using it.
+   * The kinds and namespaces that the caller may not list. An object is not deleted if an unlisted workload could be
+   * using it.
    */
   readonly unreadable: readonly Pick<Target, "kind" | "namespace">[];
 }
 
-/** Every step can be repeated. */
+/** One step of a plan. Every step is idempotent. */
 export type Step =
-  /** Gets the workload's images onto its node while the old version still runs. A failure ends the deploy. */
+  /** Pulls the workload's images while the old version still runs. A failure aborts the deploy. */
   | { readonly type: "pull"; readonly manifest: Manifest }
   /**
-   * Applies a Service or an Ingress that replaces a port or a route, with the new one still closed. A later `apply`
-   * step opens it. If the workloads that it publishes are up to date, that step runs instead of this one.
+   * Applies a Service or an Ingress with its old port or route removed and the new one still closed. A later `apply`
+   * step opens the new one. If the workloads behind it are already up to date, that `apply` step runs instead of this
+   * step.
    */
   | { readonly type: "close"; readonly manifest: Manifest }
   /**
-   * Creates or patches an object. A workload first waits for its `depends_on`, and until no pod of a deleted workload
-   * is left on its data. An object that cannot be patched, such as a Job, is replaced. A Service or an Ingress
-   * is applied only once the workloads in `publishes` have no pods of an earlier version.
+   * Creates or patches an object. A workload first waits for its `depends_on` conditions, and until no pod of a deleted
+   * workload uses its volumes. An object that cannot be patched, such as a Job, is replaced. A Service or an Ingress is
+   * applied only after the workloads in `publishes` are fully rolled out.
    */
   | { readonly type: "apply"; readonly manifest: Manifest; readonly publishes?: readonly Manifest[] | undefined }
   /**
-   * Deletes the object with this UID, and waits until it is gone, for a workload with its pods. With `after`, the step
-   * is skipped unless every step for those objects has succeeded.
+   * Deletes the object if its UID is unchanged, and waits until it and any pods it owns are gone. If `after` is set,
+   * the step is skipped unless every step for those objects has succeeded.
    */
   | { readonly type: "delete"; readonly target: LiveObject; readonly after?: readonly ObjectRef[] | undefined }
-  /** Removes a claim's references to these owners, so that it outlives them. */
+  /** Removes these owner references from a PVC, so that the PVC survives the deletion of its owners. */
   | { readonly type: "release"; readonly target: LiveObject; readonly ownerUids: readonly string[] };
 
 export interface KeptObject {
   readonly object: ObjectRef;
-  /** Completes "it is kept, because ...". */
+  /** Why the object is not deleted, worded to follow "it is kept, because". */
   readonly reason: string;
 }
 
 export interface Plan {
-  /** In order. */
+  /** The steps, in execution order. */
   readonly steps: readonly Step[];
   /** All hazards, including the confirmed ones. */
   readonly hazards: readonly Hazard[];
   /** Problems that block the deploy, and that no confirmation overrides. */
   readonly problems: readonly string[];
   readonly notes: readonly string[];
-  /** Objects that left the files, or that were to be removed, and that stay. */
+  /** Objects that are not deleted, although they were removed from the files or their removal was requested. */
   readonly kept: readonly KeptObject[];
-  /** The record after all steps have succeeded. The executor adds the UIDs. Undefined if there is to be none. */
+  /**
+   * The record to store after all steps have succeeded. The executor adds the UIDs. Undefined if no record should
+   * exist.
+   */
   readonly record: DeploymentRecord | undefined;
 }
 
@@ -77,34 +89,52 @@ export interface PlanOptions {
   readonly recreatedJobs?: readonly string[] | undefined;
   /** Selects the objects to apply (default: all). The others are not changed, and not waited for. */
   readonly only?: ((manifest: Manifest) => boolean) | undefined;
-  /** Also removes what has left the files, except volumes: `--remove-orphans`, or a source's `prune`. */
+  /**
+   * Whether to delete objects that were removed from the files, except volumes. Set by `--remove-orphans`, or by a Git
+   * source's `prune` setting.
+   */
   readonly prunes?: boolean | undefined;
-  /** How the user turns on `prunes`, for the remedy of a hazard (default: the flag, or the source's setting). */
+  /**
+   * The text that tells the user how to enable `prunes`, used in hazard messages (default: names the flag or the Git
+   * source's setting).
+   */
   readonly howToPrune?: string | undefined;
   /** The IDs of the hazards that the user has confirmed. */
   readonly allow?: readonly string[] | undefined;
-  /** The objects that were applied before, from a list that the caller trusts. Those that it created have a `uid`. */
+  /**
+   * The previously applied objects, from a list that the caller trusts. Objects that this deployment created have a
+   * `uid`.
+   */
   readonly previous?: readonly RecordedObject[] | undefined;
 }
 
-/** A removal request as JSON, from `down`, `delete -f` or the console. */
+/** A JSON-serializable removal request, from `compose down`, `delete -f` or the web console. */
 export interface RemovalRequest {
   readonly namespace: string;
-  /** The Compose project's exact name. Without it, `workloads` are apps of any origin. */
+  /**
+   * The Compose project's name as the user wrote it. If omitted, `workloads` may name any workloads in the namespace.
+   */
   readonly project?: string | undefined;
-  /** Default: all of the project's. */
+  /** The workloads to remove (default: all workloads of the project). */
   readonly workloads?: readonly ObjectRef[] | undefined;
   /** Also deletes the claims that only these workloads use. */
   readonly volumes?: boolean | undefined;
-  /** If the caller has the files: the mounts of the services to remove. Claims that are not among them stay. */
+  /**
+   * The mounts that the Compose files declare for the removed services, if the caller has the files. Other PVCs are not
+   * deleted.
+   */
   readonly declaredMounts?: readonly Mount[] | undefined;
-  /** Keeps a claim that stands in for a bind mount, because Compose never deletes a directory. */
+  /** Keeps a PVC that replaces a bind mount, because Docker Compose never deletes a host directory. */
   readonly keepsBindMounts?: boolean | undefined;
-  /** Keeps a claim whose data would be deleted at once instead of going to the trash. */
+  /** Deletes a PVC only if its data goes to the volume trash, from which it can be restored. */
   readonly onlyToTrash?: boolean | undefined;
-  /** Keeps the Services, routes, policies and settings, because the workloads are about to be created again. */
+  /**
+   * Keeps the Services, Ingresses, NetworkPolicies, ConfigMaps and Secrets, because the workloads are about to be
+   * re-created.
+   */
   readonly keepsAttached?: boolean | undefined;
   /** Also deletes the saved files and variables, and the record. */
   readonly forgets?: boolean | undefined;
+  /** The IDs of the hazards that the user has confirmed. */
   readonly allow?: readonly string[] | undefined;
 }

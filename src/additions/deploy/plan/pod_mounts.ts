@@ -1,4 +1,4 @@
-/** Changes what a converted service mounts at a path. */
+/** Edits the volumes and node placement of a workload that was converted from a Compose service. */
 
 import { fieldOf, isRecord } from "../../../lib/record.ts";
 import type { Backing } from "../../compose/mounts.ts";
@@ -18,8 +18,8 @@ function edited(manifest: Manifest, edit: (podSpec: Fields) => void): Manifest {
 }
 
 /**
- * Mounts `backing`, a claim or a directory, at the path. The volume keeps its name if possible, so that unchanged pods
- * are not replaced.
+ * Returns the manifest with `backing` (a PVC or a host directory) mounted at `path` in the service's container. The pod
+ * volume keeps its name if possible, so that unchanged pods are not replaced.
  */
 export function withBacking(manifest: Manifest, service: string, path: string, backing: Backing): Manifest {
   const source =
@@ -61,7 +61,10 @@ export function withNode(manifest: Manifest, node: string | undefined): Manifest
   });
 }
 
-/** The old pod stops before the new one starts. */
+/**
+ * Sets a Deployment's strategy to Recreate unless it has a strategy, so that the old pod stops before the new pod
+ * starts.
+ */
 export function withRecreateStrategy(manifest: Manifest): Manifest {
   const { kind, object } = manifest;
   if (kind.kind !== "Deployment" || !isRecord(object.spec) || object.spec.strategy !== undefined) return manifest;

@@ -119,7 +119,7 @@ const down = (objects: LiveObject[], request: Partial<RemovalRequest> = {}, fiel
   planRemoval(observed(objects, fields), { namespace: "shop", project: "shop", ...request });
 
 describe("removing a project", () => {
-  test("closes routes first, stops dependents before their dependencies, and removes policies last", () => {
+  test("deletes Ingresses first, then workloads in reverse dependency order, and NetworkPolicies last", () => {
     const plan = down(project);
     expect(deletedBy(plan)).toEqual([
       "Service web-published",
@@ -137,7 +137,7 @@ describe("removing a project", () => {
     expect(afterOf(plan, "NetworkPolicy db-networks")).toContain("Deployment db");
   });
 
-  test("keeps the record for as long as data remains", () => {
+  test("keeps the deployment record while the project still has data", () => {
     expect(down(project).record).toMatchObject({
       objects: [{ name: "data" }],
       services: [{ name: "db", ports: [], mounts: [{ identity: { name: "shop_data" } }] }],
@@ -150,7 +150,7 @@ describe("removing a project", () => {
     identity: { type: "path", source: "./data" },
   });
 
-  test("remembers a directory if only other volumes are deleted", () => {
+  test("keeps a host directory in the deployment record if only other volumes are deleted", () => {
     const directory = bind({ type: "hostPath", path: "/srv/data", node: "n1" });
     const record = recordOf(project, { services: [dbService([directory])] });
     const mountsAfter = (declared: Mount) =>
@@ -159,7 +159,7 @@ describe("removing a project", () => {
     expect(mountsAfter(directory)).toBeUndefined();
   });
 
-  test("can keep the claim of a bind mount, which the record or the files show", () => {
+  test("keeps the PVC that replaces a bind mount if `keepsBindMounts` is set", () => {
     const bound = bind({ type: "claim", name: "data" });
     const request = { volumes: true, keepsBindMounts: true };
     const recorded = (mounts: Mount[]) => ({ record: recordOf(project, { services: [dbService(mounts)] }) });
@@ -171,11 +171,14 @@ describe("removing a project", () => {
     expect(deletedBy(down(project, request))).toContain("PersistentVolumeClaim data");
   });
 
-  test.each([true, false])("remembers a host's directory only if the service wrote to it (%p)", (isWritable) => {
-    const bind: Mount = { path: "/data", isWritable, backing: { type: "hostPath", path: "/srv/data" } };
-    const record = recordOf([db], { services: [dbService([bind])] });
-    expect(down([db], {}, { record }).record !== undefined).toBe(isWritable);
-  });
+  test.each([true, false])(
+    "keeps a host directory in the deployment record only if it was writable (writable: %p)",
+    (isWritable) => {
+      const bind: Mount = { path: "/data", isWritable, backing: { type: "hostPath", path: "/srv/data" } };
+      const record = recordOf([db], { services: [dbService([bind])] });
+      expect(down([db], {}, { record }).record !== undefined).toBe(isWritable);
+    },
+  );
 
   test("removing one service deletes only what no other service needs", () => {
     const plan = down(project, { workloads: [ref(db)] });
@@ -183,14 +186,14 @@ describe("removing a project", () => {
     expect(keptBy(plan)).toEqual({ "Secret password": "the Deployment web uses it" });
   });
 
-  test("deletes the saved files and a user's route only with `forgets`", () => {
+  test("deletes the saved Compose files and a user-created Ingress only if `forgets` is set", () => {
     const saved = live("Secret", "wherry-deploy-shop", { labels: { "wherry.io/deployed-files": "shop" } });
     const objects = [...project, saved, ingress("own", ["web"], {})];
     const extra = deletedBy(down(objects, { forgets: true })).filter((one) => !deletedBy(down(objects)).includes(one));
     expect(extra.sort()).toEqual(["Ingress own", "Secret wherry-deploy-shop"]);
   });
 
-  test("a source's project is a hazard, and a project with a similar name is a problem", () => {
+  test("asks for confirmation if a Git source manages the project, and rejects a similarly named project", () => {
     const owned = recordOf(project, { owner: { type: "source", name: "prod" } });
     expect(down(project, {}, { record: owned }).hazards).toMatchObject([{ id: "owner:source:prod" }]);
     const similar = recordOf(project, { id: { type: "compose", name: "shop_", namespace: "shop" } });
@@ -230,7 +233,7 @@ describe.each([
       { unreadable: [{ kind: podOf("db", {}).kind, namespace: "shop" }] },
       /list/,
     ],
-  ])("%s", (_, objects, request, fields, reason) => {
+  ])("decides whether to delete a PVC: %s", (_, objects, request, fields, reason) => {
     const plan = down(objects, { ...scope, volumes: true, ...request }, fields);
     expect(deletedBy(plan).includes("PersistentVolumeClaim data")).toBe(reason === undefined);
     if (reason === undefined) expect(afterOf(plan, "PersistentVolumeClaim data")).toEqual(["Deployment db"]);
@@ -238,7 +241,7 @@ describe.each([
   });
 });
 
-describe("a StatefulSet that deletes its claims", () => {
+describe("a StatefulSet with the PVC retention policy Delete", () => {
   const spec = {
     persistentVolumeClaimRetentionPolicy: { whenDeleted: "Delete" },
     volumeClaimTemplates: [{ metadata: { name: "data" } }],
@@ -247,20 +250,20 @@ describe("a StatefulSet that deletes its claims", () => {
   const around = [live("Secret", "password", { labels: {} }), policy("db", {}), service("db", "db", undefined, {})];
   const objects = [set, ...around, claim("data-db-0", { labels: {} })];
 
-  test("is not pruned, and keeps everything that it uses or is selected by", () => {
+  test("is not pruned, and neither are its Secret, NetworkPolicy and Service", () => {
     const plan = removalSteps(observed(objects), [...around, set]);
     expect(plan.steps).toEqual([]);
     expect(Object.keys(keptBy(plan))).toHaveLength(4);
   });
 
-  test("releases its claims first if the user keeps the volumes", () => {
+  test("is detached from its PVCs before deletion if the user keeps the volumes", () => {
     const plan = down(objects, { project: undefined, workloads: [ref(set)] });
     expect(plan.steps[0]).toMatchObject({ type: "release", target: { name: "data-db-0" } });
     expect(deletedBy(plan)).toEqual(["StatefulSet db", "Service db"]);
   });
 });
 
-describe("pruning beside an update", () => {
+describe("pruning during an update", () => {
   const secret = live("Secret", "password");
   const next = workload("db", { claims: ["data"] });
 

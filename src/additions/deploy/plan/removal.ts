@@ -1,4 +1,7 @@
-/** Plans `down`, `delete -f` and the console's deletes. Pure. */
+/**
+ * Plans the removal of an app for `compose down`, `delete -f` and the web console. Does no I/O. The "record" is the
+ * stored description of a deployment, and "saved files" are the copy of its source files in a Secret.
+ */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { replicatedDriver } from "../../../kinds/storage/replicated.ts";
 import { canonicalJson } from "../../../lib/json/fields.ts";
@@ -32,7 +35,7 @@ interface Scope {
   readonly project: string | undefined;
   /** The workloads to remove. */
   readonly workloads: readonly LiveObject[];
-  /** No workload of the project remains. */
+  /** True if the removal covers every workload of the project. */
   readonly isEntireProject: boolean;
 }
 
@@ -71,12 +74,13 @@ interface Selection {
   readonly kept: readonly KeptObject[];
 }
 
-/** The routes, Services, policies and settings that were created for the workloads. */
+/** Selects the Ingresses, Services, NetworkPolicies, ConfigMaps and Secrets that were created for the workloads. */
 function attachedObjects({ request, objects, project, workloads, isEntireProject }: Scope): Selection {
   const isAttached = (one: LiveObject, workload: LiveObject) => {
     const { object } = one;
     if (labelOf(object, valuesLabel) === labelValueOf(workload.name)) return true;
-    // Outside a project, delete only Services. Secrets and policies may be the user's own, and the only copy.
+    // For a workload outside a Compose project, delete only its Services. The user may have created the Secrets and
+    // policies by hand, and may have no other copy.
     if (projectOf(workload) === undefined) return object.kind === "Service" && selects(object, workload.object);
     const isEnvironment = labelOf(object, environmentLabel) === workload.name;
     return projectOf(one) === projectOf(workload) && (isEnvironment || belongsTo(object, workload.object));
@@ -87,7 +91,8 @@ function attachedObjects({ request, objects, project, workloads, isEntireProject
       workloads.some((workload) => isAttached(one, workload)) ||
       (isEntireProject && (projectOf(one) === project || (request.forgets === true && isSavedFiles(one)))),
   );
-  // `down` keeps a route that a user added. Deleting the app removes it, unless it also routes to another app.
+  // `compose down` keeps an Ingress that a user added. Deleting the whole app removes that Ingress, unless it also
+  // routes to another app.
   if (project !== undefined && !request.forgets) return { deleted: attached, kept: [] };
   const others = objects.filter(
     (one) => one.object.metadata?.ownerReferences === undefined && !workloads.includes(one),
@@ -106,7 +111,7 @@ function attachedObjects({ request, objects, project, workloads, isEntireProject
   };
 }
 
-/** The saved files of each named set of manifests that loses its last workload. */
+/** Returns the saved-files Secret of each named set of manifests whose last workload is being removed. */
 function savedManifests({ request, objects, project, workloads }: Scope, { others }: Observed): LiveObject[] {
   if (!request.forgets || project !== undefined) return [];
   return ofKinds(objects, "Secret").filter(({ object }) => {
@@ -115,7 +120,7 @@ function savedManifests({ request, objects, project, workloads }: Scope, { other
     const record = others.find(
       ({ id }) => id.type === "manifests" && id.namespace === request.namespace && id.name === name,
     );
-    // Manifests that an earlier release applied have no record.
+    // Manifests that were applied by an older Wherry release have no record.
     const keys = new Set((record?.objects ?? objectsIn(object, request.namespace)).map(keyOf));
     const own = objects.filter((one) => podTemplateOf(one.object) && keys.has(keyOf(refOf(one))));
     return own.length > 0 && own.every((one) => workloads.includes(one));
@@ -136,7 +141,10 @@ const isOn = ({ backing }: Mount, claim: LiveObject) => backing.type === "claim"
 const isExternal = ({ backing }: Mount) => backing.type === "claim" && backing.isExternal === true;
 const mountsIn = (services: readonly RecordedService[] = []) => services.flatMap(({ mounts }) => mounts);
 
-/** The files' mounts of the claim's data. A claim keeps its name when its volume's key or its service is renamed. */
+/**
+ * Returns the mounts in the Compose files that refer to the PVC's data. They are also matched through the record,
+ * because a PVC keeps its name when its volume key or its service is renamed.
+ */
 function declarationsOf({ request, record }: Scope, claim: LiveObject): Mount[] {
   const identities = mountsIn(record?.services)
     .filter((mount) => isOn(mount, claim))
@@ -177,7 +185,8 @@ function whyClaimStays(scope: Scope, claim: LiveObject): string | undefined {
 }
 
 /**
- * Whether deleting the claim loses no data at once. Other provisioners have no trash, and a pending claim has no data.
+ * Whether the PVC can be deleted without immediate data loss: its provisioner moves deleted volumes to a restorable
+ * trash, or it is still Pending and has no data.
  */
 function goesToTrash(claim: AnyObject): boolean {
   const provisioner = claim.metadata?.annotations?.["volume.kubernetes.io/storage-provisioner"];
@@ -190,7 +199,8 @@ function goesToTrash(claim: AnyObject): boolean {
 }
 
 /**
- * Reports objects that a Git source deploys, because a checkout on a laptop often has the production project's name.
+ * Returns a hazard (a risky change that the user must confirm) if a Git source manages the deleted objects. This
+ * mistake is easy to make, because a local checkout often has the same project name as production.
  */
 function sourceHazards({ record, others }: Observed, deleted: readonly LiveObject[]): Hazard[] {
   const keys = new Set(deleted.map((one) => keyOf(refOf(one))));

@@ -17,9 +17,10 @@ const hasPods = ({ object }: LiveObject) => podTemplateOf(object) !== undefined;
 const isNeededBy = (object: AnyObject, user: AnyObject) => uses(user, object) || selects(object, user);
 
 /**
- * Keeps each candidate that a remaining workload uses or is selected by. `applied` are the manifests that the same plan
- * applies first: the files decide which Services and policies those have. With `releasesClaims`, claims are detached
- * from their deleted owners. Otherwise an owner of claims stays.
+ * Returns the steps that delete the candidates, and the candidates that must be kept. A candidate is kept if a
+ * remaining workload uses it or is selected by it. `applied` lists the manifests that the same plan applies first; a
+ * Service or policy is not kept merely because it selects one of those workloads. If `releasesClaims` is set, PVCs are
+ * detached from deleted owners. Otherwise an object that owns PVCs is kept.
  */
 export function removalSteps(
   observed: Observed,
@@ -49,7 +50,7 @@ export function removalSteps(
   return { steps: [...releases(observed, deleted), ...deletions], kept };
 }
 
-/** The objects that are left after the garbage collector has followed the deletion of `gone`. */
+/** Returns the objects that remain after `gone` is deleted and the garbage collector has deleted its dependents. */
 function withoutDependents(objects: readonly LiveObject[], gone: readonly LiveObject[]): readonly LiveObject[] {
   if (gone.length === 0) return objects;
   const keys = new Set(gone.map(keyOfTarget));
@@ -109,14 +110,15 @@ function whyNeeded(
   const unchanged = withoutDependents(current, objects.filter(isApplied));
   const selected = unchanged.find((one) => selects(object, one.object));
   if (selected !== undefined) return `it applies to ${titleOf(selected)}`;
-  // The pods of an updated workload count, because its rollout may stall and they must be able to restart.
+  // Count the current pods of an updated workload as users, because its rollout may stall and they must be able to
+  // restart.
   const user = [...unchanged, ...current.filter((one) => !isApplied(one))].find((one) => uses(one.object, object));
   return user && `${titleOf(user)} uses it`;
 }
 
 /**
- * Whether the object is a finished pod or an old revision, which needs nothing. The exception is a Compose service's
- * old environment Secret, which a rollback needs.
+ * Whether the object is a finished pod or an old ReplicaSet, and therefore does not count as a user of `needed`. Always
+ * false if `needed` is a Compose service's environment Secret, because a rollback needs that Secret.
  */
 function isHistory({ object }: LiveObject, needed: AnyObject): boolean {
   if (needed.metadata?.labels?.[environmentLabel] !== undefined) return false;
@@ -124,7 +126,7 @@ function isHistory({ object }: LiveObject, needed: AnyObject): boolean {
   return object.kind === "ReplicaSet" && fieldOf(object, "spec", "replicas") === 0;
 }
 
-/** Whether it makes pods reachable from outside the cluster. */
+/** Whether the object makes pods reachable from outside the cluster. */
 function isEntrance({ object }: LiveObject): boolean {
   if (object.kind !== "Service") return object.kind === "Ingress";
   return ["LoadBalancer", "NodePort"].includes(String(fieldOf(object, "spec", "type")));
@@ -149,7 +151,10 @@ function dependentsFirst(workloads: readonly LiveObject[]): readonly LiveObject[
   return [...first, ...dependentsFirst(workloads.filter((one) => !first.includes(one)))];
 }
 
-/** The steps that must succeed first. A policy thus outlives the pods that it protects, and their routes. */
+/**
+ * Returns the objects whose steps must succeed before `target` is deleted. For example, a NetworkPolicy is deleted only
+ * after the pods that it protects and their Ingresses.
+ */
 function prerequisites(
   target: LiveObject,
   earlier: readonly LiveObject[],

@@ -17,6 +17,11 @@ const onNode = { services: mounting("db", "/srv/db:/data"), node: "n1" };
 const copy = { ...onNode, name: "blog", namespace: "blog" };
 const backup = service("backup", 'volumes: ["data:/source"]', "backup:1");
 
+/**
+ * Each case has a title, a sequence of deploys and stops, the services to start, and the expected hazard IDs. An
+ * "orphan" is a service that was removed from the Compose file but still exists; its "successor" is its renamed
+ * replacement.
+ */
 const cases: [string, Event[], string[], string[]][] = [
   ["an orphan beside its successor", [on("db"), stop("db"), on("pg")], ["db"], ["writer:db:pg"]],
   ["an orphan with its successor", [on("db"), stop("db"), on("pg"), stop("pg")], ["db", "pg"], ["writer:db:pg"]],
@@ -46,7 +51,7 @@ const cases: [string, Event[], string[], string[]][] = [
   ],
 ];
 
-test.each(cases)("starting %s", async (_, history, names, expected) => {
+test.each(cases)("checks for two writers on one volume when starting %s", async (_, history, names, expected) => {
   const cluster = new Cluster();
   await planAfter(history, cluster);
   const hazards = (allow: string[]) =>
@@ -72,14 +77,14 @@ const plans: [string, Event[], Omit<RunRequest, keyof typeof shop>, string[]][] 
   ],
 ];
 
-test.each(plans)("the steps of %s", async (_, history, request, expected) => {
+test.each(plans)("plans the steps for: %s", async (_, history, request, expected) => {
   const cluster = new Cluster();
   await planAfter(history, cluster);
   const { groups } = await checkRunState(cluster.api, { ...shop, ...request });
   expect(groups.map((group) => group.map(({ type, target }) => `${type} ${target.name}`).join())).toEqual(expected);
 });
 
-test("a finished Job that has left the files does not run again beside its successor", async () => {
+test("does not re-run a finished Job after a renamed service has taken over its volume", async () => {
   const cluster = new Cluster();
   const finish: Event = ({ objects }) =>
     void Object.assign(objects.get("/apis/batch/v1/namespaces/shop/jobs/db") ?? {}, {

@@ -1,4 +1,7 @@
-/** Plans `stop`, `start` and `restart`, which have no files. Pure. */
+/**
+ * Plans the Compose commands `stop`, `start` and `restart` from the cluster state alone, without the Compose files.
+ * Does no I/O. An "orphan" is a workload that was removed from the files but still exists.
+ */
 
 import { sharesData } from "../../../kinds/core/pod/writable_data.ts";
 import { fieldOf } from "../../../lib/record.ts";
@@ -14,14 +17,17 @@ import { dataOf, dependenciesOf, isOwnedBy, podTemplateOf } from "./usage.ts";
 
 export interface RunRequest {
   readonly namespace: string;
-  /** The exact name, not the normalised label value. */
+  /** The project name as the user wrote it, not the normalized label value. */
   readonly project: string;
-  /** "resume" starts only what was stopped. "start" also runs the services that have exited again. */
+  /**
+   * "resume" starts only the services that were stopped. "start" also re-runs the services that exited by themselves.
+   */
   readonly action: "stop" | "resume" | "start" | "restart";
-  /** By name (default: all, except the orphans that a renamed service has replaced). */
+  /** The names of the workloads (default: all, except orphans that a renamed service has replaced). */
   readonly workloads?: readonly string[] | undefined;
   /** Shortens the time that containers get to exit. */
   readonly graceSeconds?: number | undefined;
+  /** The IDs of the hazards (risky changes) that the user has confirmed. */
   readonly allow?: readonly string[] | undefined;
 }
 
@@ -33,15 +39,18 @@ export interface RunningImage {
 }
 
 export type RunStep =
-  /** Waits until the workload's pods are gone. */
+  /** Stops the workload and waits until its pods are gone. */
   | { readonly type: "stop"; readonly target: LiveObject; readonly images: readonly RunningImage[] }
-  /** First waits for the workload's `depends_on`, and for the earlier writers of its data. */
+  /** Starts the workload, after waiting for its `depends_on` conditions and for old pods to stop using its volumes. */
   | { readonly type: "start"; readonly target: LiveObject; readonly replacesPods: boolean };
 
 export interface RunPlan extends Pick<Plan, "hazards" | "problems" | "notes"> {
-  /** In order. A step waits only for the related steps of earlier groups (execute/run_groups.ts). */
+  /**
+   * The steps, grouped in dependency order. A step waits only for related steps in earlier groups (see
+   * execute/run_groups.ts).
+   */
   readonly groups: readonly (readonly RunStep[])[];
-  /** The workloads that their dependents wait for. */
+  /** The workloads to wait for when another service lists them in `depends_on`. */
   readonly awaited: readonly LiveObject[];
 }
 
@@ -64,7 +73,7 @@ export function planRunState(observed: Observed, request: RunRequest): RunPlan {
     stopPatch(one.object) !== undefined || podsOf(one).some((pod) => !isFinished(pod.object));
   const stopping = mustStop ? chosen.filter(mayRun) : [];
   const starting = action === "stop" ? [] : chosen.filter((one) => isResumed(one) || replacesPods(one));
-  // A service that its file scales to zero stays without pods.
+  // Do not wait for a service that the Compose file scales to zero, because it never gets pods.
   const awaited = chosen.filter((one) => isResumed(one) || !isStopped(one.object));
   const idle = starting.filter((one) => awaited.includes(one) && !isActive(one));
   const stop = (target: LiveObject): RunStep => ({ type: "stop", target, images: podsOf(target).flatMap(imagesOf) });
@@ -104,7 +113,7 @@ export function graceProblems(workloads: readonly LiveObject[], graceSeconds: nu
   });
 }
 
-/** The idle workloads that have left the files, and that would write to the data of one that has not. */
+/** Finds the stopped orphans that share writable data with a current workload, which is taken to be their successor. */
 function replacedOrphans({ record }: Observed, workloads: readonly LiveObject[]) {
   const orphans = new Set(record?.objects.filter(({ isOrphan }) => isOrphan).map(keyOf));
   const current = workloads.filter((one) => !orphans.has(targetKey(one)));
@@ -116,7 +125,7 @@ function replacedOrphans({ record }: Observed, workloads: readonly LiveObject[])
     });
 }
 
-/** Groups in which each workload depends only on those of earlier groups. */
+/** Splits the workloads into groups, so that each workload depends only on workloads in earlier groups. */
 function inStartOrder(workloads: readonly LiveObject[]): LiveObject[][] {
   if (workloads.length === 0) return [];
   const isWaiting = ({ object }: LiveObject) =>

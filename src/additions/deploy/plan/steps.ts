@@ -1,4 +1,7 @@
-/** Puts the steps of a deploy in order. See "The plan" in ../DESIGN.md. */
+/**
+ * Puts the steps of a deploy in order. An "orphan" is an object that was removed from the files, and an "entrance" is
+ * an Ingress or an externally reachable Service. See "The plan" in ../DESIGN.md.
+ */
 import { fieldOf } from "../../../lib/record.ts";
 import { type Manifest, refOf } from "../manifest.ts";
 import { containersOf, isActive, isKind, isTopWorkload } from "../record/workloads.ts";
@@ -11,7 +14,8 @@ import { backendNames, selects } from "./usage.ts";
 export type Deletion = Extract<Step, { readonly type: "delete" }>;
 
 /**
- * `removals` are the deletions that `removalSteps` allows. `blocking` are the objects that hold needed data or ports.
+ * Returns all steps of the deploy in execution order. `removals` lists the deletions that were found safe. `blocking`
+ * lists the objects that hold data or ports that the new workloads need.
  */
 export function orderedSteps(
   comparison: Comparison,
@@ -21,8 +25,8 @@ export function orderedSteps(
 ): Step[] {
   const { bundle, selected } = comparison;
   const pruned = removals.map(({ target }) => target).filter((one) => orphans.includes(one));
-  // Like Compose, remove a project's orphans first. Other orphans are removed last, unless they block the deploy, so
-  // that they survive a failed one.
+  // Like Docker Compose, remove a project's orphans first. For manifests and Git sources, remove orphans last unless
+  // they block the deploy, so that they survive a failed deploy.
   const isLikeCompose = bundle.project !== undefined && bundle.owner?.type !== "source";
   const early = [
     ...new Set([
@@ -53,7 +57,7 @@ export function orderedSteps(
 const deletion = (target: LiveObject): Deletion => ({ type: "delete", target });
 const application = (manifest: Manifest): Step => ({ type: "apply", manifest });
 
-/** The existing workloads of a project to which the manifest opens a port or a route. */
+/** Returns the project's existing workloads that the manifest would expose through a new port or route. */
 function publishedBy({ bundle, selected, liveOf }: Comparison, manifest: Manifest): Manifest[] {
   const { object } = manifest;
   if (bundle.project === undefined || !isEntrance(manifest) || !opensSomething(object, liveOf(manifest)?.object))
@@ -65,8 +69,8 @@ function publishedBy({ bundle, selected, liveOf }: Comparison, manifest: Manifes
 }
 
 /**
- * Opens a project's new ports and routes only after their services are updated, because an old version may lack a
- * login.
+ * Returns the apply steps, reordered so that new ports and routes open only after the services behind them are updated.
+ * An old version of a service may lack authentication.
  */
 function publishingLast(comparison: Comparison, manifests: readonly Manifest[]): Step[] {
   const steps = manifests.map((manifest) => ({ manifest, publishes: publishedBy(comparison, manifest) }));
@@ -77,7 +81,7 @@ function publishingLast(comparison: Comparison, manifests: readonly Manifest[]):
     .map((step) => (step.publishes.length === 0 ? application(step.manifest) : { type: "apply", ...step }));
 }
 
-/** Undefined unless applying the manifest takes a port or a route away. */
+/** Returns the step that closes the ports or routes that the manifest removes, or undefined if it removes none. */
 function closingStep(comparison: Comparison, manifest: Manifest): Step | undefined {
   const live = comparison.liveOf(manifest)?.object;
   if (live === undefined || !isKind(manifest, "Service", "Ingress") || !closesSomething(manifest.object, live))
@@ -86,7 +90,7 @@ function closingStep(comparison: Comparison, manifest: Manifest): Step | undefin
   return { type: "close", manifest: { ...manifest, object: withoutOpenings(manifest.object, live) } };
 }
 
-/** Policies come before the first workload or entrance. The rest keeps its order. */
+/** Moves NetworkPolicies before the first workload or entrance. All other manifests keep their order. */
 function inApplyOrder(manifests: readonly Manifest[]): Manifest[] {
   const first = manifests.findIndex((one) => isTopWorkload(one) || isEntrance(one));
   const rest = first < 0 ? [] : manifests.slice(first);
@@ -98,7 +102,10 @@ function inApplyOrder(manifests: readonly Manifest[]): Manifest[] {
   ];
 }
 
-/** Whether a running version of the service would stop before its new image is pulled. */
+/**
+ * Whether to pre-pull the workload's image: true if the image changed and the running version would stop before the new
+ * pod starts.
+ */
 function needsPull(
   { bundle, changes, liveOf }: Comparison,
   manifest: Manifest,

@@ -1,4 +1,7 @@
-/** Finds the objects that a workload uses, is selected by or owns. It works on manifests and on live objects. */
+/**
+ * Finds relationships between a workload and other objects: the objects it uses, the objects that select it, and the
+ * objects it owns. Accepts manifests and live objects.
+ */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { podReferences } from "../../../kinds/core/pod/references.ts";
 import type { PodSpec } from "../../../kinds/core/pod/spec.ts";
@@ -25,7 +28,7 @@ const templatePaths: Readonly<Record<string, readonly string[]>> = {
   ),
 };
 
-/** Undefined unless the object is a pod or creates pods. */
+/** Returns the labels and spec of the object's pods, or undefined if the object is not a pod or a workload. */
 export function podTemplateOf(object: AnyObject): PodTemplate | undefined {
   const kind = object.kind ?? "";
   const template = Object.hasOwn(templatePaths, kind) ? fieldOf(object, ...(templatePaths[kind] ?? [])) : undefined;
@@ -34,7 +37,7 @@ export function podTemplateOf(object: AnyObject): PodTemplate | undefined {
   return Array.isArray(fieldOf(spec, "containers")) ? ({ labels, spec } as PodTemplate) : undefined;
 }
 
-/** The data that the object's pods can write to, for `sharesData`. */
+/** Returns keys that identify the volumes the object's pods can write to. Compare them with `sharesData`. */
 export function dataOf(object: AnyObject): string[] {
   const template = podTemplateOf(object);
   return template === undefined ? [] : writableData(template.spec);
@@ -47,7 +50,10 @@ const listAt = (value: unknown, ...path: readonly string[]): unknown[] => [field
 const isInSameNamespace = ({ metadata: a }: AnyObject, { metadata: b }: AnyObject) =>
   a?.namespace === undefined || b?.namespace === undefined || a.namespace === b.namespace;
 
-/** Whether `user` needs the Secret, ConfigMap, claim or ServiceAccount `object`. */
+/**
+ * Whether the object `user` (a workload, Ingress or ServiceAccount) references `object`, which is a Secret, ConfigMap,
+ * PVC or ServiceAccount.
+ */
 export function uses(user: AnyObject, object: AnyObject): boolean {
   if (!isInSameNamespace(user, object)) return false;
   const name = nameOf(object);
@@ -80,7 +86,10 @@ function withLists<T>(value: T): T {
   return Object.fromEntries(fields);
 }
 
-/** An invalid selector matches nothing here. The dry run reports it. */
+/**
+ * Whether the selector matches the labels. An invalid selector matches nothing; the server-side dry run reports it
+ * later.
+ */
 function matches(selector: Selector, labels: PodTemplate["labels"]): boolean {
   try {
     return matchesSelector(selector, labels);
@@ -98,7 +107,10 @@ function secretsOf(user: AnyObject): unknown[] {
   return [...listAt(user, "spec", "tls").map((one) => fieldOf(one, "secretName")), ...annotated];
 }
 
-/** Image volumes and a StatefulSet's claims are not in the pod template. */
+/**
+ * Whether the PVC belongs to the workload without appearing in its pod template. This is the case for a StatefulSet's
+ * PVCs, and for the PVCs that Wherry creates for an image's VOLUME paths.
+ */
 function isImplicitClaimOf(claim: AnyObject, workload: AnyObject): boolean {
   const volume = imageVolumeOf(claim);
   if (volume !== undefined)
@@ -115,7 +127,7 @@ export function selects(object: AnyObject, workload: AnyObject): boolean {
   const labels = isInSameNamespace(object, workload) ? podTemplateOf(workload)?.labels : undefined;
   if (labels === undefined) return false;
   const field = (...path: readonly string[]) => fieldOf(object, "spec", ...path);
-  // Safe cast: see `podTemplateOf`.
+  // Safe casts: the server validates these kinds, and rejects a manifest that has other types.
   switch (object.kind) {
     case "Service": {
       const selector = (field("selector") ?? {}) as PodTemplate["labels"];
@@ -140,7 +152,10 @@ export function backendNames(ingress: AnyObject): string[] {
     .filter((name) => typeof name === "string");
 }
 
-/** Whether an object of a Compose project is the workload, routes to its pods, selects them or is used by them. */
+/**
+ * Whether `object`, from a Compose project, belongs to the workload: it is the workload itself, routes to or selects
+ * its pods, or is used by its pods.
+ */
 export function belongsTo(object: AnyObject, workload: AnyObject): boolean {
   if (object.kind === "Ingress") return backendNames(object).includes(nameOf(workload));
   if (podTemplateOf(object) !== undefined) return nameOf(object) === nameOf(workload);
@@ -160,7 +175,7 @@ export function isOwnedBy(object: AnyObject, owner: AnyObject): boolean {
   );
 }
 
-/** The `depends_on` conditions of a Compose workload, by the names of other workloads. */
+/** Returns the `depends_on` conditions of a Compose workload, keyed by the dependency's name. */
 export function dependenciesOf(workload: AnyObject): Readonly<Record<string, string>> {
   try {
     const needs: unknown = JSON.parse(workload.metadata?.annotations?.[dependsOnAnnotation] ?? "{}");

@@ -12,7 +12,10 @@ import { textOf } from "./text.ts";
 import { absolute, TreeFiles, withRelativePaths } from "./tree_files.ts";
 import { variablesIn } from "./variables.ts";
 
-/** Converts the Compose files at `paths`. The variables and missing files are reported even if that fails. */
+/**
+ * Converts the Compose files at `paths` to Kubernetes objects. The result lists the variables and missing files even if
+ * the conversion fails.
+ */
 export async function readCompose(input: DeployInput, paths: readonly string[]): Promise<ReadResult> {
   const texts = new Map(paths.map((path) => [path, textOf(path, input.files.get(path)?.bytes ?? new Uint8Array())]));
   const files = new TreeFiles(input.files);

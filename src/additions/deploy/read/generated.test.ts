@@ -32,7 +32,7 @@ async function routes(variables: Record<string, string>, text = template) {
   return objects.flatMap(({ object }) => (object.kind === "Ingress" ? [object] : []));
 }
 
-test("a template is rejected until its secrets are generated, and they stay the same", async () => {
+test("rejects a template until its secrets are generated, and then reuses the stored values", async () => {
   const { problem, variables } = await read({ SERVICE_PASSWORD_64_KEY: "" });
   expect(problem).toContain("SERVICE_PASSWORD_64_KEY has no value");
   expect(problem).toContain("SERVICE_REALBASE64_SALT has no value");
@@ -57,7 +57,7 @@ test("a template is rejected until its secrets are generated, and they stay the 
     expect(json).toContain(Buffer.from(text).toString("base64"));
 });
 
-test("any form of a domain that the user sets replaces the generated one, and gets a certificate", async () => {
+test("a user-provided domain replaces the generated domain and gets a TLS certificate", async () => {
   const { variables } = await read({});
   const stored = generatedValues(variables, random, { address });
   const given = { SERVICE_FQDN_SHOP: "shop.example.com" };
@@ -71,7 +71,7 @@ test("any form of a domain that the user sets replaces the generated one, and ge
   );
 });
 
-test("a variable that only looks like a domain publishes nothing", async () => {
+test("a SERVICE_URL variable for an external service does not create an Ingress", async () => {
   const text = "services: {web: {image: a, environment: [SERVICE_URL_PAYMENTS]}}";
   expect(generatedValues((await read({}, text)).variables, random, { address })).toEqual({});
   expect(await routes({ SERVICE_URL_PAYMENTS: "https://pay.example.com" }, text)).toEqual([]);

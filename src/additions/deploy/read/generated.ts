@@ -1,4 +1,7 @@
-/** Generates the values of Coolify's variables. The caller stores them, so that later deploys use the same ones. */
+/**
+ * Generates values for the "magic" variables of Coolify's Compose templates, such as SERVICE_PASSWORD_DB and
+ * SERVICE_URL_APP. The caller stores the values, so that later deploys reuse them.
+ */
 
 import { nameSuffix, type Random } from "../../../env/random.ts";
 import { domainId, type Generator, generatorOf } from "../../compose/coolify.ts";
@@ -7,12 +10,12 @@ import type { Variable } from "./input.ts";
 type Values = Readonly<Record<string, string | undefined>>;
 
 export interface GenerateOptions {
-  /** The user's variables. One that has a value is not generated. */
+  /** The variables that the user provided. No value is generated for a variable that the user has set. */
   readonly given?: Values | undefined;
-  /** The result of the previous deploy. */
+  /** The values that were generated for the previous deploy. */
   readonly stored?: Readonly<Record<string, string>> | undefined;
   /**
-   * The variables that have a value in the deployment's record. They are not generated, because a new password would
+   * The variables that had a value in the previous deploy. No value is generated for them, because a new password would
    * lock the app out of its data.
    */
   readonly inUse?: readonly string[] | undefined;
@@ -21,8 +24,8 @@ export interface GenerateOptions {
 }
 
 /**
- * All generated values, to be stored before they are deployed. A stored secret stays even if no file uses it,
- * because a database may still have it.
+ * Returns the stored values plus newly generated ones. The caller must store them before deploying. A stored secret is
+ * retained even if no file uses it any more, because a database may still expect it.
  */
 export function generatedValues(
   variables: readonly Variable[],
@@ -33,7 +36,8 @@ export function generatedValues(
     ...Object.keys(given).flatMap((name) => (given[name] ? domainId(name) : [])),
     ...variables.flatMap(({ name, isInEnvFile }) => (isInEnvFile ? domainId(name) : [])),
   ]);
-  // Drop a stored value that would override the user's: one in .env, or another form of the same domain.
+  // Drop a stored value that would override the user's value, which may be in .env or in another variable for the same
+  // domain (SERVICE_URL_X and SERVICE_FQDN_X).
   const isOverridden = (name: string) => chosen.has(domainId(name)) && (domainId(name) !== name || !given[name]);
   const values = Object.fromEntries(Object.entries(stored).filter(([name]) => !isOverridden(name)));
   const storedDomains = Object.keys(values).map(domainId);
@@ -47,7 +51,7 @@ export function generatedValues(
       const words = label.match(/[a-z0-9]+/g) ?? ["app"];
       const host = `${words.join("-").slice(0, 50)}-${nameSuffix(random, 8)}.${address}.sslip.io`;
       values[name] = name.startsWith("SERVICE_URL_") ? `http://${host}` : host;
-      // Only a form of the variable with another port needs a separate hostname.
+      // Variables for the same domain share one hostname, unless their names end in different ports.
       if (!variables.some((other) => hasOtherPort(name, other.name))) storedDomains.push(domainId(name));
     }
   }
@@ -59,7 +63,7 @@ function hasOtherPort(a: string, b: string): boolean {
   return domainId(a) === domainId(b) && first !== undefined && second !== undefined && first !== second;
 }
 
-/** The variables to read the files with. */
+/** Merges the generated values into the user's variables. A non-empty user value takes precedence. */
 export function withGenerated<T extends Values>(given: T, generated: Readonly<Record<string, string>>): T {
   return { ...given, ...Object.fromEntries(Object.entries(generated).filter(([name]) => !given[name])) };
 }

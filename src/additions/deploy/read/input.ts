@@ -1,4 +1,7 @@
-/** The reader's input and output types. The result is JSON, because a server reads files in a child process. */
+/**
+ * The input and output types of the reader, which parses uploaded Compose files or manifests into objects. The result
+ * must be JSON-serializable, because a server runs the reader in a child process.
+ */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import type { ServiceInfo } from "../../compose/mounts.ts";
 
@@ -14,20 +17,23 @@ export type FileTree = ReadonlyMap<string, TreeFile>;
 
 export interface DeployInput {
   readonly files: FileTree;
-  /** Files or directories (default: the root). A directory means its Compose file, or else all manifests below it. */
+  /**
+   * The files or directories to deploy (default: the root). For a directory, its Compose file is used if it has one,
+   * and otherwise all manifests below it.
+   */
   readonly paths?: readonly string[] | undefined;
   /** Reads only files of this type (default: Compose if there is a Compose file). */
   readonly type?: InputType | undefined;
-  /** In place of the shell's environment. They override .env. */
+  /** The variables to interpolate, used instead of a shell's environment. They override .env. */
   readonly variables?: Readonly<Record<string, string>> | undefined;
   readonly profiles?: readonly string[] | undefined;
-  /** The services that the project has in the cluster, for `withRunningGuests`. */
+  /** The project's services that already exist in the cluster. See `ReadResult.inactiveGuests`. */
   readonly running?: readonly string[] | undefined;
-  /** Like `docker compose -p`. */
+  /** The project name, as set by `docker compose -p`. */
   readonly project?: string | undefined;
   /** The project's name if its files do not give one. */
   readonly defaultProject?: string | undefined;
-  /** Like `-n`: an object that names another namespace is rejected. */
+  /** The namespace, as set by `-n`. An object that specifies another namespace is rejected. */
   readonly namespace?: string | undefined;
 }
 
@@ -41,28 +47,34 @@ export interface ReadObject {
 export interface Variable {
   readonly name: string;
   readonly fallback?: string | undefined;
-  /** The file has no default for it. */
+  /** True if the file gives no default for the variable. */
   readonly isNeeded: boolean;
   readonly isInEnvFile: boolean;
-  /** One of Coolify's variables, which gets a value from `generatedValues` if it has none. */
+  /**
+   * The type of value to generate if the variable is unset. Only set for the "magic" variables of Coolify templates,
+   * such as SERVICE_PASSWORD_DB.
+   */
   readonly generate?: "secret" | "user" | "domain" | undefined;
 }
 
 export interface ReadResult {
-  /** Why the files cannot be deployed. There are no objects then. */
+  /** Why the files cannot be deployed. If set, `objects` is empty. */
   readonly problem?: string | undefined;
   readonly objects: readonly ReadObject[];
-  /** The exact name of the Compose project. */
+  /** The Compose project's name, before it is normalized to a label value. */
   readonly project?: string | undefined;
   /** Undefined if no files could be selected. */
   readonly type?: InputType | undefined;
-  /** `services`, `declared` and `generalNotes` are as in `Composed`. They are undefined for manifests. */
+  /**
+   * The Compose services. `services`, `declared` and `generalNotes` come from the Compose conversion (see `Composed`),
+   * and are undefined for manifests.
+   */
   readonly services?: readonly ServiceInfo[] | undefined;
   readonly declared?: readonly string[] | undefined;
   readonly generalNotes?: readonly string[] | undefined;
   /**
-   * Inactive services that would run in another service's pod. If there are any, the objects depend on
-   * `DeployInput.running`.
+   * Services of inactive profiles that would run in another service's pod. They stay in that pod if they are already
+   * running, so if this list is not empty, the objects depend on `DeployInput.running`.
    */
   readonly inactiveGuests?: readonly string[] | undefined;
   readonly notes: readonly string[];
@@ -73,7 +85,7 @@ export interface ReadResult {
   readonly unusedFiles?: readonly string[] | undefined;
 }
 
-/** Reports bad input in `problem`, and rejects only if it cannot run. */
+/** Parses the input files. Invalid input is reported in `problem`; the reader throws only on an internal failure. */
 export type Reader = (input: DeployInput) => Promise<ReadResult>;
 
 export const unreadable = (problem: string): ReadResult => ({
@@ -93,7 +105,7 @@ export const limits = {
   depth: 100,
 } as const;
 
-/** Why the tree cannot be read, if it is too large or has an invalid path. */
+/** Returns an error message if the tree is too large or has an invalid path. */
 export function treeProblem(files: FileTree): string | undefined {
   if (files.size > limits.files) return `there are ${files.size} files, and the limit is ${limits.files}`;
   let size = 0;

@@ -4,12 +4,15 @@ import { withLineFeeds } from "../../../lib/yaml/text.ts";
 
 const maxPaths = 2000;
 
-/** For each YAML document, the line of each path such as "spec.ports[0].port". The path "" is the document. */
+/**
+ * Returns, for each YAML document, a map from field path (such as "spec.ports[0].port") to line number. The path "" is
+ * the document itself.
+ */
 export function fieldLines(text: string): Record<string, number>[] {
   const lineCounter = new LineCounter();
   return parseAllDocuments(withLineFeeds(text), { lineCounter, uniqueKeys: false }).map(({ contents }) => {
     const lines = new Map<string, number>();
-    // Breadth first, so that the limit drops the deepest fields.
+    // Traverse breadth first, so that `maxPaths` drops the deepest fields.
     const queue: [path: string, start: unknown, node: unknown][] = [["", contents, contents]];
     for (const [path, start, node] of queue) {
       if (lines.size >= maxPaths) break;
@@ -23,7 +26,7 @@ export function fieldLines(text: string): Record<string, number>[] {
   });
 }
 
-/** The lines of one item of a List, with paths that are relative to the item. */
+/** Extracts the line numbers of one item of a Kubernetes List, with paths relative to the item. */
 export function itemLines(lines: Readonly<Record<string, number>>, index: number): Record<string, number> {
   const prefix = `items[${index}]`;
   const own = Object.entries(lines).filter(([path]) => path.startsWith(prefix));

@@ -7,10 +7,10 @@ import { serverFields } from "../manifest.ts";
 import type { ReadObject } from "./input.ts";
 import { fieldLines, itemLines } from "./lines.ts";
 
-/** The objects of a YAML or JSON file, with Lists expanded. Rejects with DeployError if any of them is malformed. */
+/** Parses the objects in a YAML or JSON file, expanding Lists. Throws DeployError if any object is malformed. */
 export async function readManifests(source: string, text: string): Promise<ReadObject[]> {
   const documents = await yamlDocuments(text).catch((error: unknown) => {
-    // The library throws this for an undefined alias and for too many aliases.
+    // The YAML library throws ReferenceError for an undefined alias and for too many aliases.
     if (error instanceof ReferenceError) throw new DeployError(`${source} is not valid YAML: ${error.message}`);
     throw error;
   });

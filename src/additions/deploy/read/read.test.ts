@@ -11,7 +11,7 @@ const web = (lines: string) => ({ "compose.yaml": `services:\n  web:\n    image:
 const configMap = (name: string) => `apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: ${name}\n`;
 const variable = (expression: string) => `$\{${expression}}`;
 
-test("mounted files become a ConfigMap, or a Secret if they hold a key", async () => {
+test("converts mounted files to a ConfigMap, or to a Secret if they contain a private key", async () => {
   const files = {
     "nginx.conf": "events {}",
     "tls/a.pem": "-----BEGIN PRIVATE KEY-----",
@@ -35,7 +35,7 @@ test.each([
   ["    extends: {file: ../../base.yaml, service: web}", "/base.yaml"],
   ["include: [../other.yaml]", "../.env"],
   ["    secrets: [key]\nsecrets: {key: {file: /etc/hostname}}", "/etc/hostname"],
-])("a path outside the tree is rejected: %j", async (lines, path) => {
+])("rejects a path outside the uploaded files: %j", async (lines, path) => {
   expect((await read(web(lines))).problem).toStartWith(`${path} is outside the project's files`);
 });
 
@@ -56,7 +56,7 @@ test("variables come from the input and .env, never from the process", async () 
   });
 });
 
-test("the project is named by the option, then by its files, then by the default", async () => {
+test("takes the project name from the option, then from the files, then from the default", async () => {
   const named = { "compose.yaml": `name: My.App\n${web("")["compose.yaml"]}` };
   expect((await read(named, { project: "other" })).project).toBe("other");
   expect((await read(named)).project).toBe("myapp");
@@ -64,7 +64,7 @@ test("the project is named by the option, then by its files, then by the default
   expect((await read(web(""), { defaultProject: undefined })).problem).toContain("the project has no name");
 });
 
-test("a directory's manifests are read in order, with Lists, a byte order mark and CRLF", async () => {
+test("reads a directory's manifests in order, accepting Lists, a byte order mark and CRLF", async () => {
   const list = {
     apiVersion: "v1",
     kind: "List",
@@ -106,11 +106,11 @@ test.each<[Readonly<Record<string, string | Uint8Array>>, string]>([
   [{ "kustomization.yaml": "resources: []" }, "needs Kustomize"],
   [{ "../a.yaml": "" }, "not a valid file name"],
   [{ "README.md": "" }, "there is no Compose file and no manifest"],
-])("bad input %# gives its cause, and no objects", async (files, cause) => {
+])("reports the cause and returns no objects for invalid input %#", async (files, cause) => {
   expect(await read(files)).toMatchObject({ problem: expect.stringContaining(cause), objects: [] });
 });
 
-test("a fixed type is not replaced by files of the other type", async () => {
+test("reads only files of the requested type (Compose or manifests)", async () => {
   const manifests = { "k8s/a.yaml": configMap("a") };
   const both = await read({ ...web(""), ...manifests }, { type: "manifests" });
   expect(both).toMatchObject({ type: "manifests", objects: [{ source: "k8s/a.yaml" }] });

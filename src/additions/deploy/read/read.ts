@@ -5,7 +5,10 @@ import { readManifests } from "./manifests.ts";
 import { selectFiles } from "./select.ts";
 import { textOf } from "./text.ts";
 
-/** A Reader in this process. It limits the result, but not the time or memory that reading takes. */
+/**
+ * Parses Compose files or manifests in the current process. It limits the size of the result, but not the time or
+ * memory that parsing takes.
+ */
 export async function readInput(input: DeployInput): Promise<ReadResult> {
   try {
     const problem = treeProblem(input.files);

@@ -1,4 +1,4 @@
-/** Decides which files of a tree are deployed. */
+/** Selects the Compose files or manifests to deploy from a set of uploaded files. */
 import { DeployError } from "../context.ts";
 import type { FileTree, InputType } from "./input.ts";
 import { looksComposed } from "./text.ts";
@@ -9,7 +9,7 @@ export interface Selection {
   readonly notes: readonly string[];
 }
 
-/** In the order in which Compose prefers them. */
+/** The default Compose file names, in Docker Compose's order of preference. */
 const composeNames = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
 const overrideNames = ["compose", "docker-compose"].flatMap((name) => [
   `${name}.override.yml`,
@@ -20,7 +20,10 @@ const typeTexts = { compose: "is a Compose project", manifests: "consists of man
 
 const looseText = (files: FileTree, path: string) => new TextDecoder().decode(files.get(path)?.bytes);
 const looksLikeManifest = (text: string) => /\bapiVersion\b|^["']?kind["']?\s*:/m.test(text) || text.includes("\0");
-/** Also accepts JSON, and YAML that is indented as a whole. */
+/**
+ * Whether the text looks like a Compose file. Unlike `looksComposed`, this also accepts JSON, and YAML in which every
+ * line is indented.
+ */
 const isCompose = (text: string) =>
   looksComposed(text) || (/(^|[{,])[ \t]*["']?services["']?[ \t]*:/m.test(text) && !looksLikeManifest(text));
 

@@ -13,8 +13,9 @@ export function textOf(path: string, bytes: Uint8Array): string {
 }
 
 /**
- * Whether this looks like a Compose file. It is not parsed, because a Compose file may have more aliases than a
- * manifest may. Other top-level keys count too, because an override file may have no services.
+ * Whether the text looks like a Compose file. This uses a regular expression, because a Compose file may exceed the
+ * YAML alias limit that applies to manifests. Top-level keys other than `services` also match, because an override file
+ * may have no services.
  */
 export function looksComposed(text: string): boolean {
   return (

@@ -4,13 +4,13 @@ import { DeployError } from "../context.ts";
 import type { FileTree, TreeFile } from "./input.ts";
 import { textOf } from "./text.ts";
 
-/** The converter works with absolute paths, so the tree appears under this directory. */
+/** A virtual parent directory for the uploaded files, because the Compose converter works with absolute paths. */
 const parent = "/.deploy";
 const root = `${parent}/files`;
 
 /**
- * The same limits as in the CLI. Copied files are also stored in the last-applied annotation, which is limited to 256
- * KiB.
+ * The limits on mounted files that are copied into a ConfigMap or Secret. They match the CLI's limits. Copied files are
+ * also stored in the last-applied annotation, which may not exceed 256 KiB.
  */
 const [maxCopiedBytes, maxCopiedFiles] = [150_000, 500];
 
@@ -19,11 +19,13 @@ const placeholder = /(^|\/)\.(gitkeep|keep|gitignore)$/;
 
 export const absolute = (path: string) => `${root}/${path}`;
 
-/** Replaces the converter's absolute paths in a message with those that the user knows. */
+/** Replaces the virtual absolute paths in a message with paths relative to the project. */
 export const withRelativePaths = (text: string) =>
   text.replaceAll(`${root}/`, "").replaceAll(root, ".").replaceAll(parent, "..");
 
-/** Gives the Compose converter a file tree in place of a disk. Any path outside the tree is rejected. */
+/**
+ * Serves an in-memory file tree to the Compose converter instead of a real disk. Any path outside the tree is rejected.
+ */
 export class TreeFiles implements ProjectFiles, LocalDirectories {
   /** The text files that were read, by relative path. */
   readonly texts = new Map<string, string>();
@@ -41,7 +43,8 @@ export class TreeFiles implements ProjectFiles, LocalDirectories {
     const name = relative(path);
     const file = this.#tree.get(name);
     if (file === undefined) return void this.missingTexts.add(name);
-    // An environment file may have comments in another encoding, and its parser checks the values.
+    // Decode environment files leniently: their comments may be in another encoding, and their parser validates the
+    // values.
     const text = /\.(ya?ml|json)$/.test(name) ? textOf(name, file.bytes) : new TextDecoder().decode(file.bytes);
     this.texts.set(name, text);
     return text;
@@ -82,8 +85,8 @@ function relative(path: string): string {
 }
 
 /**
- * Guesses the file's mode, because uploads and Git keep no read permissions. A file that looks private becomes readable
- * only by its owner, so the converter copies it into a Secret.
+ * Builds a file entry with a guessed mode, because uploads and Git do not preserve read permissions. A file that looks
+ * private is made readable only by its owner, which makes the converter copy it into a Secret.
  */
 function localFile(path: string, name: string, { bytes, isExecutable }: TreeFile): LocalFile {
   const isPrivate =

@@ -8,7 +8,8 @@ const reference = /\$\$|\$\{([A-Za-z_]\w*)(?::?([-+?])([^}$]*))?|\$([A-Za-z_]\w*
 const builtIn = ["COMPOSE_PROJECT_NAME", "PWD"];
 
 /**
- * The variables that Compose files substitute or pass on, in the order of their first use. Invalid YAML is tolerated.
+ * Lists the variables that the Compose files interpolate or pass through to containers, in order of first use. Invalid
+ * YAML is tolerated.
  */
 export function variablesIn(texts: readonly string[], envFile: string): Variable[] {
   const inEnvFile = new Set(Array.from(envFile.matchAll(/^[ \t]*(?:export )?(\w+)[ \t]*[=:]/gm), ([, name]) => name));
@@ -48,7 +49,8 @@ export function variablesIn(texts: readonly string[], envFile: string): Variable
       const id = domainId(name);
       if (domains.has(name))
         return [{ ...variable, isNeeded: false, isInEnvFile: idsInEnvFile.has(id), generate: "domain" }];
-      // Omit the other forms of a domain variable, because they are derived from the declared one.
+      // A Coolify template declares a domain with one variable (such as SERVICE_URL_APP). Omit the related variables
+      // (such as SERVICE_FQDN_APP), because their values are derived from the declared one.
       if (ids.has(id)) return [];
       const generate = bare.has(name) ? generatorOf(name)?.type : undefined;
       return [generate === undefined ? variable : { ...variable, isNeeded: false, generate }];
@@ -56,7 +58,9 @@ export function variablesIn(texts: readonly string[], envFile: string): Variable
     .slice(0, maxVariables);
 }
 
-/** The names in `environment`, each with its value, or with null if it takes the variable's. */
+/**
+ * Returns the entries of a service's `environment`. The value is null for a pass-through entry, which has a name only.
+ */
 function entriesOf(environment: unknown): (readonly [string, string | null])[] {
   if (isMap(environment))
     return environment.items.flatMap(({ key, value }) =>

@@ -3,7 +3,7 @@ import { Cluster, service } from "../plan/cluster.test_support.ts";
 import { recordApplied } from "./adopt.ts";
 import { readRecord } from "./store.ts";
 
-test("a generated variable that an earlier release left empty is not recorded as having a value", async () => {
+test("does not record a generated variable as set if an older Wherry release deployed it empty", async () => {
   const cluster = new Cluster();
   const version = (value: string) => ({ services: service("db", `environment: ["PW=${value}"]`), source: "shop" });
   await cluster.deploy(version(""));

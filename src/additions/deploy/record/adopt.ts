@@ -1,4 +1,7 @@
-/** Gives a record to a source's deployment that an earlier release has applied. Nothing is restarted. */
+/**
+ * Creates the missing deployment record (the stored list of a deployment's objects) for a Git source that was deployed
+ * by an older Wherry release. No pod is restarted.
+ */
 import { query, resourcePath } from "../../../client/rest/api_connection.ts";
 import { objectName } from "../../compose/names.ts";
 import type { Bundle } from "../bundle.ts";
@@ -14,23 +17,32 @@ import { isTopWorkload, projectOf, targetKey } from "./workloads.ts";
 
 type Writer = Pick<DeployContext, "api" | "manager">;
 
-/** For a bundle that is already applied. It changes nothing but the record, and the objects' membership. */
+/**
+ * Writes the record for objects that are already applied. The only other change is the annotation that marks each
+ * object as part of the deployment.
+ */
 export async function recordApplied(writer: Writer, bundle: Bundle, options: PlanOptions): Promise<void> {
   const observed = await observe(writer.api, bundle, options);
   const plan = planDeploy(observed, bundle, options);
-  // An earlier release left generated variables empty. If they were recorded as set, they would never be generated.
+  // Older releases left generated variables empty. If they were recorded as set, they would never be generated.
   const isWhatRuns = plan.hazards.length === 0 && Object.keys(bundle.generated ?? {}).length === 0;
   await store(writer, observed, isWhatRuns ? plan.record : observed.record);
 }
 
-/** The project that all of the workloads belong to. Its exact name is `expected`, if that fits their label. */
+/**
+ * Returns the Compose project that all of the workloads belong to, if any. Returns `expected` if it normalizes to their
+ * project label, and otherwise the label's value.
+ */
 export function runningProject(objects: readonly LiveObject[], expected: string | undefined): string | undefined {
   const [label, ...others] = objects.filter(isTopWorkload).map(projectOf);
   if (others.some((one) => one !== label)) return undefined;
   return expected !== undefined && objectName(expected) === label ? expected : label;
 }
 
-/** Without the files: the record is derived from the objects in `previous`. An existing record is left alone. */
+/**
+ * Writes a record without reading the source's files, by deriving it from the objects in `previous`. An existing record
+ * is not changed.
+ */
 export async function recordRunning(
   writer: Writer,
   id: DeploymentId,

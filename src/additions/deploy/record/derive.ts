@@ -1,4 +1,7 @@
-/** Brings a stored record up to date with the live objects, or derives one from them. Pure. */
+/**
+ * Updates a deployment record (the stored description of a deployment's objects and services) to match the live
+ * objects, or derives a record from them if none is stored. Does no I/O.
+ */
 import { objectName } from "../../compose/names.ts";
 import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { keyOf, refOf } from "../manifest.ts";
@@ -24,12 +27,12 @@ export interface RecordSources {
   readonly id: DeploymentId;
   readonly stored: DeploymentRecord | undefined;
   readonly objects: readonly LiveObject[];
-  /** The objects that `owner` applied before, from its own list. */
+  /** The objects that `owner` (a user or a Git source) applied before, from a list that it stores separately. */
   readonly previous?: readonly RecordedObject[] | undefined;
   readonly owner?: Owner | undefined;
 }
 
-/** Undefined if there is no stored record, and nothing of the deployment exists. */
+/** Returns the up-to-date record. Undefined if no record is stored and none of the deployment's objects exist. */
 export function currentRecord(sources: RecordSources): DeploymentRecord | undefined {
   const { id, stored, objects, previous = [], owner = { type: "user" } } = sources;
   const project = id.type === "compose" ? objectName(id.name) : undefined;
@@ -59,8 +62,8 @@ export function currentRecord(sources: RecordSources): DeploymentRecord | undefi
   const services = [...running, ...stopped]
     .map((service) => withImageVolumes(service, claims))
     .filter((service) => isRunning(service) || service.mounts.length > 0);
-  // If nothing of the deployment is left, a project with another exact name but the same label may take the record
-  // over.
+  // If nothing of the deployment is left, a project whose name normalizes to the same label (my_app and my-app) may
+  // reuse the record.
   const name = recorded.length + services.length === 0 ? id.name : stored?.id.name;
   if (stored !== undefined)
     return { ...stored, id: { ...id, name: name ?? id.name }, objects: recorded, services, data };
@@ -86,7 +89,10 @@ export function currentRecord(sources: RecordSources): DeploymentRecord | undefi
   };
 }
 
-/** A project has the objects with its label, except those that a node or `wherry expose` has created. */
+/**
+ * Returns the live objects that belong to the deployment. For a Compose project, these are the objects with its label,
+ * except those created by a node or by `wherry expose`.
+ */
 function currentObjects({ id, stored, objects, previous = [] }: RecordSources, project: string | undefined) {
   const earlier = new Map(
     previous.map(({ apiVersion, kind, namespace, name, uid }): [string, RecordedObject] => {
@@ -112,8 +118,8 @@ function currentObjects({ id, stored, objects, previous = [] }: RecordSources, p
 }
 
 /**
- * Returns a check of whether a backing still has its data. A claim with a new UID has other data, unless it has the
- * project's label, as after a restore.
+ * Returns a function that checks whether a volume's storage (its `backing`) still holds the recorded data. A PVC with a
+ * new UID holds different data, unless it has the project's label, as after a restore.
  */
 function dataExists({ objects, stored }: RecordSources, project: string | undefined) {
   return (backing: RecordedMount["backing"], namespace: string): boolean => {
@@ -125,7 +131,7 @@ function dataExists({ objects, stored }: RecordSources, project: string | undefi
   };
 }
 
-/** Fills in the node of the host directories of an unpinned service, from the node of its only pod. */
+/** For a service that is not pinned to a node, sets the node of its hostPath mounts to the node of its only pod. */
 function onItsNode(service: RecordedService, workload: LiveObject, objects: readonly LiveObject[]): RecordedService {
   if (projectOf(workload) === undefined || !service.mounts.some(({ backing }) => backing.type === "hostPath"))
     return service;

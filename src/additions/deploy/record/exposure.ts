@@ -1,4 +1,7 @@
-/** The ports, routes and restrictions that objects define, in the form that a record stores. */
+/**
+ * Extracts the published ports, HTTP routes and access restrictions of Kubernetes objects, as strings that can be
+ * stored and compared.
+ */
 import type { AnyObject } from "../../../client/rest/object.ts";
 
 import { fieldOf, isRecord } from "../../../lib/record.ts";
@@ -17,10 +20,13 @@ export function portsOf(object: AnyObject): string[] {
     .map((one) => portText(fieldOf(one, "hostIP"), fieldOf(one, "hostPort"), fieldOf(one, "protocol")));
 }
 
-/** The `targetPort` of a Service's port that is not open yet. No container has it, so the port has no endpoints. */
+/**
+ * A placeholder `targetPort` that keeps a Service port closed. No container has a port with this name, so the Service
+ * port has no endpoints.
+ */
 export const closedTarget = "wherry-closed";
 
-/** Whether a host cannot publish both. */
+/** Whether two published ports (such as "0.0.0.0:80/tcp") conflict on one host. */
 export function isSamePort(a: string, b: string): boolean {
   const number = (port: string) => port.slice(port.lastIndexOf(":") + 1);
   return a === b || (number(a) === number(b) && [a, b].some((port) => port.startsWith("0.0.0.0:")));
@@ -38,7 +44,8 @@ export function routesOf(object: AnyObject): string[] {
 export const admitsAll = (ranges: string): boolean => /(^|[\s,])0\.0\.0\.0\/0/.test(ranges);
 
 /**
- * The annotations of ingress-nginx, Traefik and HAProxy that limit access. Those of one kind can replace each other.
+ * The ingress-nginx, Traefik and HAProxy annotations that restrict access, by type of restriction. Annotations of the
+ * same type count as equivalent.
  */
 const accessAnnotations: Readonly<Record<string, RegExp>> = {
   login: /\/(auth-type|auth-url)$/,
@@ -48,7 +55,7 @@ const accessAnnotations: Readonly<Record<string, RegExp>> = {
   middleware: /\/router\.middlewares$/,
 };
 
-/** The kinds of restriction that an Ingress's annotations ask for. */
+/** Returns the types of access restriction that an Ingress's annotations configure. */
 export function accessRules(annotations: Readonly<Record<string, string>> | null | undefined): string[] {
   const entries = Object.entries(annotations ?? {}).filter(([, value]) => value);
   return Object.entries(accessAnnotations).flatMap(([rule, pattern]) =>

@@ -1,5 +1,8 @@
-/** How a record is stored. This file imports nothing, so that the console can load it. */
+/**
+ * The label and data key of the ConfigMap that stores a deployment record (the list of a deployment's objects). This
+ * file imports nothing, so that the web console can load it.
+ */
 
-/** On the ConfigMap that holds a record. Its value is the deployment's type. */
+/** The label on a record's ConfigMap. Its value is the deployment's type: "compose" or "manifests". */
 export const recordLabel = "wherry.io/deployment-record";
 export const recordKey = "record.json";

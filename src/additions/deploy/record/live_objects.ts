@@ -1,4 +1,4 @@
-/** Collects live objects with parallel requests. What the caller may not read is left out. */
+/** Reads objects from the cluster with parallel requests, skipping the objects that the caller may not read. */
 import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readAnyList } from "../../../client/rest/object.ts";
 import type { AnyKind } from "../../../kinds/kind.ts";
@@ -8,7 +8,9 @@ import type { LiveObject } from "../plan/plan.ts";
 import { undefinedIfHidden } from "./store.ts";
 import { targetKey } from "./workloads.ts";
 
-/** Fewer than the number of requests that API Priority and Fairness queues for one user. */
+/**
+ * The maximum number of concurrent requests. It is below the number that API Priority and Fairness queues for one user.
+ */
 const parallelRequests = 16;
 
 export interface Listing {
@@ -35,7 +37,7 @@ export class LiveObjects {
     this.#api = api;
   }
 
-  /** In an order that does not depend on the order of the responses. */
+  /** The objects read so far, sorted so that the order does not depend on response timing. */
   get objects(): LiveObject[] {
     return [...this.#found].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, object]) => object);
   }
@@ -53,7 +55,7 @@ export class LiveObjects {
     });
   }
 
-  /** Reads those of the targets that no list has covered. */
+  /** Reads each target individually, unless an earlier `list` call already covered it. */
   get(targets: readonly Target[]): Promise<void> {
     const missing = [...new Map(targets.map((one) => [targetKey(one), one])).values()].filter(
       (one) =>

@@ -6,7 +6,10 @@ import { listAt } from "./workloads.ts";
 
 export const isGitManager = (manager: string): boolean => manager.endsWith(" (Git)");
 
-/** The managers of its last applied configuration, of a server-side apply, and of a Secret's values. */
+/**
+ * Returns the field managers that applied the object: those that wrote its last-applied annotation, used server-side
+ * apply, or set a Secret's data.
+ */
 export function appliersOf(object: AnyObject): string[] {
   return listAt(object, "metadata", "managedFields")
     .filter((entry) => {
@@ -18,7 +21,10 @@ export function appliersOf(object: AnyObject): string[] {
     .map((entry) => String(fieldOf(entry, "manager")));
 }
 
-/** Whether the manager has applied the object, and no other has set any of its content, as its creator would have. */
+/**
+ * Whether `manager` appears to have created the object: it applied the object, and no other manager has set any field
+ * outside metadata and status.
+ */
 export function isCreatedBy(object: AnyObject, manager: string | undefined): boolean {
   const hasContent = (entry: unknown) =>
     Object.keys(fieldOf(entry, "fieldsV1") ?? {}).some((key) => key !== "f:metadata" && key !== "f:status");

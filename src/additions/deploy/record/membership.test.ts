@@ -16,30 +16,33 @@ const cases = ["bank", "shop"].flatMap((namespace) =>
   [undefined, "git"].flatMap((source) => [false, true].map((isNear) => ({ namespace, source, isNear }))),
 );
 
-test.each(cases)("an entry with the right UID does not claim an object: %j", async ({ namespace, source, isNear }) => {
-  const cluster = new Cluster();
-  // In another namespace, a deployment of the same name is another deployment.
-  const theirs = await deploy(cluster, {
-    name: namespace === "shop" ? "books" : "shop",
-    namespace,
-    manifests: [ledger],
-  });
-  cluster.dropRecords();
-  const version = { source, manifests: [workload("app"), secret("a: b")], prunes: true };
-  const bundle = async () => {
-    const read = await cluster.bundle(version);
-    return {
-      ...read,
-      manifests: read.manifests.map((one) => (isNear && one.name === "keys" ? { ...one, namespace } : one)),
+test.each(cases)(
+  "a forged deployment record cannot claim another deployment's object, even with the right UID: %j",
+  async ({ namespace, source, isNear }) => {
+    const cluster = new Cluster();
+    // In another namespace, a deployment of the same name is another deployment.
+    const theirs = await deploy(cluster, {
+      name: namespace === "shop" ? "books" : "shop",
+      namespace,
+      manifests: [ledger],
+    });
+    cluster.dropRecords();
+    const version = { source, manifests: [workload("app"), secret("a: b")], prunes: true };
+    const bundle = async () => {
+      const read = await cluster.bundle(version);
+      return {
+        ...read,
+        manifests: read.manifests.map((one) => (isNear && one.name === "keys" ? { ...one, namespace } : one)),
+      };
     };
-  };
-  const record = await deploy(cluster, version);
-  await writeRecord(cluster.api, { ...record, objects: [...record.objects, ...theirs.objects] });
-  const plan = await cluster.plan(version, await bundle());
-  expect(JSON.stringify(plan)).not.toMatch(/ledger|private/i);
-});
+    const record = await deploy(cluster, version);
+    await writeRecord(cluster.api, { ...record, objects: [...record.objects, ...theirs.objects] });
+    const plan = await cluster.plan(version, await bundle());
+    expect(JSON.stringify(plan)).not.toMatch(/ledger|private/i);
+  },
+);
 
-test("a record cannot block the deploys of an object that it does not have", async () => {
+test("a forged deployment record cannot block the deploys of another deployment's object", async () => {
   const cluster = new Cluster();
   const bank = { name: "books", namespace: "bank", manifests: [ledger] };
   const { objects } = await deploy(cluster, bank);
@@ -49,7 +52,7 @@ test("a record cannot block the deploys of an object that it does not have", asy
   expect((await cluster.plan({ ...bank, manifests: [secret("a: b")], prunes: true })).kept).toEqual([]);
 });
 
-test("the files cannot set which deployment an object belongs to", async () => {
+test("a manifest cannot set the applied-by annotation", async () => {
   const text = secret("a: b").replace("metadata: {", `metadata: {annotations: {${appliedByAnnotation}: other}, `);
   expect(JSON.stringify((await new Cluster().bundle({ manifests: [text] })).manifests[0]?.object)).not.toContain(
     "other",

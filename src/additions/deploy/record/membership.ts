@@ -1,6 +1,7 @@
 /**
- * Checks whether a live object is marked as belonging to a deployment. The editors of a record's namespace can list any
- * object in it, so an entry counts only if the object has the mark.
+ * Checks whether a live object is marked (by a label or an annotation) as belonging to a deployment. The deployment's
+ * record, a ConfigMap that lists its objects, is not enough: anyone who can edit that ConfigMap could add any object to
+ * it.
  */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { objectName } from "../../compose/names.ts";
@@ -9,7 +10,10 @@ import type { LiveObject } from "../plan/plan.ts";
 import type { DeploymentId, DeploymentRecord } from "./record.ts";
 import { projectOf, targetKey } from "./workloads.ts";
 
-/** The sets of manifests that have applied the object, separated by commas. A project has its label instead. */
+/**
+ * The annotation that lists the named sets of manifests that applied the object, separated by commas. Compose projects
+ * use their project label instead.
+ */
 export const appliedByAnnotation = "wherry.io/applied-by";
 
 /**
@@ -27,7 +31,10 @@ export function isMemberOf(id: DeploymentId, live: LiveObject): boolean {
   return marksOn(live.object).includes(markOf(id, live));
 }
 
-/** The annotations that the target lacks to be a member, if any. `live` is undefined for an object that is created. */
+/**
+ * Returns the annotation to add so that the target is marked as part of the deployment, or undefined if none is needed.
+ * `live` is undefined for a new object.
+ */
 export function missingMembership(
   id: DeploymentId | undefined,
   target: Target,
@@ -37,14 +44,17 @@ export function missingMembership(
   return { [appliedByAnnotation]: [...marksOn(live), markOf(id, target)].join(",") };
 }
 
-/** Files that were exported from a cluster have the annotation, but only a deploy may set it. */
+/**
+ * Removes the applied-by annotation from a manifest. Files exported from a cluster contain it, but only a deploy may
+ * set it.
+ */
 export function withoutMembership(object: AnyObject): AnyObject {
   if (object.metadata?.annotations?.[appliedByAnnotation] === undefined) return object;
   const { [appliedByAnnotation]: _, ...annotations } = object.metadata.annotations;
   return { ...object, metadata: { ...object.metadata, annotations } };
 }
 
-/** Removes the entries that one of the live objects contradicts. */
+/** Removes from each record the objects that exist but are not marked as belonging to that deployment. */
 export function withMembersOnly(records: readonly DeploymentRecord[], objects: readonly LiveObject[]) {
   const live = new Map(objects.map((one) => [targetKey(one), one]));
   return records.map((record): DeploymentRecord => {

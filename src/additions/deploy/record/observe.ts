@@ -1,4 +1,7 @@
-/** Reads what the planner needs to know about the cluster. It changes nothing. */
+/**
+ * Reads the cluster state that the deploy planner needs, without changing anything. A "record" is the stored
+ * description of a deployment, and a "source" is a Git repository that Wherry deploys from.
+ */
 import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
 import { customKinds } from "../../../client/rest/custom_kinds.ts";
 import { discover } from "../../../client/rest/discovery.ts";
@@ -99,7 +102,10 @@ export async function observe(api: RestClient, bundle: Bundle, options: PlanOpti
   };
 }
 
-/** Rejects if the caller may not list what is to be removed, because it would look as if it were gone already. */
+/**
+ * Reads the state needed to plan a removal. Throws if the caller may not list the objects to remove, because they would
+ * otherwise appear to be deleted already.
+ */
 export async function observeRemoval(api: RestClient, request: RemovalRequest): Promise<Observed> {
   const { namespace, project, workloads, volumes } = request;
   const id: DeploymentId | undefined =
@@ -117,7 +123,10 @@ export async function observeRemoval(api: RestClient, request: RemovalRequest): 
   return { record, others: withMembersOnly(others, objects), objects, unreadable };
 }
 
-/** Rejects if the caller may not list the project's workloads and pods. Its record is only read, never derived. */
+/**
+ * Reads the state needed to stop or start a project. Throws if the caller may not list its workloads and pods. A
+ * missing record is not derived from the live objects.
+ */
 export async function observeRunState(api: RestClient, { namespace, project, action }: RunRequest): Promise<Observed> {
   const live = new LiveObjects(api);
   const [record] = await Promise.all([
@@ -142,7 +151,10 @@ function requireListed(live: LiveObjects, namespace: string, needed: readonly { 
 const isSameRecord = (a: DeploymentId, b: DeploymentId | undefined) =>
   a.namespace === b?.namespace && recordName(a) === recordName(b);
 
-/** Without a record, the namespace may have the project's exact name. */
+/**
+ * Returns the Namespace to read for a project without a record, because its annotation may hold the project's original
+ * (not normalized) name.
+ */
 const namespaceToRead = (id: DeploymentId | undefined, stored: DeploymentRecord | undefined): Target[] =>
   id?.type === "compose" && stored === undefined
     ? [{ kind: namespaceKind, namespace: undefined, name: id.namespace }]
@@ -165,7 +177,10 @@ async function readRecords(
   return Promise.all([own && checked(own), others]).then(([stored, rest]) => ({ stored, others: rest }));
 }
 
-/** A record can outlive its source, for example after a restore, or if an earlier release removed the source. */
+/**
+ * Whether the record belongs to a Git source that no longer exists. This can happen after a restore, or if an older
+ * Wherry release removed the source.
+ */
 async function isRemovedSource(api: RestClient, owner: Owner): Promise<boolean> {
   if (owner.type !== "source" || !/^[a-z0-9][a-z0-9.-]*$/.test(owner.name)) return false;
   const { namespace, name } = secretOfSource(owner.name);
@@ -193,7 +208,7 @@ async function targetsOf(api: RestClient, objects: readonly ObjectRef[]): Promis
   });
 }
 
-/** The Secrets and ConfigMaps that a workload takes variables or files from. */
+/** Returns the Secrets and ConfigMaps that the workload uses for variables or files. */
 function settingsOf({ namespace, object }: LiveObject): Target[] {
   const containers = containersOf(object);
   const references = containers.flatMap((one) => listAt(one, "env")).flatMap((one) => keyReferenceOf(one) ?? []);
@@ -212,7 +227,10 @@ function settingsOf({ namespace, object }: LiveObject): Target[] {
   );
 }
 
-/** Other namespaces matter only if a workload gets a directory or a named volume that it does not have now. */
+/**
+ * Lists workloads and PVCs in other namespaces that could share data with this deployment. They are read only if the
+ * deploy adds a writable host directory or a named volume.
+ */
 async function readElsewhere(
   api: RestClient,
   bundle: Bundle,

@@ -1,4 +1,7 @@
-/** Finds a project's exact name, for a project that has no record. */
+/**
+ * Recovers a Compose project's original name (such as my_app) from objects whose project label holds only the
+ * normalized form (my-app).
+ */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { objectName } from "../../compose/names.ts";
 import { normalisedProjectName, projectNameAnnotation } from "../../compose/namespace.ts";
@@ -7,8 +10,8 @@ import { podTemplateOf } from "../plan/usage.ts";
 const networkLabel = /^network\.compose\.wherry\.io\/(.+)$/;
 
 /**
- * The name behind the label `project`, from a namespace's annotation, or from a workload's network labels, which are
- * named PROJECT_NETWORK. Undefined if none of the objects reveals it.
+ * Returns the original name for the label value `project`. It is taken from a Namespace annotation, or from a
+ * workload's network labels, which have the form PROJECT_NETWORK. Undefined if none of the objects contains it.
  */
 export function derivedProjectName(project: string, objects: readonly AnyObject[]): string | undefined {
   const names = objects.flatMap((object) => {
@@ -21,6 +24,9 @@ export function derivedProjectName(project: string, objects: readonly AnyObject[
   return names.find((name) => /[a-z0-9]/i.test(name) && objectName(name) === project);
 }
 
-/** Earlier releases also accepted names that Compose would normalise. Those cannot be told apart. */
+/**
+ * Whether two names certainly refer to different projects. Older Wherry releases accepted names that Docker Compose
+ * would normalize; for such a name this returns false, because it is ambiguous.
+ */
 export const isOtherProject = (a: string, b: string): boolean =>
   a !== b && [a, b].every((name) => normalisedProjectName(name) === name);

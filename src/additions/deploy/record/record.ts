@@ -1,4 +1,7 @@
-/** The stored record of a deployment. See "The record" in ../DESIGN.md. */
+/**
+ * The schema of a deployment record: the stored description of what was last deployed for a Compose project or a named
+ * set of manifests. See "The record" in ../DESIGN.md.
+ */
 import * as z from "zod/mini";
 import { Backing, DataIdentity, Mount } from "../../compose/mounts.ts";
 
@@ -6,14 +9,17 @@ export { recordKey, recordLabel } from "./keys.ts";
 
 export const DeploymentId = z.object({
   type: z.enum(["compose", "manifests"]),
-  /** The exact name: my_app and my-app are different deployments. */
+  /** The name as the user wrote it: my_app and my-app are different deployments. */
   name: z.string(),
   /** The namespace of the record. Manifests may have objects in other namespaces too. */
   namespace: z.string(),
 });
 export type DeploymentId = z.infer<typeof DeploymentId>;
 
-/** The command line and the console share a deployment. A Git source shares it with neither. */
+/**
+ * Who manages the deployment (unrelated to ownerReferences). "user" covers both the CLI and the web console. "source"
+ * is a Git repository that Wherry deploys from.
+ */
 export const Owner = z.union([
   z.object({ type: z.literal("user") }),
   z.object({ type: z.literal("source"), name: z.string() }),
@@ -25,25 +31,32 @@ export const RecordedObject = z.object({
   kind: z.string(),
   namespace: z.optional(z.string()),
   name: z.string(),
-  /** Undefined from just before the object is created until just afterwards. */
+  /** The object's UID. It is missing briefly, because the record is written before the object is created. */
   uid: z.optional(z.string()),
   /** The object existed before the deployment first applied it, so it is never pruned. */
   isAdopted: z.optional(z.boolean()),
-  /** It is no longer in the files, but still exists. */
+  /** True if the object was removed from the files but still exists. */
   isOrphan: z.optional(z.boolean()),
-  /** How often it has changed owners. If several records list an object, the highest count owns it. */
+  /**
+   * How many times the object has moved between deployments. If several records list the object, it belongs to the
+   * record with the highest count.
+   */
   takeovers: z.optional(z.number()),
 });
 export type RecordedObject = z.infer<typeof RecordedObject>;
 
 export const RecordedMount = z.extend(Mount, {
-  /** A single file of the host. */
+  /** True if the mount is a single file on the host. */
   isFile: z.optional(z.boolean()),
-  /** It got the image's files when it was empty, so it is a volume and not a bind mount. */
+  /**
+   * True if the volume is populated from the image when empty, which shows that it is a Docker volume and not a bind
+   * mount.
+   */
   isFilled: z.optional(z.boolean()),
 });
 export type RecordedMount = z.infer<typeof RecordedMount>;
 
+/** Maps a Compose volume or bind source (`identity`) to the storage that holds its data (`backing`). */
 export const RecordedData = z.object({ identity: DataIdentity, backing: Backing });
 export type RecordedData = z.infer<typeof RecordedData>;
 
@@ -57,7 +70,7 @@ export const RecordedService = z.object({
   mounts: z.array(RecordedMount),
   /** Published ports, such as "0.0.0.0:8080/tcp". */
   ports: z.array(z.string()),
-  /** Such as "shop.example.com/admin". */
+  /** Ingress routes, such as "shop.example.com/admin". */
   routes: z.array(z.string()),
   /** The access restrictions, such as "policy:db-networks" or "route:shop.example.com/admin:auth". */
   restrictions: z.array(z.string()),
@@ -69,9 +82,9 @@ export const RecordedService = z.object({
   interpolated: z.optional(z.array(z.string())),
   /** The names of the variables that get a value from an `env_file`. */
   fromEnvFiles: z.optional(z.array(z.string())),
-  /** It has several replicas, or had them before it was stopped. */
+  /** True if the service has several replicas, or had several before it was stopped. */
   isScaled: z.optional(z.boolean()),
-  /** An earlier deploy found that it had left the files. */
+  /** True if the service was removed from the files in an earlier deploy. */
   isRemoved: z.optional(z.boolean()),
 });
 export type RecordedService = z.infer<typeof RecordedService>;
@@ -80,10 +93,12 @@ export const DeploymentRecord = z.object({
   version: z.literal(1),
   id: DeploymentId,
   owner: Owner,
-  /** A source applied it last, and was then removed. Another source may continue it. */
+  /**
+   * True if the Git source that last applied this deployment was removed. Another source may take the deployment over.
+   */
   isReleased: z.optional(z.boolean()),
   objects: z.array(RecordedObject),
-  /** A service stays here after it is removed, for as long as its data exists. */
+  /** The services. A removed service stays in this list as long as its data exists. */
   services: z.array(RecordedService),
   /** The claims that hold a project's data, including those that no service mounts any more. */
   data: z.optional(z.array(RecordedData)),
@@ -93,7 +108,7 @@ export type DeploymentRecord = z.infer<typeof DeploymentRecord>;
 export const isSameOwner = (a: Owner, b: Owner): boolean =>
   a.type === "source" ? b.type === "source" && a.name === b.name : b.type === "user";
 
-/** "the project shop", or "the source shop". */
+/** Returns a description for messages, such as "the project shop" or "the source shop". */
 export function titleOfRecord({ id, owner }: DeploymentRecord): string {
   if (owner.type === "source") return `the source ${owner.name}`;
   return `the ${id.type === "compose" ? "project" : "deployment"} ${id.name}`;

@@ -9,7 +9,8 @@ import { undefinedIfHidden } from "./store.ts";
 import { projectOf, targetKey } from "./workloads.ts";
 
 /**
- * Marks applied objects again, because `kubectl replace` drops the annotation. `applied` must come from a trusted list.
+ * Re-adds the annotation that marks objects as part of the deployment `id`, because `kubectl replace` drops it.
+ * `applied` must come from a list that users cannot edit.
  */
 export async function restoreMembership(
   { api, manager }: Pick<DeployContext, "api" | "manager">,

@@ -1,4 +1,7 @@
-/** Describes the containers of a workload as a record's services. */
+/**
+ * Summarizes each container of a workload (its mounts, ports, routes and variables) as a "service" entry of the stored
+ * deployment record. A mount's `backing` is the storage behind it, such as a PVC or a host directory.
+ */
 
 import { fieldOf, isRecord } from "../../../lib/record.ts";
 import type { Backing } from "../../compose/mounts.ts";
@@ -12,13 +15,16 @@ import type { RecordedMount, RecordedService } from "./record.ts";
 import { variablesOf } from "./variables.ts";
 import { type Container, containersOf, hostnameLabel, isKind, listAt, projectOf, replicasOf } from "./workloads.ts";
 
-/** Parts of the host itself, which are not a service's data. */
+/** Matches system paths of the host, which do not count as a service's data. */
 const systemPaths =
   /^\/(?:dev|proc|run|sys|var\/run|lib\/modules|usr\/src|etc\/(?:localtime|timezone|machine-id))(?:\/|$)|^\/$/;
 
 export const cleanPath = (path: unknown): string => String(path).replace(/(?<=.)\/+$/, "");
 
-/** Equal for two backings that hold the same data, apart from a directory's node. Undefined if it holds none. */
+/**
+ * Returns a key that is equal for backings that hold the same data, ignoring the node of a host directory. Undefined if
+ * the backing stores no data.
+ */
 export function dataKey(backing: Backing, namespace: string | undefined): string | undefined {
   if (backing.type === "claim") return `claim:${namespace}/${backing.name}`;
   if (backing.type === "hostPath") return `host:${cleanPath(backing.path)}`;
@@ -38,7 +44,7 @@ export function containsData(outer: PlacedMount, inner: PlacedMount): boolean {
 
 export const overlapsData = (a: PlacedMount, b: PlacedMount): boolean => containsData(a, b) || containsData(b, a);
 
-/** A directory without a node may be on any node. */
+/** Whether two backings may be on the same node. A host directory with an unknown node matches any node. */
 export function isOnSameNode(a: Backing, b: Backing): boolean {
   return a.type !== "hostPath" || b.type !== "hostPath" || !a.node || !b.node || a.node === b.node;
 }
@@ -68,7 +74,10 @@ function backingOf({ object, name }: LiveObject, volumeName: unknown): { backing
   return /^File/.test(hostPath.type ?? "") ? { backing, isFile: true } : { backing };
 }
 
-/** The mounts in the pod's spec, without their identities. */
+/**
+ * Returns the container's mounts from the pod spec. They have no `identity` (Compose volume name), because the pod spec
+ * does not contain it.
+ */
 export function mountsOf(workload: LiveObject, container: Container): RecordedMount[] {
   const filled = composeContainers(workload)?.[container.name ?? ""]?.fill?.map(cleanPath) ?? [];
   return listAt(container, "volumeMounts").flatMap((mount): RecordedMount[] => {
@@ -111,7 +120,10 @@ export function imageVolumeClaims(
   });
 }
 
-/** Adds the image volumes at the paths where the service mounts nothing else. */
+/**
+ * Adds a mount for each of the image's VOLUME paths that has a PVC in `claims`, unless the service already mounts
+ * something there.
+ */
 export function withImageVolumes(service: RecordedService, claims: readonly ImageVolumeClaim[]): RecordedService {
   const own = claims.filter((one) => one.workload === service.workload && one.service === service.name);
   const mounts = [...new Set(own.map(({ path }) => path))]
@@ -127,7 +139,10 @@ export function withImageVolumes(service: RecordedService, claims: readonly Imag
   return { ...service, mounts: [...service.mounts, ...mounts] };
 }
 
-/** `objects` are the Services, Ingresses, policies, Secrets and ConfigMaps around the workload. */
+/**
+ * Returns one entry per container. `objects` supplies the related Services, Ingresses, NetworkPolicies, Secrets and
+ * ConfigMaps.
+ */
 export function servicesOf(workload: LiveObject, objects: readonly LiveObject[]): RecordedService[] {
   const { namespace, name, object } = workload;
   const near = objects.filter((one) => one.namespace === namespace);

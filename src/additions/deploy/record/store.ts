@@ -1,4 +1,7 @@
-/** Reads and writes records, with the caller's rights. A record that is damaged or forbidden counts as missing. */
+/**
+ * Reads and writes deployment records (ConfigMaps that list a deployment's objects) with the caller's permissions. A
+ * corrupt or unreadable record is treated as missing.
+ */
 import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readAnyList } from "../../../client/rest/object.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
@@ -11,12 +14,16 @@ import { type DeploymentId, DeploymentRecord, recordKey, recordLabel } from "./r
 
 const attempts = 5;
 
-/** The projects my_app and my-app share one label, and therefore one record in a namespace. */
+/**
+ * Returns the name of the record's ConfigMap. Project names are normalized, so my_app and my-app share one record in a
+ * namespace.
+ */
 export const recordName = ({ type, name }: DeploymentId): string =>
   type === "compose" ? `wherry-project.${objectName(name)}` : `wherry-manifests.${name}`;
 
 const pathOf = (id: DeploymentId) => resourcePath(configMapKind, id.namespace, recordName(id));
 
+/** An error handler that turns 403 and 404 into undefined, and rethrows other errors. */
 export function undefinedIfHidden(error: unknown): undefined {
   if (isForbidden(error) || isNotFound(error)) return undefined;
   throw error;
@@ -26,7 +33,7 @@ function parse(object: AnyObject | undefined): DeploymentRecord | undefined {
   try {
     const record = DeploymentRecord.parse(JSON.parse(String(fieldOf(object, "data", recordKey))));
     if (recordName(record.id) !== object?.metadata?.name) return undefined;
-    // A namespace can be restored under another name.
+    // If the namespace was restored from a backup under another name, update the namespaces in the record.
     const [from, to = from] = [record.id.namespace, object.metadata.namespace];
     const moved = <T extends { namespace?: string | undefined }>(one: T): T =>
       one.namespace === from ? { ...one, namespace: to } : one;
@@ -38,12 +45,18 @@ function parse(object: AnyObject | undefined): DeploymentRecord | undefined {
   }
 }
 
-/** For a project, this may be the record of another exact name with the same label. */
+/**
+ * Reads a record. The result may belong to a project whose name normalizes to the same value, such as my_app for
+ * my-app.
+ */
 export async function readRecord(api: RestClient, id: DeploymentId): Promise<DeploymentRecord | undefined> {
   return parse(await findObject(api, pathOf(id)).catch(undefinedIfHidden));
 }
 
-/** Without a namespace, those of the whole cluster. If that is forbidden, those of the namespaces in `fallback`. */
+/**
+ * Lists the records in `namespace`, or in all namespaces if it is omitted. If that is forbidden, lists the records in
+ * the `fallback` namespaces.
+ */
 export async function listRecords(
   api: RestClient,
   namespace?: string,
@@ -55,7 +68,7 @@ export async function listRecords(
   return list.items.flatMap((item) => parse(item) ?? []);
 }
 
-/** Does not write if the stored record is equal. Resolves to false if it is forbidden, or its namespace is missing. */
+/** Stores the record unless it is unchanged. Returns false if the write is forbidden or the namespace is missing. */
 export async function writeRecord(api: RestClient, record: DeploymentRecord): Promise<boolean> {
   const { id } = record;
   const data = { [recordKey]: canonicalJson(JSON.parse(JSON.stringify(record))) };
@@ -89,7 +102,7 @@ export const released = (record: DeploymentRecord): DeploymentRecord => ({
   isReleased: true,
 });
 
-/** Hands the deployments of a source that is removed to the users. */
+/** Marks the deployments of a removed Git source as managed by users. */
 export async function releaseRecords(api: RestClient, source: string): Promise<void> {
   for (const record of await listRecords(api))
     if (record.owner.type === "source" && record.owner.name === source) await writeRecord(api, released(record));

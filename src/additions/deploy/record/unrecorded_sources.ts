@@ -1,6 +1,6 @@
 /**
- * Derives records for the Git sources that have none, because the leader runs an earlier release, or because their user
- * may not write one.
+ * Derives deployment records (lists of deployed objects) for Git sources that have none. A record is missing if the
+ * leader runs an older Wherry release, or if the source's user may not write it.
  */
 import * as z from "zod/mini";
 import type { RestClient } from "../../../client/rest/api_connection.ts";
@@ -28,11 +28,14 @@ function recordOf(secret: AnyObject): DeploymentRecord[] {
     const id = { type: project === undefined ? "manifests" : "compose", name: project ?? name, namespace } as const;
     return [{ version: 1, id, owner: { type: "source", name }, objects, services: [] }];
   } catch {
-    return []; // It has not applied anything.
+    return []; // The source has not applied anything yet.
   }
 }
 
-/** Records for the other sources that have none. They are read only if Git has applied an object that nothing lists. */
+/**
+ * Returns derived records for other Git sources. Their Secrets are read only if this deploy touches an object that was
+ * applied from Git but that no record lists.
+ */
 export async function unrecordedSources(
   api: RestClient,
   { manifests, owner = { type: "user" } }: Bundle,
@@ -48,8 +51,8 @@ export async function unrecordedSources(
   const list = await readAnyList(api, secretKind, namespace, { fieldSelector }).catch(undefinedIfHidden);
   const sources = (list?.items ?? []).flatMap(recordOf).filter((record) => !isSameOwner(owner, record.owner));
   return sources.map((source) =>
-    // If the source has a record, still add the objects that it omits, because any record can name the source as its
-    // owner.
+    // Even if a record names this source as its owner, return the objects that no record lists, because that record
+    // could be forged.
     records.some((record) => isSameOwner(record.owner, source.owner))
       ? { ...source, objects: source.objects.filter((one) => !listed.has(keyOf(one))) }
       : source,

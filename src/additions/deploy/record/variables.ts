@@ -1,10 +1,13 @@
-/** The values that containers get. They are compared in memory, and never stored or shown. */
+/**
+ * Resolves the values of a container's environment variables. The values are only compared in memory, and are never
+ * stored or shown.
+ */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf, isRecord } from "../../../lib/record.ts";
 import type { LiveObject } from "../plan/plan.ts";
 import { type Container, findIn, listAt } from "./workloads.ts";
 
-/** The keys of a Secret or a ConfigMap. */
+/** Returns the decoded key-value pairs of a Secret or a ConfigMap. */
 export function valuesIn(object: AnyObject): Map<string, string> {
   const entries = (field: string, isEncoded: boolean) =>
     Object.entries(isRecord(object[field]) ? object[field] : {}).map(([key, value]): [string, string] => {
@@ -30,7 +33,10 @@ export function keyReferenceOf(variable: unknown): KeyReference | undefined {
   return { kind: secret ? "Secret" : "ConfigMap", name: String(name), key: String(key), isOptional: optional === true };
 }
 
-/** A value is undefined if `objects` do not show it. The first of several objects with one name counts. */
+/**
+ * Returns the container's variables. A value is undefined if it cannot be resolved from `objects`. If several objects
+ * have the same name, the first is used.
+ */
 export function variablesOf(
   container: Container,
   namespace: string | undefined,

@@ -1,4 +1,4 @@
-/** Reads the fields of workloads that records and plans compare. It works on manifests and on live objects. */
+/** Helpers for reading workload fields during deploy planning. They accept manifests and live objects. */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
@@ -10,7 +10,7 @@ import { podTemplateOf } from "../plan/usage.ts";
 export const targetKey = (target: Target): string => keyOf(refOf(target));
 export const projectOf = ({ object }: LiveObject): string | undefined => object.metadata?.labels?.[composeProjectLabel];
 export const isKind = ({ kind }: Target, ...kinds: readonly string[]): boolean => kinds.includes(kind.kind);
-/** Whether a Compose service can run as this kind. It takes a Target's `kind`, an ObjectRef or an object. */
+/** Whether a Compose service can run as this kind. Accepts any value with a `kind` string. */
 export const isWorkload = ({ kind = "" }: { readonly kind?: string | undefined }): boolean =>
   ["Deployment", "DaemonSet", "Job"].includes(kind);
 export const listAt = (value: unknown, ...path: readonly string[]): unknown[] => [fieldOf(value, ...path) ?? []].flat();
@@ -24,13 +24,19 @@ export function findIn<T extends Target>(
   return objects.find((one) => one.name === name && one.kind.kind === kind && one.namespace === namespace);
 }
 
-/** Whether it runs pods, and is not itself a ReplicaSet, Job or pod of another workload. */
+/**
+ * Whether the object is a top-level workload: it runs pods, and is not a ReplicaSet, Job or pod owned by another
+ * object.
+ */
 export function isTopWorkload(one: LiveObject): boolean {
   if (podTemplateOf(one.object) === undefined) return false;
   return !isKind(one, "Pod", "ReplicaSet", "Job") || listAt(one.object, "metadata", "ownerReferences").length === 0;
 }
 
-/** A project's bare pods, such as those of `compose run`, are not its services. */
+/**
+ * Whether the object is a service of the Compose project. Bare pods, such as those from `compose run`, are not
+ * services.
+ */
 export const isServiceOf = (project: string | undefined, one: LiveObject): boolean =>
   project !== undefined && projectOf(one) === project && isWorkload(one.kind);
 
@@ -46,7 +52,7 @@ export const hostnameLabel = "kubernetes.io/hostname";
 export const replicasOf = (object: AnyObject): number =>
   Number(fieldOf(object, "spec", "replicas") ?? fieldOf(object, "spec", "parallelism") ?? 1);
 
-/** False if it is stopped, has finished or is being deleted. */
+/** Whether the workload is meant to be running: it is not stopped, finished or being deleted. */
 export function isActive({ object }: LiveObject): boolean {
   return !object.metadata?.deletionTimestamp && !isFinished(object) && !isStopped(object);
 }

@@ -1,4 +1,7 @@
-/** The last applies of a deployment with their logs, in the Secret that has its saved files. */
+/**
+ * Records the most recent applies of a deployment, with their logs. The history is stored in the Secret that also holds
+ * the deployment's source files.
+ */
 import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
@@ -7,10 +10,13 @@ import type { DeployEvent } from "../context.ts";
 import { type PastDeployment, savedFilesLabel, savedFilesSecret, savedHistoryKey } from "./protocol.ts";
 import type { SavedName } from "./saved_files.ts";
 
-/** These limits let the history fit into the Secret together with the largest request. */
+/**
+ * The limits on the history. They keep the Secret within its size limit even if it also holds the largest allowed
+ * deploy request.
+ */
 const [maxEntries, maxLogLength] = [10, 4000];
 
-/** The end of the log, because errors come last. */
+/** Formats the events as a log. A long log is truncated at the start, because errors come last. */
 export function logOf(events: readonly DeployEvent[]): string {
   const lines = events.flatMap((event) => {
     if (event.type !== "object") return event.type === "progress" ? event.text : `${event.type}: ${event.text}`;
@@ -28,7 +34,7 @@ function parseHistory(stored: unknown): unknown[] {
   }
 }
 
-/** Does nothing if the deployment has no saved files. */
+/** Prepends an entry to the history. Does nothing if the deployment has no Secret with saved files. */
 export async function addToHistory(api: RestClient, saved: SavedName, entry: PastDeployment): Promise<void> {
   const path = resourcePath(secretKind, saved.namespace, savedFilesSecret(saved.name));
   const secret = await findObject(api, path);

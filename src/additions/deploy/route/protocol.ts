@@ -1,6 +1,7 @@
 /**
- * The messages of POST /wherry/v1/deploy/{inspect,preview,apply,preview-removal,remove,stop,start,follow}. The console
- * imports this file, so it has only types and constants.
+ * The messages of POST /wherry/v1/deploy/{inspect,preview,apply,preview-removal,remove,stop,start,follow}. The web
+ * console imports this file, so it has only types and constants. A "hazard" is a risky change that the user must
+ * confirm.
  */
 import type { DeployEvent } from "../context.ts";
 import type { Hazard } from "../plan/hazard.ts";
@@ -9,17 +10,20 @@ import type { Preview } from "../preview_types.ts";
 import type { Variable } from "../read/input.ts";
 
 export const deployPath = "/wherry/v1/deploy";
-/** A request must fit into the Secret that keeps it. */
+/** The maximum request size. A request must fit into the Secret in which it is saved. */
 export const maxRequestBytes = 900_000;
 
-/** On the Secret that keeps the last DeployRequest of a deployment: the deployment's name. */
+/** The label on the Secret that stores a deployment's last DeployRequest. Its value is the deployment's name. */
 export const savedFilesLabel = "wherry.io/deployed-files";
 export const savedRequestKey = "request.json";
-/** In that Secret: the objects of a set of manifests, as a list of ObjectRef. */
+/** The key in that Secret that lists the objects of a set of manifests, as ObjectRefs. */
 export const savedObjectsKey = "objects.json";
 export const savedFilesSecret = (name: string) => `wherry-deploy-${name}`;
 
-/** On the Secret that has a project's generated variables, one in each key: the value of the project's label. */
+/**
+ * The label on the Secret that stores a project's generated variables, one per key. Its value is the same as the
+ * project label's.
+ */
 export const generatedValuesLabel = "wherry.io/generated-values";
 export const generatedValuesSecret = (project: string) => `wherry-generated-${project}`;
 
@@ -43,7 +47,7 @@ export interface DeployRequest {
   readonly allow?: readonly string[] | undefined;
   /** The digest of the preview that the user saw. */
   readonly digest?: string | undefined;
-  /** Also removes what has left the files, except volumes. */
+  /** Whether to delete objects that were removed from the files, except volumes. */
   readonly prune?: boolean | undefined;
   /** Replaces the pods even if nothing has changed. */
   readonly recreate?: boolean | undefined;
@@ -74,22 +78,25 @@ export interface Inspection {
   readonly unusedFiles?: readonly string[] | undefined;
 }
 
-/** The response to `preview`. Without `preview`, `problem` gives the reason. */
+/** The response to `preview`. If the `preview` field is missing, `problem` gives the reason. */
 export interface PreviewResponse extends Inspection {
   readonly preview?: Preview | undefined;
 }
 
-/** The response to `apply` has one of these on each line, and ends with "done". Empty lines keep it alive. */
+/** One line of the streamed response to `apply`. The last event is "done". Empty lines are keep-alives. */
 export type ApplyEvent =
   | DeployEvent
   /** Nothing was changed, because these hazards are not confirmed. */
   | { readonly type: "error"; readonly text: string; readonly hazards: readonly Hazard[] }
   | { readonly type: "done"; readonly isOk: boolean };
 
-/** The query parameter with which a client names a run. POST `follow` with the same value replays its events. */
+/**
+ * The query parameter for a client-chosen ID of the operation. A POST to `follow` with the same ID replays the
+ * operation's events.
+ */
 export const runParameter = "run";
 
-/** In the Secret with the saved files: a list of PastDeployment, newest first. */
+/** The key in the saved-files Secret that holds a list of PastDeployment, newest first. */
 export const savedHistoryKey = "history.json";
 
 export interface PastDeployment {

@@ -49,7 +49,10 @@ const Removal = z
     ({ project, workloads }) => project !== undefined || workloads !== undefined,
     "expected project or workloads",
   );
-/** A valid request has about ten for each file. Validating far more would block the event loop. */
+/**
+ * The maximum number of JSON values in a request. A valid request has about ten per file, and validating far more would
+ * block the event loop.
+ */
 const maxValues = 10_000;
 
 export const parseRequest = (body: Uint8Array): DeployRequest => parse(Request, body);
@@ -57,7 +60,7 @@ export const parseRemoveRequest = (body: Uint8Array): RemoveRequest => parse(Rem
 export const parseProjectRequest = (body: Uint8Array): ProjectRequest => parse(Project, body);
 export const parseStartRequest = (body: Uint8Array): StartRequest => parse(Start, body);
 
-/** Throws StatusError 400. */
+/** Parses and validates a JSON body. Throws StatusError 400 if it is invalid. */
 function parse<T>(schema: z.ZodType<T>, body: Uint8Array): T {
   let value: unknown;
   try {

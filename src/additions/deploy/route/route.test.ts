@@ -68,7 +68,7 @@ ${more}
 volumes: {data: }
 `;
 
-test("a Compose project is previewed, applied in its own namespace in order, saved and changed", async () => {
+test("previews, applies and updates a Compose project", async () => {
   await simulate(1, async (sim) => {
     const { apply, preview, names, send } = await startCluster(sim);
     const first = oneFile(shop("nginx:1", '  old: {image: "nginx:1"}'));
@@ -111,7 +111,7 @@ test("a Compose project is previewed, applied in its own namespace in order, sav
   });
 });
 
-test("a project stays with its namespace and its data, and a changed Job is replaced", async () => {
+test("a redeploy reuses the project's namespace, replaces a changed Job and refuses to drop data", async () => {
   await simulate(2, async (sim) => {
     const { apply, preview } = await startCluster(sim);
     const text = (word: string) =>
@@ -131,7 +131,7 @@ test("a project stays with its namespace and its data, and a changed Job is repl
   });
 });
 
-test("a project is not moved to a labelled namespace, and a service is not separated from its data", async () => {
+test("a redeploy does not switch namespaces or detach a service from its data", async () => {
   await simulate(5, async (sim) => {
     const { apply } = await startCluster(sim);
     const project = (db: string, volume: string, more = {}) =>
@@ -154,7 +154,7 @@ test("a project is not moved to a labelled namespace, and a service is not separ
 const secret = (value: string) => `{apiVersion: v1, kind: Secret, metadata: {name: key}, stringData: {key: ${value}}}`;
 const configMap = (name: string) => `{apiVersion: v1, kind: ConfigMap, metadata: {name: ${name}}}`;
 
-test("manifests are applied after their prerequisites, and a preview masks Secrets and lists orphans", async () => {
+test("applies manifests after their prerequisites, and masks Secrets in the preview", async () => {
   await simulate(3, async (sim) => {
     const { apply, preview } = await startCluster(sim);
     const documents = [
@@ -182,7 +182,7 @@ test("manifests are applied after their prerequisites, and a preview masks Secre
   });
 });
 
-test("an invalid object or a missing right is named, and nothing is changed", async () => {
+test("reports an invalid object or a missing permission without changing anything", async () => {
   await simulate(4, async (sim) => {
     const { apply, preview, names, send, auditLog } = await startCluster(sim);
     const service = "apiVersion: v1\nkind: Service\nmetadata: {name: web}\nspec:\n  ports:\n  - port: 99999\n";
@@ -224,7 +224,7 @@ test("an invalid object or a missing right is named, and nothing is changed", as
   });
 });
 
-test("a new namespace is deleted again if its admission rejects an object", async () => {
+test("deletes a newly created namespace if admission rejects an object in it", async () => {
   await simulate(5, async (sim) => {
     const { apply, names } = await startCluster(sim);
     const namespace = `{apiVersion: v1, kind: Namespace, metadata: {name: shop, labels: {pod-security.kubernetes.io/enforce: restricted}}}`;
@@ -236,7 +236,7 @@ test("a new namespace is deleted again if its admission rejects an object", asyn
   });
 });
 
-test("an apply goes on after its client disconnects, and one user cannot start many", async () => {
+test("continues an apply after the client disconnects, and limits concurrent applies per user", async () => {
   await simulate(6, async (sim) => {
     const { send, names } = await startCluster(sim);
     const statuses: number[] = [];
@@ -251,7 +251,7 @@ test("an apply goes on after its client disconnects, and one user cannot start m
   });
 });
 
-test("generated variables are the same in a preview, its apply and later edits, and outlive a trashed volume", async () => {
+test("keeps generated variables stable across previews, redeploys and removals", async () => {
   await simulate(7, async (sim) => {
     const { apply, preview, names, send } = await startCluster(sim);
     const template = (image: string, rest: Partial<DeployRequest> = {}) =>
@@ -292,7 +292,7 @@ test("generated variables are the same in a preview, its apply and later edits, 
   });
 });
 
-test("a stopped project keeps one writer, its password and its saved files", async () => {
+test("a service renamed while stopped runs only once, and its saved files and password are protected", async () => {
   await simulate(8, async (sim) => {
     const { apply, names, send } = await startCluster(sim);
     const project = (service: string, variables: Record<string, string> = { SERVICE_PASSWORD_DB: "mine" }) =>

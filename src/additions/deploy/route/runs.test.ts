@@ -3,7 +3,7 @@ import { simulate } from "../../../sim/simulation.ts";
 import type { ApplyEvent } from "./protocol.ts";
 import { NamedRuns, Run } from "./runs.ts";
 
-test("a run starts once, outlives its response, and is replayed only to its user", async () => {
+test("a deploy operation starts only once, and replays its events only to the user who started it", async () => {
   await simulate(1, async ({ clock }) => {
     const runs = new NamedRuns();
     const gate = Promise.withResolvers<void>();

@@ -1,6 +1,6 @@
 /**
- * The applies, removals, stops and starts of this server, with their events. A client can lose its connection at any
- * time, so a run belongs to the server and not to a response: a client that has named its run can follow it again.
+ * Tracks this server's "runs": deploy, remove, stop and start operations, each with its events. A run continues if the
+ * client disconnects. A client that gave its run an ID can reconnect and replay the events.
  */
 import type { Clock, Timer } from "../../../env/clock.ts";
 import type { ApplyEvent } from "./protocol.ts";
@@ -9,7 +9,7 @@ import type { ApplyEvent } from "./protocol.ts";
 const keepAliveMs = 15_000;
 const maxFinishedRuns = 50;
 
-/** The work of a run. It never waits for a client, and its last event is "done". */
+/** The function that performs a run. `send` never blocks on a client, and the last event must be "done". */
 export type Work = (send: (event: ApplyEvent) => void) => Promise<void>;
 
 export class Run {
@@ -37,7 +37,7 @@ export class Run {
     return this.#isFinished;
   }
 
-  /** All events from the first one, as lines of JSON. */
+  /** Streams all past and future events as newline-delimited JSON. */
   stream(): ReadableStream<Uint8Array> {
     let sent = 0;
     let timer: Timer | undefined;
@@ -65,7 +65,7 @@ export class Run {
   }
 }
 
-/** Only the user who started a run can find it. */
+/** Stores runs by client-chosen ID. Only the user who started a run can look it up. */
 export class NamedRuns {
   readonly #runs = new Map<string, Run>();
 
@@ -73,7 +73,10 @@ export class NamedRuns {
     return this.#runs.get(JSON.stringify([user, id]));
   }
 
-  /** Calls `start` unless the run exists, so that a client can repeat a request whose response it has lost. */
+  /**
+   * Returns the existing run or starts a new one, so that a client can safely retry a request after losing the
+   * response.
+   */
   findOrStart(user: string, id: string, start: () => Run): Run {
     const run = this.find(user, id) ?? start();
     this.#runs.set(JSON.stringify([user, id]), run);

@@ -22,7 +22,7 @@ export interface SavedName {
 const pathOf = ({ namespace, name }: SavedName) => resourcePath(secretKind, namespace, savedFilesSecret(name));
 const encoded = (value: unknown) => Buffer.from(JSON.stringify(value)).toString("base64");
 
-/** The objects that earlier versions of the files defined. Empty if the user may not read the Secret. */
+/** Returns the objects that earlier versions of the files defined. Empty if the user may not read the Secret. */
 export async function savedObjects(api: RestClient, saved: SavedName): Promise<ObjectRef[]> {
   const secret = await findObject(api, pathOf(saved)).catch((error: unknown) => {
     if (!isForbidden(error)) throw error;
@@ -31,7 +31,7 @@ export async function savedObjects(api: RestClient, saved: SavedName): Promise<O
   return objectsIn(secret, saved.namespace);
 }
 
-/** The objects that a Secret with saved files lists. */
+/** Parses the object list in a saved-files Secret. */
 export function objectsIn(secret: AnyObject | undefined, ownNamespace: string): ObjectRef[] {
   if (!isRecord(secret?.data)) return [];
   try {
@@ -44,7 +44,7 @@ export function objectsIn(secret: AnyObject | undefined, ownNamespace: string): 
   }
 }
 
-/** Saves the request's files. Rejects rather than replace a Secret that was created in another way. */
+/** Saves the request's files. Throws if an unrelated Secret with the same name exists. */
 export async function saveFiles(
   api: RestClient,
   saved: SavedName,

@@ -1,6 +1,7 @@
 /**
- * A preview stores nothing, but its apply must generate the same variables. Both derive them from a random seed, which
- * the client gets and returns as a part of the preview's digest.
+ * Makes a deploy generate the same random variable values (such as passwords) as its preview, although the preview
+ * stores nothing. Both derive the values from a random seed, which is appended to the preview's digest and sent back by
+ * the client.
  */
 import { sha256 } from "@noble/hashes/sha2.js";
 import type { Random } from "../../../env/random.ts";
@@ -12,7 +13,7 @@ export function splitDigest(text: string | undefined, random: Random): { digest:
 
 export const joinDigest = (digest: string, seed: string): string => `${digest}.${seed}`;
 
-/** SHA-256 in counter mode. */
+/** Returns a deterministic random generator, based on SHA-256 in counter mode. */
 export function seededRandom(seed: string): Random {
   let counter = 0;
   const bytes = (length: number) => {

@@ -1,4 +1,4 @@
-/** Runs previews, applies and removals for the callers of the deploy route, within limits. */
+/** Implements the deploy API: previews, applies and removals, with limits on concurrency and duration. */
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { type Clock, sleep } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
@@ -48,14 +48,14 @@ export interface Caller {
 type Variables = Readonly<Record<string, string>>;
 
 const [maxRequests, maxRequestsOfUser] = [8, 3];
-/** Shorter than the minute after which the API server responds with 504. */
+/** The time limit for a preview. It is below the one minute after which the API server responds with 504. */
 const previewTimeoutMs = 55_000;
 const applyTimeoutMs = 30 * 60_000;
 const howToPrune = "go back and select the option to delete what is no longer in the files";
 
 export class DeployService {
   readonly #options: DeployServiceOptions;
-  /** The caller of each request that is in flight. */
+  /** The user name of each in-flight request. */
   readonly #callers: string[] = [];
 
   constructor(options: DeployServiceOptions) {
@@ -65,8 +65,8 @@ export class DeployService {
   inspect(caller: Caller, request: DeployRequest): Promise<Inspection> {
     const run = this.#admit(caller, previewTimeoutMs);
     return run(async () => {
-      // Use a placeholder name, because the user may not have entered one yet, and the needed files are known only
-      // after a complete conversion.
+      // Use a placeholder project name. The user may not have entered a name yet, but the conversion must complete in
+      // order to list the files that it needs.
       const read = await readWithPlaceholders(this.#reader(request, "unnamed"), request.variables ?? {});
       return { ...inspectionOf(read), project: read.project === "unnamed" ? undefined : read.project };
     });
@@ -125,7 +125,10 @@ export class DeployService {
     return this.#start(caller, (context) => startProject(context, request));
   }
 
-  /** Throws StatusError 429 if too many requests are in flight. All later failures are events. */
+  /**
+   * Starts a background operation. Throws StatusError 429 if too many requests are in flight. Later failures are
+   * reported as events.
+   */
   #start(caller: Caller, work: (context: DeployContext) => Promise<boolean>): Run {
     const run = this.#admit(caller, applyTimeoutMs);
     return new Run(this.#options.clock, async (send) => {
@@ -154,7 +157,7 @@ export class DeployService {
         isOk,
         log: logOf(events),
       };
-      // The history is a convenience, so a missing right to Secrets does not change the result.
+      // Ignore errors: the history is optional, so lacking permission to write Secrets must not fail the deploy.
       if (saved !== undefined) await addToHistory(context.api, saved, entry).catch(() => undefined);
     };
     const onChecked = async ({ changes }: Preview) => {
@@ -179,7 +182,10 @@ export class DeployService {
     return isOk;
   }
 
-  /** Rejects with DeployError. `onRead` gets the result of each reading. */
+  /**
+   * Parses the request's files into objects to apply. Throws DeployError if they are invalid. `onRead` is called each
+   * time the files are parsed.
+   */
   async #load({ api }: DeployContext, request: DeployRequest, seed: string, onRead?: (read: ReadResult) => void) {
     const readInput = keepingGuests(api, this.#options.read ?? readInThisProcess, request.namespace);
     const reader = async (variables: Variables) => {
@@ -199,7 +205,10 @@ export class DeployService {
     return (variables) => (this.#options.read ?? readInThisProcess)({ ...inputOf(request), variables, defaultProject });
   }
 
-  /** Takes a slot, which the returned function releases. It must be called exactly once. */
+  /**
+   * Reserves a request slot, and returns a function that runs the work and then releases the slot. That function must
+   * be called exactly once.
+   */
   #admit({ name, api }: Caller, timeoutMs: number) {
     const { clock, signal: stopSignal } = this.#options;
     const callers = this.#callers;

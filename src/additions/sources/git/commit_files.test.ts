@@ -3,7 +3,10 @@ import { commitFiles } from "./commit_files.ts";
 import type { TreeEntry } from "./git.ts";
 import { parseTree } from "./git_output.ts";
 
-/** A value that starts with "->" is a symlink, and "submodule" is one. */
+/**
+ * Reads a fake commit. In `tree`, a value that starts with "->" is a symlink, the value "submodule" is a submodule, and
+ * any other value is a file's content.
+ */
 async function read(tree: Record<string, string>, path = "", limits = { bytes: 1000, files: 100 }) {
   const entries = Object.entries(tree).map(([name, text]): [string, TreeEntry] => {
     const type = text.startsWith("->") ? "symlink" : text === "submodule" ? "submodule" : "file";
@@ -38,7 +41,7 @@ test.each([
   await expect(read(tree, "app")).rejects.toThrow("is a symlink to outside the repository");
 });
 
-test("submodules, loops, dangling symlinks and escapes in other directories are left out with a note", async () => {
+test("skips submodules and unusable symlinks with a note", async () => {
   const tree = { "app/a": "A", "app/theme": "submodule", "app/self": "->self", "app/up": "->..", "app/no": "->none" };
   const { files, notes } = await read({ ...tree, "other/x": "->/outside" }, "app");
   expect(files).toEqual({ "app/a": "A" });
@@ -46,7 +49,7 @@ test("submodules, loops, dangling symlinks and escapes in other directories are 
   expect(notes).toContain("app/theme is a submodule, so it is left out");
 });
 
-test("only the source's directory of a large repository is read, as the root", async () => {
+test("reads only the requested directory if the repository is too large", async () => {
   const tree = { "video.mp4": "x".repeat(2000), "deploy/compose.yaml": "C", "deploy/conf/a": "A" };
   expect(await read(tree, "deploy/compose.yaml")).toMatchObject({
     files: { "compose.yaml": "C", "conf/a": "A" },
@@ -57,7 +60,7 @@ test("only the source's directory of a large repository is read, as the root", a
   await expect(read(tree, "missing")).rejects.toThrow("the commit has no file or directory missing");
 });
 
-test("symlinks that multiply a directory count against the limits", async () => {
+test("counts files reached through directory symlinks against the limits", async () => {
   const levels = Array.from({ length: 30 }, (_, level) =>
     ["a", "b"].map((name) => [`${level}/${name}`, `->../${level + 1}`]),
   );

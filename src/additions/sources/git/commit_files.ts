@@ -4,7 +4,7 @@ import type { FetchedCommit, TreeEntry } from "./git.ts";
 
 export interface CommitFiles {
   readonly files: ReadonlyMap<string, { readonly bytes: Uint8Array; readonly isExecutable: boolean }>;
-  /** The source's path, relative to `files`. Empty means the root. */
+  /** The path to deploy, relative to the root of `files`. Empty means the root. */
   readonly path: string;
   readonly notes: readonly string[];
 }
@@ -14,7 +14,7 @@ export interface FileLimits {
   readonly files: number;
 }
 
-/** Linux has the same limits. */
+/** The limits on symlink chains and target length. They match those of Linux. */
 const maxLinkHops = 40;
 const maxLinkBytes = 4096;
 const maxDepth = 100;
@@ -25,8 +25,8 @@ const isWithin = (path: string, directory: string) =>
   directory === "" || path === directory || path.startsWith(`${directory}/`);
 
 /**
- * Reads the whole commit if it is within the limits. Otherwise, the directory of `path` becomes the root, so that a
- * reference to a file that was left out is an error. Rejects with SourceError.
+ * Reads the whole commit if it is within the limits. Otherwise, reads only the directory of `path` and makes it the
+ * root, so that a reference to an omitted file is an error. Throws SourceError.
  */
 export async function commitFiles(fetched: FetchedCommit, path: string, limits: FileLimits): Promise<CommitFiles> {
   const tree = await Tree.read(fetched, limits);
@@ -59,7 +59,7 @@ class Tree {
   readonly #entries: ReadonlyMap<string, TreeEntry>;
   readonly #targets: ReadonlyMap<string, string>;
   readonly #children = new Map<string, Set<string>>([["", new Set()]]);
-  /** Bounds the time that crafted symlinks can take. */
+  /** The remaining work budget, which bounds the time that malicious symlinks can take to resolve. */
   #stepsLeft = 2_000_000;
 
   static async read({ entries, readBlobs }: FetchedCommit, limits: FileLimits): Promise<Tree> {
@@ -112,7 +112,10 @@ class Tree {
     return this.isDirectory(current) || this.#entries.get(current)?.type === "file" ? current : undefined;
   }
 
-  /** The files below `root`, or undefined if they exceed the limits. `own` is the source's directory. */
+  /**
+   * Returns the files below `root`, or undefined if they exceed the limits. `own` is the directory to deploy, in which
+   * an escaping symlink is an error.
+   */
   select(root: string, own: string, limits: FileLimits) {
     const files = new Map<string, TreeEntry>();
     const notes: string[] = [];

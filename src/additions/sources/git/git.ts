@@ -1,4 +1,4 @@
-/** Read access to a remote Git repository, as an effect. */
+/** The interface for read access to a remote Git repository. */
 
 export interface Remote {
   readonly url: string;
@@ -40,13 +40,13 @@ export interface TreeEntry {
 /** One commit in a temporary bare repository. There is no work tree. */
 export interface FetchedCommit {
   readonly commit: Commit;
-  /** By path, without a leading slash. */
+  /** The commit's files, by path without a leading slash. */
   readonly entries: ReadonlyMap<string, TreeEntry>;
-  /** The contents of blobs, by ID. */
+  /** Reads the contents of the blobs, keyed by blob ID. */
   readBlobs(blobs: readonly TreeEntry[]): Promise<ReadonlyMap<string, Uint8Array>>;
 }
 
-/** Each method has a time limit, and rejects with SourceError. */
+/** A Git client. Each method has a timeout, and throws SourceError on failure. */
 export interface Git {
   /** Looks up a branch or tag. Without `ref`, it looks up the default branch. */
   resolve(remote: Remote, ref: string | undefined, signal: AbortSignal): Promise<RemoteRef>;

@@ -55,7 +55,7 @@ export function tooManyFiles(): SourceError {
   return new SourceError("TooLarge", `the commit has more than ${maxTreeEntries} files. Use a smaller repository`);
 }
 
-/** Parses `git cat-file --batch`. Each blob is copied, so that it does not retain the others. */
+/** Parses `git cat-file --batch`. Each blob is copied, so that it does not keep the whole output buffer alive. */
 export function parseBlobs(output: Buffer): Map<string, Uint8Array> {
   const blobs = new Map<string, Uint8Array>();
   for (let offset = 0; offset < output.length; ) {
@@ -71,8 +71,8 @@ export function parseBlobs(output: Buffer): Map<string, Uint8Array> {
 export const maxDownloadBytes = 256 * 1024 * 1024;
 
 /**
- * Turns git's standard error into a fixed message. git repeats what the server sent, and showing that would let a user
- * read the responses of any host that this server can reach.
+ * Maps git's standard error to a predefined message. git echoes the remote server's response, and showing that would
+ * let a user read responses from any host that this server can reach.
  */
 export function gitFailure(stderr: string, { host, port, transport }: RepositoryUrl): SourceError {
   const own = stderr.replace(/^(remote:|fatal: remote error:).*$/gm, "");
@@ -80,7 +80,7 @@ export function gitFailure(stderr: string, { host, port, transport }: Repository
     new SourceError("Unreachable", `cannot connect to ${host} port ${port}: ${why}. Check the URL and the network`);
   const denied = (message: string) => new SourceError("AuthenticationFailed", message);
   const status = /returned error: (\d{3})/.exec(own)?.[1];
-  // index-pack prints nothing when the file size limit kills it. It reports every other failure itself.
+  // index-pack prints nothing if the file size limit kills it, but it prints an error for every other failure.
   const isKilled = /invalid index-pack output/.test(own) && own.match(/^(fatal|error):/gm)?.length === 1;
   if (isKilled || /File too large|died of signal 25|Out of memory|Cannot allocate memory/i.test(own))
     return new SourceError(

@@ -1,17 +1,23 @@
-/** The files and environment that git runs with. Credentials are in files only, never in arguments or variables. */
+/**
+ * Builds the configuration files and environment for a git process. Credentials go only into files, never into
+ * arguments or environment variables.
+ */
 import type { GitCredentials } from "./git.ts";
 import type { RepositoryUrl } from "./repository_url.ts";
 
 export interface Connection {
   readonly url: RepositoryUrl;
   readonly credentials: GitCredentials;
-  /** The checked addresses of the host. git must not resolve the name again. Empty if a proxy resolves it. */
+  /**
+   * The host's IP addresses, already checked against the forbidden ranges (such as link-local). git must use these
+   * rather than resolve the name again. Empty if a proxy resolves the name.
+   */
   readonly addresses: readonly string[];
   readonly proxy: string | undefined;
 }
 
 export interface GitSettings {
-  /** By name, to be written to the home directory. */
+  /** The files to write to git's home directory, as a map from file name to content. */
   readonly files: Readonly<Record<string, string>>;
   readonly environment: Readonly<Record<string, string>>;
   /** The URL to pass to git. */

@@ -36,7 +36,7 @@ test.each([
 });
 
 test.each(["https://ada:hunter2@example.com/a", "https://hunter2@example.com/a", "ssh://git:hunter2@example.com/a"])(
-  "the credentials in %s are rejected, and not repeated",
+  "rejects the credentials in %s without echoing them in the error",
   (url) => {
     expect(() => parseRepositoryUrl(url)).toThrow("it contains credentials");
     expect(() => parseRepositoryUrl(url)).not.toThrow("hunter2");

@@ -12,7 +12,10 @@ export interface RepositoryUrl {
   readonly host: string;
   readonly port: number;
   readonly path: string;
-  /** Rebuilt from the checked parts, so that git cannot read another host from it than Wherry did. */
+  /**
+   * The URL to pass to git. It is rebuilt from the validated parts, so that git cannot parse a different host from it
+   * than Wherry did.
+   */
   readonly text: string;
 }
 
@@ -25,7 +28,10 @@ const urlForm = new RegExp(
 );
 const scpForm = new RegExp(`^(${userPattern})@(${hostPattern}):((?!-)${pathPattern})$`, "i");
 
-/** Throws SourceError. The message does not repeat the URL, which may contain a password. */
+/**
+ * Parses and validates a repository URL. Throws SourceError if it is invalid. The error does not include the URL, which
+ * may contain a password.
+ */
 export function parseRepositoryUrl(text: string): RepositoryUrl {
   const invalid = (why: string) => new SourceError("Invalid", `the repository URL is not valid: ${why}`);
   if (/^(https?|git):\/\/[^/]*@/i.test(text) || /^ssh:\/\/[^/@]*:[^/]*@/i.test(text))

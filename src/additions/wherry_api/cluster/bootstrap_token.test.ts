@@ -28,7 +28,7 @@ test("a join token round-trips through its text form, and malformed text is reje
     expect(parseJoinToken(wrong)).toBeUndefined();
 });
 
-test("a token is accepted only with the right secret, before it expires, and with a join usage", () => {
+test("accepts only an unexpired join token with the correct secret", () => {
   const secret = "0123456789abcdef";
   const valid = stored("abc123", secret, "2026-01-02T00:00:00Z");
   expect(joinTokenProblem(valid, secret, nowMs)).toBeUndefined();

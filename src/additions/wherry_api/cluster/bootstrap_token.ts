@@ -10,7 +10,7 @@ import type { DeepReadonly } from "../../../kinds/schema.ts";
 export const bootstrapTokenType = "bootstrap.kubernetes.io/token";
 export const bootstrapTokenNamespace = "kube-system";
 const namePrefix = "bootstrap-token-";
-/** Set on a token that admits every role. */
+/** The usage key of a token that lets a node join in any role. */
 const joinUsage = "usage-bootstrap-wherry-join";
 export const joinRoles = ["server", "witness", "agent"] as const;
 export type JoinRole = (typeof joinRoles)[number];
@@ -116,6 +116,7 @@ export function joinTokenProblem(
 }
 
 /**
- * A file in the data directory. It exists if the node did not use `--token` at its last start, and gives the reason.
+ * The path of a file in the data directory. The file exists if the node ignored `--token` at its last start, and
+ * contains the reason.
  */
 export const tokenWarningFile = "pki/token-warning";

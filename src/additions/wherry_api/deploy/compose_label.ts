@@ -2,22 +2,22 @@
 
 export const composeProjectLabel = "compose.wherry.io/project";
 /**
- * Marks the volumes and claims for an image's VOLUME instructions. The same string is their label key, the key of their
- * `ImageVolume` annotation, and the provisioner name.
+ * Marks the PVs and PVCs that Wherry creates for an image's VOLUME instructions. The same string is their label key,
+ * the key of their `ImageVolume` annotation, and the provisioner name.
  */
 export const imageVolumeKey = "compose.wherry.io/image-volume";
 /** Labels a Secret that holds a service's environment with the service's name. Older Secrets remain for rollbacks. */
 export const environmentLabel = "compose.wherry.io/environment";
 /**
- * Marks a stopped workload, and records how many replicas it had. A DaemonSet is stopped by adding this key to its node
- * selector, because no node has such a label.
+ * The annotation on a stopped Deployment that records its previous replica count. A DaemonSet is stopped by adding this
+ * key to its node selector, because no node has such a label.
  */
 export const stoppedKey = "compose.wherry.io/stopped";
 /**
  * Labels a pod that only pulls images for a deploy. The pod is not an app, and its containers are not meant to start.
  */
 export const imagePullLabel = "wherry.io/image-pull";
-/** The waiting reason of such a pod's container, once its node has the image. */
+/** The waiting reason of an image-pull pod's container after its node has pulled the image. */
 export const imagePulledReason = "ImagePulled";
 /** Labels a `compose run` pod with its service. The pod lacks the service's own label, so that it gets no traffic. */
 export const oneOffLabel = "compose.wherry.io/one-off";
@@ -31,7 +31,10 @@ interface Labelled {
   readonly labels?: Labels;
 }
 
-/** Whether the claim records a VOLUME of the workload's image. Such a claim is not in the pod's spec. */
+/**
+ * Whether the PVC was created for a VOLUME instruction of the workload's image. Such a PVC does not appear in the pod
+ * spec.
+ */
 export function isImageVolumeOf(claim: Labelled, { name, labels }: Labelled): boolean {
   const isOfProject = claim.labels?.[composeProjectLabel] === labels?.[composeProjectLabel];
   return claim.labels?.[imageVolumeKey] !== undefined && isOfProject && claim.name?.startsWith(`${name}.`) === true;

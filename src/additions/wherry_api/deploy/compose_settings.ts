@@ -1,6 +1,7 @@
 /**
- * The settings of a Compose service that a pod's spec cannot express, or that depend on the image. They are stored in
- * an annotation. None of them may grant more than the spec or an image can: see "Compose settings" in node/DESIGN.md.
+ * The settings of a Compose service that a pod spec cannot express, or that depend on the image. They are stored in a
+ * pod annotation. No setting may grant more privileges than a pod spec or an image could: see "Compose settings" in
+ * node/DESIGN.md.
  */
 import { z } from "zod";
 
@@ -24,7 +25,7 @@ export type HealthTiming = z.infer<typeof HealthTiming>;
 const Ulimit = z.object({ name: z.string().regex(/^[a-z]+$/), soft: z.number().int(), hard: z.number().int() });
 export type Ulimit = z.infer<typeof Ulimit>;
 
-/** Docker's request for GPUs or CDI devices. A count of -1 is all of them. */
+/** Docker's request for GPUs or CDI devices. A count of -1 means all devices. */
 const DeviceRequest = z.object({
   driver: z.string().optional(),
   count: z.number().int().optional(),
@@ -41,9 +42,12 @@ const ContainerSettings = z.object({
   user: z.string().optional(),
   /** Supplementary groups: numbers, or names in the image. */
   groups: z.array(z.string()).optional(),
-  /** The image's HEALTHCHECK applies, with these overrides. */
+  /** If set, the image's HEALTHCHECK is used, with these overrides. */
   imageHealthCheck: HealthTiming.optional(),
-  /** When a container that exits by itself is not restarted: after exit code 0 ("on-success"), or after any code. */
+  /**
+   * When not to restart a container that exits: only after exit code 0 ("on-success"), or after any exit code
+   * ("always").
+   */
   staysExited: z.enum(["on-success", "always"]).optional(),
   /** The mount paths of volumes that are populated with the image's files if they are empty. */
   fill: z.array(z.string()).optional(),
@@ -81,8 +85,8 @@ const defaultUlimits: Readonly<Record<string, number>> = {
 };
 
 /**
- * Whether the settings grant something that otherwise takes a capability or a device. The node applies them only to a
- * pod with a hostPath volume, so that Pod Security's baseline level denies them.
+ * Whether the settings grant something that would otherwise require a capability or a device. The node applies such
+ * settings only to a pod with a hostPath volume, so that they cannot bypass Pod Security's baseline level.
  */
 export function needsHostAccess({ ulimits = [], deviceRequests = [], deviceCgroupRules = [] }: ContainerSettings) {
   const isRaised = ({ name, hard }: Ulimit) => (hard < 0 ? Infinity : hard) > (defaultUlimits[name] ?? Infinity);
@@ -98,7 +102,7 @@ const ComposeSettings = z.object({
   nodeHosts: z.array(hostName).optional(),
   /** The service's own names, which /etc/hosts resolves to the pod, so that a server can bind to them. */
   ownHosts: z.array(hostName).optional(),
-  /** Entries of /etc/hosts whose names `hostAliases` does not accept. */
+  /** Additional /etc/hosts entries whose names are not valid in `hostAliases`. */
   otherHosts: z.record(hostName, z.string().regex(/^[\da-f.:]+$/i)).optional(),
   /** Services that /etc/hosts lists, for a pod that does not use the cluster's DNS server. */
   serviceHosts: z.array(z.string()).optional(),

@@ -1,4 +1,7 @@
-/** The ports that the image of a Compose service exposes. Only the node has the image, so it reports them. */
+/**
+ * The ports that a Compose service's image declares with EXPOSE. The node reports them in a pod condition, because only
+ * the node can inspect the image.
+ */
 
 /** A pod condition whose message lists the TCP ports in ascending order: "80,443". */
 export const imagePortsCondition = "compose.wherry.io/ImagePorts";

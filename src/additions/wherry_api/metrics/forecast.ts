@@ -1,5 +1,6 @@
 /**
- * Disk and certificate forecasts, and an application's time series: what each node reports, and what the API returns.
+ * The API types for disk usage and certificate expiry forecasts, and for an application's metrics over time. Includes
+ * both the per-node reports and the aggregated responses.
  */
 import type { UsageTimeSeries } from "./usage_report.ts";
 
@@ -31,7 +32,7 @@ export interface NodeForecast {
   /** The bytes written to disk in that time, by the Wherry process and by all processes on the host. */
   readonly ownWrittenBytes: number;
   readonly machineWrittenBytes: number;
-  /** The store revision that this server has. */
+  /** This node's current revision of the cluster store. */
   readonly revision: number;
   /** The node's current time, in milliseconds since the epoch. */
   readonly nowMs: number;
@@ -49,12 +50,14 @@ export interface Forecast {
     readonly name: string;
     readonly notBeforeMs: number;
     readonly notAfterMs: number;
+    /** The command that renews the certificate. */
     readonly command: string;
   }[];
 }
 
 /**
- * The earlier name of `timeSeriesPath`, used like `legacyForecastPath`. It takes the query of `usageTimeSeriesPath`.
+ * The earlier name of `timeSeriesPath`. Like `legacyForecastPath`, it is still requested for compatibility with older
+ * servers. It takes the same query parameters as `usageTimeSeriesPath`.
  */
 export const legacyTimeSeriesPath = "/wherry/v1/course";
 
@@ -81,6 +84,7 @@ export interface NodeTimeSeries extends Pick<UsageTimeSeries, "stepMinutes" | "p
 
 export interface TimeSeries {
   readonly nodes: readonly NodeTimeSeries[];
+  /** The nodes that did not respond. */
   readonly silent: readonly string[];
 }
 

@@ -5,6 +5,7 @@ import { z } from "zod";
 export const NodeTraffic = z.object({
   /** The interval over which bytes and requests were counted. It is 0 for the first sample. */
   seconds: z.number(),
+  /** The observed flows. */
   calls: z.array(
     z.object({
       /** A pod's IP, "outside", or "node" for the host itself. */
@@ -38,14 +39,17 @@ export type TrafficPeer =
 export interface TrafficFlow {
   readonly from: TrafficPeer;
   readonly to: TrafficPeer;
-  /** Counted over two minutes. HTTP traffic through an Ingress has `requestsPerSecond` instead. */
+  /**
+   * The number of connections in the last two minutes. HTTP traffic through an Ingress uses `requestsPerSecond`
+   * instead.
+   */
   readonly connections: number;
   readonly bytesPerSecond: number;
   readonly requestsPerSecond?: number;
 }
 
 export interface ClusterTraffic {
-  /** See `NodeTraffic.seconds`. */
+  /** The interval over which bytes and requests were counted, in seconds. */
   readonly seconds: number;
   readonly calls: readonly TrafficFlow[];
   /** The nodes that did not respond. */

@@ -1,7 +1,7 @@
 /**
- * A Lease in kube-system records which node announces an address of `--load-balancer-pool`: the holder, and the standby
- * that takes over if the holder stops responding. The leader writes it (control/services/address_leases.ts), and nodes
- * watch it (node/load_balancer/announcer.ts).
+ * Each address from `--load-balancer-pool` has a Lease in kube-system. The Lease names the node that announces the
+ * address (the holder), and the standby node that takes over if the holder stops responding. The leader writes the
+ * Lease (control/services/address_leases.ts), and nodes watch it (node/load_balancer/announcer.ts).
  */
 
 import type { Lease } from "../../../kinds/coordination/lease.ts";

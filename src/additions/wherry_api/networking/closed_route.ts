@@ -8,6 +8,6 @@ export interface ClosedRoute {
   readonly name: string;
   /** The names of the Services that the Ingress routes to. */
   readonly services: readonly string[];
-  /** The message of its event, which gives the cause and the fix. */
+  /** The message of the Ingress's Event, which gives the cause and the fix. */
   readonly message: string;
 }

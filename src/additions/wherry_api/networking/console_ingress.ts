@@ -16,7 +16,9 @@ export const consoleBackend = { apiGroup: "wherry.io", kind: "Console", name: "c
  */
 export const consoleHostHeader = "x-wherry-console-host";
 
-/** A query parameter with a server's IP address. The proxy sends the sign-in request to that server. */
+/**
+ * A query parameter that holds a server's IP address. The ingress proxy forwards the sign-in request to that server.
+ */
 export const consoleServerParameter = "server";
 
 export const isConsoleIngress = ({ metadata }: Observed<Ingress>): boolean =>

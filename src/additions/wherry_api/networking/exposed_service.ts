@@ -1,4 +1,4 @@
-/** The Service that exposes a workload's ports, as the CLI and the web console create it. Pure. */
+/** Builds the Service that exposes a workload's ports. Shared by the CLI and the web console. */
 import type { NamedPort } from "./host_ingress.ts";
 
 type Labels = Readonly<Record<string, string>>;

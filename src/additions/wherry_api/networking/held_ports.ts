@@ -1,13 +1,16 @@
 /**
- * The ports of the nodes and of external addresses that a Service holds. The leader records them in a condition of the
- * Service's status, which the users of a namespace cannot write, and which a re-created Service does not inherit.
+ * Tracks which ports on node addresses and external IPs are reserved ("held") by each Service. The leader lists them in
+ * a condition in the Service's status, called the Service's "record" below. Users of the namespace cannot write that
+ * status, and a re-created Service does not inherit it.
  */
 
 import type { Service } from "../../../kinds/core/service.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 
 export const heldPortsCondition = "PortsHeld";
-/** False while the Service requests a node port or an external IP's port that is not available. */
+/**
+ * A condition that is False while the Service requests a node port, or a port on an external IP, that is not available.
+ */
 export const portConflictCondition = "PortsAvailable";
 
 /**
@@ -37,7 +40,10 @@ export function heldPortsOf(service: Observed<Service> | undefined): ReadonlySet
   return record && new Set(record.message?.match(/[^\s,]+/g));
 }
 
-/** The ports that a load balancer forwards. Empty if it has no address. Ports that it does not hold are excluded. */
+/**
+ * Returns the ports that a LoadBalancer Service forwards, excluding ports that it has not reserved. Empty if the
+ * Service has no address.
+ */
 export function publishedPortsOf(service: Observed<Service>) {
   const held = heldPortsOf(service);
   const isHeld = (name: string, address: string | undefined) =>
@@ -56,8 +62,9 @@ export const addressPoolEntry = "address-pool";
 export const formatHeldPorts = (held: Iterable<string>): string => [...held].sort().join(", ");
 
 /**
- * An entry in the `kubernetes` Service's record, which means that Ingresses or Gateways hold the port. An entry with a
- * namespace means that this namespace used the port first, as a node port or a host port, and may keep using it.
+ * Formats an entry for the `kubernetes` Service's record, which means that Ingresses or Gateways hold the port. An
+ * entry with a namespace means that this namespace used the port first, as a node port or a host port, and may keep
+ * using it.
  */
 export const httpPortEntry = (port: string, namespace?: string): string =>
   namespace === undefined ? `http:${port}` : `http:${port}@${namespace}`;

@@ -1,9 +1,9 @@
-/** The Ingress that routes one hostname to one backend, as the CLI and the web console create it. Pure. */
+/** Builds an Ingress that routes one hostname to one backend. Shared by the CLI and the web console. */
 import { dnsSubdomainProblems } from "../../../kinds/machinery/names.ts";
 import type { Ingress, IngressBackend } from "../../../kinds/networking/ingress.ts";
 import { type TlsMode, tlsAnnotation } from "./tls_annotation.ts";
 
-/** A CA that Wherry requests the certificate from, or the user's own TLS Secret. */
+/** The certificate source: a CA that Wherry requests a certificate from, or the user's own TLS Secret. */
 export type HostTls = TlsMode | { readonly secretName: string };
 
 export function hostIngress(name: string, host: string, backend: IngressBackend, tls: HostTls | undefined) {
@@ -20,7 +20,10 @@ export const serviceBackend = (name: string, number: number): IngressBackend => 
   service: { name, port: { number } },
 });
 
-/** Why `host` is not a usable hostname, as text that follows the quoted host in a message. Undefined if it is valid. */
+/**
+ * Returns why `host` is not a usable hostname, as a phrase to append to the host in a message. Undefined if it is
+ * valid.
+ */
 export function hostnameProblem(host: string): string | undefined {
   if (/^[\d.]+$/.test(host)) return "is an IP address: use a DNS name, such as app.example.com";
   if (dnsSubdomainProblems(host).length === 0 && host.split(".").every((label) => label.length <= 63)) return undefined;
@@ -37,8 +40,8 @@ export const tcpPortsOf = <T extends NamedPort>(ports: readonly T[]): T[] =>
   ports.filter(({ protocol = "TCP" }) => protocol === "TCP");
 
 /**
- * The only TCP port, or else the port named "http", or else port 80. If there is none, the user must choose, because a
- * guess could publish a database or metrics port.
+ * Picks the HTTP port: the only TCP port, or else the port named "http", or else port 80. Returns undefined otherwise,
+ * so that the user must choose, because a guess could publish a database or metrics port.
  */
 export function obviousHttpPort<T extends NamedPort>(ports: readonly T[]): T | undefined {
   const tcp = tcpPortsOf(ports);

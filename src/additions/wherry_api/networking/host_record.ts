@@ -1,6 +1,6 @@
 /**
- * A namespace's rights to hostnames, which the leader records in an annotation of the Namespace. The users of a
- * namespace cannot write that object, and every node can read it.
+ * Records which Ingress and Gateway hostnames ("hosts") a namespace may use. The leader stores this in an annotation on
+ * the Namespace, which the namespace's users cannot write and every node can read.
  */
 import * as z from "zod/mini";
 import type { Namespace } from "../../../kinds/core/namespace.ts";
@@ -8,27 +8,28 @@ import type { Observed } from "../../../kinds/kind.ts";
 
 export const hostRecordAnnotation = "wherry.io/hosts";
 /**
- * A host's owner sets this on an Ingress, a Gateway or a route. It lists the other namespaces that may use the host, or
- * is "*".
+ * The annotation with which the namespace that owns a host shares it. It is set on an Ingress, a Gateway or a route,
+ * and lists the other namespaces that may use the host, or "*".
  */
 export const shareHostsAnnotation = "wherry.io/share-hosts-with";
 
-/** The reasons of the events on a rejected Ingress. The leader repeats them until the Ingress is accepted. */
+/** The Event reasons for a rejected Ingress. The leader repeats the Events until the Ingress is accepted. */
 export const hostTakenReason = "HostTaken";
 export const tooManyRoutesReason = "TooManyRoutes";
 export const rejectionReasons: readonly string[] = [hostTakenReason, tooManyRoutesReason];
 export const rejectionEndedReason = "RulesAccepted";
 export const rejectionRepeatMs = 600_000;
 
-/** An owner keeps a host for this long after its last object is deleted, so that it can create the object again. */
+/**
+ * How long a namespace keeps a host after deleting the last object that uses it, so that the object can be re-created.
+ */
 export const hostReleaseMinutes = 2;
 
 /**
  * The roles that a namespace can have for a host, strongest first.
- *
- * An "owner" controls the host, and a "guest" uses it with the owner's permission. "kept" means that the namespace used
- * the host before the owner could give permission, and lasts until the owner lists its guests. "fallback" is like
- * "kept", but covers only the namespace's wildcards, rules without a host and default backend.
+ * An "owner" controls the host, and a "guest" uses it with the owner's permission. "kept" means that the namespace
+ * already used the host before the owner could give permission; it lasts until the owner sets `shareHostsAnnotation`.
+ * "fallback" is like "kept", but covers only the namespace's wildcards, rules without a host and default backend.
  */
 export const hostRoles = ["owner", "kept", "guest", "fallback"] as const;
 export type HostRole = (typeof hostRoles)[number];
@@ -37,7 +38,7 @@ export type HostRoles = ReadonlyMap<string, HostRole>;
 const hosts = z.optional(z.array(z.string()));
 const HostRecord = z.object({ uid: z.string(), owner: hosts, kept: hosts, guest: hosts, fallback: hosts });
 
-/** Half of what the API allows for all annotations of an object. */
+/** The maximum size of the annotation: half of what the API allows for all annotations of an object. */
 const maxRecordBytes = 128 * 1024;
 
 /** The namespace's role for each host. Undefined if there is no record, or if it was copied from another Namespace. */

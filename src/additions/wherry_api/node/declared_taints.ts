@@ -1,4 +1,7 @@
-/** The taints that a node has given itself with `--node-taint`, as opposed to those of administrators. */
+/**
+ * "Declared" taints are the taints that a node sets on itself with `--node-taint`, as opposed to taints set by
+ * administrators.
+ */
 
 import type { Node } from "../../../kinds/core/node.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
@@ -21,17 +24,16 @@ export function declaredTaintsOf({ metadata }: DeepReadonly<Node>): string[] {
   return (metadata?.annotations?.[declaredTaintsAnnotation] ?? "").split(",").filter((text) => text !== "");
 }
 
-/** Controllers set and remove the taints with these keys. */
+/** Whether the taint is managed by Kubernetes controllers. */
 export function isSystemTaint(keyOrText: string): boolean {
   return keyOrText.startsWith("node.kubernetes.io/");
 }
 
 /**
- * The declarations that remain after a write to the Node. Removing a taint also removes its declaration, so if an
- * administrator adds the same taint later, the node cannot remove it.
- *
- * `before` is the previous Node, and is omitted if the node itself writes. It is used to drop declarations that an
- * earlier release kept after their taints were removed.
+ * Returns the taints that stay in the declared-taints annotation after a write to the Node. A removed taint is dropped
+ * from the annotation, so if an administrator adds the same taint later, the node cannot remove it.
+ * `before` is the previous Node, and is omitted if the node itself is the writer. It is used to drop stale entries,
+ * which older Wherry releases left in the annotation after a taint was removed.
  */
 export function remainingDeclarations(updated: DeepReadonly<Node>, before: DeepReadonly<Node> | undefined): string[] {
   const has = ({ spec }: DeepReadonly<Node>, text: string) =>

@@ -11,7 +11,10 @@ export interface HostReport {
   readonly ports: readonly string[];
   /** The subnets that the host is attached to, such as "192.0.2.0/24". */
   readonly networks: readonly string[];
-  /** The host's IPv4 addresses besides the node's IP. Undefined if it has none, or runs an earlier release. */
+  /**
+   * The host's IPv4 addresses other than the node IP. Undefined if it has none, or if the node runs an older Wherry
+   * release.
+   */
   readonly otherAddresses?: readonly string[];
 }
 
@@ -34,8 +37,8 @@ export function hostReportOf({ metadata: { annotations = {} } }: Observed<Node>)
 export const tunnelPorts = { vxlan: 4789, wireguard: 51_820 } as const;
 
 /**
- * Whether the node's host listens on `port` ("4789/UDP") and that is a tunnel's port. A tunnel can start long after a
- * Service got its port, and takes precedence because all traffic between the nodes' pods depends on it.
+ * Whether `port` (such as "4789/UDP") is in use by an overlay network tunnel on the node. A tunnel can start long after
+ * a Service was given that port, and takes precedence because all cross-node pod traffic depends on it.
  */
 export const isTunnelPort = (node: Observed<Node>, port: string): boolean =>
   Object.values(tunnelPorts).some((one) => `${one}/UDP` === port) && hostReportOf(node)?.ports.includes(port) === true;

@@ -3,13 +3,16 @@
  * local kubelet implements it directly, and server/rpc/ implements it for other nodes.
  */
 export interface KubeletLink {
-  /** Rejects with StatusError: NotFound for an unknown container, BadRequest for one that has not started. */
+  /**
+   * Streams a container's log. Throws StatusError NotFound for an unknown container, and BadRequest for a container
+   * that has not started.
+   */
   logs(request: LogRequest, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>>;
   exec(request: ExecRequest): Promise<ContainerStream>;
   attach(request: AttachRequest): Promise<ContainerStream>;
-  /** A TCP connection to `port` in the pod's network. */
+  /** Opens a TCP connection to `port` in the pod's network namespace. */
   portForward(pod: PodRef, port: number): Promise<ByteStream>;
-  /** A request to the kubelet's own API: "/pods", "/healthz". */
+  /** Sends a request to the kubelet's own API, such as "/pods" or "/healthz". */
   serve(method: string, pathAndQuery: string, signal: AbortSignal): Promise<Response>;
 }
 
@@ -59,7 +62,7 @@ export interface ContainerStream {
   /** Half-closes the stream: the process reads end of file, and its output continues. */
   endStdin(): void;
   resize(columns: number, rows: number): Promise<void>;
-  /** Resolves after `output` has ended. Undefined if the attached container is still running. */
+  /** The exit code, available after `output` has ended. Undefined if the attached container is still running. */
   readonly exitCode: Promise<number | undefined>;
   /** Closes the connection. The container keeps running. */
   close(): void;
@@ -68,7 +71,7 @@ export interface ContainerStream {
 export interface ByteStream {
   readonly input: AsyncIterable<Uint8Array>;
   write(bytes: Uint8Array): Promise<void>;
-  /** Half-close. */
+  /** Closes the write side only. */
   end(): void;
   close(): void;
 }

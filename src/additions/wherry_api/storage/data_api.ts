@@ -1,4 +1,7 @@
-/** The responses of `/wherry/v1/data/`: the console's API for volumes, the trash and backups. Times are RFC 3339. */
+/**
+ * The responses of `/wherry/v1/data/`: the web console's API for volumes, backups and the trash (deleted data that can
+ * still be restored). Times are RFC 3339.
+ */
 
 export const dataPath = "/wherry/v1/data";
 
@@ -43,6 +46,7 @@ export interface VolumeSummary {
         readonly reason?: string | undefined;
       }
     | undefined;
+  /** Set while an operation, such as a restore, prevents pods from using the volume. */
   readonly hold?: { readonly operation: string; readonly message: string } | undefined;
 }
 
@@ -55,7 +59,7 @@ export interface TrashItem {
   readonly reason: string;
   readonly deletedAt: string;
   readonly expiresAt: string;
-  /** Set if the item's data does not expire. The text completes the sentence "It is kept because ...". */
+  /** Why the item's data does not expire, if that is the case. Worded to follow "It is kept because". */
   readonly keptBecause?: string | undefined;
   readonly objects: number;
   readonly volumes: readonly string[];
@@ -65,7 +69,7 @@ export interface TrashItem {
 export interface DataList<Item> {
   readonly items: readonly Item[];
   readonly warnings: readonly string[];
-  /** True if only the namespaces whose claims the user may list are included. */
+  /** True if the list was limited to the namespaces in which the user may list PVCs. */
   readonly isFiltered: boolean;
 }
 
@@ -76,25 +80,30 @@ export interface Retention {
   readonly monthly: number;
 }
 
-/** A schedule without its secrets. */
+/** A backup schedule, without its credentials. */
 export interface ScheduleSummary {
   readonly schedule: string;
+  /** The backup destination. */
   readonly to: string;
   readonly retention: Retention;
   readonly volumes: boolean;
-  /** Applies only if `volumes` is true. */
+  /** Whether bind mounts are backed up too. Applies only if `volumes` is true. */
   readonly bindMounts?: boolean | undefined;
-  /** The public keys. Absent if backups are encrypted with a passphrase, which the cluster stores. */
+  /**
+   * The public keys that backups are encrypted to. Absent if backups are encrypted with a passphrase, which the cluster
+   * stores.
+   */
   readonly recipients?: readonly string[] | undefined;
   readonly s3?: { readonly endpoint: string; readonly region: string; readonly accessKeyId: string } | undefined;
 }
 
 export interface BackupsOverview {
   readonly schedule?: ScheduleSummary | undefined;
+  /** When the next scheduled backup is due. */
   readonly due?: string | undefined;
-  /** The schedule's last successful backup. */
+  /** The time of the last successful scheduled backup. */
   readonly last?: string | undefined;
-  /** Why the cluster is not, or not completely, backed up. */
+  /** The reasons why backups are missing or incomplete. */
   readonly problems: readonly string[];
   readonly warnings: readonly string[];
   /** True if the last attempt failed because the destination has lost its earlier backups. */
@@ -143,11 +152,12 @@ export interface RestorePreview {
     readonly action: "create" | "replace" | "keep" | "none";
     /** True for a bind mount or host path. `name` then describes the path. */
     readonly isPath?: boolean | undefined;
-    /** The backup that its data comes from, and that backup's time. */
+    /** The backup that the claim's data is restored from. `time` is when that backup was taken. */
     readonly backup?: string | undefined;
     readonly time?: string | undefined;
-    /** The pods that are restarted, and where the replaced data goes. */
+    /** The pods that the restore restarts. */
     readonly pods: readonly string[];
+    /** Where the replaced data is moved to. */
     readonly oldData?: string | undefined;
     readonly warnings: readonly string[];
   }[];

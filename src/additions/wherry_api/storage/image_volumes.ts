@@ -20,7 +20,9 @@ const ImageVolume = z.object({
   namespace: z.string(),
   project: z.string(),
   service: z.string(),
-  /** An ID that all volumes of one replica share. Sorting these IDs orders them by age. */
+  /**
+   * The ID of the replica that uses the volume, shared by all volumes of that replica. The IDs sort by creation time.
+   */
   slot: z.string(),
   /** The mount path in the container. */
   path: z.string(),
@@ -65,8 +67,8 @@ export function isClaimed({ metadata, spec, status }: Observed<PersistentVolume>
 }
 
 /**
- * Whether the volume was created for an earlier namespace of the same name, and was never bound to its claim. The
- * current namespace must not get its data. A volume that was bound needs no such check, because it has its claim's UID.
+ * Whether the volume was created for a deleted namespace of the same name, and was never bound. The new namespace must
+ * not get its data. A volume that was bound needs no such check, because it refers to its claim by UID.
  */
 export function isLeftBehind(
   { metadata, spec }: Observed<PersistentVolume>,
@@ -77,7 +79,7 @@ export function isLeftBehind(
   );
 }
 
-/** The slot that each pod has used last, by the pod's UID. */
+/** Returns the replica ID (`slot`) of the volumes that each pod used last, keyed by pod UID. */
 export function slotsByPod(volumes: readonly Observed<PersistentVolume>[]): Map<string, string> {
   return new Map(
     volumes.flatMap((volume) => {

@@ -6,7 +6,7 @@ import type { DeepReadonly } from "../../../kinds/schema.ts";
 import type { StorageClass } from "../../../kinds/storage/storage_class.ts";
 import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
 
-/** The same name as in k3s, so that StorageClasses written for k3s work unchanged. */
+/** The provisioner name. It matches k3s, so that StorageClasses written for k3s work unchanged. */
 export const localPathProvisioner = "rancher.io/local-path";
 
 export const localPathClass: StorageClass = {
@@ -17,12 +17,12 @@ export const localPathClass: StorageClass = {
   allowVolumeExpansion: true,
 };
 
-/** Keeps the PersistentVolume until its directory has been removed or abandoned. */
+/** The finalizer that keeps the PersistentVolume until its directory has been removed or abandoned. */
 export const localPathFinalizer = "wherry.io/local-path";
 
 /**
- * The path of a manually created hostPath volume below /tmp with the reclaim policy Delete. As in Kubernetes, these are
- * the only hostPath volumes whose data is deleted.
+ * Returns the path of a manually created hostPath volume if it is below /tmp and has the reclaim policy Delete. As in
+ * Kubernetes, these are the only hostPath volumes whose data is deleted.
  */
 export function deletableHostPath({ metadata, spec }: Observed<PersistentVolume>): string | undefined {
   const isProvisioned = metadata.annotations?.[volumeAnnotations.provisionedBy] !== undefined;

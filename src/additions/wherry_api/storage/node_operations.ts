@@ -1,12 +1,18 @@
-/** The route for operations on a node's volumes, which the API server and its callers share. */
+/**
+ * The API route for running an operation on a node's volumes. These definitions are shared by the API server and its
+ * clients.
+ */
 
-/** The rights of a caller. "servers" includes everything that "admins" may do. */
+/**
+ * The caller's permission level: a cluster administrator, or another Wherry server. Servers may do everything that
+ * administrators may do.
+ */
 export type OperationAccess = "admins" | "servers";
 
 export interface NodeOperationRequest {
   readonly nodeName: string;
   readonly operation: string;
-  /** JSON. */
+  /** The operation's arguments, as parsed JSON. */
   readonly body: unknown;
   readonly access: OperationAccess;
   /** True if another server has forwarded the request. It is not forwarded again, so that it cannot loop. */
@@ -14,7 +20,10 @@ export interface NodeOperationRequest {
   readonly signal: AbortSignal;
 }
 
-/** A server that forwards a request states the original caller's rights in this header. It can only reduce rights. */
+/**
+ * The header in which a forwarding server passes on the original caller's permission level. It can only lower the
+ * level.
+ */
 export const forwardedAccessHeader = "wherry-forwarded-access";
 
 export const nodeOperationPath = (nodeName: string, operation: string): string =>

@@ -35,7 +35,9 @@ export function describePathHold({ path, reason, finish, cancel }: PathHold): st
 const holdMessagePattern =
   /(the host path (.+?) is held because .+?)\. If no restore is running, finish it with: (.+?)(?:\. To use the path as it is, run: (.+))?$/s;
 
-/** Parses the text of `describePathHold` from an event. Users who cannot read the ConfigMap can still see events. */
+/**
+ * Parses an Event message produced by `describePathHold`. This serves users who can read Events but not the ConfigMap.
+ */
 export function readPathHoldMessage(message: string) {
   const [, summary, path, finish, cancel] = holdMessagePattern.exec(message) ?? [];
   return summary && path && finish ? { summary, path, finish, cancel } : undefined;

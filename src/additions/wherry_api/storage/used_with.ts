@@ -1,5 +1,5 @@
 /**
- * An annotation on a volume that pods mount together with other volumes. Its value is a JSON list of their claims. The
- * volume keeps the annotation in the trash.
+ * The annotation that records which other volumes a pod mounts together with this volume. Its value is a JSON list of
+ * their PVC names. The annotation is preserved when a deleted volume moves to the trash.
  */
 export const usedWithAnnotation = "wherry.io/used-with";

@@ -2,14 +2,15 @@
 import * as z from "zod/mini";
 
 export const backupStatusAnnotation = "wherry.io/backup-status";
-/** "false" on a PersistentVolume or its claim leaves the volume out of backups. */
+/** The annotation that excludes a volume from backups if it is set to "false" on the PV or its PVC. */
 export const backupAnnotation = "wherry.io/backup";
 
 const SavedVolume = z.object({
   /** RFC 3339. */
   time: z.string(),
-  /** The destination, and the file name of the archive in it. */
+  /** The backup destination. */
   to: z.string(),
+  /** The file name of the archive at the destination. */
   backup: z.string(),
   bytes: z.number(),
 });
@@ -21,7 +22,7 @@ export const VolumeBackupStatus = z.object({
   lastAttempt: z.object({
     /** RFC 3339. */
     time: z.string(),
-    /** "inconsistent": the files were saved, but while pods could write to them. */
+    /** "inconsistent" means that the files were saved while pods could still write to them. */
     result: z.enum(["good", "inconsistent", "failed", "excluded"]),
     /** The cause and the next step, if the result is "inconsistent" or "failed". */
     problem: z.optional(z.string()),

@@ -27,6 +27,10 @@ const filed = (text: string | undefined, more = "", path = "app.env") => ({
 });
 const both = "PASSWORD=hunter2\nA=b";
 
+/**
+ * Each case has a title, a sequence of deploys, and the IDs of the hazards (risky changes) expected for the last
+ * deploy. The "record" is the stored description of the previous deploy.
+ */
 const cases: Case[] = [
   ["a variable that leaves an env_file", [filed(both), filed("A=b")], blank],
   ["a variable that leaves an env_file, after down", [filed(both), down, filed("A=b")], blank],
@@ -63,11 +67,11 @@ const cases: Case[] = [
   ["a removed key", [keys("a: x, b: y"), keys("a: x")], []],
 ];
 
-test.each(cases)("%s", async (_, history, expected) => {
+test.each(cases)("checks for values that would become empty: %s", async (_, history, expected) => {
   expect(await hazardsAfter(history)).toEqual([...expected]);
 });
 
-test("neither a hazard nor the record has a value", async () => {
+test("never includes a variable's value in a hazard or in the deployment record", async () => {
   const { hazards, record } = await planAfter([app(part, "hunter2"), upgrade, app(part)]);
   expect(JSON.stringify([hazards, record, (await planAfter([app(part, "hunter2")])).record])).not.toContain("hunter2");
 });
@@ -77,12 +81,15 @@ test.each([
   ["SERVICE_PASSWORD_DB", "mine", false, true],
   ["SERVICE_FQDN_APP", "shop.example.com", true, true],
   ["SERVICE_PASSWORD_DB", "generated", false, false],
-])("a generated %s after the value %s, with a record: %p", async (name, value, hasRecord, isHazard) => {
-  const cluster = new Cluster();
-  const version = (given: string) => ({ ...app(`{URL: "pg://$${name}/db"}`), environment: { [name]: given } });
-  await cluster.deploy(version(value));
-  if (!hasRecord) cluster.dropRecords();
-  const bundle = { ...(await cluster.bundle(version("generated"))), generated: { [name]: "generated" } };
-  const { hazards } = await cluster.plan({}, bundle);
-  expect(hazards.map(({ id }) => id)).toEqual(isHazard ? [`blank:app:${name}`] : []);
-});
+])(
+  "checks whether a generated value would overwrite %s=%s (deployment record exists: %p)",
+  async (name, value, hasRecord, isHazard) => {
+    const cluster = new Cluster();
+    const version = (given: string) => ({ ...app(`{URL: "pg://$${name}/db"}`), environment: { [name]: given } });
+    await cluster.deploy(version(value));
+    if (!hasRecord) cluster.dropRecords();
+    const bundle = { ...(await cluster.bundle(version("generated"))), generated: { [name]: "generated" } };
+    const { hazards } = await cluster.plan({}, bundle);
+    expect(hazards.map(({ id }) => id)).toEqual(isHazard ? [`blank:app:${name}`] : []);
+  },
+);

@@ -1,6 +1,7 @@
 /**
- * Detects values that would become blank. Removing a variable or a key from the files is an ordinary edit, not a
- * hazard.
+ * Detects variables and Secret keys that a deploy would accidentally empty, and reports them as hazards that the user
+ * must confirm. Removing a variable or a key from the files is an ordinary edit, not a hazard. The "record" is the
+ * stored description of the previous deploy.
  */
 
 import { fieldOf } from "../../../../lib/record.ts";
@@ -36,7 +37,7 @@ function blankKeys({ selected, liveOf }: Comparison): Hazard[] {
 const entryOf = (container: unknown, name: string) =>
   listAt(container, "env").find((one) => fieldOf(one, "name") === name);
 
-/** Whether `text` is what remains of `whole` after one part is cut out. */
+/** Whether `text` equals `whole` with one substring removed. */
 function isCutFrom(text: string, whole: string): boolean {
   let common = 0;
   while (common < text.length && text[common] === whole[common]) common++;
@@ -58,7 +59,8 @@ function blankVariables(
   const values = variablesOf(container, next.namespace, [...selected, ...observed.objects]);
   const interpolated = bundle.services.find(({ name }) => name === next.name)?.variables ?? {};
   const unset = Object.keys(interpolated).filter((name) => !interpolated[name]);
-  // Without a record of the interpolated variables, a passed-through variable or a shortened value shows the loss.
+  // If the record does not list the interpolated variables, infer the loss from a pass-through variable that is now
+  // missing, or from a value that got shorter.
   const lost = unset.filter(
     (name) => before.interpolated?.includes(name) ?? (before.variables.includes(name) && !values.has(name)),
   );
@@ -70,11 +72,12 @@ function blankVariables(
   };
   const blank = [...values].flatMap(([name, value]) => {
     if (value === undefined || !before.variables.includes(name) || isSameSecret(name)) return [];
-    // An interpolated value is in a Secret.
+    // The Compose conversion stores interpolated values in a Secret, so a key reference suggests interpolation.
     const isInterpolated = [old, container].some((one) => keyReferenceOf(entryOf(one, name)) !== undefined);
     return value === "" || (mayBeCut && isInterpolated && isCutFrom(value, present?.get(name) ?? "")) ? [name] : [];
   });
-  // A generated value fills in for a variable that is no longer set, so the loss does not show as an empty value.
+  // Detect user-set variables that would be replaced by a generated value. These need a separate check, because the new
+  // value is not empty.
   const replaced = Object.entries(bundle.generated ?? {}).flatMap(([name, generated]) => {
     const wasSet = (before.interpolated ?? before.variables).some((one) => domainId(one) === domainId(name));
     const isReplaced = ([key, value]: readonly [string, string | undefined]) =>
@@ -110,7 +113,7 @@ function blankVariables(
         `Set ${name} again`,
       ),
     ),
-    // A missing variable is one hazard, however many values it is substituted into.
+    // Report a missing variable only once, even if it is substituted into several values.
     ...blank
       .filter((name) => lost.length === 0 || keyReferenceOf(entryOf(container, name)) === undefined)
       .map((name) =>

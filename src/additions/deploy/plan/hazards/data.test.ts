@@ -42,6 +42,10 @@ const newClaim: Event = (cluster) => {
   cluster.put("/api/v1/namespaces/shop/persistentvolumeclaims/data", { metadata: { name: "data" } });
 };
 
+/**
+ * Each case has a title, a sequence of deploys, and the IDs of the hazards (risky changes) expected for the last
+ * deploy. "Down" is `compose down`, and the "record" is the stored description of the previous deploy.
+ */
 const cases: Case[] = [
   ["a renamed volume, after a restore", [named, down, restore, otherKey], lost],
   ["a renamed volume whose claim is another one now", [named, down, newClaim, otherKey], []],
@@ -139,11 +143,11 @@ const cases: Case[] = [
   ],
 ];
 
-test.each(cases)("%s", async (_, history, expected) => {
+test.each(cases)("checks for data loss: %s", async (_, history, expected) => {
   expect(await hazardsAfter(history)).toEqual([...expected]);
 });
 
-test("an anonymous volume that outlives down gets a note", async () => {
+test("adds a note if an anonymous volume is reused after compose down", async () => {
   expect((await planAfter([anonymous, down, anonymous])).notes).toEqual([expect.stringContaining("/data")]);
   expect((await planAfter([anonymous, anonymous])).notes).toEqual([]);
 });
@@ -151,11 +155,14 @@ test("an anonymous volume that outlives down gets a note", async () => {
 test.each([
   [["a", "b"], ["data:db/main:/data"]],
   [["a", "b", "b"], []],
-])("manifests with a claim in the namespaces %j in turn", async (namespaces, expected) => {
-  const cluster = new Cluster();
-  const load = cluster.bundle.bind(cluster);
-  cluster.bundle = async (version) => ({ ...(await load(version)), namespace: "shop" });
-  const manifests = [claim("v"), onClaim("db", "v")];
-  const history = namespaces.map((namespace) => ({ manifests, namespace, prunes: true }));
-  expect((await planAfter(history, cluster)).hazards.map(({ id }) => id)).toEqual(expected);
-});
+])(
+  "checks for data loss when manifests with a PVC are deployed to the namespaces %j in order",
+  async (namespaces, expected) => {
+    const cluster = new Cluster();
+    const load = cluster.bundle.bind(cluster);
+    cluster.bundle = async (version) => ({ ...(await load(version)), namespace: "shop" });
+    const manifests = [claim("v"), onClaim("db", "v")];
+    const history = namespaces.map((namespace) => ({ manifests, namespace, prunes: true }));
+    expect((await planAfter(history, cluster)).hazards.map(({ id }) => id)).toEqual(expected);
+  },
+);

@@ -1,4 +1,9 @@
-/** Detects mount paths that would get different or empty data. */
+/**
+ * Detects mount paths that would get different or empty data after a deploy, and reports them as hazards that the user
+ * must confirm. A mount's `identity` is the data that the Compose file refers to (a named volume, an anonymous volume
+ * or a bind source). Its `backing` is where the cluster stores that data. An "image volume" is the PVC that a node
+ * creates for a VOLUME path of an image. The "record" is the stored description of the previous deploy.
+ */
 import { objectName } from "../../../compose/names.ts";
 import { type RecordedMount, type RecordedService, titleOfRecord } from "../../record/record.ts";
 import { isSameBacking } from "../../record/services.ts";
@@ -30,11 +35,11 @@ const dataHazard = ({ bundle }: Comparison, { next }: ServiceChange, path: strin
 const claimIn = ({ observed }: Comparison, { next }: ServiceChange, name: string) =>
   findIn(observed.objects, claimKind, next.namespace, name);
 
-/** The claims that nodes create are named WORKLOAD.PATH.ID. */
+/** Whether the mount uses an image volume's PVC. Nodes name these PVCs WORKLOAD.PATH.ID. */
 const isImageVolumeClaim = ({ backing }: RecordedMount, workload: string) =>
   backing.type === "claim" && backing.name.startsWith(`${workload}.`);
 
-/** Whether the mount is a claim and the service changes its namespace, where a claim of that name has other data. */
+/** Whether the mount uses a PVC that the service would lose by moving to another namespace. */
 const isOutOfReach = ({ backing }: RecordedMount, from: RecordedService | undefined, to: RecordedService) =>
   backing.type === "claim" && (from?.namespace ?? to.namespace) !== to.namespace;
 
@@ -86,8 +91,8 @@ function lostMount(comparison: Comparison, change: ServiceChange, old: RecordedM
     isMissing(comparison, isMoved ? { ...change, next: before } : change, old.backing.name)
   )
     return undefined;
-  // A rename is only a guess, so report no loss if the data is still in use. An existing service that also mounts the
-  // data, such as a backup job, does not count if it only reads the data, or if the new service has the removed one's
+  // Rename detection is a heuristic, so do not report a loss if a service still mounts the data. Ignore a service that
+  // already mounted the data before, such as a backup job, if it only reads the data or if the renamed service kept its
   // image.
   const isOnOld = ({ backing }: RecordedMount) => isSameBacking(backing, old.backing);
   const isStillMounted = services.some((one) => {
@@ -159,7 +164,7 @@ function remedy(
   return `To keep the data, mount a volume with "name: ${identity?.type === "volume" ? identity.name : backing.name}" at ${old.path}`;
 }
 
-/** A new mount inside an existing one hides what the service has written there. */
+/** Reports a new mount inside an existing mount, because it would hide the files that the service has written there. */
 function hiddenData(comparison: Comparison, change: ServiceChange, mount: RecordedMount): Hazard | undefined {
   const { path, backing, identity } = mount;
   if (identity === undefined || !mount.isWritable || mount.isFile) return undefined;
@@ -183,7 +188,10 @@ function hiddenData(comparison: Comparison, change: ServiceChange, mount: Record
   );
 }
 
-/** Reports a missing external volume, with which the pod could not start. Docker rejects that too. */
+/**
+ * Reports an external volume whose PVC does not exist, because the pod could not start. Docker Compose also rejects
+ * this.
+ */
 function missingClaim(
   comparison: Comparison,
   change: ServiceChange,
@@ -212,8 +220,8 @@ function missingClaim(
 }
 
 /**
- * Reports a volume that Docker would share with a project in another namespace, because claims cannot be shared that
- * way.
+ * Reports a named volume that a project in another namespace also uses. Docker would share the volume, but a PVC cannot
+ * be shared across namespaces.
  */
 function sharedVolume(
   comparison: Comparison,
@@ -232,7 +240,7 @@ function sharedVolume(
       !(isPrivate && objectName(id.name) === bundle.project) &&
       data.some((one) => isSameIdentity(one.identity, identity)),
   );
-  // Projects without a record show only the claim's name.
+  // For projects without a record, the volume can only be matched by PVC name.
   const unrecorded = observed.elsewhere?.find((one) => {
     const project = projectOf(one);
     const hasRecord = observed.others.some(({ id, data }) => id.namespace === one.namespace && data?.length);
@@ -253,8 +261,8 @@ function sharedVolume(
 }
 
 /**
- * Reports a new empty volume while the project has unused claims. After `down` by an earlier release, nothing shows
- * where those claims were mounted.
+ * Reports a new empty volume if the project has unused PVCs that may hold its data. This covers projects taken down by
+ * an older Wherry release, which did not record where the PVCs were mounted.
  */
 function leftClaim(
   comparison: Comparison,
@@ -284,7 +292,10 @@ function leftClaim(
   );
 }
 
-/** Notes the anonymous volumes that are reused after `down`, because Compose would create new ones. */
+/**
+ * Returns a note for each anonymous volume that is reused after `compose down`, because Docker Compose would create a
+ * new volume instead.
+ */
 export function reusedVolumeNotes({ changes, observed, bundle }: Comparison): string[] {
   return changes.flatMap(({ next, before, isRenamed }) => {
     const exists = observed.objects.some(
@@ -305,7 +316,10 @@ export function reusedVolumeNotes({ changes, observed, bundle }: Comparison): st
   });
 }
 
-/** Names each new claim that stands in for a bind mount. An existing one has its data. */
+/**
+ * Returns a note for each bind mount that is replaced by a new, empty PVC. Existing PVCs need no note, because they
+ * already hold the data.
+ */
 export function emptyVolumeNotes({ changes, observed, bundle }: Comparison): string[] {
   const notes = new Map<string, string>();
   for (const { next } of changes)

@@ -26,6 +26,10 @@ const stoppedOnN1: Event = (cluster) => {
   cluster.remove(/\/pods\//);
 };
 
+/**
+ * Each case has a title, a sequence of deploys and cluster changes, and the IDs of the hazards (risky changes) expected
+ * for the last deploy.
+ */
 const cases: Case[] = [
   ["a stopped service on another node", [named, runsOnN1(), stoppedOnN1, withBind("n2")], ["data:db:node"]],
   ["a stopped service on the data's node", [named, runsOnN1(), stoppedOnN1, withBind("n1")], []],
@@ -44,4 +48,7 @@ const cases: Case[] = [
   ],
 ];
 
-test.each(cases)("%s", async (_, history, expected) => expect(await hazardsAfter(history)).toEqual([...expected]));
+test.each(cases)(
+  "checks whether a service would be pinned to a node without its data: %s",
+  async (_, history, expected) => expect(await hazardsAfter(history)).toEqual([...expected]),
+);

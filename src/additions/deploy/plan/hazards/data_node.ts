@@ -1,4 +1,7 @@
-/** Detects a workload that would be tied to one node while its data is on another, so that it could never start. */
+/**
+ * Detects a workload that would be pinned to one node while its volume is on another node, so that it could never
+ * start.
+ */
 import { volumeAnnotations } from "../../../../kinds/storage/volume_annotations.ts";
 import { fieldOf } from "../../../../lib/record.ts";
 import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
@@ -13,8 +16,8 @@ const requiredNode = (workload: LiveObject | undefined) =>
   workload && podTemplateOf(workload.object)?.spec.nodeSelector?.[hostnameLabel];
 
 /**
- * The node that the claim is local to, if any. It comes from a pod or the claim, because few users may read
- * PersistentVolumes.
+ * Returns the node that stores the PVC's data, if the volume is node-local. The node is read from a pod or from the
+ * PVC, because most users may not read PersistentVolumes.
  */
 function nodeOf({ object: claim }: LiveObject, objects: readonly LiveObject[]): unknown {
   if (claim.metadata?.annotations?.[volumeAnnotations.provisioner] !== localPathProvisioner)
@@ -35,7 +38,8 @@ export function nodeHazards({ observed: { objects }, bundle, selected, liveOf }:
     const nodes = claims
       .filter((claim) => claim.namespace === manifest.namespace && uses(manifest.object, claim.object))
       .map((claim) => ({ claim, node: nodeOf(claim, objects) }));
-    // Replicas have their own image volumes, and one of them may be on the required node.
+    // Each replica has its own PVC for the image's VOLUME paths, so it is enough if one of those PVCs is on the
+    // required node.
     const hasOwn = nodes.some(({ claim, node }) => node === wanted && imageVolumeOf(claim.object));
     const far = nodes.find(({ claim, node }) => node && node !== wanted && !(hasOwn && imageVolumeOf(claim.object)));
     if (far === undefined) return [];

@@ -6,6 +6,10 @@ const user = (more = "") =>
 const both = { manifests: [secret("a: x, b: y"), user()] };
 const needed = ["in-use:secret:keys:b"];
 
+/**
+ * Each case has a title, a sequence of deploys, and the IDs of the hazards (risky changes) expected for the last
+ * deploy. An orphan is a workload that was removed from the files but still runs.
+ */
 const cases: Case[] = [
   ["a key that a workload needs", [both, { manifests: [secret("a: x"), user()] }], needed],
   ["a key that an orphan needs", [both, { manifests: [secret("a: x")] }], needed],
@@ -14,6 +18,6 @@ const cases: Case[] = [
   ["an optional key", [both, { manifests: [secret("a: x"), user("optional: true")] }], []],
 ];
 
-test.each(cases)("%s", async (_, history, expected) => {
+test.each(cases)("checks whether a removed Secret key is still needed: %s", async (_, history, expected) => {
   expect(await hazardsAfter(history)).toEqual([...expected]);
 });

@@ -1,6 +1,7 @@
 /**
- * Detects a workload that would lose a setting that it needs to start. Objects that are in use are kept automatically
- * (../removal_steps.ts), so this is about keys, and about a project's external secrets and configs.
+ * Detects a workload that could no longer start after a deploy because a Secret or ConfigMap key is removed, or because
+ * a Compose project's external secret or config does not exist. Whole objects need no check here, because
+ * ../removal_steps.ts never deletes an object that is in use.
  */
 import { fieldOf } from "../../../../lib/record.ts";
 import { lastApplied } from "../../patch/last_applied.ts";
@@ -11,7 +12,7 @@ import type { Hazard } from "../hazard.ts";
 import type { LiveObject } from "../plan.ts";
 import { podTemplateOf } from "../usage.ts";
 
-/** The Secrets and ConfigMaps without which the pods do not start, each with the keys that it must have. */
+/** Returns the Secrets and ConfigMaps that the workload's pods need in order to start, each with its required keys. */
 function requirementsOf({ object }: LiveObject): { kind: string; name: string; keys: unknown[] }[] {
   const variables = containersOf(object)
     .flatMap((container) => listAt(container, "env"))

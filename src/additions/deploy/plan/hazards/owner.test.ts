@@ -23,6 +23,11 @@ const namespace = (name: string) => ({
   manifests: ["{apiVersion: v1, kind: Namespace, metadata: {name: shop}}", workload(name)],
 });
 
+/**
+ * Each case has a title, a sequence of deploys, and the IDs of the hazards (risky changes) expected for the last
+ * deploy. "A over B" means that A deploys objects that B deployed before. A "source" is a Git repository that Wherry
+ * deploys from, and the "record" is the stored description of a deployment.
+ */
 const cases: Case[] = [
   ["a user over a source without a record", [{ ...app(), source: "git" }, upgrade, app()], ["owner:source:git"]],
   ["a source over a source without a record", [source("a"), upgrade, source("b")], ["owner:source:a"]],
@@ -52,6 +57,9 @@ const cases: Case[] = [
   ["the former owner after a takeover", [source("a"), keys("b"), source("a")], ["owner:deployment:b"]],
 ];
 
-test.each(cases)("%s", async (_, history, expected) => {
-  expect(await hazardsAfter(history)).toEqual([...expected]);
-});
+test.each(cases)(
+  "checks whether a deploy takes over another deployment's objects: %s",
+  async (_, history, expected) => {
+    expect(await hazardsAfter(history)).toEqual([...expected]);
+  },
+);

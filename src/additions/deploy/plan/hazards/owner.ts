@@ -1,4 +1,8 @@
-/** Detects objects that would be taken from another owner. */
+/**
+ * Detects objects that a deploy would take over from another deployment, and reports them as hazards that the user must
+ * confirm. "Owner" here means whoever deploys an object (a user or a Git source), not an ownerReference. A deployment's
+ * "record" lists the objects that it applied.
+ */
 import { shortName } from "../../../../client/rest/object.ts";
 import { goJson } from "../../../../lib/json/go_json.ts";
 import { keyOf, type Manifest } from "../../manifest.ts";
@@ -61,7 +65,10 @@ function takenDeployment(comparison: Comparison): Hazard | undefined {
   return hazard("owner", ["project", name], message, "If it is another app, choose another name or namespace");
 }
 
-/** The other deployments that apply the object, each with how often the object had changed owners. */
+/**
+ * Returns the other deployments whose records list the object. `takeovers` is how many times the object had changed
+ * owners when that deployment applied it.
+ */
 export function rivalsFor({ others }: Observed, live: LiveObject): { record: DeploymentRecord; takeovers: number }[] {
   const key = targetKey(live);
   return others.flatMap((record) => {
@@ -71,7 +78,8 @@ export function rivalsFor({ others }: Observed, live: LiveObject): { record: Dep
 }
 
 /**
- * The other deployment that would lose the object, if any. Deployments that already share the object may continue to.
+ * Returns the other deployment that would lose the object, if any. Deployments that already share the object may
+ * continue to share it.
  */
 export function rivalFor(comparison: Comparison, manifest: Manifest, live: LiveObject) {
   const { observed } = comparison;
@@ -95,8 +103,8 @@ function recordedElsewhere(comparison: Comparison, manifest: Manifest, live: Liv
 }
 
 /**
- * Reports an object that has another project's label, or none. Names can collide because projects can share a
- * namespace.
+ * Reports an existing object whose Compose project label is missing or names another project. Such name collisions can
+ * happen because projects can share a namespace.
  */
 function labelledOtherwise({ bundle }: Comparison, manifest: Manifest, live: LiveObject): Hazard | undefined {
   const [ours, theirs] = [projectOf(manifest), projectOf(live)];

@@ -13,6 +13,10 @@ const allowed = (range: string) => files(ingress("a", `whitelist-source-range: $
 const guarded = files(policy("p"), workload("db"));
 const internal = { services: service("db", "networks: [back]"), networks: "back: {internal: true}, front: {}" };
 
+/**
+ * Each case has a title, a sequence of deploys, and the IDs of the hazards (risky changes) expected for the last
+ * deploy. A "login" is an authentication annotation on an Ingress.
+ */
 const cases: Case[] = [
   ["a removed login", [login, files(ingress("a"))], ["restriction:ingress:a"]],
   ["a renamed Ingress without its login", [login, files(ingress("b"))], ["restriction:ingress:b"]],
@@ -47,6 +51,6 @@ const cases: Case[] = [
   ["a published port", [{ services: service("db") }, { services: service("db", 'ports: ["80:80"]') }], []],
 ];
 
-test.each(cases)("%s", async (_, history, expected) => {
+test.each(cases)("checks whether a deploy removes an access restriction: %s", async (_, history, expected) => {
   expect(await hazardsAfter(history)).toEqual([...expected]);
 });

@@ -1,4 +1,7 @@
-/** Detects a policy, an allow-list or a login that would be removed from a service that stays reachable. */
+/**
+ * Detects a deploy that would remove a NetworkPolicy, an IP allow-list or Ingress authentication from a service that
+ * stays reachable.
+ */
 import { fieldOf, isRecord } from "../../../../lib/record.ts";
 import { keyOf, type Manifest } from "../../manifest.ts";
 import { lastApplied } from "../../patch/last_applied.ts";
@@ -17,18 +20,21 @@ import type { Hazard } from "../hazard.ts";
 import type { LiveObject } from "../plan.ts";
 import { podTemplateOf, selects } from "../usage.ts";
 
-/** `deleted` are the objects that the deploy deletes. */
+/**
+ * Returns a hazard (a risky change that the user must confirm) for each removed restriction. `deleted` lists the
+ * objects that the deploy deletes.
+ */
 export function restrictionHazards(comparison: Comparison, deleted: readonly LiveObject[]): Hazard[] {
   return [...openedRoutes(comparison), ...openedServices(comparison), ...openedWorkloads(comparison, deleted)];
 }
 
-/** The live objects of a kind that the files or the record have. */
+/** Returns the live objects of the given kind that are in the new files or were part of the previous deploy. */
 function ownObjects({ observed, bundle }: Comparison, kind: string): LiveObject[] {
   const keys = new Set([...bundle.manifests.map(targetKey), ...(observed.record?.objects ?? []).map(keyOf)]);
   return observed.objects.filter((one) => isKind(one, kind) && keys.has(targetKey(one)));
 }
 
-/** The annotations after the apply, including those that were added by hand, which an apply keeps. */
+/** Returns the annotations that the object will have after the apply. An apply preserves manually added annotations. */
 function annotationsAfter(manifest: Manifest, live: LiveObject | undefined): Record<string, string> {
   const applied = fieldOf(live && lastApplied(live.object), "metadata", "annotations");
   const added = Object.entries(live?.object.metadata?.annotations ?? {}).filter(
@@ -99,7 +105,8 @@ function openedWorkloads(comparison: Comparison, deleted: readonly LiveObject[])
       return old === undefined ? [] : [[old, manifest] as const];
     }),
   ];
-  // A service that joins another network or pod is meant to get its access, so that is no hazard.
+  // A service that joins another Compose network or another service's pod is meant to gain that access, so this is not
+  // a hazard.
   const joins = (old: LiveObject, next: LiveObject) =>
     bundle.project !== undefined &&
     Object.keys(podTemplateOf(next.object)?.labels ?? {}).some(

@@ -36,6 +36,11 @@ const onFile = (name: string) => ({ ...on(name, "./app.db:/app.db"), node: "n1",
 
 const inDirectory = (name: string, path: string) => ({ ...on(name, `${path}:/data`), node: "n1" });
 
+/**
+ * Each case has a title, a sequence of deploys, and the IDs of the hazards (risky changes) expected for the last
+ * deploy. An "orphan" was removed from the files but still runs, "down" is `compose down`, and the "record" is the
+ * stored description of the previous deploy.
+ */
 const cases: Case[] = [
   ["another project in a subdirectory", [onNode, { ...inDirectory("pg", "/srv/db/pg"), ...blog }], ["writer:pg:db"]],
   ["another project in the parent", [onNode, { ...inDirectory("pg", "/srv"), ...blog }], ["writer:pg:db"]],
@@ -83,6 +88,6 @@ const cases: Case[] = [
   ["a renamed Deployment, with pruning", [manifests("db"), { ...manifests("pg"), prunes: true }], []],
 ];
 
-test.each(cases)("%s", async (_, history, expected) => {
+test.each(cases)("checks whether two workloads would use the same data or port: %s", async (_, history, expected) => {
   expect(await hazardsAfter(history)).toEqual([...expected]);
 });

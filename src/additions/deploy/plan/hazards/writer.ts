@@ -1,4 +1,8 @@
-/** Detects data that would get a second writer. The services of one file may share a volume, as under Compose. */
+/**
+ * Detects a deploy that would make two workloads write to the same data, and reports it as a hazard that the user must
+ * confirm. Services in the same Compose file may share a volume, as in Docker Compose. An "orphan" is a workload that
+ * was removed from the files but still exists.
+ */
 
 import { stoppedKey } from "../../../wherry_api/deploy/compose_label.ts";
 import type { Manifest } from "../../manifest.ts";
@@ -22,8 +26,9 @@ import { describeBacking } from "../keep_data.ts";
 import type { Leftovers } from "../leftovers.ts";
 import type { LiveObject } from "../plan.ts";
 
+/** What it takes to transfer data or ports from old workloads to new ones. */
 export interface Handover {
-  /** The workloads that must be gone, and the Services that must be closed, before the manifests are applied. */
+  /** The workloads and Services that must be deleted before the manifests are applied. */
   readonly stopped: readonly LiveObject[];
   readonly hazards: readonly Hazard[];
 }
@@ -46,7 +51,10 @@ export function orphanRemedy({ bundle, options }: Comparison, { kind, name, name
 
 const runsNow = (one: LiveObject) => isTopWorkload(one) && isActive(one) && !isKind(one, "CronJob");
 
-/** `pruned` are the orphans that this deploy deletes. */
+/**
+ * Finds the old workloads that must stop before new workloads use their data, and the conflicts that remain. `pruned`
+ * lists the orphans that this deploy deletes.
+ */
 export function dataHandover(comparison: Comparison, leftovers: Leftovers, pruned: readonly LiveObject[]): Handover {
   const { bundle, selected } = comparison;
   const stopped: LiveObject[] = [];
@@ -74,20 +82,21 @@ export function dataHandover(comparison: Comparison, leftovers: Leftovers, prune
 
 interface Conflict {
   readonly manifest: Manifest;
-  /** The workload that runs now. `successor` is its next version, if the files have one. */
+  /** The conflicting workload that is running now. `successor` is its next version, if the files have one. */
   readonly other: LiveObject;
   readonly successor: Manifest | undefined;
-  /** Undefined if both run the same service. */
+  /** The mount that both workloads would write to. Undefined if the conflict is that both run the same service. */
   readonly mount: RecordedMount | undefined;
 }
 
 /**
- * The running workloads that write to data which an applied workload newly gets, and that are not meant to share it.
+ * Finds running workloads that write to a volume that an applied workload is about to start using. Volumes that are
+ * meant to be shared are ignored.
  */
 function conflicts(comparison: Comparison, { superseded, orphans }: Leftovers): Conflict[] {
   const { observed, bundle, selected, liveOf } = comparison;
-  // Count a stopped orphan of manifests as running, because the console's Start would resume it. For a project,
-  // `replacedOrphans` in ../run_state.ts prevents that.
+  // For plain manifests, treat a stopped orphan as running, because the web console's Start button would resume it. For
+  // a Compose project, `replacedOrphans` in ../run_state.ts prevents that.
   const willResume = (one: LiveObject) =>
     bundle.project === undefined &&
     orphans.includes(one) &&
@@ -118,14 +127,18 @@ function conflicts(comparison: Comparison, { superseded, orphans }: Leftovers): 
 }
 
 /**
- * Whether both workloads run the same service, as when a service leaves another service's pod that has not stopped yet.
+ * Whether both workloads have a container for the same service. This happens if a service moves out of a shared pod
+ * that is still running.
  */
 function sharesService(manifest: Manifest, other: LiveObject): boolean {
   const names = containersOf(other.object).map(({ name }) => name);
   return containersOf(manifest.object).some(({ name }) => names.includes(name));
 }
 
-/** NFS and ReadWriteMany claims are meant for several writers, unless one is a renamed copy of the other. */
+/**
+ * Whether the volume is meant for several writers: NFS or a ReadWriteMany PVC. Always false for a renamed service,
+ * which must not run next to its old version.
+ */
 function isShareable({ observed, changes }: Comparison, manifest: Manifest, { backing }: RecordedMount): boolean {
   if (changes.some((change) => change.manifest === manifest && change.isRenamed)) return false;
   if (backing.type !== "claim") return backing.type === "nfs";
@@ -133,7 +146,10 @@ function isShareable({ observed, changes }: Comparison, manifest: Manifest, { ba
   return listAt(claim?.object, "spec", "accessModes").includes("ReadWriteMany");
 }
 
-/** Whether the workload already shared this data with a different app before `down`, which it may then do again. */
+/**
+ * Whether the workload already shared this data with a different app before `compose down`. If so, it may share the
+ * data again.
+ */
 function wasShared({ changes }: Comparison, manifest: Manifest, other: LiveObject, mount: RecordedMount | undefined) {
   const key = mount && dataKey(mount.backing, manifest.namespace);
   return changes.some(

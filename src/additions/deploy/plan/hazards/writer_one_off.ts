@@ -1,5 +1,6 @@
 /**
- * Detects a service that would start beside a copy of itself: a `compose run` container with the service's own command.
+ * Detects a service that would start while a `compose run` pod (a "one-off") is running the same command on the same
+ * volumes.
  */
 
 import type { AnyObject } from "../../../../client/rest/object.ts";
@@ -16,8 +17,8 @@ import type { LiveObject } from "../plan.ts";
 import { dataOf } from "../usage.ts";
 
 /**
- * Whether the pod is a copy of the service. The label still matches after the command was edited, and the image after
- * the service was renamed.
+ * Whether the one-off pod runs the same process as the service. A pod matches by its label, which still works after the
+ * service's command was edited, or by its command and image, which still works after the service was renamed.
  */
 function isCopyOf(pod: AnyObject, workload: AnyObject): boolean {
   const [own] = containersOf(pod);
@@ -30,7 +31,10 @@ function isCopyOf(pod: AnyObject, workload: AnyObject): boolean {
   );
 }
 
-/** `starting` are workloads that do not run now. */
+/**
+ * Returns a hazard (a risky change that the user must confirm) for each workload that has such a one-off pod.
+ * `starting` lists the workloads that are about to start.
+ */
 export function oneOffHazards(objects: readonly LiveObject[], starting: readonly LiveObject[]): Hazard[] {
   const pods = objects.filter(
     (one) => isKind(one, "Pod") && isActive(one) && one.object.metadata?.labels?.[oneOffLabel] !== undefined,
@@ -51,7 +55,7 @@ export function oneOffHazards(objects: readonly LiveObject[], starting: readonly
   });
 }
 
-/** A deploy replaces a finished Job if it has failed or changed. */
+/** Whether a deploy re-runs the finished Job, which it does if the Job failed or its spec changed. */
 function runsAgain(live: AnyObject, next: AnyObject): boolean {
   const hasFailed = listAt(live, "status", "conditions").some(
     (one) => fieldOf(one, "type") === "Failed" && fieldOf(one, "status") === "True",

@@ -1,4 +1,7 @@
-/** Detects a published port that another workload still holds. Docker would not start a service in that case either. */
+/**
+ * Detects a service that would publish a port that another workload still uses. Docker would also refuse to start the
+ * service.
+ */
 import { fieldOf } from "../../../../lib/record.ts";
 import type { Manifest } from "../../manifest.ts";
 import { isSamePort, portsOf } from "../../record/exposure.ts";
@@ -10,7 +13,10 @@ import type { LiveObject } from "../plan.ts";
 import { selects } from "../usage.ts";
 import { type Handover, orphanRemedy } from "./writer.ts";
 
-/** If the hazard is confirmed, the holder loses the port. */
+/**
+ * Returns the objects to delete to free the needed ports, and a hazard (a risky change that the user must confirm) for
+ * each port that is still in use. If the user confirms the hazard, the object that holds the port is deleted.
+ */
 export function portHandover(comparison: Comparison, leftovers: Leftovers, pruned: readonly LiveObject[]): Handover {
   const { observed, bundle, selected, options } = comparison;
   const stopped: LiveObject[] = [];
@@ -41,7 +47,10 @@ export function portHandover(comparison: Comparison, leftovers: Leftovers, prune
   return { stopped, hazards };
 }
 
-/** The deployment's other objects that publish a port which an applied object newly needs. */
+/**
+ * Finds this deployment's objects that publish a port that an applied object is about to start using. Returns [current
+ * holder, applied object, port] tuples.
+ */
 function heldPorts({ observed, bundle, selected, liveOf }: Comparison, leftovers: Leftovers) {
   const holders = observed.objects.filter(
     (one) =>

@@ -1,4 +1,7 @@
-/** Detects a stopped service whose data is now used by a copy of it, such as a renamed service or another project. */
+/**
+ * Detects that starting a stopped service would give its data a second writer, because a copy of the service (renamed,
+ * or in another project) now uses that data.
+ */
 import type { RecordedService } from "../../record/record.ts";
 import { overlapsData, servicesOf } from "../../record/services.ts";
 import { isActive, isKind, isTopWorkload, projectOf, targetKey } from "../../record/workloads.ts";
@@ -17,7 +20,10 @@ function writtenMounts(workload: LiveObject) {
   );
 }
 
-/** `starting` are stopped or finished services of the record's project. Different apps may share data. */
+/**
+ * Returns a hazard (a risky change that the user must confirm) for each conflict. `starting` lists the project's
+ * stopped or finished services that are about to start. Unrelated apps that share data are not reported.
+ */
 export function startHazards({ record, objects }: Observed, starting: readonly LiveObject[]): Hazard[] {
   const keys = starting.map(targetKey);
   const running = objects.filter(
@@ -29,7 +35,7 @@ export function startHazards({ record, objects }: Observed, starting: readonly L
     running.flatMap((other) => {
       const isOurs = other.namespace === workload.namespace && projectOf(other) === projectOf(workload);
       if (isOurs && isOrphan(other) === isOrphan(workload)) return [];
-      // If both start, one hazard is enough.
+      // If both workloads are about to start, report the conflict only once.
       if (keys.includes(targetKey(other)) && isOrphan(other)) return [];
       const theirs = writtenMounts(other);
       const mount = writtenMounts(workload).find((own) =>

@@ -1,4 +1,7 @@
-/** The child process of `isolatedReader`: reads a DeployInput from standard input, and prints the ReadResult. */
+/**
+ * The entry point of the child process that parses uploaded deploy files (see isolated_reader.ts). It reads a
+ * DeployInput from standard input, and prints the ReadResult.
+ */
 import { buffer } from "node:stream/consumers";
 import { stringifyJson } from "../../../../lib/json/text.ts";
 import type { TreeFile } from "../input.ts";

@@ -16,7 +16,7 @@ const input = (files: Readonly<Record<string, string>>) => ({
   project: "shop",
 });
 
-test("the child process returns the same result as this process", async () => {
+test("parsing in a child process gives the same result as parsing in-process", async () => {
   const project = input({
     "é.conf": "a\nb\0",
     "compose.yaml": 'services: {web: {image: nginx, volumes: ["./é.conf:/a:ro"], environment: [A=$A]}}',

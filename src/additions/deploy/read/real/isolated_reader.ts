@@ -1,6 +1,6 @@
 /**
- * Reads users' files in a child process. A few lines of YAML aliases, `extends` or variables can take minutes or
- * gigabytes, and the server's event loop also runs Raft.
+ * Parses users' deploy files in a child process. A few lines of YAML aliases, `extends` or variables can take minutes
+ * or gigabytes to expand, which would block the server's event loop and therefore Raft.
  */
 import { spawn } from "node:child_process";
 import { readFile, writeFile } from "node:fs/promises";
@@ -22,11 +22,17 @@ export interface IsolatedReaderOptions {
 }
 
 const memoryCheckMs = 20;
-/** The output contains the objects and the line numbers of their fields, so it may be larger than the objects. */
+/**
+ * The maximum size of the child's output. It exceeds the limit on objects, because it also contains the line numbers of
+ * their fields.
+ */
 const maxOutputBytes = 3 * limits.objectBytes;
 const advice = "Look for a cycle in extends or include, and for aliases or variables that repeat each other";
 
-/** Only one child runs at a time, and further calls wait. */
+/**
+ * Returns a reader that parses each input in a new child process. Only one child runs at a time; further calls are
+ * queued.
+ */
 export function isolatedReader(options: IsolatedReaderOptions): Reader {
   let queue: Promise<unknown> = Promise.resolve();
   return async (input) => {
@@ -43,7 +49,7 @@ export function isolatedReader(options: IsolatedReaderOptions): Reader {
 
 async function readInChild(options: IsolatedReaderOptions, input: DeployInput): Promise<ReadResult> {
   const { executable, args, clock, timeoutMs = 20_000, maxMemoryBytes = 256 << 20 } = options;
-  // The server's environment may hold credentials. Deno needs only these variables, to find its cache.
+  // Pass only the variables that Deno needs to find its cache, because the server's environment may hold credentials.
   const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => /^(HOME$|DENO_(DIR|NO_))/.test(name)));
   const child = spawn(executable, args, { cwd: "/", env, stdio: "pipe" });
   const closed = new Promise<number | null>((resolve, reject) => child.on("error", reject).on("close", resolve));
@@ -52,7 +58,7 @@ async function readInChild(options: IsolatedReaderOptions, input: DeployInput): 
     exceeded ??= limit;
     child.kill("SIGKILL");
   };
-  // If the host runs out of memory between two checks, the kernel kills the child and not the server.
+  // Make the child the OOM killer's first choice, in case the host runs out of memory between two memory checks.
   writeFile(`/proc/${child.pid}/oom_score_adj`, "1000").catch(() => undefined);
   let isRunning = true;
   let memoryTimer: Timer | undefined;

@@ -106,7 +106,7 @@ describe.skipIf(Bun.which("git") === null)("with an HTTPS server (needs git)", (
     });
   }, 30_000);
 
-  test("each failure has its own message, without the server's response", async () => {
+  test("reports each type of failure without exposing the server's response", async () => {
     const failure = (path: string, credentials?: GitCredentials, ref?: string) =>
       git.resolve(remote(path, credentials), ref, signal).then(String, String);
     const messages = await Promise.all([
@@ -142,7 +142,7 @@ describe.skipIf(Bun.which("git") === null)("with an HTTPS server (needs git)", (
     await expect(resolving).rejects.toThrow("did not finish responding within 0.3 s");
   });
 
-  test("git runs without root and without the token in its arguments, and is killed on abort", async () => {
+  test("runs git unprivileged with no token in its arguments, and kills it on abort", async () => {
     const target = remote("hang-second");
     const processes = () =>
       readdirSync("/proc").flatMap((pid) => {

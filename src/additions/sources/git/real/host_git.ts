@@ -34,7 +34,10 @@ const resolveTimeoutMs = 20_000;
 const fetchTimeoutMs = 120_000;
 const maxMemoryBytes = 512 * 1024 * 1024;
 const maxListingBytes = 16 * 1024 * 1024;
-/** ssh requires a user that is in /etc/passwd, and every distribution has this one. */
+/**
+ * The UID of the user "nobody", which git runs as. ssh requires a user that is in /etc/passwd, and every distribution
+ * has this user.
+ */
 const nobodyId = 65534;
 const directoryPrefix = "wherry-git-";
 
@@ -106,7 +109,7 @@ async function withSandbox<T>(
     return directory;
   };
   try {
-    // The home directory is in memory, so that a poll writes nothing to the disk, and credentials never reach it.
+    // Put the home directory on tmpfs, so that polling causes no disk writes and credentials are never stored on disk.
     const home = await temporaryDirectory("/dev/shm");
     const { files, environment, url } = gitSettings(connection, home);
     for (const [name, text] of Object.entries(files)) {
@@ -159,7 +162,9 @@ async function checkedConnection({ url: text, credentials }: Remote, options: Ho
   return { url, credentials, proxy, addresses: proxy === undefined ? found : [] };
 }
 
-/** IPv4 comes first, because SSH and the git protocol use only the first address. */
+/**
+ * Resolves the host name. IPv4 addresses are sorted first, because SSH and the git protocol use only the first address.
+ */
 async function addressesOf(host: string): Promise<string[]> {
   let timer: ReturnType<typeof setTimeout> | undefined;
   const late = new Promise<[]>((resolve) => {
@@ -170,7 +175,10 @@ async function addressesOf(host: string): Promise<string[]> {
   return found.toSorted((a, b) => a.family - b.family).map(({ address }) => address);
 }
 
-/** Removes the directories that a killed server left behind. They are older than an hour, which no fetch takes. */
+/**
+ * Removes temporary directories left behind by a killed server. Only directories older than an hour are removed,
+ * because no fetch takes that long.
+ */
 async function removeAbandoned(parent: string): Promise<void> {
   for (const name of await readdir(parent).catch(() => [])) {
     if (!name.startsWith(directoryPrefix) || name.length !== directoryPrefix.length + 6) continue;
@@ -195,7 +203,8 @@ function run(args: readonly string[], options: ProcessOptions): Promise<Buffer> 
   const cancelled = () => unreachable("the request was cancelled");
   if (signal.aborted) return Promise.reject(cancelled());
   return new Promise((resolve, reject) => {
-    // A separate session has no terminal to prompt on, and its process group includes ssh and git's helpers.
+    // Start a new session, so that git has no terminal to prompt on, and so that ssh and git's helpers can be killed as
+    // one process group.
     const child = spawn("prlimit", args, { env, cwd, detached: true, stdio: "pipe" });
     const chunks: Buffer[] = [];
     let size = 0;
