@@ -57,6 +57,8 @@ const cores = Math.min(availableParallelism(), 8);
 const maxRetries = 2;
 /** Loading the modules takes about a second for each process, so one process runs several files. */
 const filesPerBatch = 20;
+/** Without these settings, a simulation spends a tenth of its time in the kernel, freeing and reallocating pages. */
+const retainPages = ["env", "MIMALLOC_PURGE_DELAY=-1", "MIMALLOC_ALLOW_THP=1", "MIMALLOC_ALLOW_LARGE_OS_PAGES=1"];
 
 const outcomes: Outcome[] = [];
 const retried: string[] = [];
@@ -99,11 +101,13 @@ async function runFiles(batch: readonly TestFile[], options: RunOptions = {}): P
   const subject = paths.length === 1 ? `${paths[0]}` : `${paths.length} files from ${paths[0]}`;
   const name = docker === undefined ? subject : `${subject} on the ${docker} Docker`;
   const daemon = docker === undefined ? [] : [bun, "test/with_docker.ts", docker];
+  const isSimulation = batch[0]?.kind === "sim";
   // Long enough for a busy host; a test that hangs still fails.
-  const timeout = ["--timeout", batch[0]?.kind === "sim" ? "900000" : "120000"];
+  const timeout = ["--timeout", isSimulation ? "900000" : "120000"];
   const filter = quick ? ["--pass-with-no-tests", "-t", unprivilegedTests] : [];
   const seeds = quick ? ["env", "SEEDS=1..4"] : [];
-  const command = [...daemon, ...seeds, bun, "test", ...timeout, ...filter, ...paths.map((path) => `./${path}`)];
+  const prefix = [...daemon, ...seeds, ...(isSimulation ? retainPages : [])];
+  const command = [...prefix, bun, "test", ...timeout, ...filter, ...paths.map((path) => `./${path}`)];
   const result = await run(command, { cwd: root, idle });
   return report(name, result, suiteOutcome(name, result));
 }
@@ -116,14 +120,14 @@ function batchTasks(kind: TestKind, size: number, options: RunOptions = {}) {
   });
 }
 
+/** Type checkers repeat part of each other's work, so more of them pay off only if cores are idle. */
+const typeCheckers = `${Math.ceil(cores / 2)}`;
 const checkTasks = [
-  () => step("types", [join(root, "node_modules/.bin/tsc"), "--noEmit"]),
+  () => step("types", [join(root, "node_modules/.bin/tsc"), "--noEmit", "--checkers", typeCheckers]),
   () => step("format and lint", [join(root, `node_modules/@biomejs/cli-linux-${process.arch}/biome`), "check", "."]),
   () => step("import and style rules", [bun, "scripts/tidy.ts"]),
 ];
 
-/** Without these settings, a simulation spends a tenth of its time in the kernel, freeing and reallocating pages. */
-const retainPages = ["env", "MIMALLOC_PURGE_DELAY=-1", "MIMALLOC_ALLOW_THP=1", "MIMALLOC_ALLOW_LARGE_OS_PAGES=1"];
 /** A light seed starts 90 of its 100 workloads with one pod. A heavy seed takes about four times as long. */
 const fleetLoads = { light: ["--small", "90", "--minutes", "0.5"], heavy: ["--small", "0", "--minutes", "2"] };
 
