@@ -1,7 +1,7 @@
 /**
- * Fuzzes the parsers of untrusted input with almost valid data. Each must return a value or throw its own error, and
- * never crash. Parsers with stronger guarantees have their own property tests, and api/http/any_request.test.ts fuzzes
- * the API as a whole. `bun run fuzz` runs them all for longer.
+ * Fuzzes the parsers of untrusted input with almost valid data. Each parser must return a value or throw its own error
+ * class, and must never crash. Parsers with stronger guarantees have their own property tests, and
+ * api/http/any_request.test.ts fuzzes the API as a whole. `bun run fuzz` runs all of these tests for longer.
  */
 import { test } from "bun:test";
 import fc from "fast-check";
@@ -45,7 +45,7 @@ interface Parser<T> {
   /** Inputs that must parse without an error. */
   readonly valid: readonly T[];
   read(input: T): unknown;
-  /** The error classes that the parser may throw or reject with. */
+  /** The error classes that the parser may throw. */
   readonly errors: readonly (new (
     ...args: never[]
   ) => Error)[];

@@ -56,7 +56,7 @@ export function startScheduledBackups(
   config: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
-  /** The schedule starts when this resolves. */
+  /** Resolves when any restore of this cluster has finished. The schedule starts only then. */
   restored: Promise<void>,
 ): void {
   const { admin: client } = api;
@@ -108,7 +108,10 @@ export function startAlerts(
   );
 }
 
-/** Runs the controllers and the scheduler on the leader. Their writes are accepted only during its term. */
+/**
+ * Runs the controllers and the scheduler on the leader. Their writes are accepted only during the leadership term in
+ * which they were started.
+ */
 export function startControlLoops(
   api: ApiServer,
   { checkExtension, readExtension }: RequestFilters,

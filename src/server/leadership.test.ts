@@ -23,7 +23,7 @@ function fakeStore() {
 
 const settle = () => new Promise<void>((resolve) => setImmediate(resolve));
 
-test("the work runs once per term as leader, never overlaps, and stops when leadership is lost", async () => {
+test("the work runs once per leadership term and never overlaps", async () => {
   const { store, setTerm, listeners } = fakeStore();
   const stop = new AbortController();
   const events: string[] = [];

@@ -1,9 +1,9 @@
 import type { Store } from "../store/store.ts";
 
 /**
- * Runs `work` once in each term in which this server is the leader, after the previous term's run has finished.
- * Resolves when `signal` is aborted and the last run has finished. `work` must return when its own signal is aborted,
- * and must not reject.
+ * Calls `work` once in each term in which this server is the leader, after the call for the previous term has finished.
+ * Resolves when `signal` is aborted and the last call has finished. `work` must return when its own signal is aborted,
+ * and must not throw.
  */
 export async function runWhileLeader(
   store: Pick<Store, "onLeadership">,

@@ -3,7 +3,7 @@ import { simulate } from "../sim/simulation.ts";
 import { silentLog } from "../store/log.test_support.ts";
 import { Lifecycle } from "./lifecycle.ts";
 
-test("stop callbacks run first, then listeners close, then background tasks finish, and the store closes last", () =>
+test("the shutdown order is stop callbacks, listeners, background tasks, then the store", () =>
   simulate(1, async ({ clock }) => {
     const lifecycle = new Lifecycle({ clock, log: silentLog });
     const order: string[] = [];

@@ -6,6 +6,7 @@ import { describeError } from "../env/log.ts";
 const stopTimeoutMs = 5000;
 
 interface Closer {
+  /** The name of the component, for the log. */
   readonly part: string;
   close(): Promise<unknown>;
 }
@@ -39,12 +40,12 @@ export class Lifecycle {
     this.#tasks.push({ part, close: () => finished });
   }
 
-  /** Called before anything is closed. */
+  /** Registers a callback that runs at the start of the shutdown, before anything is closed. */
   onStop(callback: () => void): void {
     this.#stopCallbacks.push(callback);
   }
 
-  /** Registers a listener, which is closed before the shutdown waits for the background tasks. */
+  /** Registers a network listener, which is closed before the shutdown waits for the background tasks. */
   closeFirst(part: string, close: () => Promise<unknown>): void {
     this.#listeners.push({ part, close });
   }

@@ -7,7 +7,10 @@ import { vethOf } from "../node/network/veth_name.ts";
 import { SimulatedNode } from "../sim/node.ts";
 import { simulate } from "../sim/simulation.ts";
 
-/** By port and path: one metric per line, followed by the labels that the queries select or group by. */
+/**
+ * The expected metrics, keyed by port and path. Each line has a metric name, followed by the labels that the queries
+ * select or group by.
+ */
 const queriedMetrics: Readonly<Record<string, string>> = {
   "6443/metrics": `
     aggregator_unavailable_apiservice name
@@ -85,7 +88,7 @@ const queriedMetrics: Readonly<Record<string, string>> = {
  * apiserver_request_terminations_total and aggregator_unavailable_apiservice_total.
  */
 
-/** Scrapes a node whose pod has every source of metrics: a probe, a claim, limits and network traffic. */
+/** Scrapes a node that runs a pod with every source of metrics: a probe, a PVC, limits and network traffic. */
 const scraped = simulate(21, async (sim) => {
   const node = new SimulatedNode(sim);
   const { clock } = sim;

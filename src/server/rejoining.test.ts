@@ -10,7 +10,7 @@ import type { ServerEnv } from "./server_env.ts";
 
 const metadata = { namespace: "default", name: "order" };
 
-test("a follower whose disk was rolled back rejoins with one start, and no acknowledged write is lost", async () => {
+test("a follower whose disk was rolled back rejoins without losing an acknowledged write", async () => {
   for (const seed of [1, 2])
     await simulate(seed, async (sim) => {
       const { clock } = sim;
@@ -19,7 +19,8 @@ test("a follower whose disk was rolled back rejoins with one start, and no ackno
       const idOfSecond = async () => (await membersAt(first, sim)).members.find(({ name }) => name === "n2")?.id;
       const oldId = await idOfSecond();
       const image = second.disk.copy(sim.random.fork());
-      // The write is only on the leader's disk and on the one that is rolled back.
+      // With the third server down, the write reaches only the leader's disk and the disk that is about to be rolled
+      // back.
       third.kill();
       await clock.complete(first.server.client.create(configMapKind, { metadata, data: { paid: "yes" } }), 5000);
       second.kill();
@@ -37,7 +38,7 @@ test("a follower whose disk was rolled back rejoins with one start, and no ackno
     });
 });
 
-/** A server whose parts only record their starts and stops. */
+/** Starts a fake server that only records its starts and stops. `runs` has the environment passed to each start. */
 async function startRecordingServer({ clock, log }: Simulation) {
   const events: string[] = [];
   const runs: ServerEnv[] = [];
@@ -53,7 +54,7 @@ async function startRecordingServer({ clock, log }: Simulation) {
   return { events, runs, server };
 }
 
-test("a running server restarts when its membership is lost, and only then", async () => {
+test("a running server restarts after losing its membership, but not after other failures", async () => {
   await simulate(1, async (sim) => {
     const { events, runs, server } = await startRecordingServer(sim);
     runs[0]?.failed(new RejoinRequiredError("rolled back"));

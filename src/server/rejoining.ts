@@ -1,13 +1,14 @@
 /**
- * A member whose disk was rolled back must not continue under its member ID (store/DESIGN.md). Its store stops, and the
- * next start joins the cluster as a new member. That start happens here, in the same process.
+ * Restarts a server within the same process when it must rejoin its cluster. A member whose disk was rolled back must
+ * not continue under its old member ID (store/DESIGN.md). Its store therefore stops, and the next start joins the
+ * cluster as a new member.
  */
 import { RejoinRequiredError } from "../store/membership/members_file.ts";
 import { Lifecycle } from "./lifecycle.ts";
 import type { Server } from "./running_server.ts";
 import type { ServerEnv } from "./server_env.ts";
 
-/** Starts the parts of a server, and stops and restarts them whenever the store has lost its membership. */
+/** Starts the server's components, and restarts them whenever the store has lost its membership. */
 export async function startRejoining(
   env: ServerEnv,
   startParts: (env: ServerEnv, lifecycle: Lifecycle) => Promise<Server>,

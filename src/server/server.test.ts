@@ -38,13 +38,13 @@ test("a node stops in time although the container runtime hangs, and works after
     await clock.complete(node.stop(), 12_000);
   }));
 
-test("only the owner can access the directory with the pods' files and Secrets", () =>
+test("the directory with the pods' files and Secrets has mode 0700", () =>
   simulate(12, async (sim) => {
     const { node } = await boot(sim);
     expect(node.files.directories.get("/var/lib/wherry/kubelet/pods")).toBe(0o700);
   }));
 
-test("a data directory that belongs to a cluster but has no store does not create a new cluster", () =>
+test("a server does not create a new cluster if its data directory has lost its store", () =>
   simulate(14, async (sim) => {
     const node = new SimulatedNode(sim);
     await sim.clock.complete(node.disk.makeDirectory("/var/lib/wherry"), 1000);

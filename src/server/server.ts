@@ -1,6 +1,6 @@
 /**
- * The composition root: starts one node, from its store to its kubelet, in the order written here. The simulator calls
- * the same function with simulated effects.
+ * The composition root of a server: starts its components in order, from the store to the kubelet. The simulator starts
+ * servers through this module too, with a simulated clock, disk and network.
  */
 
 import { loadCa } from "../api/credentials.ts";
@@ -40,8 +40,8 @@ import { resumeClusterRestore } from "./volumes/start_restore.ts";
 export type { Server };
 
 /**
- * Rejects if the store is corrupt, the port is in use or the credentials cannot be created. In that case, the
- * components that have already started are stopped.
+ * Starts a server. Throws if the store is corrupt, the port is in use or the credentials cannot be created. In that
+ * case, the components that have already started are stopped.
  */
 export function startServer(config: Config, env: ServerEnv): Promise<Server> {
   return startRejoining(env, (ownEnv, lifecycle) => startParts(config, ownEnv, lifecycle));

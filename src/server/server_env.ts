@@ -29,21 +29,21 @@ import type { ExternalEtcdEnv } from "./datastore/external_etcd.ts";
 export interface ServerEnv extends ApiAddressEnv, ApiPortEnv, EmbeddedDatastoreEnv, EtcdEnv, ExternalEtcdEnv {
   /** The container runtime, limited to this cluster's containers. */
   readonly containerRuntime: (clusterUid: string) => ContainerRuntime;
-  /** Absent where the runtime is not Docker. */
+  /** Manages Docker volumes. Absent if the runtime is not Docker. */
   readonly dockerVolumes?: (clusterUid: string) => DockerVolumes;
-  /** Absent in the simulator, which cannot run subprocesses. */
+  /** Runs restic for volume backups. Absent in the simulator, which cannot run subprocesses. */
   readonly restic?: Restic;
   /** Loads the code that runs git. Absent in the simulator. */
   readonly git?: () => Promise<Git>;
   readonly freezer?: Freezer;
-  /** Absent if `restic` is absent. */
+  /** The file operations for restoring volumes. Absent if `restic` is absent. */
   readonly restoreFiles?: RestoreFiles;
-  /** This node's executable. Absent in the simulator. */
+  /** Upgrades this node's executable. Absent in the simulator. */
   readonly installation?: Installation;
   readonly dialer: Dialer;
   readonly webSocketClient: WebSocketClient;
   readonly podNetwork: PodNetwork;
-  /** Freezes the pods of volumes whose lease has expired. */
+  /** The fencing process, which freezes a volume's pods when this node's lease on the volume expires. */
   readonly guard: Guard;
   /** Manages the load balancer addresses that this host announces. */
   readonly addressLink: AddressLink;
@@ -51,6 +51,7 @@ export interface ServerEnv extends ApiAddressEnv, ApiPortEnv, EmbeddedDatastoreE
   readonly shutdownInhibitor: ShutdownInhibitor;
   readonly podFiles: PodFiles;
   readonly plugins: PluginLink;
+  /** The btrfs file system that stores replicated volumes. */
   readonly pool: Pool;
   readonly storageDirectories: StorageDirectories;
   /** Loads the code that copies volumes between nodes. Absent in the simulator. */

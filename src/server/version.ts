@@ -1,5 +1,5 @@
 /**
- * The version when Wherry runs from source; packaging/version.test.ts checks that package.json has the same one. In the
- * executable, scripts/build.ts replaces this file with one that has the full version of the build.
+ * The version that Wherry reports when it runs from source. packaging/version.test.ts checks that it matches
+ * package.json. When the executable is built, scripts/build.ts replaces this file to set the build's full version.
  */
 export const version = "0.2.0";

@@ -1,4 +1,7 @@
-/** The composition root of an agent: a node without a store. The simulator calls it with simulated effects. */
+/**
+ * The composition root of an agent, which is a worker node that runs no store. The simulator starts agents through this
+ * module too, with a simulated clock, disk and network.
+ */
 import { createHash } from "node:crypto";
 import { nodeCaller } from "../../additions/rpc/caller.ts";
 import { NodeOperations } from "../../additions/rpc/handlers.ts";
@@ -34,8 +37,9 @@ const syncEveryMs = 10_000;
 const retryMs = 2000;
 
 /**
- * Resolves once the node's components run, even if no server is reachable. The result's client has the agent's rights.
- * Rejects with ConfigError or JoinError if the agent cannot join, or was removed.
+ * Starts the agent, and resolves once the node's components run, even if no server is reachable. The returned `client`
+ * has the agent's permissions. Throws ConfigError or JoinError if the agent cannot join, or was removed from the
+ * cluster.
  */
 export async function startAgent(config: Config, env: ServerEnv): Promise<Server> {
   const lifecycle = new Lifecycle(env);
@@ -76,7 +80,8 @@ async function startComponents(flagConfig: Config, env: ServerEnv, lifecycle: Li
     },
     stopSignal,
   );
-  // Close the tunnels last, because components still write while they stop, such as to disarm a volume's failover.
+  // Close the tunnels last, because components still send API writes while they stop, for example to turn off a
+  // volume's automatic failover.
   lifecycle.closeLast("tunnels", async () => pool.close());
   pool.setServers(serverUrls(config, identity.settings));
   const cache = new OfflineCache(poolTransport(pool, "kubelet"), {
@@ -86,7 +91,8 @@ async function startComponents(flagConfig: Config, env: ServerEnv, lifecycle: Li
     epoch: `${bootId} ${identity.settings.clusterUid}`,
   });
   const failure = rejected.promise.then((error) => cache.clear().then(() => error));
-  // A rejected agent must not start pods from its cache. An agent that reaches no server continues after a few seconds.
+  // Wait for a server's response, because a rejected agent must not start pods from its cache. If no server is
+  // reachable, startup continues after a few seconds.
   const serverOrError = await Promise.race([failure, pool.preferred().catch(() => undefined)]);
   if (serverOrError instanceof ConfigError) throw serverOrError;
   void failure.then(env.failed);

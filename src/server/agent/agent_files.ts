@@ -6,11 +6,14 @@ import { ConfigError } from "../config/settings.ts";
 
 export const agentStatePath = (dataDir: string) => `${dataDir}/${agentStateFile}`;
 
-/** The offline cache is under /run, because it holds Secrets and must not survive a reboot. */
+/**
+ * Returns the directory of the agent's offline cache. It is under /run, because the cache holds Secrets and must not
+ * survive a reboot.
+ */
 export const offlineCacheDirectory = (dataDir: string) =>
   `/run/wherry-agent-${createHash("sha256").update(dataDir).digest("hex").slice(0, 16)}`;
 
-/** Rejects with ConfigError if a server or a witness is about to use an agent's data directory. */
+/** Throws ConfigError if a server or a witness is about to use an agent's data directory. */
 export async function rejectAgentDirectory(disk: Disk, dataDir: string, role: "server" | "witness"): Promise<void> {
   if (!(await disk.exists(agentStatePath(dataDir)))) return;
   throw new ConfigError(
@@ -19,7 +22,7 @@ export async function rejectAgentDirectory(disk: Disk, dataDir: string, role: "s
   );
 }
 
-/** Rejects with ConfigError if an agent is about to use the data directory of a server or a witness. */
+/** Throws ConfigError if an agent is about to use the data directory of a server or a witness. */
 export async function rejectMemberDirectory(disk: Disk, dataDir: string): Promise<void> {
   const has = (entry: string) => disk.exists(`${dataDir}/${entry}`);
   const isServer = (await has("store")) || (await has("pki/ca.key"));

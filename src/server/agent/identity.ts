@@ -1,4 +1,7 @@
-/** The agent's key, certificate and cluster settings in its data directory, and joining a cluster to obtain them. */
+/**
+ * Stores the agent's key, certificate and cluster settings in its data directory. Joins a cluster to obtain the
+ * certificate and the settings.
+ */
 
 import { z } from "zod";
 import { caHash, parseJoinToken } from "../../additions/wherry_api/cluster/bootstrap_token.ts";
@@ -17,7 +20,10 @@ import { agentStatePath, rejectMemberDirectory } from "./agent_files.ts";
 type IdentityEnv = Pick<Env, "disk" | "pki" | "clock" | "log" | "httpClient">;
 
 const AgentState = z.object({ version: z.literal(1), nodeName: z.string(), settings: AgentSettings });
-/** The timeout for regaining permission to serve Ingresses. An agent that reaches no server must start without it. */
+/**
+ * The timeout of the request that regains the permission to serve Ingresses. If no server responds in time, the agent
+ * starts without that permission.
+ */
 const regainTimeoutMs = 10_000;
 const probeTimeoutMs = 3000;
 
@@ -36,7 +42,9 @@ export class AgentIdentity {
     this.#settings = settings;
   }
 
-  /** Joins the cluster if the agent has not joined yet. Rejects with ConfigError or JoinError. */
+  /**
+   * Loads the identity, and first joins the cluster if the agent has not joined yet. Throws ConfigError or JoinError.
+   */
   static async open(config: Config, env: IdentityEnv, signal: AbortSignal): Promise<AgentIdentity> {
     const { dataDir } = config;
     await rejectMemberDirectory(env.disk, dataDir);
@@ -74,7 +82,10 @@ export class AgentIdentity {
     return this.#settings;
   }
 
-  /** Saves the settings from a server if they have changed. The agent's own `entryPoint` is preserved. */
+  /**
+   * Saves the settings received from a server if they have changed. Preserves `entryPoint`, the URL through which this
+   * agent joined.
+   */
   async setSettings(received: AgentSettings): Promise<void> {
     const { entryPoint } = this.#settings;
     const settings = entryPoint === undefined ? received : { ...received, entryPoint };
@@ -139,8 +150,8 @@ async function load({ dataDir, nodeName }: Config, env: IdentityEnv) {
 }
 
 /**
- * Rejects with ConfigError if `--server` belongs to another cluster. The server's CA is fetched and compared only if
- * the agent does not know that URL, or if the token names a different CA.
+ * Throws ConfigError if `--server` belongs to another cluster. The server's CA is fetched and compared only if the URL
+ * is not in the agent's saved settings, or if the token names a different CA.
  */
 async function rejectForeignServer(
   { server, token, dataDir }: Config,
@@ -183,7 +194,10 @@ async function join(config: Config, env: IdentityEnv, key: string, signal: Abort
   return { ...granted, settings: withEntryPoint(granted.settings, server) };
 }
 
-/** Remembers the URL by which the agent joined. From behind NAT, it may be the only one that works. */
+/**
+ * Adds the URL through which the agent joined to the settings. If the agent is behind NAT, this URL may be the only one
+ * that works.
+ */
 function withEntryPoint(settings: AgentSettings, server: string): AgentSettings {
   return settings.servers.includes(server) ? settings : { ...settings, entryPoint: server };
 }

@@ -1,4 +1,4 @@
-/** Fetches an agent's images from the servers, through their APIs. */
+/** Lets an agent download container images from the servers, through their APIs. */
 import { z } from "zod";
 import { imagePath } from "../../api/image_service.ts";
 import { abortAfter } from "../../env/clock.ts";

@@ -1,5 +1,6 @@
 /**
- * Lets the kubelet restart containers while no server can respond, also after a restart of the agent. See DESIGN.md.
+ * Caches the kubelet's API responses in files, so that the kubelet can restart containers while no server is reachable,
+ * even after the agent restarts. See DESIGN.md.
  */
 import { createHash } from "node:crypto";
 import { z } from "zod";
@@ -14,14 +15,17 @@ import { isRecord } from "../../lib/record.ts";
 
 export interface OfflineCacheOptions extends Pick<Env, "disk" | "log"> {
   readonly directory: string;
-  /** Entries of another epoch are ignored. It must change when the host restarts, and when the agent rejoins. */
+  /**
+   * Identifies the current boot and cluster membership. Entries that were written with another value are ignored. The
+   * value must change when the host restarts, and when the agent rejoins.
+   */
   readonly epoch: string;
 }
 
-/** The object that an entry caches. The entry is retained while a pod needs that object. */
+/** Identifies the object that an entry caches. The entry is retained while a pod needs that object. */
 const Subject = z.object({ plural: z.string(), namespace: z.string(), name: z.string() });
 type Subject = z.infer<typeof Subject>;
-/** `object` is null if the server responded with NotFound. */
+/** The content of a cache file. `object` is null if the server responded with NotFound. */
 const Entry = z.object({ epoch: z.string(), subject: Subject, object: z.unknown() });
 
 interface IndexEntry {
@@ -56,10 +60,10 @@ const podSubject = ({ metadata }: Observed<Pod>): Subject => ({
 });
 const isUnavailable = (error: unknown) => error instanceof StatusError && error.code >= 500;
 const fieldOf = (value: unknown, key: string) => (isRecord(value) ? value[key] : undefined);
-/** The cast is safe, because a server sent the object as a pod. */
+/** Safe cast: a server sent the object as a pod. */
 const asPod = (object: unknown) => object as Observed<Pod>;
 
-/** The entry for a request; undefined if its response is not cached. */
+/** Returns the subject and file name of the cache entry for a request, or undefined if such requests are not cached. */
 function entryOf({ verb, resource: { plural }, namespace = "", name = "", subresource, body }: ApiCall) {
   if (subresource === "token") {
     const uid = fieldOf(fieldOf(fieldOf(body, "spec"), "boundObjectRef"), "uid");
@@ -71,7 +75,7 @@ function entryOf({ verb, resource: { plural }, namespace = "", name = "", subres
   return isRead && cachedResources.has(plural) ? { subject, file: fileOf(subject) } : undefined;
 }
 
-/** Wraps the kubelet's transport. Its only list and watch of pods must be those of this node's pods. */
+/** Wraps the kubelet's transport. The kubelet must list and watch only the pods of this node through it. */
 export class OfflineCache implements Transport {
   readonly #inner: Transport;
   readonly #options: OfflineCacheOptions;
@@ -178,8 +182,8 @@ export class OfflineCache implements Transport {
     const subject = podSubject(pod);
     const file = fileOf(subject);
     if (!this.#index.has(file)) {
-      // Evict the new pod's claims and volumes from the cache. A volume may have been put on hold since it was cached,
-      // and the pod must not start on it in that case.
+      // Evict the new pod's PVCs and PersistentVolumes from the cache. A volume may have been put on hold (blocked for
+      // new pods) since it was cached, and the pod must not start in that case.
       const { claims } = podReferences(pod.spec, pod.metadata.name);
       for (const name of claims) {
         const claim = fileOf({ plural: "persistentvolumeclaims", namespace: subject.namespace, name });
@@ -270,7 +274,10 @@ export class OfflineCache implements Transport {
     return result;
   }
 
-  /** Deletes all entries, because one may now be missing or stale. The next list caches the pods again. */
+  /**
+   * Deletes all entries after a file error, because some may now be missing or stale. The next pod list refills the
+   * cache.
+   */
   async #resetAfterError(error: unknown): Promise<undefined> {
     const { disk, log, directory } = this.#options;
     if (!this.#hasWarned)

@@ -24,7 +24,10 @@ export function tunnelClient({ tunnel }: ConnectedServer, rewrite = (path: strin
   };
 }
 
-/** `userAgent` becomes the field manager of writes. */
+/**
+ * Returns a transport that sends each request to the pool's preferred server. `userAgent` becomes the field manager of
+ * writes.
+ */
 export function poolTransport(pool: ServerPool, userAgent: string, rewrite?: (path: string) => string): Transport {
   const transportTo = (server: ConnectedServer) =>
     httpTransport({ http: tunnelClient(server, rewrite), server: server.url, userAgent });

@@ -1,4 +1,4 @@
-/** The agent's tunnels to all servers, and the choice of the server that gets its API requests. */
+/** Maintains the agent's tunnels to all servers, and chooses the server that receives the agent's API requests. */
 import { abortAfter, sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { type ClientTls, type RawConnection, readBodyText } from "../../env/http.ts";
@@ -13,7 +13,7 @@ export interface ServerPoolOptions extends Pick<Env, "clock" | "random" | "log" 
   /** The agent's current credentials. */
   tls(): ClientTls;
   readonly serve: TunnelOptions["serve"];
-  /** Identifies this host to the servers, which use it to detect clones. It is sent in `hostHeader`. */
+  /** Identifies this host to the servers, which use the ID to detect cloned hosts. It is sent as an HTTP header. */
   readonly hostId: string;
   /** Called if a server reports that this agent was removed from the cluster, or that it is a clone. */
   rejected(error: StatusError): void;
@@ -26,16 +26,19 @@ export interface ConnectedServer {
 
 /** The server that gets API requests. */
 export interface PreferredServer extends ConnectedServer {
-  /** Aborted when another server, or none, is preferred. */
+  /** Aborted when this server stops being the preferred server. */
   readonly superseded: AbortSignal;
 }
 
 const dialTimeoutMs = 10_000;
 /** The maximum reconnect delay; jitter can double it. It must stay well below the node controller's grace period. */
 const maxRedialMs = 2000;
-/** After the last tunnel is lost, requests wait this long for another. Later requests fail at once. */
+/** After the last tunnel is lost, requests wait this long for a new tunnel. After that, requests fail immediately. */
 const reconnectGraceMs = 5000;
-/** The minimum time between switches of server. It matters when all servers fail, such as without a quorum. */
+/**
+ * The minimum time between two changes of the preferred server. It prevents constant switching when all servers fail
+ * requests, for example without a quorum.
+ */
 const minSwitchIntervalMs = 3000;
 
 export class ServerPool {
@@ -48,7 +51,9 @@ export class ServerPool {
   #preferredSinceMs: number;
   readonly #waiting = new Set<() => void>();
 
-  /** No call waits for a connection once `signal` is aborted. The tunnels stay open until `close`. */
+  /**
+   * Once `signal` is aborted, the methods stop waiting for a connection. The tunnels stay open until `close` is called.
+   */
   constructor(options: ServerPoolOptions, signal: AbortSignal) {
     this.#options = options;
     this.#signal = signal;
@@ -82,7 +87,10 @@ export class ServerPool {
     return [...this.#connected].map(([url, tunnel]) => ({ url, tunnel }));
   }
 
-  /** Waits briefly for a connection. Rejects with StatusError 503 if there is none. */
+  /**
+   * Returns the preferred server, waiting briefly for a connection if needed. Throws StatusError 503 if no server is
+   * connected.
+   */
   async preferred(): Promise<PreferredServer> {
     const { clock } = this.#options;
     const remainingMs = this.#preferredSinceMs + reconnectGraceMs - clock.monotonicMs();
@@ -109,7 +117,10 @@ export class ServerPool {
     });
   }
 
-  /** Switches to the next server, because this one is connected but fails requests, such as when it is partitioned. */
+  /**
+   * Switches to the next server. Call it when `server` is connected but fails requests, for example because it is
+   * partitioned from the other servers.
+   */
   reportFailure(server: PreferredServer): void {
     const urls = [...this.#connected.keys()];
     if (server.superseded.aborted || urls.length < 2) return;
@@ -155,7 +166,7 @@ export class ServerPool {
     }
   }
 
-  /** Resolves with the reason when the tunnel has closed. */
+  /** Runs a tunnel over the connection until the tunnel closes, and returns the reason why it closed. */
   async #runTunnel(url: string, connection: RawConnection, signal: AbortSignal): Promise<string> {
     const { clock, random, serve } = this.#options;
     const tunnel = new Tunnel({ connection, clock, serve, isDialer: true });

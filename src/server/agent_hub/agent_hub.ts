@@ -1,4 +1,4 @@
-/** The server-side support for agents. See ../agent/DESIGN.md. */
+/** The server-side support for agents (worker nodes that run no store). See ../agent/DESIGN.md. */
 
 import type { ClusterService } from "../../api/cluster_service.ts";
 import type { NodeIndex } from "../../api/rbac/node_index.ts";
@@ -27,7 +27,10 @@ import { withAgentRoutes } from "./routes.ts";
 import { AgentTunnels } from "./tunnels.ts";
 import { AgentVolumeCalls } from "./volume_calls.ts";
 
-/** The hub is opened before the API, because the API needs its authorization and admission rules. */
+/**
+ * The components that serve agents. The hub is opened before the API, because the API needs the hub's authorization and
+ * admission rules.
+ */
 export interface AgentHub {
   readonly registry: AgentRegistry;
   readonly records: NodeRecords;
@@ -35,7 +38,7 @@ export interface AgentHub {
   readonly tunnels: AgentTunnels;
   readonly volumeCalls: AgentVolumeCalls;
   readonly nodeRules: NonNullable<ApiCoreOptions["nodeRules"]>;
-  /** Call it once, when the API is open. */
+  /** Connects the hub to the API, and returns the handlers for agents. Call it once, after the API has opened. */
   connect(
     api: { readonly admin: Client; readonly ca: KeyPair },
     clusterUid: string,
@@ -49,7 +52,7 @@ export interface AgentFront {
   clusterService(members: ClusterService): ClusterService;
 }
 
-/** Rejects with ConfigError if an agent has this server's name. */
+/** Loads the registry of agents and starts the hub. Throws ConfigError if an agent has this server's name. */
 export async function openAgentHub(
   datastore: Datastore,
   config: Config,
@@ -123,7 +126,7 @@ export async function openAgentHub(
         config,
       });
       const hosts = new HostGate({ ...env, registry, tunnels });
-      // Skip the agent lookup for a member, because that lookup needs a quorum.
+      // Do not look for an agent if the name belongs to a server or a witness, because that lookup needs a quorum.
       const removeAgent = async (name: string) =>
         (records.get(name)?.role ?? "agent") === "agent" && enrollment.remove(name);
       const routeSecrets = new RouteSecrets({
@@ -148,7 +151,7 @@ export async function openAgentHub(
         handler: (inner) => withAgentRoutes(inner, routeOptions),
         clusterService: (members) => ({
           ...members,
-          // Agents need a token with an external etcd too, although servers do not.
+          // An agent needs a join token even with an external etcd, where servers join without a token.
           createToken: (request) =>
             request.role === "agent"
               ? createJoinToken({ ...routeOptions, ca: api.ca }, request)

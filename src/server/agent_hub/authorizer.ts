@@ -1,6 +1,7 @@
 /**
- * What an agent may do beyond a kubelet's rights (api/rbac/node_authorizer.ts), because it also runs the proxy, DNS,
- * NetworkPolicies and the provisioner of its volumes. restriction.ts limits the writes to its own objects.
+ * Grants an agent permissions beyond those of a kubelet (api/rbac/node_authorizer.ts). An agent needs them because it
+ * also runs the proxy, DNS, NetworkPolicy enforcement and a volume provisioner. restriction.ts limits an agent's writes
+ * to the agent's own objects.
  */
 import type { Attributes, Authorizer, Decision, EffectiveRules, ResourceAttributes } from "../../api/authorization.ts";
 import { agentNameOf } from "../../api/rbac/node_authorizer.ts";
@@ -28,7 +29,9 @@ const rules = [
 export interface AgentAuthorizerOptions {
   readonly registry: Pick<AgentRegistry, "get">;
   readonly index: NodeIndex;
-  /** Whether an Ingress or a Gateway that Wherry serves refers to the ConfigMap. For Secrets, see route_secrets.ts. */
+  /**
+   * Whether the ConfigMap is referenced by an Ingress or Gateway that Wherry serves. For Secrets, see route_secrets.ts.
+   */
   isRouteReference(namespace: string, name: string): boolean;
 }
 
@@ -58,7 +61,8 @@ export class AgentAuthorizer implements Authorizer {
         // Leases record which node holds each load balancer address.
         return isRead && namespace === "kube-system";
       case "apps/deployments":
-        // A node that finds image volumes in a Compose service switches its Deployment to the Recreate strategy.
+        // If the image of a Compose service declares volumes, the node switches the service's Deployment to the
+        // Recreate strategy.
         return (verb === "get" || verb === "patch") && index.runsComposeService(agent, namespace, name);
       case "wherry/images":
         return verb === "get" && index.needsImage(agent, name);

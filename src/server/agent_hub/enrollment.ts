@@ -39,7 +39,7 @@ export function isAgent({ certificate }: Peer): boolean {
   return certificate?.organizations.includes(agentsGroup) === true;
 }
 
-/** Methods reject with StatusError or StoreError. */
+/** Adds, authenticates and removes agents. The methods throw StatusError or StoreError. */
 export class Enrollment {
   readonly #options: EnrollmentOptions;
 
@@ -63,7 +63,8 @@ export class Enrollment {
       claimName(datastore, { name, role: "agent", publicKey }, () => this.#register(request)),
     );
     const { podCidr } = record;
-    // Create the Node right away, because a server of an earlier release takes any pod CIDR that no Node has.
+    // Create the Node right away, because a server of an earlier release treats a pod CIDR as free unless a Node uses
+    // it.
     await client
       .create(nodeKind, { metadata: { name }, spec: { podCIDR: podCidr, podCIDRs: [podCidr] } })
       .catch((error: unknown) => {
@@ -126,7 +127,7 @@ export class Enrollment {
     };
   }
 
-  /** Returns the record for an agent's certificate. Rejects with 401 if the agent was removed. */
+  /** Returns the record of the agent that presented the client certificate. Throws 401 if the agent was removed. */
   async authenticate({ certificate }: Peer): Promise<AgentRecord> {
     const { registry } = this.#options;
     const name = certificate?.commonName.slice(userPrefix.length) ?? "";
@@ -149,7 +150,7 @@ export class Enrollment {
     return { ...record, ingress: false };
   }
 
-  /** Resolves with false if there is no such agent. */
+  /** Removes the agent from the cluster. Returns false if there is no such agent. */
   async remove(name: string): Promise<boolean> {
     const isRemoved = await this.#updateRecord(name, () => undefined);
     if (isRemoved) this.#options.log.info("an agent was removed", { agent: name });

@@ -1,4 +1,7 @@
-/** Admits the tunnels of only one host for each agent, so that a clone runs no pods. See ../records/DESIGN.md. */
+/**
+ * Ensures that only one host at a time can connect as a given agent, so that a clone (a host with a copy of the agent's
+ * data directory) runs no pods. See ../records/DESIGN.md.
+ */
 import { rfc3339, sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
@@ -14,15 +17,19 @@ export interface HostGateOptions extends Pick<Env, "clock" | "log"> {
 }
 
 /**
- * A host is considered alive if its data arrives this long after a probe began. Earlier data may have been in flight.
+ * The time that data may spend in transit. A host counts as alive only if data from it arrives later than this after
+ * the start of a probe, because earlier data may have been sent before the probe.
  */
 const inTransitMs = 1000;
 /** How long a probe lasts: enough for a ping after `inTransitMs`, and well below the agent's dial timeout. */
 const probeMs = 4500;
 const probeStepMs = 100;
-/** After a server starts or a host is admitted, that host needs this long to connect and to appear in the store. */
+/** How long a host is given to connect and to appear in the store, after this server starts or the host is admitted. */
 const settleMs = 5000;
-/** A host that was found to be a clone must not take over while the original merely restarts or reboots. */
+/**
+ * How long the original host must be disconnected before a known clone may take over. The delay stops the clone from
+ * taking over while the original merely restarts or reboots.
+ */
 const cloneWaitMs = 300_000;
 
 const retryLater = (message: string) => new StatusError(503, "ServiceUnavailable", message, {});
@@ -43,7 +50,7 @@ export class HostGate {
     options.registry.onChange(() => this.#updateHostStates());
   }
 
-  /** Resolves if the host may open a tunnel now. Rejects with 409 if it is a clone, and with 503 if it must retry. */
+  /** Resolves if the host may open a tunnel now. Throws 409 if the host is a clone, and 503 if it must retry later. */
   async admit(agent: AgentRecord, host: AgentHost): Promise<void> {
     const { registry, tunnels } = this.#options;
     const { name } = agent;
@@ -67,7 +74,7 @@ export class HostGate {
     if (!isRecorded) throw recordChangedError;
   }
 
-  /** Waits until this server's tunnels to other hosts of the agent close. Rejects if one of those hosts is alive. */
+  /** Waits until this server's tunnels to other hosts of the agent close. Throws 409 if one of those hosts is alive. */
   async #probe(agent: AgentRecord, host: AgentHost): Promise<void> {
     const { tunnels, clock } = this.#options;
     const probeStartMs = clock.monotonicMs();

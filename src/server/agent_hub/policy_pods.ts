@@ -1,6 +1,6 @@
 /**
- * Serves all pods of the cluster to agents, reduced to what NetworkPolicies need. Whole pods would reveal the
- * environment and the commands of other nodes' pods.
+ * Serves all pods of the cluster to agents, with only the fields that NetworkPolicy enforcement needs. Complete pods
+ * would reveal the environment variables and the commands of other nodes' pods.
  */
 import { jsonResponse, streamResponse } from "../../api/http/respond.ts";
 import { pullStream } from "../../api/http/streams/pull_stream.ts";

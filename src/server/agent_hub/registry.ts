@@ -1,4 +1,7 @@
-/** The keys in the store for agents, the servers that each is connected to, and the pod CIDRs of all nodes. */
+/**
+ * Reads and writes the store keys that record the agents, the servers that each agent is connected to, and the pod CIDR
+ * that each node has claimed (reserved).
+ */
 import { z } from "zod";
 import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
@@ -11,12 +14,13 @@ const afterPrefix = "/wherry/agents0";
 const membersPrefix = `${prefix}members/`;
 const tunnelsPrefix = `${prefix}tunnels/`;
 /**
- * The pod CIDR claims of agents. Each is written in the transaction that adds its agent, so that two agents never get
- * the same CIDR.
+ * The key prefix for the pod CIDR claims of agents. A claim is written in the transaction that adds its agent, so that
+ * two agents never get the same CIDR.
  */
 const cidrsPrefix = `${prefix}cidrs/`;
 /**
- * The pod CIDR claims of all other nodes. They use a separate prefix, because older versions would never delete them.
+ * The key prefix for the pod CIDR claims of nodes that are not agents. It is a separate prefix, because older versions
+ * would never delete these claims.
  */
 const claimsPrefix = `${prefix}claims/`;
 const retryMs = 1000;
@@ -32,7 +36,7 @@ const AgentRecord = z.looseObject({
   id: z.string(),
   publicKeyPem: z.string(),
   podCidr: z.string(),
-  /** Whether it may read the Secrets of Ingresses and Gateways. */
+  /** Whether the agent may read the Secrets of Ingresses and Gateways. */
   ingress: z.boolean(),
   joinedAt: z.string(),
   /** The only host that may open tunnels as this agent. */
@@ -51,8 +55,8 @@ export interface PodCidrClaim {
   readonly podCidr: string;
   readonly name: string;
   /**
-   * An agent's claim is deleted with the agent's record. Any other claim stays until its node is gone and another node
-   * claims the CIDR.
+   * Whether the node is an agent. An agent's claim is deleted with the agent's record. Any other claim stays until its
+   * node is gone and another node claims the CIDR.
    */
   readonly isAgent: boolean;
   readonly modRevision: number;
@@ -85,7 +89,7 @@ function isUnclaimed(podCidr: string, stale: PodCidrClaim | undefined): Compare[
 
 /**
  * An in-memory copy of the agents' keys, which may lag behind the store. Only the methods whose names start with `read`
- * query the store itself. Methods reject with StoreError.
+ * query the store itself. The methods throw StoreError.
  */
 export class AgentRegistry {
   readonly #store: Store;
@@ -112,7 +116,7 @@ export class AgentRegistry {
     return [...this.#agents.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
-  /** The servers that last published a tunnel to the agent. They may be down by now. */
+  /** Returns the servers that, according to the store, have a tunnel to the agent. These servers may be down by now. */
   serversOf(name: string): string[] {
     return [...this.#tunnels].flatMap(([server, agents]) => (agents.has(name) ? [server] : []));
   }
@@ -162,7 +166,7 @@ export class AgentRegistry {
     return succeeded;
   }
 
-  /** Resolves with false if the name or the pod CIDR is taken. */
+  /** Adds an agent and claims its pod CIDR. Returns false if the name or the pod CIDR is taken. */
   async add(record: AgentRecord, stale: PodCidrClaim | undefined): Promise<boolean> {
     const { name, podCidr } = record;
     const key = keyBytes(membersPrefix + name);
@@ -178,7 +182,10 @@ export class AgentRegistry {
     return succeeded;
   }
 
-  /** Replaces the record, or removes the agent if `next` is undefined. Resolves with false if it has changed. */
+  /**
+   * Replaces the record, or removes the agent if `next` is undefined. Returns false if the stored record has changed
+   * since it was read.
+   */
   async replace({ record, modRevision }: StoredAgent, next: AgentRecord | undefined): Promise<boolean> {
     const key = keyBytes(membersPrefix + record.name);
     const { succeeded } = await this.#store.txn({
@@ -214,7 +221,7 @@ export class AgentRegistry {
     this.#notify();
   }
 
-  /** Follows the store from the state that `load` has read, until `signal` is aborted. */
+  /** Watches the store for changes after the revision that `load` has read, until `signal` is aborted. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#env;
     for (let isLoaded = true; !signal.aborted; isLoaded = false)

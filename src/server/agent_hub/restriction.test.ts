@@ -6,7 +6,10 @@ import { firstReplicaRecord, replicaAnnotation, replicatedDriver } from "../../k
 import { holdAnnotation } from "../../kinds/storage/volume_hold.ts";
 import { AgentRestriction, type AgentRestrictionOptions } from "./restriction.ts";
 
-/** A fake `client.get`. The agent holds the volume named "own", and the server n1 holds all others. */
+/**
+ * A fake `client.get`. The holder of a replicated volume is the node with its primary copy. The agent is the holder of
+ * the volume named "own", and the server n1 is the holder of all other volumes.
+ */
 const get = async (_: unknown, { name }: { name: string }) => replicatedVolume(name === "own" ? "worker" : "n1");
 const restriction = new AgentRestriction({ client: () => ({ get }) } as unknown as AgentRestrictionOptions);
 const identity = { name: "system:node:worker", groups: ["system:nodes", agentsGroup] };
@@ -42,12 +45,12 @@ const requests = [
   { requested: { node: "n3", action: "switchover" } },
 ];
 
-describe("an agent that writes another node's replicated volume", () => {
+describe("an agent's write to another node's replicated volume", () => {
   const conflict = { state: "Conflict", reason: "the epochs differ", sequence: 2 };
 
   const standby = { standby: "worker" };
 
-  test("can report a conflict only if it is the standby or the requested node", async () => {
+  test("can report a conflict only if the agent is the standby or the target of a request", async () => {
     expect(await update(replicatedVolume("n1", standby), replicatedVolume("n1", { ...standby, ...conflict }))).toBe(
       "allowed",
     );
@@ -73,7 +76,7 @@ describe("an agent that writes another node's replicated volume", () => {
   });
 });
 
-describe("an agent that writes a replicated volume that it holds", () => {
+describe("an agent's write to its own replicated volume", () => {
   test("can change the state, and keep or clear a request", async () => {
     const [request] = requests;
     const old = replicatedVolume("worker", request);
@@ -86,7 +89,7 @@ describe("an agent that writes a replicated volume that it holds", () => {
   });
 });
 
-describe("an agent that writes the group or promotion of its own volume", () => {
+describe("an agent's write to the group or promotion field of its own volume", () => {
   const group = ["foreign", "own", "pv"];
   const promotion = (volume: string) => ({ from: "n1", at: "", kind: "switchover", followers: [{ volume }] });
   const old = { group, promotion: promotion("foreign") };
@@ -98,14 +101,14 @@ describe("an agent that writes the group or promotion of its own volume", () => 
     async (fields) => expect(await change(old, { ...old, ...fields })).toContain("cannot"),
   );
 
-  test("can finish a promotion, even if it runs an earlier release that drops the group field", async () => {
+  test("can finish a promotion even if an earlier release drops the group field", async () => {
     const promoting = { ...old, state: "Promoting" };
     expect(await change(promoting, { ...promoting, reason: "no copy" })).toBe("allowed");
     expect(await change(promoting, { ...old, state: "Copying" })).toBe("allowed");
     expect(await change(promoting, { state: "Copying" })).toBe("allowed");
   });
 
-  test("can hand over only those volumes of the group that it holds", async () => {
+  test("cannot hand over group members that another node holds", async () => {
     const handover = { holder: "n2", standby: "worker", state: "Promoting", epoch: 2 };
     expect(await change({ group }, { ...handover, group, promotion: promotion("own") })).toBe("allowed");
     expect(await change({ group }, { ...handover, group, promotion: promotion("foreign") })).toContain("hand over");
@@ -122,7 +125,7 @@ describe("an agent that writes the group or promotion of its own volume", () => 
   );
 });
 
-test("an agent can resize its local volume, but cannot hold, move or redirect it", async () => {
+test("an agent can resize its local volume, but cannot change its hold annotation, node or path", async () => {
   const old = localVolume("worker");
   expect(await update(old, localVolume("worker", { capacity: { storage: "2Gi" } }))).toBe("allowed");
   expect(await update(old, localVolume("worker", {}, { [holdAnnotation]: "{}" }))).toContain("cannot change the hold");

@@ -1,6 +1,10 @@
 /**
- * Admission for agents, in addition to NodeRestriction. An agent writes only the volumes on its own disk, and must not
- * attract other nodes' pods, because it can read the Secrets of the pods that it runs.
+ * The admission plugin for agents, which applies in addition to NodeRestriction. An agent may write only the volumes on
+ * its own disk. It must also be unable to get other nodes' pods scheduled to it, because it can read the Secrets of the
+ * pods that it runs.
+ *
+ * For a replicated volume, the holder is the node with the primary copy, and the standby is the node with the replica.
+ * A promotion makes another node the holder. A group is a set of volumes that fail over together.
  */
 
 import {
@@ -52,7 +56,9 @@ type Problem = string | undefined;
 
 const hostnameLabel = "kubernetes.io/hostname";
 
-/** The cast is safe, because admission gets objects that were validated against the schema of the request's kind. */
+/**
+ * Returns the request's new and old object. Safe cast: both were validated against the schema of the request's kind.
+ */
 const objectsOf = <T extends KubeObject>({ object, old }: AdmissionRequest) =>
   [object, old] as unknown as readonly [object: Observed<T> | undefined, old: Observed<T> | undefined];
 
@@ -65,8 +71,8 @@ export class AgentRestriction implements AdmissionPlugin {
   }
 
   /**
-   * Prunes the annotation that lists the taints that an agent may remove. This runs on every user's Node writes, so
-   * that the annotation changes in the same write as the taints.
+   * Removes stale entries from the annotation that lists which taints the agent may remove. This runs on Node writes by
+   * any user, so that the annotation changes in the same write as the taints.
    */
   mutate(request: AdmissionRequest): void {
     const { kind, object, identity } = request;
@@ -260,7 +266,7 @@ export class AgentRestriction implements AdmissionPlugin {
 function volumeProblem(agent: string, volume: Volume | undefined, old: Volume): Problem {
   if (volume === undefined) {
     const isReleased = old.status.phase === "Released" || old.metadata.deletionTimestamp !== undefined;
-    // A host path under /tmp belongs to no node, so any node reclaims it once it is released.
+    // A hostPath volume under /tmp is not tied to a node, so any node may reclaim it once it is released.
     const isOurs = isStoredOn(agent, old) || (deletableHostPath(old) !== undefined && isReleased);
     return isOurs && old.status.phase !== "Bound" ? undefined : "can only delete unbound volumes on its own disk";
   }
@@ -282,8 +288,8 @@ function volumeProblem(agent: string, volume: Volume | undefined, old: Volume): 
   });
   if (!isStoredOn(agent, old) && !equalJson([metadataOf(volume), volume.spec], [metadataOf(old), old.spec]))
     return "can only report a conflict on another node's volume";
-  // Agents must not change a hold: it allows the volume to move to another node, and it lists pods that an
-  // administrator's command will create.
+  // Agents must not change the hold annotation. That annotation allows the volume to move to another node, and it lists
+  // pods that an administrator's command will create.
   if (volume.metadata.annotations?.[holdAnnotation] !== old.metadata.annotations?.[holdAnnotation])
     return "cannot change the hold on a volume";
   const isSame = equalJson({ ...volume.spec, capacity: null }, { ...old.spec, capacity: null });

@@ -31,7 +31,7 @@ export class RouteReferences {
     return this.#upToDateRoutes().usedSecret(namespace, name);
   }
 
-  /** Returns a function that unsubscribes. */
+  /** Calls `listener` whenever the routes may have changed. Returns a function that unsubscribes. */
   onChange(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);

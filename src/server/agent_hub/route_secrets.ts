@@ -1,6 +1,7 @@
 /**
- * Serves the Secrets of Ingresses and Gateways to agents, reduced to the data that the routes use. It responds at the
- * API's own paths, because that is where the agents of every release read them. The API itself denies these reads.
+ * Serves the Secrets of Ingresses and Gateways to agents, with only the data that the routes use. This handler
+ * intercepts the standard API paths for Secrets, because agents of every release read them there. The API itself would
+ * deny these reads.
  */
 import { jsonResponse, streamResponse } from "../../api/http/respond.ts";
 import { pullStream } from "../../api/http/streams/pull_stream.ts";
@@ -15,7 +16,7 @@ export interface RouteSecretsOptions {
   /** A client with administrator rights. */
   readonly client: Client;
   readonly clock: Clock;
-  /** Undefined while no agent serves Ingresses. */
+  /** Returns the index of the objects that routes refer to, or undefined while no agent serves Ingresses. */
   references(): RouteReferences | undefined;
   servesIngress(agent: string): boolean;
   /** Whether a pod of the agent uses the Secret, so that the agent may read all of it. */
@@ -29,7 +30,7 @@ interface Target {
 }
 
 const typeMeta = { apiVersion: "v1", kind: "Secret" };
-/** Changes within this time recompute the routes only once. */
+/** How long to wait after a change, so that a burst of changes recomputes the routes only once. */
 const coalesceMs = 100;
 
 export class RouteSecrets {
@@ -92,8 +93,9 @@ export class RouteSecrets {
   }
 
   /**
-   * Sends the present state and then each change, whatever resourceVersion was requested: the data also changes with
-   * the routes, while the Secret's version stays the same. Ends when no route refers to the Secret.
+   * Serves a watch of one Secret. Sends the current state and then each change, regardless of the requested
+   * resourceVersion, because a route change can alter the served data without changing the Secret's version. The watch
+   * ends when no route refers to the Secret.
    */
   #watch(target: Target): Response {
     const { references, clock } = this.#options;

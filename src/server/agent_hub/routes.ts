@@ -76,7 +76,7 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
     }
   };
 
-  /** Calls `revoke` once the agent is removed or loses a right. Returns a function that cancels that. */
+  /** Calls `revoke` once the agent is removed or loses its Ingress permission. Returns a function that unsubscribes. */
   const onRevoked = ({ name, id, ingress }: AgentRecord, revoke: () => void) => {
     const check = () => {
       const record = registry.get(name);
@@ -86,7 +86,7 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
     return registry.onChange(check);
   };
 
-  /** Calls `revoke` once the agent's record changes to another host. Returns a function that cancels that. */
+  /** Calls `revoke` once the agent's record changes to another host. Returns a function that unsubscribes. */
   const onReplaced = ({ name, host: before }: AgentRecord, hostId: string, revoke: () => void) => {
     let lastHostId = before?.id;
     const check = () => {
@@ -99,7 +99,8 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
   };
 
   /**
-   * Serves a request outside a tunnel, such as from kubectl with an agent's certificate. Revocation ends its watches.
+   * Serves a request that does not come through a tunnel, for example from kubectl with an agent's certificate. If the
+   * request is a watch, it ends when the agent's access is revoked.
    */
   const serveDirectly = async (request: Request, peer: Peer): Promise<Response> => {
     const agent = await enrollment.authenticate(peer);

@@ -1,4 +1,7 @@
-/** The tunnels that agents have opened to this server, and where to find the agents that have none here. */
+/**
+ * Tracks the tunnels that agents have opened to this server, and finds another server for an agent that is not
+ * connected to this one.
+ */
 import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
@@ -19,7 +22,8 @@ export interface HeldTunnel {
 }
 
 /**
- * The minimum time between writes of the agent list. It batches the writes when all agents reconnect after a restart.
+ * The minimum time between writes of the agent list, so that the writes are batched when all agents reconnect after a
+ * restart.
  */
 const publishEveryMs = 250;
 const retryMs = 2000;

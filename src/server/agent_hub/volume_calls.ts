@@ -1,6 +1,7 @@
 /**
- * Authorizes the calls of agents. An agent may call another node only about a volume that it holds, that it is the
- * standby of, or that a server is moving to or from it just now.
+ * Authorizes the volume operations that an agent calls on other nodes. A call is allowed if the agent has the volume's
+ * primary copy (it is the holder) or its replica (it is the standby), or if a server is currently moving the volume to
+ * or from the agent.
  */
 import { z } from "zod";
 import type { NodeOperationRequest } from "../../additions/wherry_api/storage/node_operations.ts";
@@ -10,14 +11,18 @@ import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
 
 /**
- * Maps an operation that a server runs on an agent to the operations that the agent may call for that volume meanwhile.
+ * While a server runs the operation in the key on an agent, that agent may call the listed operations for the same
+ * volume.
  */
 const delegatedOperations: ReadonlyMap<string, readonly string[]> = new Map([
   ["move-copy", ["move-read"]],
   ["move-finish", ["move-read", "move-summarize"]],
   ["move-discard", ["directory-inspect"]],
 ]);
-/** Any agent may call these. They list volume names and epochs, from which a node detects that its copy is stale. */
+/**
+ * The operations that any agent may call. They list volume names and epochs, from which a node detects that its copy is
+ * stale.
+ */
 const unrestrictedOperations: ReadonlySet<string> = new Set(["replica-volumes", "replica-status"]);
 
 const MoveRequest = z.object({ volumeName: z.string() });
@@ -61,7 +66,7 @@ export class AgentVolumeCalls {
     });
   }
 
-  /** Rejects with StatusError 403 unless the agent may make the call. */
+  /** Throws StatusError 403 unless the agent may make the call. */
   async authorize(agent: string, call: Pick<NodeOperationRequest, "nodeName" | "operation" | "body">): Promise<void> {
     const { nodeName, operation, body } = call;
     if (unrestrictedOperations.has(operation)) return;

@@ -1,4 +1,7 @@
-/** The findings available to the leader: the cluster checks of `wherry doctor`, applications, and each node's disk. */
+/**
+ * Collects the findings (detected problems) that the leader sends alerts for. They come from the cluster checks of
+ * `wherry doctor`, the application checks, and the disk usage of each node.
+ */
 
 import { z } from "zod";
 import { backupProblem } from "../../additions/backup/backup_problem.ts";
@@ -46,7 +49,7 @@ export interface FindingSources extends Pick<Env, "clock" | "pki"> {
   readonly caPem: string;
 }
 
-/** Collects the current findings. Rejects if the cluster cannot be read. */
+/** Collects the current findings. Throws if the cluster cannot be read. */
 export async function alertFindings(sources: FindingSources): Promise<Finding[]> {
   const { client, clock, servers } = sources;
   const [
@@ -177,7 +180,10 @@ const Summary = z.object({
 });
 const diskTimeoutMs = 5000;
 
-/** Returns nothing for a node that does not respond, because other checks report that. */
+/**
+ * Returns the findings about a node's disk usage. Returns none if the node does not respond, because other checks
+ * report unreachable nodes.
+ */
 async function nodeDiskFindings(node: string, { kubelets, clock }: FindingSources): Promise<Finding[]> {
   const timeout = abortAfter(clock, diskTimeoutMs);
   try {

@@ -90,7 +90,7 @@ class AlertHarness {
 const withHarness = (check: (harness: AlertHarness) => Promise<void>) =>
   simulate(3, (sim) => check(new AlertHarness(testCluster(sim))));
 
-test("a problem and its resolution are each sent once to every target, even across a leader change", () =>
+test("sends an alert and its resolution once to every target, even across a leader change", () =>
   withHarness(async (harness) => {
     await harness.set(settings);
     const endTerm = harness.startLeader();
@@ -112,7 +112,7 @@ test("a problem and its resolution are each sent once to every target, even acro
     expect(harness.mails[0]).toMatchObject({ to: ["ops@example.com"], mustEncrypt: true });
   }));
 
-test("a webhook gets the severity in its new and legacy fields, and the stored keys suit earlier releases", () =>
+test("still writes the legacy severity field in webhook payloads and in the stored state", () =>
   withHarness(async (harness) => {
     await harness.set(settings);
     harness.startLeader();
@@ -122,10 +122,11 @@ test("a webhook gets the severity in its new and legacy fields, and the stored k
     const { data } = await harness.cluster.client.get(configMapKind, alertsObject);
     const [alert] = JSON.parse(data?.["state.json"] ?? "{}").alerts;
     expect(Object.keys(alert).sort()).toEqual(["command", "finding", "gravity", "key", "risk", "sinceMs", "told"]);
+    // `told` records when each target was last notified, and `gravity` is the legacy name of `severity`.
     expect(Object.values(alert.told)[0]).toEqual({ atMs: expect.any(Number), gravity: "high" });
   }));
 
-test("an unreachable target is reported and retried without delaying others, and the heartbeat stops meanwhile", () =>
+test("retries an unreachable target without delaying the other targets", () =>
   withHarness(async (harness) => {
     await harness.set(settings);
     harness.startLeader();
@@ -136,7 +137,8 @@ test("an unreachable target is reported and retried without delaying others, and
     expect(await harness.problem()).toBe("webhook at hooks.example.com: hooks.example.com does not respond");
     const events = harness.cluster.api.stored(eventKind).map(({ reason, count }) => [reason, count]);
     expect(events).toEqual([["AlertNotSent", 1]]);
-    // The alert is first sent after three minutes. The heartbeat stops after ten more minutes of failures.
+    // The alert is first sent after three minutes. The heartbeat (the requests to the host "alive") stops after ten
+    // more minutes of failures.
     const before = harness.requestsTo("alive").length;
     expect(before).toBeGreaterThanOrEqual(2);
     expect(before).toBeLessThanOrEqual(4);
@@ -178,22 +180,20 @@ test("invalid settings are reported in an event and in the ConfigMap until they 
     expect(harness.cluster.api.stored(configMapKind)).toEqual([]);
   }));
 
-test.each(["hooks", "alive"])(
-  "a call to %s that never returns delays neither other targets nor the heartbeat",
-  (stuck) =>
-    withHarness(async (harness) => {
-      harness.responses.set(`${stuck}.example.com`, () => new Promise(() => undefined));
-      await harness.set(settings);
-      harness.startLeader();
-      harness.findings = [nodeNotReady];
-      await harness.advance(10);
-      harness.findings = [];
-      await harness.advance(11);
-      expect(harness.mails).toHaveLength(2);
-      expect([harness.requestsTo("hooks").length, harness.requestsTo("alive").length]).toEqual(
-        stuck === "hooks" ? [1, 5] : [2, 1],
-      );
-    }),
+test.each(["hooks", "alive"])("a request to %s.example.com that never returns does not delay other requests", (stuck) =>
+  withHarness(async (harness) => {
+    harness.responses.set(`${stuck}.example.com`, () => new Promise(() => undefined));
+    await harness.set(settings);
+    harness.startLeader();
+    harness.findings = [nodeNotReady];
+    await harness.advance(10);
+    harness.findings = [];
+    await harness.advance(11);
+    expect(harness.mails).toHaveLength(2);
+    expect([harness.requestsTo("hooks").length, harness.requestsTo("alive").length]).toEqual(
+      stuck === "hooks" ? [1, 5] : [2, 1],
+    );
+  }),
 );
 
 test("a slow delivery is recorded once, even if the fault has cleared meanwhile", () =>
@@ -223,6 +223,7 @@ test("a test message is sent once and reported, even if its target is slow", () 
       metadata: { annotations: { [testAlertAnnotation]: "1" } },
     });
     await harness.advance(0.5);
+    // `trial` holds the results of the test message.
     const { trial } = readReport((await client.get(configMapKind, alertsObject)).data);
     expect(trial?.results).toEqual([{ to: "webhook at hooks.example.com" }, { to: "mail to ops@example.com" }]);
     expect(harness.requestsTo("hooks")).toHaveLength(1);

@@ -24,13 +24,13 @@ export interface AlertOptions extends DeliveryContext {
   readonly client: Client;
   readonly log: Log;
   readonly nodeName: string;
-  /** Returns the current problems. Rejects if the cluster cannot be read. */
+  /** Returns the current problems. Throws if the cluster cannot be read. */
   readonly findings: () => Promise<readonly Finding[]>;
 }
 
 const syncIntervalMs = 5000;
 const evaluationIntervalMs = 30_000;
-/** Deliveries that finish within this time are recorded at once; slower ones by a later pass. */
+/** How long a sync waits for deliveries to finish. The results of slower deliveries are recorded by a later sync. */
 const deliveryGraceMs = 1000;
 
 /** Runs on the leader until `signal` is aborted. */
@@ -62,7 +62,7 @@ class AlertLoop {
   #evaluatedMs = Number.NEGATIVE_INFINITY;
   #heartbeatMs = Number.NEGATIVE_INFINITY;
   #isSendingHeartbeat = false;
-  /** The last `wherry alerts test` that this leader started. */
+  /** The ID of the last `wherry alerts test` request that this leader started. */
   #startedTestId: string | undefined;
 
   constructor(options: AlertOptions) {
@@ -110,7 +110,7 @@ class AlertLoop {
     await this.#write();
   }
 
-  /** Returns undefined, and reports a warning event, if the settings are invalid. */
+  /** Parses the alert settings in the Secret. If they are invalid, reports a warning event and returns undefined. */
   #settingsOf(secret: Observed<Secret>): AlertSettings | undefined {
     try {
       const settings = readSettings(secret.data);
@@ -131,6 +131,7 @@ class AlertLoop {
   /** Sends the test message that `wherry alerts test` requested, if any. */
   async #startTest(secret: Observed<Secret>, settings: AlertSettings): Promise<void> {
     const testId = secret.metadata.annotations?.[testAlertAnnotation];
+    // `trial` is the result of the last test message, and `trial.asked` is the ID of the request for it.
     if (testId === undefined || testId === this.#report.trial?.asked || testId === this.#startedTestId) return;
     this.#startedTestId = testId;
     const trial = this.#notifier.sendTest(settings).then((results) => {
@@ -139,7 +140,7 @@ class AlertLoop {
     await this.#waitBriefly(trial);
   }
 
-  /** Sends a heartbeat if one is configured and due. Never rejects. */
+  /** Sends a heartbeat if one is configured and due. Never throws. */
   async #sendHeartbeat({ heartbeat }: AlertSettings, secret: Observed<Secret>): Promise<void> {
     const startedMs = this.#options.clock.monotonicMs();
     if (
@@ -177,6 +178,7 @@ class AlertLoop {
   async #write(): Promise<void> {
     const { client } = this.#options;
     const { state } = this.#report;
+    // `told` has an entry for each target that was notified of the alert.
     const alerts = state?.alerts.filter(({ told }) => Object.keys(told).length > 0) ?? [];
     const data = reportData({ ...this.#report, state: { ...(state ?? noAlerts), alerts } });
     const text = JSON.stringify(data);

@@ -22,12 +22,15 @@ interface Delivery {
 }
 
 const [minBackoffMs, maxBackoffMs] = [30_000, 600_000];
-/** The heartbeat stops after a target has failed for this long, so that the external monitor raises an alarm. */
+/**
+ * How long a target may fail before the heartbeat stops. Stopping the heartbeat makes the external monitor raise an
+ * alarm.
+ */
 const stuckMs = 600_000;
 
 const maxRetryAfterMs = 3_600_000;
 
-/** Sends to each target in the background, so that a stuck target delays nothing else. */
+/** Sends alerts to each target in the background, so that a stuck target does not delay the other targets. */
 export class Notifier {
   readonly #context: DeliveryContext;
   readonly #failures = new Map<string, Failure>();
@@ -51,7 +54,7 @@ export class Notifier {
     return [...this.#failures.values()].some(({ sinceMs }) => nowMs - sinceMs >= stuckMs);
   }
 
-  /** Starts the deliveries that are due. Resolves when they have finished, and never rejects. */
+  /** Starts the deliveries that are due. Resolves when they have finished, and never throws. */
   async start(state: AlertState, settings: AlertSettings): Promise<void> {
     const { clock } = this.#context;
     const timeZone = clock.timeZone ?? "UTC";
@@ -74,7 +77,10 @@ export class Notifier {
     );
   }
 
-  /** Applies the finished deliveries to `before`. `problem` names the targets that fail. */
+  /**
+   * Records the finished deliveries in the state `before`, and returns the new state. `problem` describes the failing
+   * targets.
+   */
   collect(
     before: AlertState,
     settings: AlertSettings,
@@ -137,6 +143,7 @@ function payloadOf(message: Message, cluster: string, nowMs: number, timeZone: s
   const active = [...firing, ...reminders];
   const view = (status: "firing" | "resolved") => (alert: Message["resolved"][number]) => {
     const { key, gravity, finding, risk, command, sinceMs } = alert;
+    // `gravity` is the legacy name of `severity`. The payload contains both fields.
     return { status, key, severity: gravity, gravity, finding, risk, command, since: rfc3339(sinceMs) };
   };
   return {

@@ -1,4 +1,4 @@
-/** Reads the objects that alerts need to check whether clients can reach the apps. */
+/** Checks whether clients can reach the applications through their Services and Ingresses, for use in alerts. */
 
 import { clusterApps } from "../../additions/diagnosis/apps.ts";
 import { ingressEventSelector, tlsSecretSelector } from "../../additions/diagnosis/causes/ingress_causes.ts";

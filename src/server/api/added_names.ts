@@ -1,6 +1,6 @@
 /**
- * The certificate names that `wherry connect` has added. They are cached in a file, because TLS starts before the
- * store.
+ * The extra names (SANs) that `wherry connect` has added to the API server's certificate. They are stored in a
+ * ConfigMap and cached in a file, because the certificate is needed before the store is available.
  */
 
 import { isCertificateName, tlsSanConfigMap } from "../../additions/wherry_api/cluster/tls_san.ts";
@@ -10,7 +10,7 @@ import type { Disk } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 
-/** Clients reject very large certificates. */
+/** The maximum number of added names. There is a limit because clients reject very large certificates. */
 const maxNames = 100;
 const pathOf = (dataDir: string) => `${dataDir}/pki/added-names`;
 

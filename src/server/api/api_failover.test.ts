@@ -53,7 +53,7 @@ async function withFullDisk(sim: Simulation) {
   return { first, second, third, client, run, until, statusOf, isReady, nodeStatus };
 }
 
-test("a node with a full disk keeps running and reporting its pods, and is listed as unable to write", async () => {
+test("a node with a full disk keeps running its pods and reporting their status", async () => {
   await simulate(1, async (sim) => {
     const { first, second, client, run, until, statusOf, isReady, nodeStatus } = await withFullDisk(sim);
     const servers = await membersAt(first, sim);
@@ -97,7 +97,7 @@ test("a node with a full disk keeps running and reporting its pods, and is liste
   });
 });
 
-test("a server that restarts on a full disk cannot report, so its pods are no longer ready", async () => {
+test("the pods of a server become unready if it restarts with a full disk", async () => {
   await simulate(2, async (sim) => {
     const { second, until, isReady, nodeStatus } = await withFullDisk(sim);
     second.kill();

@@ -1,6 +1,7 @@
 /**
- * A server with a full disk falls behind the others, so its own API can neither write nor show current state. Meanwhile
- * its kubelet, proxy and other in-process clients use the API of another server, under their usual identities.
+ * API failover for a server with a full disk. Such a server falls behind the other servers, so its own API can neither
+ * write nor show the current state. Until space is freed, its kubelet, proxy and other in-process clients use the API
+ * of another server, under their usual identities.
  */
 
 import { httpTransport } from "../../client/http_transport.ts";
@@ -17,7 +18,10 @@ export interface ApiFailoverOptions extends Pick<Env, "clock" | "log"> {
   readonly rpc: Pick<Rpc, "apiAt">;
 }
 
-/** Longer than the other server's quorum timeout, so that the caller gets that server's more specific error. */
+/**
+ * The timeout of a request to another server. It is longer than that server's quorum timeout, so that the caller
+ * receives that server's more specific error.
+ */
 const requestTimeoutMs = 15_000;
 const checkEveryMs = 1000;
 const checkAloneEveryMs = 5000;
@@ -31,7 +35,7 @@ export class ApiFailover {
     this.#options = options;
   }
 
-  /** Uses `local` unless there is a server to fail over to. A request is sent once, to one server. */
+  /** Returns a transport that uses `local` normally, and another server during a failover. Requests are not retried. */
   transport(local: Transport, user: ApiUser, userAgent: string): Transport {
     const { servers, rpc } = this.#options;
     const remote = (server: string) => httpTransport({ http: rpc.apiAt(server, user), server, userAgent });

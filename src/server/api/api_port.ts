@@ -1,4 +1,6 @@
-/** Serves the API over HTTPS with the cluster's credentials, and connects it to the pods of every node. */
+/**
+ * Serves the API over HTTPS with the cluster's credentials, and gives the API handler access to every node's kubelet.
+ */
 
 import type { AppFiles } from "../../additions/console/app_files.ts";
 import { withConsole } from "../../additions/console/console.ts";
@@ -55,6 +57,7 @@ export interface ApiPortEnv extends CallerRoutesEnv {
 
 export interface ApiPortOptions {
   readonly api: ApiServer;
+  /** The layers in front of the API: aggregation, API Priority and Fairness, and the audit log. */
   readonly front: RequestFilters;
   readonly agents: AgentFront;
   readonly datastore: Datastore;
@@ -67,7 +70,7 @@ export interface ApiPortOptions {
   readonly routes: readonly CallerRoute[];
 }
 
-/** Serves the API, and writes the admin kubeconfig. Rejects if the port is in use. */
+/** Serves the API, and writes the admin kubeconfig. Throws if the port is in use. */
 export async function serveApi(
   options: ApiPortOptions,
   config: Config,
@@ -189,7 +192,10 @@ function firstAddress(cidr: string): string {
   return formatIpv4(ipv4ToNumber(cidr.split("/")[0] ?? "") + 1);
 }
 
-/** Writes only if the existing file does not match `access`, because users edit it and the disk may be full. */
+/**
+ * Writes the kubeconfig, unless the existing file already matches `access`. Needless writes are avoided because users
+ * edit the file, and because the disk may be full.
+ */
 async function writeKubeconfig(disk: Disk, path: string, access: KubeconfigOptions): Promise<void> {
   if ((await disk.exists(path)) && kubeconfigMatches(new TextDecoder().decode(await disk.readFile(path)), access))
     return;
@@ -223,7 +229,8 @@ export async function loadCertificate(
 }
 
 /**
- * Renews the certificate until `signal` is aborted. With `admin`, changes to the added names take effect immediately.
+ * Renews the certificate periodically, until `signal` is aborted. If `options.admin` is set, also watches the names
+ * that `wherry connect` adds to the certificate, and applies changes immediately.
  */
 export async function renewCertificate(
   listening: Listening,

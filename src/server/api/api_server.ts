@@ -44,17 +44,25 @@ export interface ApiServer {
   readonly requests: ClientMetrics;
   /** A client with administrator rights. */
   readonly admin: Client;
-  /** Like `admin`, but exempt from admission webhooks and policies. Only for the takeover of a restored store. */
+  /**
+   * Like `admin`, but exempt from admission webhooks and policies. It is used only to adapt the objects of a restored
+   * backup to this host.
+   */
   readonly takeoverClient: Client;
   /** Resolves when the default RBAC roles are up to date, or when updating them has failed. */
   readonly defaultRoles: Promise<void>;
   /** A client for a Wherry component, acting as that user. Uses another server while this server's disk is full. */
   clientOf(name: string, group?: string): Client;
-  /** A client for a component that runs on the leader. Its writes are rejected once another term has begun. */
+  /**
+   * A client for a component that runs on the leader. Its writes are rejected once another leadership term has begun.
+   */
   leaderClient(name: string, term: number): Client;
 }
 
-/** Rejects if the credentials cannot be read or created, and with ConfigError if a configured file cannot be used. */
+/**
+ * Starts the API. Throws if the credentials cannot be read or created. Throws ConfigError if a configured file cannot
+ * be used.
+ */
 export async function openApiServer(
   { store, servers, cluster }: Datastore,
   config: Config,

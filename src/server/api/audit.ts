@@ -9,7 +9,7 @@ import { describeError } from "../../env/log.ts";
 import type { Config } from "../config/config.ts";
 import { ConfigError } from "../config/settings.ts";
 
-/** Rejects with ConfigError if the policy cannot be read or is invalid. */
+/** Reads the audit policy and opens the log file. Throws ConfigError if the policy cannot be read or is invalid. */
 export async function openAudit(
   config: NonNullable<Config["audit"]>,
   core: ApiCore,

@@ -9,7 +9,7 @@ import { describeError } from "../../env/log.ts";
 import type { Config } from "../config/config.ts";
 import { ConfigError } from "../config/settings.ts";
 
-/** Rejects with ConfigError if a configured file cannot be used. */
+/** Builds the authentication options from the configuration. Throws ConfigError if a configured file cannot be used. */
 export async function authenticationOptions(
   config: Config,
   adminToken: string,
@@ -44,7 +44,7 @@ async function staticTokens(path: string | undefined, disk: Disk): Promise<reado
   }
 }
 
-/** Rejects with ConfigError if the issuer's CA file cannot be read. */
+/** Returns the OIDC settings with the issuer's CA loaded. Throws ConfigError if the CA file cannot be read. */
 export async function oidcSettings(oidc: Config["oidc"], disk: Disk): Promise<OidcSettings | undefined> {
   if (oidc === undefined) return undefined;
   const { caFile, ...settings } = oidc;
@@ -52,7 +52,7 @@ export async function oidcSettings(oidc: Config["oidc"], disk: Disk): Promise<Oi
   return { ...settings, caPem };
 }
 
-/** Rejects with ConfigError if the file is unreadable or empty. */
+/** Returns the OIDC client secret, if one is configured. Throws ConfigError if its file is unreadable or empty. */
 export async function readOidcClientSecret(
   { oidcClientSecret: source }: Config,
   disk: Disk,

@@ -1,4 +1,4 @@
-/** Routes that work through the API with the rights of their caller, and never with the server's own. */
+/** HTTP routes whose handlers call the API with the permissions of the requesting user, never with the server's own. */
 
 import type { Reader } from "../../additions/deploy/read/input.ts";
 import { deployPath } from "../../additions/deploy/route/protocol.ts";
@@ -17,7 +17,7 @@ export interface Caller {
 }
 
 export interface CallerRoute {
-  /** A Hono pattern, such as "/wherry/v1/deploy/:action". The route gets all methods. */
+  /** A Hono path pattern, such as "/wherry/v1/deploy/:action". The route handles all HTTP methods. */
   readonly path: string;
   handle(request: Request, caller: Caller): Promise<Response>;
 }
@@ -27,7 +27,7 @@ export interface CallerRoutesEnv extends Env {
   readonly readDeployInput?: Reader;
 }
 
-/** Each route loads its code on first use. */
+/** Returns the routes. Each route loads its code on first use. */
 export function callerRoutes(env: CallerRoutesEnv, lifecycle: Lifecycle): CallerRoute[] {
   let deploy: Promise<CallerRoute["handle"]> | undefined;
   return [

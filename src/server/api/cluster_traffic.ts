@@ -25,7 +25,10 @@ const responseTimeoutMs = 3000;
 /** List options that read from this server's cache, which is recent enough and works without a quorum. */
 const fromMemory = { resourceVersion: "0" };
 
-/** `isVisible` returns whether the client may see the pods of a namespace. */
+/**
+ * Queries every node, and returns the traffic between workloads. `isVisible` returns whether the client may see the
+ * pods of a namespace.
+ */
 export async function clusterTraffic(
   { client, kubelets, clock }: ClusterTrafficOptions,
   isVisible: (namespace: string) => boolean,
@@ -53,6 +56,7 @@ export async function clusterTraffic(
   return {
     seconds: Math.max(0, ...reports.map(({ seconds }) => seconds)),
     calls: namedTraffic(reports, objects, isVisible),
+    // `silent` lists the nodes that sent no report.
     silent: results.filter(({ report }) => report === undefined).map(({ node }) => node),
   };
 }

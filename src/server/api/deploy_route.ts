@@ -1,4 +1,7 @@
-/** The HTTP side of deploy/route/service.ts. */
+/**
+ * The HTTP handler for deploy/route/service.ts. A run is one long operation, such as an apply or a removal, whose
+ * progress events are streamed to the client.
+ */
 
 import { maxRequestBytes, runParameter } from "../../additions/deploy/route/protocol.ts";
 import {

@@ -1,6 +1,6 @@
 /**
- * The front-proxy client certificate, with which this server authenticates to extension servers. Its CA signs nothing
- * else, and is published in the extension-apiserver-authentication ConfigMap.
+ * The front-proxy client certificate, with which this server authenticates to extension API servers. The certificate
+ * has a dedicated CA, which is published in the extension-apiserver-authentication ConfigMap.
  */
 import { type CredentialOptions, loadCertificate } from "../../api/credentials.ts";
 import type { ValueCipher } from "../../api/registry/storage/encryption.ts";
@@ -25,7 +25,9 @@ const configMapName = { namespace: "kube-system", name: "extension-apiserver-aut
 /** How long the certificate is cached before it is checked for renewal. */
 const cacheMs = 3_600_000;
 
-/** Returns a function that loads the certificate. It is issued on first use, and renewed before it expires. */
+/**
+ * Returns a function that loads the certificate. The certificate is issued on first use, and renewed before it expires.
+ */
 export function frontProxyCertificate(
   store: Store,
   cipher: ValueCipher,

@@ -5,7 +5,7 @@ export interface HealthState {
   readonly store: Pick<Store, "status">;
   /** Returns why the external etcd is unhealthy, if it is. Undefined with the embedded store. */
   readonly problem: (() => string | undefined) | undefined;
-  /** True while the RBAC roles are being loaded. Requests wait until then. */
+  /** True while the RBAC roles are being loaded. Requests wait until loading has finished. */
   isLoading(): boolean;
   /** True until the default roles have been written. */
   isNew(): boolean;

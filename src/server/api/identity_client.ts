@@ -13,7 +13,7 @@ export interface IdentityClientOptions {
   readonly address?: string | undefined;
   /** The client's address, if `address` is that of the ingress proxy. */
   readonly forwardedFor?: string | undefined;
-  /** Makes all further requests fail, and ends the open streams. */
+  /** When aborted, all further requests fail and the open streams end. */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -22,15 +22,17 @@ export type ClientAs = (identity: Identity, options?: IdentityClientOptions) => 
 const server = "https://localhost";
 
 /**
- * A client inside the server that acts as `identity`. Its requests pass the whole HTTP handler except authentication:
- * flow control, authorization, admission and the audit log.
+ * Returns an in-process API client that acts as `identity`. Its requests skip authentication, but pass through all
+ * other layers of the HTTP handler: flow control, authorization, admission and the audit log.
  */
 export function identityClient(
   handler: Pick<ApiHandler, "fetchAs">,
   identity: Identity,
   { userAgent = "wherry", address = "127.0.0.1", forwardedFor, signal: lifetime }: IdentityClientOptions = {},
 ): RestClient {
-  /** Reading the body to its end releases the request's flow-control seat, and completes its audit event. */
+  /**
+   * Reads the response body to its end, which releases the request's flow-control seat and completes its audit event.
+   */
   const textOf = (response: Response) => response.text().finally(() => notifyWritten(response));
 
   const send = async (request: ApiRequest, signal: AbortSignal | undefined) => {

@@ -14,8 +14,8 @@ import { type ApiPortOptions, loadCertificate, renewCertificate } from "./api_po
 const retryMs = 30_000;
 
 /**
- * Serves the port until the server stops, and never rejects. If the port is in use, this keeps retrying instead of
- * failing the server, because only metrics are affected.
+ * Serves the kubelet port until the server stops. Never throws: if the port is in use, it keeps retrying instead of
+ * stopping the server, because only metrics are affected.
  */
 export async function serveKubelet(
   options: Pick<ApiPortOptions, "api" | "credentials">,

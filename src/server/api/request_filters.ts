@@ -1,4 +1,7 @@
-/** Sets up the layers in front of the API's objects: aggregation, API Priority and Fairness, and the audit log. */
+/**
+ * Sets up the layers that a request passes before it reaches the API: aggregation, API Priority and Fairness, and the
+ * audit log.
+ */
 
 import { Aggregator } from "../../api/aggregation/aggregator.ts";
 import {
@@ -27,7 +30,7 @@ import { openAudit } from "./audit.ts";
 import { frontProxyCertificate, publishFrontProxy } from "./front_proxy.ts";
 
 export interface RequestFilters {
-  /** For createHttpHandler. */
+  /** The options to pass to `createHttpHandler`. */
   readonly http: {
     readonly aggregator: Aggregator;
     readonly flowControl: FlowControl;
@@ -35,7 +38,10 @@ export interface RequestFilters {
   } & Required<Pick<HttpOptions, "readPod">>;
   /** Checks whether an APIService's extension server is available. The APIService controller calls this. */
   checkExtension(apiService: Observed<APIService>): Promise<Availability>;
-  /** For autoscalers: gets a path from an extension server. Resolves with undefined if none is registered for it. */
+  /**
+   * Sends a GET request for `path` to the extension server that serves it. Returns undefined if there is no such
+   * server. Autoscalers use this to read metrics.
+   */
   readExtension(path: string): Promise<unknown>;
   /** Prometheus metrics on the availability of APIServices. */
   families(): readonly Family[];
@@ -49,7 +55,10 @@ export interface RequestFiltersOptions {
   readonly credentials: CredentialOptions;
 }
 
-/** Rejects with ConfigError if the audit policy is invalid. The informers stop when `signal` is aborted. */
+/**
+ * Creates the filters. Their informers stop when `signal` is aborted. Throws ConfigError if the audit policy is
+ * invalid.
+ */
 export async function createRequestFilters(
   { api, store, credentials }: RequestFiltersOptions,
   config: Pick<Config, "audit">,
@@ -74,6 +83,7 @@ export async function createRequestFilters(
   const changed = () => flowControl.changed();
   flowSchemas.on({ add: changed, update: changed, delete: changed });
   priorityLevels.on({ add: changed, update: changed, delete: changed });
+  /** Tells the kind registry which group versions are served by extension servers instead of the built-in API. */
   const updateReplacedKinds = () => {
     const external = apiServices.list().filter(({ spec }) => spec.service);
     api.kinds.setReplaced(new Set(external.map(({ spec }) => `${spec.group}/${spec.version}`)));

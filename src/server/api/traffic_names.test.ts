@@ -20,7 +20,7 @@ const service = (namespace: string, name: string, clusterIP: string, selector?: 
   spec: { clusterIP, selector },
   status: {},
 });
-// The cast is safe, because only these fields are read.
+// Safe cast: the code under test reads only these fields.
 const objects = {
   pods: [pod("shop", "front", "10.42.0.2"), pod("shop", "cart", "10.42.0.3"), pod("bank", "safe", "10.42.0.4")],
   services: [
@@ -76,7 +76,7 @@ test("traffic is reported between workloads, and DNS queries are omitted", () =>
   ]);
 });
 
-test("names are hidden in the namespaces whose pods the client may not see", () => {
+test("hides workload names in namespaces that the client may not see", () => {
   const visibleFlows = flows((namespace) => namespace === "shop");
   expect(visibleFlows).toContainEqual(["Deployment shop/cart", "hidden", 1, 10, undefined]);
   expect(JSON.stringify(visibleFlows)).not.toMatch(/bank|safe|kubernetes/);

@@ -1,4 +1,4 @@
-/** Maps the IP addresses in the nodes' traffic counts to workloads and Services. Pure. */
+/** Maps the IP addresses in the nodes' traffic reports to workloads and Services. Performs no I/O. */
 import { isDone } from "../../additions/diagnosis/pod_view.ts";
 import type { NodeTraffic, TrafficFlow, TrafficPeer } from "../../additions/wherry_api/metrics/traffic_report.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
@@ -14,7 +14,7 @@ interface Owned {
 export interface TrafficObjects {
   readonly pods: readonly Observed<Pod>[];
   readonly services: readonly Observed<Service>[];
-  /** ReplicaSets and Jobs, which own pods and are owned by other workloads in turn. */
+  /** The ReplicaSets and Jobs, which link a pod to its top-level workload, such as a Deployment or CronJob. */
   readonly controllers: readonly Owned[];
 }
 
@@ -67,7 +67,7 @@ export function namedTraffic(
   );
 }
 
-/** Traffic to the cluster's DNS server is omitted, because every pod uses it. */
+/** Whether this is the cluster's DNS Service. Its traffic is omitted, because every pod uses it. */
 const isDnsService = ({ metadata }: Observed<Service>) =>
   metadata.namespace === "kube-system" && metadata.name === "kube-dns";
 
@@ -101,7 +101,8 @@ class WorkloadIndex {
   }
 
   /**
-   * Returns the workload that served the call. If the pod is gone, returns the workload that the Service selects now.
+   * Returns the workload that served the connections. If the pod is gone, returns the workload that the Service selects
+   * now.
    */
   targetOf({ to, endpoint }: Call): NamedPeer | undefined {
     const service = this.#services.get(to);

@@ -1,4 +1,7 @@
-/** Checks `--api-address`, and connects its election to the store and to the other servers. */
+/**
+ * Sets up `--api-address`, a floating IP address for the API. Validates the address, and starts the election that
+ * decides which server holds it.
+ */
 
 import { abortAfter, sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
@@ -15,7 +18,7 @@ import { runElection } from "./election.ts";
 import type { FloatingAddressLink } from "./link.ts";
 
 export interface ApiAddressEnv extends Env {
-  /** Absent in the simulator. */
+  /** Opens the host's network interface for a floating address. Absent in the simulator. */
   readonly floatingAddress?: (address: string) => Promise<FloatingAddressLink>;
 }
 
@@ -26,14 +29,15 @@ const encode = (text: string) => new TextEncoder().encode(text);
 const decode = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 const markerPath = ({ dataDir }: Config) => `${dataDir}/api-address`;
 
-/** The address with which this server last started, or "". */
+/** Returns the `--api-address` with which this server last started, or "" if it had none. */
 async function previousAddress(config: Config, { disk }: Env): Promise<string> {
   return (await disk.exists(markerPath(config))) ? decode(await disk.readFile(markerPath(config))) : "";
 }
 
 /**
- * Prepares the floating address on this host. This runs before the server joins, so that a wrong address does not leave
- * a member behind. Rejects with ConfigError if a newly configured address cannot be announced from this host.
+ * Prepares the floating address on this host. This runs before the server joins the cluster, so that a wrong address
+ * does not leave behind a registered member that never starts. Throws ConfigError if a newly configured address cannot
+ * be announced from this host.
  */
 export async function openApiAddress(
   config: Config,
@@ -55,8 +59,8 @@ export async function openApiAddress(
 }
 
 /**
- * Starts the election for the address. Rejects with ConfigError if this is the only server, the address is newly
- * configured, and another host already uses it.
+ * Starts the election for the address. Throws ConfigError if a single-server cluster is given a new address that
+ * another host already uses.
  */
 export async function startApiAddress(
   link: FloatingAddressLink | undefined,
@@ -147,7 +151,10 @@ async function rejectIfInUse(link: FloatingAddressLink, address: string, { clock
   }
 }
 
-/** Publishes this server's address if it has changed, and logs the servers that have a different one. */
+/**
+ * Saves this server's `--api-address` in the store if it has changed. Logs an error if other servers have a different
+ * address.
+ */
 async function recordAddress(
   { store, servers }: Datastore,
   config: Config,

@@ -7,14 +7,15 @@ export interface ElectionOptions {
   readonly link: FloatingAddressLink;
   readonly clock: Clock;
   readonly log: Log;
-  /** The IP addresses of this server and of the others. */
+  /** The IP address of this server. */
   readonly own: string;
+  /** Returns the IP addresses of the other servers. */
   others(): readonly string[];
   /** False if this server is already known to be unable to serve writes. */
   isEligible(): boolean;
-  /** Resolves when a quorum has confirmed a read of this server. */
+  /** Resolves when this server has completed a linearizable read, which proves that it can reach a quorum. */
   confirmOwnQuorum(): Promise<unknown>;
-  /** Resolves when a quorum has confirmed a read of another server. */
+  /** Resolves when another server has completed a linearizable read. */
   confirmOtherQuorum(): Promise<unknown>;
   /** Called on every poll that detects another host with the address. */
   onHolderDetected(mac: string): void;
@@ -25,9 +26,15 @@ const confirmEveryMs = 400;
 const takeAfterMs = 600;
 /** A server whose last quorum-confirmed read is older than this may be partitioned from the others. */
 const staleQuorumMs = 800;
-/** A server releases the address after this long without a quorum-confirmed read. It outlasts a Raft election. */
+/**
+ * A server releases the address after this long without a quorum-confirmed read. This is longer than a Raft election
+ * takes.
+ */
 const unconfirmedLimitMs = 5000;
-/** Neighbours may miss an announcement, so it is repeated after these numbers of ticks. */
+/**
+ * The ticks, counted from taking the address, at which it is announced. It is repeated because neighbours may miss an
+ * announcement.
+ */
 const announceAtTicks: ReadonlySet<number> = new Set([0, 1, 5, 25]);
 
 interface ElectionState {
@@ -38,9 +45,9 @@ interface ElectionState {
   readonly servers: number;
   /** The time since a quorum last confirmed a read. */
   readonly unconfirmedMs: number;
-  /** The time for which no other host has had the address. */
+  /** How long no other host has been seen with the address. */
   readonly silentMs: number;
-  /** Whether the quorum or a neighbour responded during that time. */
+  /** Whether the quorum or a neighbour responded during `silentMs`, which shows that this host's network works. */
   readonly isOnNetwork: boolean;
   /** The number of consecutive polls in which another host had the address too. */
   readonly conflicts: number;
@@ -58,7 +65,7 @@ function shouldHold(state: ElectionState): boolean {
   );
 }
 
-/** Repeats a check at a limited rate, without waiting for it, and records when the last successful one began. */
+/** Repeats a check in the background at a limited rate, and records the start time of the last successful check. */
 class RepeatedCheck {
   passedMs = Number.NEGATIVE_INFINITY;
   #startedMs = Number.NEGATIVE_INFINITY;

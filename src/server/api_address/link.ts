@@ -1,14 +1,20 @@
-/** What the floating API address needs from the host. Implemented in env/real/net/floating_address.ts. */
+/** The host network operations for the floating API address. Implemented in env/real/net/floating_address.ts. */
 export interface FloatingAddressLink {
   /** Why this host cannot announce the address, or undefined if it can. */
   problem(): Promise<string | undefined>;
-  /** Adds the address, or extends its lifetime. It is removed unless this is called at least once a second. */
+  /**
+   * Adds the address to this host, or extends its lifetime. The address expires unless this is called at least once a
+   * second.
+   */
   hold(): Promise<void>;
   /** Removes the address from this host, even if an earlier process added it. */
   release(): Promise<void>;
   /** Sends gratuitous ARP. */
   announce(): void;
-  /** Returns what was received since the last call, then sends ARP probes for the address and for `neighbours`. */
+  /**
+   * Returns a summary of the ARP packets received since the last call. Then sends ARP probes for the floating address
+   * and for the `neighbours` addresses.
+   */
   poll(neighbours: readonly string[]): PollResult;
   close(): void;
 }

@@ -12,7 +12,7 @@ test("the contact and the external account binding are read from flags", () => {
   });
 });
 
-test("an incomplete or malformed binding is rejected without showing the key", () => {
+test("an incomplete or malformed external account binding is rejected without printing the key", () => {
   expect(() => acmeOf("--acme-eab-kid=k")).toThrow("--acme-eab-kid requires --acme-eab-hmac-key");
   expect(() => acmeOf("--acme-eab-kid=k", "--acme-eab-hmac-key=top secret")).toThrow(
     /^--acme-eab-hmac-key is not base64url: copy/,

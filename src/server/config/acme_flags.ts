@@ -38,7 +38,7 @@ export interface AcmeSettings {
   readonly externalAccount?: { readonly keyId: string; readonly hmacKey: string } | undefined;
 }
 
-/** Throws ConfigError. */
+/** Converts the flag values into ACME settings. Throws ConfigError if they are invalid. */
 export function acmeSettingsOf(
   values: z.infer<z.ZodObject<typeof acmeFlagShapes>>,
   sourceOf: (name: string) => string,

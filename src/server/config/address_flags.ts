@@ -38,7 +38,7 @@ export interface AddressSettings {
   readonly apiAddress?: string | undefined;
 }
 
-/** Throws ConfigError. */
+/** Converts the flag values into address settings. Throws ConfigError if they are invalid. */
 export function addressSettingsOf(
   values: z.infer<typeof Values> & { readonly "bind-address": string },
   { clusterCidr, serviceCidr, loadBalancerPool }: NetworkSettings,

@@ -4,7 +4,7 @@ import { readConfig } from "./read_config.ts";
 const read = (argv: readonly string[], environment: Record<string, string> = {}) =>
   readConfig({ argv, environment, readYaml: () => undefined, hostName: () => "host", hostAddress: () => "192.0.2.7" });
 
-test("--agent is a flag or a variable, and is off by default", () => {
+test("--agent is off by default, and can be set by flag or environment variable", () => {
   expect([read([]).agent, read(["--agent"]).agent, read([], { WHERRY_AGENT: "true" }).agent]).toEqual([
     false,
     true,
@@ -25,7 +25,7 @@ test("an agent rejects the settings that it would ignore", () => {
   expect(read(["--agent", "--disable", "ingress", "--pod-network", "wireguard"]).disable).toEqual(["ingress"]);
 });
 
-test("an agent accepts a watchdog device, but not the other settings for node failures", () => {
+test("an agent accepts --watchdog-device, but rejects the other node failure settings", () => {
   expect(read(["--agent", "--watchdog-device", "/dev/watchdog1"]).watchdogDevice).toBe("/dev/watchdog1");
   expect(() => read(["--agent", "--default-unreachable-toleration-seconds", "5"])).toThrow("only to servers");
 });

@@ -30,7 +30,7 @@ export function checkAgentSettings(
   const serverGroupSettings = groups
     .filter(({ title }) => serverGroups.includes(title))
     .flatMap(({ settings }) => settings)
-    // An agent fences its pods as a server does.
+    // Allow this flag on an agent, because agents also use a watchdog to fence themselves.
     .filter(({ name }) => name !== "watchdog-device");
   for (const name of givenSettingNames) {
     if (clusterSettings.includes(name)) throw reject(sourceOf(name), "an agent gets this setting from the servers");

@@ -21,7 +21,7 @@ export const capacityFlags: readonly Setting[] = [
   },
 ];
 
-/** The addresses in a /24, minus the network, gateway and broadcast addresses. */
+/** The number of pod IPs on a node: the addresses in a /24, minus the network, gateway and broadcast addresses. */
 const podAddresses = 253;
 const podCountError = `must be a whole number from 1 to ${podAddresses}, because a node's pod CIDR is a /24`;
 
@@ -43,7 +43,7 @@ const fieldByResourceName = new Map<string, keyof Reserved>([
   ["ephemeral-storage", "storageBytes"],
 ]);
 
-/** Throws ConfigError. */
+/** Converts the flag values into the node's reservations and pod limit. Throws ConfigError if they are invalid. */
 export function capacitySettingsOf(
   values: z.infer<typeof Values>,
 ): Pick<NodeSettings, "reserved" | "reservedBy" | "maxPods"> {

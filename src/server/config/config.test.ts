@@ -32,7 +32,7 @@ describe("readConfig", () => {
     expect(config.logLevel).toBe("warn");
   });
 
-  test("the default toleration seconds are 300, and come from a flag, a variable or the file", () => {
+  test("the toleration seconds default to 300 and are configurable", () => {
     expect(read([]).tolerationSeconds).toEqual({ notReady: 300, unreachable: 300 });
     const environment = { WHERRY_DEFAULT_UNREACHABLE_TOLERATION_SECONDS: "0" };
     const flag = "--default-not-ready-toleration-seconds";
@@ -85,7 +85,7 @@ describe("readConfig", () => {
     expect(read([...etcd, "--https-listen-port", "2380"]).httpsListenPort).toBe(2380);
   });
 
-  test("an external etcd is configured by URLs, and excludes the flags of the embedded store", () => {
+  test("--datastore-endpoint configures an external etcd and conflicts with the embedded store's flags", () => {
     expect(read([]).datastore).toBeUndefined();
     const urls = "https://192.0.2.1:2379,https://192.0.2.2:2379/";
     const files = ["--datastore-cafile", "/ca", "--datastore-certfile", "/crt", "--datastore-keyfile", "/key"];
@@ -115,7 +115,7 @@ describe("readConfig", () => {
     expectError([...etcd, "--store-reads", "lease"], "--store-reads cannot be used with --datastore-endpoint");
   });
 
-  test("there is no etcd port unless one is given", () => {
+  test("the etcd port is off by default", () => {
     expect(read([]).etcdPort).toBeUndefined();
     expect(read(["--etcd-port", "2379"]).etcdPort).toBe(2379);
     expect(() => read(["--etcd-port", "0"])).toThrow('--etcd-port "0" must be at least 1');
@@ -157,7 +157,7 @@ describe("readConfig", () => {
     expect(() => poolOf("--load-balancer-pool", "10.43.9.0/24")).toThrow("overlaps service-cidr 10.43.0.0/16");
   });
 
-  test("OIDC requires an https issuer and a client ID, and reads its secret from a file or a variable", () => {
+  test("the OIDC settings are parsed and validated", () => {
     const flags = ["--oidc-issuer-url=https://id.example.com", "--oidc-client-id=wherry", "--oidc-groups-claim=groups"];
     expect(read(flags).oidc).toMatchObject({ usernameClaim: "sub", groupsClaim: "groups", groupsPrefix: "" });
     expect(read([]).oidc).toBeUndefined();
@@ -190,7 +190,7 @@ describe("readConfig", () => {
     expect(read(["--service-cidr", "10.41.0.0/16"]).serviceCidr).toBe("10.41.0.0/16");
   });
 
-  test("a token is never repeated in an error, nor is a password in a URL", () => {
+  test("errors do not print tokens or URL passwords", () => {
     expect(() => read(["--token", "short"])).toThrow(new ConfigError("--token must have at least 16 characters"));
     expect(() => read(["--datastore-endpoint", "https://root:password@192.0.2.1:2379"])).toThrow(
       '--datastore-endpoint "https://...@192.0.2.1:2379" must be URLs',
@@ -205,7 +205,7 @@ describe("readConfig", () => {
     expect(() => read([], { WHERRY_NODE_IP: address })).toThrow(`WHERRY_NODE_IP ${address}: pods`);
   });
 
-  test("a host without an address throws NoAddressYet, unless --node-ip is set or a setting is invalid", () => {
+  test("throws NoAddressYet if the settings are valid but the host has no address", () => {
     const sourcesWithoutAddress = {
       environment: {},
       readYaml: () => undefined,
@@ -223,7 +223,7 @@ describe("readConfig", () => {
     ["-a..b_.c-", "a.b.c"],
     ["x".repeat(64), "x".repeat(63)],
     ["___", "node"],
-  ])("a host called %s has a node called %s", (hostName, nodeName) => {
+  ])("converts the hostname %s into the node name %s", (hostName, nodeName) => {
     const sources = { argv: [], environment: {}, readYaml: () => undefined, hostAddress: () => "192.0.2.7" };
     expect(readConfig({ ...sources, hostName: () => hostName }).nodeName).toBe(nodeName);
     expect(read(["--node-name", nodeName]).nodeName).toBe(nodeName);

@@ -54,7 +54,10 @@ export interface Config extends AddressSettings, NetworkSettings {
   readonly token: string | undefined;
   readonly disable: readonly Part[];
   readonly localStoragePath: string;
-  /** How long deleted volumes, claims and namespaces can be undeleted. 0 turns the trash off. */
+  /**
+   * How long deleted volumes, PVCs and namespaces stay in the trash, from which they can be restored. 0 disables the
+   * trash.
+   */
   readonly trashRetentionMs: number;
   readonly volumePoolPath?: string | undefined;
   /** How reads are made linearizable (store/DESIGN.md). */
@@ -64,7 +67,7 @@ export interface Config extends AddressSettings, NetworkSettings {
    * corrupt store fails the start, and a server without quorum waits.
    */
   readonly recover?: "snapshot" | "majority" | undefined;
-  /** The arguments of the `wherry restore` that runs if the data directory has no store. */
+  /** The arguments for `wherry restore`, which runs at startup if the data directory has no store. */
   readonly restore?: readonly string[] | undefined;
   readonly tokenAuthFile: string | undefined;
   /** OpenID Connect authentication; see api/authentication/oidc_users.ts. */
@@ -88,7 +91,10 @@ export interface Config extends AddressSettings, NetworkSettings {
   /** The retention of the event history. A `maxDays` of 0 turns the history off. */
   readonly history: { readonly maxDays: number; readonly maxSizeMb: number };
   readonly tolerationSeconds: TolerationSeconds;
-  /** A device path, or "none" to rely on the guard process alone for fencing. */
+  /**
+   * The path of the watchdog device for fencing. With "none", fencing relies only on Wherry's guard process, which
+   * freezes the affected pods.
+   */
   readonly watchdogDevice: string;
   readonly disableUpgrade?: boolean | undefined;
   readonly node: NodeSettings;

@@ -84,7 +84,7 @@ export const evictionFlagShapes = {
 
 const Values = z.object(evictionFlagShapes);
 
-/** Throws ConfigError. */
+/** Converts the flag values into eviction settings. Throws ConfigError if they are invalid. */
 export function evictionSettingsOf(values: z.infer<typeof Values>): EvictionSettings {
   const [highPercent, lowPercent] = [values["image-gc-high-threshold"], values["image-gc-low-threshold"]];
   if (lowPercent >= highPercent)

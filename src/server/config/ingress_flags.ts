@@ -1,4 +1,7 @@
-/** The flags of `wherry up` for the ingress proxy: timeouts, limits, and the proxies in front of it. */
+/**
+ * The flags of `wherry up` for the ingress proxy: timeouts, limits, and which load balancers in front of it are
+ * trusted.
+ */
 import { z } from "zod";
 import { parseCidr } from "../../ingress/cidr.ts";
 import { defaultHttpSettings as defaults, type HttpSettings } from "../../ingress/http_settings.ts";

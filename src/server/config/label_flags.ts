@@ -26,7 +26,7 @@ interface Values {
   readonly agent: boolean;
 }
 
-/** Throws ConfigError. */
+/** Parses the node's labels and taints. Throws ConfigError if they are invalid. */
 export function labelSettingsOf(values: Values): Pick<NodeSettings, "labels" | "taints"> {
   const taints = values["node-taint"].map(taintOf);
   const duplicate = taints.find(

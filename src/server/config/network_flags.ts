@@ -40,7 +40,7 @@ export const networkFlags: readonly Setting[] = [
   },
 ];
 
-/** An IPv4 network whose host bits are zero. `bits` bounds the prefix length. */
+/** Returns a schema for an IPv4 network whose host bits are zero. `bits` is the allowed range of prefix lengths. */
 function network(bits: { readonly from: number; readonly to: number }) {
   return z.string().refine(
     (text) => {
@@ -101,7 +101,7 @@ export interface NetworkSettings {
   readonly clusterCidr: string;
   readonly serviceCidr: string;
   readonly nodePortRange: { readonly from: number; readonly to: number };
-  /** Within `serviceCidr`. */
+  /** The ClusterIP of the cluster's DNS server, within `serviceCidr`. */
   readonly clusterDns: string;
   /** DNS zones that are forwarded to specific servers instead of the host's resolvers. */
   readonly dnsForward: readonly ForwardedZone[];
@@ -112,7 +112,7 @@ export interface NetworkSettings {
   readonly ingress: HttpSettings;
 }
 
-/** Throws ConfigError. */
+/** Converts the flag values into network settings. Throws ConfigError if they are invalid. */
 export function networkSettingsOf(values: z.infer<typeof Values>, sourceOf: (name: string) => string): NetworkSettings {
   const [clusterCidr, serviceCidr] = [values["cluster-cidr"], values["service-cidr"]];
   if (cidrsOverlap(clusterCidr, serviceCidr)) {

@@ -9,7 +9,7 @@ const read = (line: string) => readConfig({ ...sources, argv: line.split(" ") })
 const mebibyte = 2 ** 20;
 const host = { ...simHostInfo, cpus: 2, memoryBytes: 1024 * mebibyte };
 
-test("both reservations are subtracted from what is allocatable, and from the limit of the pods' cgroup", () => {
+test("system and kube reservations reduce the allocatable resources and the pods' cgroup limits", () => {
   const settings = read("--system-reserved cpu=100m,memory=100Mi --kube-reserved cpu=0.4,memory=300Mi --max-pods 40");
   expect(allocatableOf(host, settings)).toMatchObject({ pods: 40, cpuMillis: 1500, memoryBytes: 524 * mebibyte });
   expect(podsLimitsOf(settings, host)).toEqual({ memoryBytes: 624 * mebibyte, cpuShares: 1536 });

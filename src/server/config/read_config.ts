@@ -32,7 +32,10 @@ const endpoint = z
   .transform((url) => url.replace(/\/$/, ""));
 
 const wholeSecondsError = "must be a whole number of seconds from 0 to 999999999, such as 30";
-/** This avoids z.coerce, which would read an empty value as 0 and so evict pods immediately. */
+/**
+ * The schema of a toleration time. It avoids z.coerce, which would read an empty value as 0 and so evict pods
+ * immediately.
+ */
 const tolerationSeconds = z
   .union([z.string(), z.number()], { error: wholeSecondsError })
   .refine((value) => /^\d{1,9}$/.test(String(value)), wholeSecondsError)
@@ -133,7 +136,10 @@ function oidcOf(values: z.infer<typeof Settings>, sourceOf: (name: string) => st
   };
 }
 
-/** Takes the secret from a file or a variable. No flag holds it, because any user can read a process's arguments. */
+/**
+ * Returns the source of the OIDC client secret: a file or an environment variable. There is no flag for the secret
+ * itself, because any user can read a process's arguments.
+ */
 function oidcClientSecretOf(
   values: z.infer<typeof Settings>,
   { WHERRY_OIDC_CLIENT_SECRET: value }: SettingSources["environment"],
@@ -150,8 +156,9 @@ function oidcClientSecretOf(
 }
 
 /**
- * Flags override variables, variables override the file, and the file overrides the defaults. Throws ConfigError for
- * invalid settings, and NoAddressYet if they are valid but the host's network is not up.
+ * Reads and validates the configuration. Flags override environment variables, variables override the file, and the
+ * file overrides the defaults. Throws ConfigError for invalid settings, and NoAddressYet if they are valid but the
+ * host's network is not up.
  */
 export function readConfig(sources: ConfigSources): Config {
   const { values, sourceOf, given: names } = readSettings(upCommand, Settings, sources);
@@ -247,7 +254,7 @@ export function readConfig(sources: ConfigSources): Config {
   };
 }
 
-/** Returns undefined if the embedded store is used. */
+/** Returns the settings of the external etcd, or undefined if the embedded store is used. */
 function datastoreOf(
   values: z.infer<typeof Settings>,
   sourceOf: (name: string) => string,

@@ -44,7 +44,10 @@ export const restoreFlagShapes = {
 
 const Values = z.object(restoreFlagShapes);
 
-/** The arguments for `wherry restore`, or undefined without `--restore`. Throws ConfigError. */
+/**
+ * Returns the arguments for `wherry restore`, or undefined without `--restore`. Throws ConfigError if another restore
+ * flag is set without `--restore`.
+ */
 export function restoreArgumentsOf(
   values: z.infer<typeof Values>,
   sourceOf: (name: string) => string,

@@ -17,7 +17,10 @@ export interface Setting {
   readonly defaultDescription?: string;
 }
 
-/** A long-running command. Its `--help` and docs/reference/configuration.md are generated from this. */
+/**
+ * Describes a long-running command. Its `--help` and docs/reference/configuration.md are generated from this
+ * description.
+ */
 export interface ServerCommand {
   readonly name: string;
   readonly usage: string;
@@ -66,7 +69,7 @@ export function validName(hostName: string): string {
 
 export const absolutePath = z.string().startsWith("/", "must be an absolute path");
 
-/** The port defaults to 6443, the API server's default, rather than to 443. */
+/** The schema of a server URL. A missing port defaults to 6443, the API server's default, rather than to 443. */
 export const serverUrl = z
   .url({ protocol: /^https$/, error: "must be a URL such as https://192.0.2.7:6443" })
   .transform((url) => url.replace(/\/+$/, ""))
@@ -114,7 +117,7 @@ export interface SettingSources {
   readonly readYaml: (path: string) => unknown;
   /** Values that replace the built-in defaults. */
   readonly defaults?: Readonly<Record<string, string>>;
-  /** The flags and variables of the host's service, which this process's own settings override. */
+  /** The settings of the Wherry service that is installed on this host. This process's own settings override them. */
   readonly inherited?: { readonly source: string; readonly values: Settings } | undefined;
 }
 
@@ -172,19 +175,28 @@ function fromFile(command: ServerCommand, path: string, readYaml: SettingSources
   return record.data;
 }
 
-/** The settings in this process's own flags and variables. Throws ConfigError. */
+/**
+ * Returns the settings from this process's own flags and environment variables. Throws ConfigError for an invalid flag.
+ */
 export function commandLineSettings(command: ServerCommand, { argv, environment }: SettingSources): Settings {
   const values = { ...fromEnvironment(command, environment), ...fromFlags(command, argv) };
   return Object.fromEntries(Object.entries(values).map(([name, value]) => [name, settingText(value)]));
 }
 
-/** The settings that are not left at their defaults, as they would be written in flags. Throws ConfigError. */
+/**
+ * Returns the explicitly configured settings, with their values in flag syntax. Throws ConfigError if they cannot be
+ * read.
+ */
 export function givenSettings(command: ServerCommand, sources: SettingSources): Settings {
   const { values } = readSettings(command, z.record(z.string(), z.unknown()), sources);
   return Object.fromEntries(Object.entries(values).map(([name, value]) => [name, settingText(value)]));
 }
 
-/** Flags override variables, variables override the file, and the file overrides the defaults. Throws ConfigError. */
+/**
+ * Merges the settings and validates them against `schema`. Flags override environment variables, variables override the
+ * file, and the file overrides the defaults. In the result, `given` lists the names that were set, and `sourceOf`
+ * describes where a setting came from. Throws ConfigError if a setting is invalid.
+ */
 export function readSettings<T>(
   command: ServerCommand,
   schema: z.ZodType<T>,
@@ -229,7 +241,9 @@ export function settingHelp({ name, help }: Setting): string {
   return repeatableSettings.has(name) ? `${help}; repeatable` : help;
 }
 
-/** `columns` is the width of the terminal, or undefined if the output is not a terminal. */
+/**
+ * Renders the command's `--help`. `columns` is the width of the terminal, or undefined if the output is not a terminal.
+ */
 export function serverHelp(command: ServerCommand, columns: number | undefined): string {
   const { usage, description, groups, notes, example } = command;
   const item = (setting: Setting) => ({

@@ -1,4 +1,7 @@
-/** The flags of `wherry up`, as its help and the reference list them. read_config.ts validates their values. */
+/**
+ * The flags of `wherry up`, from which its help and the reference documentation are generated. read_config.ts validates
+ * their values.
+ */
 
 import { defaultDockerHost } from "../../additions/installation/local_node.ts";
 import { acmeFlags } from "./acme_flags.ts";

@@ -20,7 +20,7 @@ interface UpgradeSettings {
   readonly recover?: string | undefined;
 }
 
-/** Why a process with these settings must not be upgraded. Undefined if it may be. */
+/** Returns the reason why a process with these settings must not be upgraded, or undefined if an upgrade is allowed. */
 export function whyNoUpgrade({ disableUpgrade, recover }: UpgradeSettings, isCompiled: boolean): string | undefined {
   if (disableUpgrade === true)
     return "upgrades are turned off on this node (--disable-upgrade, which the container image sets); upgrade it manually";

@@ -75,7 +75,10 @@ export interface WitnessConfig {
   readonly logFormat: "text" | "json";
 }
 
-/** Throws ConfigError for invalid settings, and NoAddressYet if the host's network is not up. */
+/**
+ * Reads and validates the witness's configuration. Throws ConfigError for invalid settings, and NoAddressYet if the
+ * host's network is not up.
+ */
 export function readWitnessConfig(
   sources: SettingSources & { readonly hostName: () => string; readonly hostAddress: () => string | undefined },
 ): WitnessConfig {

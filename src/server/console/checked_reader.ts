@@ -2,7 +2,10 @@ import type { ReadCheck } from "../../api/stats_service.ts";
 import type { Client } from "../../client/client.ts";
 import type { ObjectReader } from "../../ingress/closed_routes.ts";
 
-/** Reads only what `check` allows, so a result reveals nothing that the caller could not read through the API. */
+/**
+ * Returns a reader that passes every read to `check` first, which throws if the user lacks permission. A result
+ * therefore reveals nothing that the user could not read through the API.
+ */
 export function checkedReader(client: Pick<Client, "list" | "get">, check: ReadCheck): ObjectReader {
   return {
     async list(kind, namespace) {

@@ -60,6 +60,7 @@ export function clusterStats(options: ClusterStatsOptions): StatsService {
         servedCertificates(options, { ...fromMemory, isVisible: maySeeSecrets }),
       ]);
       const endMs = options.clock.now();
+      /** Returns how far a node's clock is ahead of this server's clock, or 0 if its time falls within the request. */
       const aheadMs = (nowMs: number) => nowMs - Math.min(endMs, Math.max(startMs, nowMs));
       const nodes = reports.map(({ name, report }) => ({ name, ...report, clockAheadMs: aheadMs(report.nowMs) }));
       return { nodes, silent, certificates };
@@ -76,6 +77,7 @@ export function clusterStats(options: ClusterStatsOptions): StatsService {
   };
 }
 
+/** Sends a GET request to every node. In the result, `silent` lists the nodes that returned no report. */
 async function queryNodes<T>({ client, kubelets, clock }: ClusterStatsOptions, path: string, schema: z.ZodType<T>) {
   const names = (await client.list(nodeKind, fromMemory)).items.map(({ metadata }) => metadata.name);
   const timeout = abortAfter(clock, responseTimeoutMs);

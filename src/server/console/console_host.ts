@@ -5,7 +5,10 @@ import { certificateIn, matchesHost } from "../../ingress/certificates.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 
-/** Returns the console's hostname, if it has a valid certificate. Reads this server's cache, so it needs no quorum. */
+/**
+ * Returns the console's public hostname, or undefined if it has none with a valid certificate. Reads from this server's
+ * cache, so it needs no quorum.
+ */
 export async function readConsoleHost(client: Client, nowMs: number): Promise<string | undefined> {
   const { namespace } = consoleIngress;
   const selectByName = (name: string) => ({ namespace, fieldSelector: `metadata.name=${name}`, resourceVersion: "0" });

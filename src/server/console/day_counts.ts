@@ -1,20 +1,26 @@
-/** The increase of counters in each minute of the last day. Minutes without an increase take no memory. */
+/**
+ * Records by how much each counter increased in each minute of the last day. Minutes without an increase take no
+ * memory.
+ */
 
 import type { CountSeries } from "../../additions/wherry_api/metrics/forecast.ts";
 import { deleteNamespace, evictFairly } from "../../lib/namespaced_map.ts";
 
 export const dayMinutes = 1440;
-/** Above this limit, the namespace with the most keys loses its least recently increased keys. */
+/**
+ * The maximum number of counters. Beyond it, counters are evicted from the namespace that has the most, least recently
+ * increased first.
+ */
 const maxKeys = 1000;
 
 export class DayCounts {
-  /** By key, then by minute. The most recently increased key comes last. */
+  /** The increases by counter key, then by minute. The most recently increased counter comes last. */
   readonly #increases = new Map<string, Map<number, number>>();
   #totals: ReadonlyMap<string, number> | undefined;
 
   /**
-   * Records the current totals. `minute` increases by one each minute. The first call only sets the baseline. A total
-   * that has decreased is treated as a counter reset.
+   * Records the current value of each counter. `minute` is the current time in whole minutes. The first call only sets
+   * the baseline. A value that has decreased is treated as a counter reset.
    */
   record(minute: number, totals: ReadonlyMap<string, number>): void {
     const before = this.#totals ?? totals;
@@ -47,8 +53,8 @@ export class DayCounts {
   }
 
   /**
-   * Returns a series for each key that starts with `prefix`. Its name is the rest of the key, and its last step ends at
-   * `minute`.
+   * Returns a time series for each counter whose key starts with `prefix`. A series is named after its key without the
+   * prefix, and its last step ends at `minute`.
    */
   timeSeries(prefix: string, minute: number, stepMinutes: number, steps: number): CountSeries[] {
     return [...this.#increases].flatMap(([key, minutes]) => {

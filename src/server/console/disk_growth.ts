@@ -1,9 +1,12 @@
 /** Estimates how fast a disk fills. It does no I/O. */
 import { dayMinutes } from "./day_counts.ts";
 
-/** No estimate is given until there are more samples than this. */
+/** The number of samples (one per minute) that must be exceeded before there is an estimate. */
 const minMinutes = 10;
-/** With fewer samples than this, one image pull would dominate a slope that is fitted to all of them. */
+/**
+ * The number of samples from which a single line is fitted to all samples. With fewer samples, one image pull would
+ * dominate that line's slope.
+ */
 const singleSlopeMinutes = 120;
 
 export class DiskGrowth {
@@ -19,8 +22,9 @@ export class DiskGrowth {
   }
 
   /**
-   * Returns the least-squares slope over the last day, on which a temporary file has little effect. In the first two
-   * hours, splits the samples into thirds and returns the lowest slope, so that only sustained growth is reported.
+   * Returns the disk's growth as the least-squares slope over the last day, so that a temporary file has little effect.
+   * In the first two hours, splits the samples into thirds and returns the lowest slope, so that only sustained growth
+   * is reported.
    */
   bytesPerDay(): number | undefined {
     const points = [...this.#available];

@@ -55,7 +55,7 @@ function node() {
   };
 }
 
-test("disk growth is reported after ten minutes, once per file system, and covers only the last day", async () => {
+test("disk growth is estimated from the last day's samples, once there are enough", async () => {
   const { stats, now, advance } = node();
   const fill = () => {
     now.availableBytes -= 1e6;
@@ -76,7 +76,7 @@ test("the count of bytes written covers only the last day", async () => {
   expect((await stats.forecast()).ownWrittenBytes).toBe(144_000);
 });
 
-test("restarts and requests are counted from the first sample on, and survive a reset of the proxy's counters", async () => {
+test("restart and request counts survive a reset of the proxy's counters", async () => {
   const { now, advance, timeSeries } = node();
   await advance(4);
   expect(await timeSeries()).toMatchObject({ restarts: [], requests: [] });
@@ -94,7 +94,7 @@ test("restarts and requests are counted from the first sample on, and survive a 
   expect(await timeSeries()).toMatchObject({ restarts: [], requests: [] });
 });
 
-test("the link serves the statistics, and passes other requests to the kubelet", async () => {
+test("the kubelet wrapper serves the statistics and forwards other requests", async () => {
   const { stats, signal } = node();
   const get = async (path: string) => (await stats.link.serve("GET", path, signal)).json();
   expect(await get("/wherry/v1/outlook")).toMatchObject({ revision: 42 });

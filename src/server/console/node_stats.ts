@@ -37,7 +37,7 @@ export interface NodeStatsRecorderOptions {
 }
 
 const minuteMs = 60_000;
-/** The minimum time between samples, however many requests arrive. */
+/** The minimum time between samples. Requests also trigger samples, so this limits the load that they can cause. */
 const minSampleIntervalMs = 2000;
 
 export class NodeStatsRecorder {
@@ -65,7 +65,7 @@ export class NodeStatsRecorder {
     }
   }
 
-  /** The kubelet's link, extended with the routes for these statistics. */
+  /** A wrapper around the kubelet that also serves the routes for these statistics. */
   get link(): KubeletLink {
     const { kubelet } = this.#options;
     return {
@@ -112,7 +112,7 @@ export class NodeStatsRecorder {
       `${usageTimeSeriesPath}?${formatTimeSeriesQuery(range)}`,
       signal,
     );
-    // The cast is safe, because the response comes from this process.
+    // Safe cast: the response comes from this process.
     const { stepMinutes, node, pods } = (await response.json()) as UsageTimeSeries;
     const seriesArguments = [`${range.namespace}/`, this.#minute(), stepMinutes, node.cpuMillis.length] as const;
     return {
@@ -127,7 +127,10 @@ export class NodeStatsRecorder {
     return Math.floor(this.#options.clock.monotonicMs() / minuteMs);
   }
 
-  /** Only one sample is taken at a time, so that a hung disk blocks at most one thread. */
+  /**
+   * Takes a sample, unless the last one is recent. Only one sample is taken at a time, so that a hung disk blocks at
+   * most one thread.
+   */
   #sample(): Promise<void> {
     const { clock } = this.#options;
     if (clock.monotonicMs() - this.#sampledMs >= minSampleIntervalMs)
@@ -138,7 +141,7 @@ export class NodeStatsRecorder {
     return this.#sampling ?? Promise.resolve();
   }
 
-  /** Records the restarts, written bytes, requests and disk usage of the current minute. Never rejects. */
+  /** Records the restarts, written bytes, requests and disk usage of the current minute. Never throws. */
   async #takeSample(): Promise<void> {
     const { pods, requests, kernelFiles } = this.#options;
     const minute = this.#minute();
@@ -155,7 +158,10 @@ export class NodeStatsRecorder {
     }
   }
 
-  /** Directories whose file systems have exactly the same size are assumed to share one file system. */
+  /**
+   * Returns the file systems of the data directories. Two file systems with exactly the same size are assumed to be the
+   * same.
+   */
   async #fileSystems() {
     const { dataDirectories, diskStats } = this.#options;
     const bySize = new Map<number, FileSystemStats & { readonly path: string }>();

@@ -20,7 +20,10 @@ export interface BackupSource {
   readonly encryption: Pick<KeyRing, "keys">;
 }
 
-/** Streams the cluster's state and secrets. A consistent read first ensures that this server's copy is current. */
+/**
+ * Streams a backup archive of the cluster's state and credentials. Starts with a consistent read, which ensures that
+ * this server's copy of the store is current.
+ */
 export async function* backupArchive(source: BackupSource, hasVolumeData?: boolean): AsyncGenerator<Uint8Array> {
   const { store, clock, client, config, ca, adminToken, encryption, version } = source;
   const { metadata } = await client.get(namespaceKind, { name: "kube-system" });

@@ -75,7 +75,7 @@ describe("a backup schedule", () => {
     });
   });
 
-  test("reports the backups that were missed without a leader, and replaces them with a single one", async () => {
+  test("reports missed backups, and catches up with a single backup", async () => {
     await withSchedule(async (cluster, saved, _, startScheduler) => {
       startScheduler();
       await cluster.clock.advance(minuteMs);
@@ -109,8 +109,11 @@ describe("a backup schedule", () => {
   });
 });
 
-describe("a destination that does not respond", () => {
-  /** Attempts at "/stuck" never end, and ignore their signal. */
+describe("a hung destination", () => {
+  /**
+   * Runs `check` on a cluster whose schedule writes to "/stuck". Backups to that destination never finish, and ignore
+   * their abort signal.
+   */
   async function withStuckDestination(
     check: (
       cluster: TestCluster,
@@ -175,7 +178,7 @@ describe("a destination that does not respond", () => {
     });
   });
 
-  test("is reported, and gets no second attempt while the first one is blocked", async () => {
+  test("is reported and not retried while the first attempt is blocked", async () => {
     await withStuckDestination(async (cluster, attempts) => {
       await cluster.clock.advance(60 * minuteMs);
       expect(attempts).toHaveLength(1);
@@ -202,7 +205,7 @@ describe("a destination that does not respond", () => {
     });
   });
 
-  test("causes only a warning if just the pruning fails, and the backup is not repeated", async () => {
+  test("is not confused with a pruning failure, which causes only a warning", async () => {
     await withStuckDestination(async (cluster, attempts, { moveTo }) => {
       await moveTo("/locked");
       await cluster.clock.advance(30 * minuteMs);

@@ -18,24 +18,33 @@ import { type Attempt, type BackupResult, type BackupSources, runScheduledBackup
 
 export interface ScheduledBackupsOptions extends BackupSources {
   readonly nodeName: string;
-  /** Default: `runScheduledBackup`. */
+  /** Takes one backup (default: `runScheduledBackup`). */
   readonly save?: (attempt: Attempt) => Promise<BackupResult>;
 }
 
 const pollMs = 15_000;
 const retryMs = 10 * 60_000;
-/** An attempt that finds the earlier backups missing writes nothing, so it can be repeated sooner. */
+/**
+ * The retry delay after an attempt failed because earlier backups are missing from the destination. It is short because
+ * such an attempt writes nothing.
+ */
 const vanishedRetryMs = 60_000;
-/** The state lists at most this many of the oldest retained backups, to stay far below the ConfigMap size limit. */
+/**
+ * The maximum number of retained backups that the state ConfigMap lists, oldest first, to stay far below the ConfigMap
+ * size limit.
+ */
 const maxListedKeptBackups = 500;
-/** An attempt that moves no data for this long fails. Requests to a bucket have shorter timeouts of their own. */
+/** An attempt fails if it transfers no data for this long. S3 requests also have separate, shorter timeouts. */
 const stallMs = 20 * 60_000;
 /**
  * How often a running backup is recorded as active, so that a volume backup that takes hours is not reported as missed.
  */
 const activeMs = 10 * 60_000;
 
-/** When the next backup is due; undefined if never. A `state` that belongs to another schedule is ignored. */
+/**
+ * Returns when the next backup is due, or undefined if it never is. The `set` field is the time at which a schedule was
+ * set, so a `state` with a different value belongs to an earlier schedule and is ignored.
+ */
 export function dueAt(schedule: BackupSchedule, state: BackupState | undefined, timeZone: string): number | undefined {
   if (state?.set !== schedule.set) return Date.parse(schedule.set);
   if (state.tried !== undefined)
@@ -47,8 +56,8 @@ export function dueAt(schedule: BackupSchedule, state: BackupState | undefined, 
 }
 
 /**
- * Runs on the leader until `signal` is aborted. Missed backups are made up for by a single one. A failure is reported
- * as an event and in the state, and is retried every ten minutes.
+ * Takes the scheduled backups. Runs on the leader until `signal` is aborted. If several backups were missed, a single
+ * backup catches up. A failure is reported as an event and in the state ConfigMap, and is retried every ten minutes.
  */
 export async function runBackupSchedule(options: ScheduledBackupsOptions, signal: AbortSignal): Promise<void> {
   const scheduler = new Scheduler(options, signal);
@@ -68,7 +77,10 @@ class Scheduler {
   readonly #options: ScheduledBackupsOptions;
   readonly #signal: AbortSignal;
   readonly #events: EventRecorder;
-  /** Directories with an unfinished attempt. A call into a hung file system cannot be cancelled and holds a thread. */
+  /**
+   * The destination directories with an unfinished attempt. They get no second attempt, because a call into a hung file
+   * system cannot be cancelled and blocks a thread.
+   */
   readonly #busyDirectories = new Set<string>();
 
   constructor(options: ScheduledBackupsOptions, signal: AbortSignal) {
@@ -93,14 +105,20 @@ class Scheduler {
     else await this.#recordFailure(schedule, startedAt, before, outcome.error);
   }
 
-  /** Reads the schedule again. Returns undefined if it was turned off, or if any field except `adopted` has changed. */
+  /**
+   * Reads the schedule again. Returns undefined if it was turned off or changed. A change to `adopted` (the older
+   * backups that this schedule may prune) does not count.
+   */
   async #reread(schedule: BackupSchedule): Promise<BackupSchedule | undefined> {
     const current = await findSchedule(this.#options.client);
     const settingsJson = (one: BackupSchedule) => JSON.stringify({ ...one, adopted: undefined });
     return current !== undefined && settingsJson(current) === settingsJson(schedule) ? current : undefined;
   }
 
-  /** Runs one attempt. Returns undefined, without waiting for it, if the schedule changes or leadership is lost. */
+  /**
+   * Runs one backup attempt and returns its outcome. If the schedule changes or leadership is lost, returns undefined
+   * without waiting for the attempt.
+   */
   async #supervise(schedule: BackupSchedule, before: BackupState | undefined): Promise<Outcome | undefined> {
     const options = this.#options;
     const { clock, save = (attempt: Attempt) => runScheduledBackup(options, attempt) } = options;

@@ -1,8 +1,8 @@
 import type { Disk } from "../../env/disk.ts";
 
 /**
- * A node's containers are labelled with the cluster's UID. This file lets `wherry uninstall` find them without reading
- * the store.
+ * Returns the path of the file that holds the cluster's UID. A node's containers are labelled with this UID, so the
+ * file lets `wherry uninstall` find them without reading the store.
  */
 export const clusterUidPath = (dataDir: string) => `${dataDir}/cluster-uid`;
 

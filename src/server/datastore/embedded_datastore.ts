@@ -1,4 +1,7 @@
-/** Opens the embedded store as a cluster member. A joining server is first added to the membership by the cluster. */
+/**
+ * Opens the embedded store as a member of its Raft cluster. A server that is joining first asks the cluster to add it
+ * as a member.
+ */
 
 import { adoptCredentials, type CredentialOptions, loadPeerIdentity } from "../../api/credentials.ts";
 import type { Disk } from "../../env/disk.ts";
@@ -29,7 +32,10 @@ export interface EmbeddedDatastoreEnv extends Env {
   readonly failed: (error: Error) => void;
 }
 
-/** Rejects if the store is corrupt, if the join is rejected, or if this server was removed from its cluster. */
+/**
+ * Opens the store, and waits until it is ready. Throws if the store is corrupt, if the join is rejected, or if this
+ * server was removed from its cluster.
+ */
 export async function openEmbeddedDatastore(
   config: Config,
   env: EmbeddedDatastoreEnv,
@@ -88,7 +94,7 @@ export async function openEmbeddedDatastore(
   const removed = untilRemoved(cluster, env, stopSignal);
   const settled = Promise.race([cluster.ready, removed]);
   const portReleased = serveUntilStoreReady(cluster, config, env, credentials, settled, stopSignal);
-  // Also watch for removal, because a removed server would wait for the others forever.
+  // Wait for readiness or removal, because the store of a removed server would never become ready.
   const isRemoved = await settled
     .finally(() => portReleased)
     .catch(async (error: unknown) => {
@@ -120,7 +126,7 @@ export async function openEmbeddedDatastore(
   };
 }
 
-/** Rejects with ConfigError if this server was started under a new name that another node has. */
+/** Throws ConfigError if this server was started under a new name that another node already has. */
 async function rejectTakenName(sources: NameSources, name: string, publicKey: string): Promise<void> {
   const recorded = sources.cluster?.members().find((member) => member.publicKey === publicKey)?.name;
   if (recorded === name) return;
@@ -134,8 +140,8 @@ async function rejectTakenName(sources: NameSources, name: string, publicKey: st
 }
 
 /**
- * Rejects if the data directory belongs to a cluster but has no store, such as when --datastore-endpoint is omitted.
- * The server would otherwise create an empty cluster, and treat its running pods as orphans.
+ * Throws if the data directory belongs to a cluster but has no store, for example because --datastore-endpoint was
+ * omitted. The server would otherwise create an empty cluster, and treat its running pods as orphans.
  */
 async function rejectMissingStore(disk: Disk, dataDir: string, directory: string): Promise<void> {
   const hasStore = (await disk.exists(directory)) || (await disk.exists(recoveryDirectory(directory)));

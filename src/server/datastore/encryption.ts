@@ -67,7 +67,10 @@ export class KeyRing {
     return this.#keys;
   }
 
-  /** Saves the keys before using them, so that encrypted values are still readable after a power failure. */
+  /**
+   * Switches to the given keys. They are saved before they are used, so that encrypted values are still readable after
+   * a power failure.
+   */
   async adopt(keys: readonly string[]): Promise<void> {
     const { credentials, cipher } = this.#options;
     await saveEncryptionKeys(credentials, keys);

@@ -53,7 +53,7 @@ const load = (node: string, clock: Clock = realClock, from = store) =>
 const fileOf = (node: string, name: string) => join(directory, node, "pki", "etcd", name);
 const read = (node: string, name: string) => readFileSync(fileOf(node, name), "utf8");
 
-test("servers that start at the same time share one CA, and each gets a certificate for its own names", async () => {
+test("servers that start at the same time share one CA", async () => {
   const [one, two] = await Promise.all([load("n1"), load("n2")]);
   expect(one.clientCa).toBe(two.clientCa);
   expect(read("n2", "ca.crt")).toBe(one.clientCa);
@@ -64,7 +64,7 @@ test("servers that start at the same time share one CA, and each gets a certific
     expect(statSync(fileOf("n1", name)).mode & 0o777).toBe(0o600);
 });
 
-test("certificates are reused until they are about to expire, and are reissued if the CA changes", async () => {
+test("certificates are reissued only near expiry or after a CA change", async () => {
   const first = await load("n1");
   const client = read("n1", "client.crt");
   expect(await load("n1")).toEqual(first);
@@ -85,7 +85,7 @@ test("certificates are reused until they are about to expire, and are reissued i
   expect(read("n1", "ca.crt")).toBe(other.clientCa);
 });
 
-test("the error for a corrupt CA names the key and the fix, and does not reveal the content", async () => {
+test("the error for a corrupt CA explains the fix without revealing the stored value", async () => {
   for (const damaged of ["{}", '{"certificatePem":"","privateKeyPem":SECRET}']) {
     const value = new TextEncoder().encode(damaged);
     await store.txn({ compare: [], success: [{ type: "put", key, value }], failure: [] });

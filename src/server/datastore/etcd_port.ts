@@ -1,6 +1,6 @@
 /**
- * Serves the etcd API. Its clients have full access and bypass RBAC, so they need a certificate from a separate CA that
- * the API server does not trust. That CA is created once and stored in the store, so that all servers share it.
+ * Serves the etcd API. etcd clients have full access and bypass RBAC, so they need a certificate from a separate CA
+ * that the API server does not trust. That CA is created once and saved in the store, so that all servers share it.
  */
 import { certificateCheckMs, loadCertificate } from "../../api/credentials.ts";
 import { nextAlignedTick, sleep } from "../../env/clock.ts";
@@ -22,18 +22,21 @@ export interface EtcdEnv extends CredentialEnv, Pick<Env, "log"> {
 }
 
 const clientPrefix = "wherry-etcd-client:";
-/** How soon the open connections of a removed server are closed. New ones are rejected at once. */
+/**
+ * How often to check for removed servers and close their open connections. Their new connections are rejected
+ * immediately.
+ */
 const checkEveryMs = 500;
 const checkAloneEveryMs = 5000;
 
 export interface EtcdPort {
   readonly port: number;
-  /** Resolves after the signal is aborted. */
+  /** The background task that renews the certificate. It resolves after the signal is aborted. */
   readonly renewing: Promise<void>;
   close(): Promise<void>;
 }
 
-/** Rejects if the port is in use or the credentials cannot be created. */
+/** Starts serving the etcd API. Throws if the port is in use or the credentials cannot be created. */
 export async function serveEtcd(
   store: ClusterStore,
   config: EtcdConfig,
@@ -43,8 +46,8 @@ export async function serveEtcd(
   const { clock } = env;
   const log = env.log.with({ area: "etcd" });
   const { bindAddress: address, etcdPort: port } = config;
-  // Reject the client certificates of removed servers. A certificate without the prefix was signed by an administrator,
-  // belongs to no member, and stays valid.
+  // Reject the client certificates of removed servers. A common name without `clientPrefix` means that an administrator
+  // issued the certificate for some other client, so it stays valid.
   const admits = (commonName: string) =>
     !commonName.startsWith(clientPrefix) ||
     [config.nodeName, ...serverNames()].includes(commonName.slice(clientPrefix.length));

@@ -94,7 +94,7 @@ test("two servers that start on an empty etcd at the same time get the same cred
   for (const name of ["ca.crt", "ca.key", "admin.token"]) expect(pkiFile("b", name)).toBe(pkiFile("a", name));
 });
 
-test("a server that does not match the cluster in etcd is rejected, and keeps its own CA", async () => {
+test("rejects a server whose settings or credentials differ from those in etcd", async () => {
   await openAs(configOf("a", "--token", "a-token-of-16-characters"));
   await expect(openAs(configOf("b", "--cluster-cidr", "10.50.0.0/16"))).rejects.toThrow(
     "Cannot use the cluster in that etcd: this server has --cluster-cidr 10.50.0.0/16, but the cluster has 10.42.0.0/16",

@@ -1,6 +1,6 @@
 /**
- * Servers that use an external etcd (--datastore-endpoint). They share credentials and discover each other through keys
- * under /wherry/, which the API does not serve. Read access to that etcd amounts to admin access to the cluster.
+ * Support for an external etcd (--datastore-endpoint). The servers share credentials and discover each other through
+ * keys under /wherry/, which the API does not serve. Read access to that etcd amounts to admin access to the cluster.
  */
 
 import { z } from "zod";
@@ -40,7 +40,10 @@ const serversRangeEnd = "/wherry/servers0";
 const bytes = (text: string) => new TextEncoder().encode(text);
 const text = (value: Uint8Array) => new TextDecoder().decode(value);
 
-/** Rejects if etcd cannot be used, or if this server does not belong to the cluster that is stored there. */
+/**
+ * Connects to the external etcd. Throws if etcd cannot be used, or if this server does not belong to the cluster that
+ * is stored there.
+ */
 export async function openExternalEtcd(
   datastore: DatastoreConfig,
   config: Config,
@@ -190,7 +193,7 @@ export class EtcdServers implements Servers {
     return this.#servers.get(nodeName)?.url;
   }
 
-  /** Unlike with the embedded store, the list lacks the servers that are down. */
+  /** Returns the API URLs of the other servers. Unlike with the embedded store, servers that are down are omitted. */
   others(): string[] {
     return this.otherNames().flatMap((name) => this.urlOf(name) ?? []);
   }
@@ -223,7 +226,8 @@ export class EtcdServers implements Servers {
   }
 
   /**
-   * Reads the servers, and returns the revision of that read. Throws JoinError if another server has this one's name.
+   * Reads the servers, and returns the revision of that read. Throws JoinError if another server has the same name as
+   * this server.
    */
   async read(): Promise<number> {
     const response = await this.#store.range({ key: bytes(serversPrefix), end: bytes(serversRangeEnd) });
@@ -292,7 +296,7 @@ export class EtcdServers implements Servers {
       }
   }
 
-  /** Resolves when `signal` is aborted, and rejects if the watch ends first. */
+  /** Applies changes to the list of servers until `signal` is aborted. Throws if the watch ends before that. */
   #watch(startRevision: number, signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
       const range = { key: bytes(serversPrefix), end: bytes(serversRangeEnd), startRevision };
@@ -314,7 +318,10 @@ export class EtcdServers implements Servers {
   }
 }
 
-/** Rejects member operations: etcd manages its own members, and servers join by starting with the same endpoint. */
+/**
+ * Returns a ClusterService that rejects all member operations, because etcd manages its own members, and servers join
+ * by starting with the same endpoint.
+ */
 export function externalEtcdClusterService(ca: KeyPair): ClusterService {
   const rejection = (what: string) =>
     new StatusError(409, "Conflict", `the store is an external etcd (--datastore-endpoint): ${what}`);

@@ -9,7 +9,7 @@ const configMap = { metadata: { namespace: "default", name: "boat" }, data: { oa
 const withRecoverMajority = (node: SimulatedNode) =>
   Object.assign(node, { config: { ...node.config, recover: "majority" as const } });
 
-test("with --recover majority, the last of three servers continues alone with its data, and others can join it", async () => {
+test("with --recover majority, the last of three servers continues as a single-server cluster", async () => {
   await simulate(1, async (sim) => {
     const { clock } = sim;
     const [first, second, third] = await fleet(sim);

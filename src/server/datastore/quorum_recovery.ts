@@ -4,7 +4,10 @@ import { type EmbeddedStoreOptions, startEmbeddedStore } from "../../store/embed
 import { type ForcedClusterResult, type FoundingMember, forceNewCluster } from "../../store/recovery/new_cluster.ts";
 import { containsStore, findDamage } from "../../store/recovery/recovery.ts";
 
-/** Long enough for servers that were started at the same time to connect. */
+/**
+ * How long to wait for the other servers before recovering. It is long enough for servers that were started at the same
+ * time to connect.
+ */
 const peerWaitMs = 30_000;
 
 export interface QuorumRecoveryOptions {
@@ -14,11 +17,11 @@ export interface QuorumRecoveryOptions {
 }
 
 /**
- * Starts the store. If the flag is given and no quorum forms within 30 seconds, the store continues as a single-server
- * cluster, and logs which writes may be lost.
+ * Starts the store. With `--recover majority`, if no quorum forms within 30 seconds, the store continues as a
+ * single-server cluster, and logs which writes may be lost.
  *
- * The flag takes effect only once, until a start without it. Otherwise, a flag left in a unit file would split the
- * cluster the next time that all servers start.
+ * The flag takes effect only once, and is then ignored until the server has started without it. Otherwise, a flag left
+ * in a unit file would split the cluster the next time that all servers start.
  */
 export async function startWithQuorumRecovery(
   options: EmbeddedStoreOptions,
@@ -58,6 +61,7 @@ export async function startWithQuorumRecovery(
   return startEmbeddedStore(options);
 }
 
+/** Logs the result of a recovery. `aside` is where the old store was moved, and `left` lists the dropped members. */
 function logRecovery(log: EmbeddedStoreOptions["log"], { aside, left, newest }: ForcedClusterResult): void {
   // Estimate when the newest change was written from the timestamps in its object. An encrypted object shows none.
   const times = new TextDecoder().decode(newest?.value).match(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d/g) ?? [];

@@ -21,6 +21,7 @@ const dayMs = (day: number) => Date.parse("2026-11-01T03:00:00Z") + day * 86_400
 interface Run extends Partial<BackupSchedule> {
   /** The seed of the cluster's UID. */
   readonly cluster?: number;
+  /** The store's cluster ID, which changes when the cluster is restored. */
   readonly incarnation?: string;
   readonly isChangedMeanwhile?: boolean;
 }
@@ -89,14 +90,15 @@ describe.each(["directory", "bucket"])("pruning a %s", (kind) => {
   test("counts and deletes only the schedule's own backups", async () => {
     const { nameOf, files, put } = await setUp(kind);
     const first = await nameOf(1, { keep: 2 });
-    // Manual backups, and the scheduled backups of earlier releases, have no owner in their names.
+    // A scheduled backup's name identifies the schedule that owns it. Manual backups, and the scheduled backups of
+    // earlier releases, have no such owner ID.
     const others = [backupName(dayMs(0)), backupName(dayMs(9)), `${first}.copy`, "notes.txt"];
     for (const name of others) await put(name);
     const kept = [await nameOf(2, { keep: 2 }), await nameOf(3, { keep: 2 })];
     expect(await files()).toEqual([...others, ...kept].sort());
   });
 
-  test("keeps the backup that another cluster writes there in the same second", async () => {
+  test("keeps another cluster's backup from the same second", async () => {
     const { nameOf, files } = await setUp(kind);
     const other = await nameOf(1, { cluster: 2, incarnation: "other" });
     await nameOf(1);
@@ -104,7 +106,7 @@ describe.each(["directory", "bucket"])("pruning a %s", (kind) => {
     expect(await files()).toEqual([other, ownBackup]);
   });
 
-  test("keeps the original cluster's backups after a restore, until they are adopted", async () => {
+  test("keeps backups from before a restore until the schedule adopts them", async () => {
     const { backUp, nameOf, files } = await setUp(kind);
     const original = [await nameOf(1, { keep: 2 }), await nameOf(2, { keep: 2 })];
     await nameOf(3, { incarnation: "restored" });
@@ -119,7 +121,7 @@ describe.each(["directory", "bucket"])("pruning a %s", (kind) => {
     expect(await files()).toEqual([drill, latest]);
   });
 
-  test("deletes a backup without an owner only if it was adopted by name", async () => {
+  test("deletes a backup without an owner ID only if the schedule has adopted it", async () => {
     const { nameOf, files, put } = await setUp(kind);
     const [named, unnamed] = [backupName(dayMs(1)), backupName(dayMs(2))];
     for (const name of [named, unnamed]) await put(name);
@@ -127,7 +129,7 @@ describe.each(["directory", "bucket"])("pruning a %s", (kind) => {
     expect(await files()).toEqual([unnamed, latest]);
   });
 
-  test("deletes earlier backups after the schedule is changed, but not after it is turned off and set again", async () => {
+  test("prunes the backups of an edited schedule, but not those of a re-created schedule", async () => {
     const { nameOf, files } = await setUp(kind);
     await nameOf(1);
     const changed = await nameOf(2, { id: rfc3339(dayMs(0)), set: rfc3339(dayMs(2)) });
@@ -149,7 +151,7 @@ describe.each(["directory", "bucket"])("pruning a %s", (kind) => {
   });
 });
 
-test("a crash leaves an incomplete file, which only its own schedule deletes", async () => {
+test("a schedule deletes its own incomplete files, but not those of manual backups", async () => {
   const { nameOf, files, put } = await setUp("directory");
   const manual = `${backupName(dayMs(0))}.part`;
   await put(manual);

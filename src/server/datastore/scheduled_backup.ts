@@ -1,4 +1,6 @@
-/** One scheduled backup: check the destination, write and verify the archive, save the volumes, then prune. */
+/**
+ * Runs one scheduled backup: checks the destination, writes and verifies the archive, saves the volumes, then prunes.
+ */
 import { lightWorkFactor } from "../../additions/backup/encryption.ts";
 import { ownerOf } from "../../additions/backup/names.ts";
 import type { PruneResult } from "../../additions/backup/prune.ts";
@@ -55,11 +57,12 @@ export async function runScheduledBackup(sources: BackupSources, attempt: Attemp
   const { to, seal, s3 } = schedule;
   const incarnation = sources.incarnation();
   const { metadata } = await client.get(namespaceKind, { name: "kube-system" });
+  // The owner ID goes into the backup's file name, so that a schedule prunes only its own backups.
   const owner = ownerOf(metadata.uid, incarnation, scheduleIdOf(schedule));
   const destination = destinationAt(to, s3, sources, signal);
   const encryption = "passphrase" in seal ? { ...seal, workFactor: lightWorkFactor } : seal;
-  // Reports progress every minute during `work`. Nodes and restic have their own timeouts, and may transfer no data for
-  // a long time.
+  // Reports progress every minute while `work` runs, so that the attempt is not treated as stalled. Nodes and restic
+  // have their own timeouts, and may transfer no data for a long time.
   const withKeepAlive = async <T>(work: Promise<T>): Promise<T> => {
     const done = new AbortController();
     void (async () => {

@@ -13,10 +13,15 @@ export interface ScheduledVolumesOptions extends Pick<VolumeBackupOptions, "clie
   readonly signal: AbortSignal;
 }
 
-/** How long to wait for the nodes. After a power cut, the missed backup is due before they have started. */
+/**
+ * How long to wait for the nodes to start. After a power failure, a missed backup is due before the nodes are running.
+ */
 const nodeWaitMs = 120_000;
 
-/** Call this before the archive is taken, then `save` when it is stored. */
+/**
+ * Prepares the backup of volume data. Call this before the archive of objects is taken, and call `save` on the result
+ * after the archive is stored.
+ */
 export async function prepareScheduledVolumes(options: ScheduledVolumesOptions) {
   const { schedule, signal } = options;
   const { to, s3, volumes } = schedule;
@@ -25,7 +30,7 @@ export async function prepareScheduledVolumes(options: ScheduledVolumesOptions) 
   const { hasVolumeData = false } = (await prepared.catch(() => undefined)) ?? {};
   return {
     hasVolumeData,
-    /** Resolves with the first problem, if there is one. */
+    /** Saves the volume data. Returns a description of the first problem, or undefined on success. */
     async save(backup: string): Promise<string | undefined> {
       try {
         return summariseProblems(await (await prepared).save(backup));

@@ -1,4 +1,7 @@
-/** CAs that are stored in the store, so that all servers share them without a separate way to distribute secrets. */
+/**
+ * CAs that are saved in the cluster's store, so that all servers share them without a separate way to distribute
+ * secrets.
+ */
 import { z } from "zod";
 import { createCa } from "../../api/credentials.ts";
 import { encryptedValueVersion, type ValueCipher } from "../../api/registry/storage/encryption.ts";
@@ -16,8 +19,8 @@ export interface StoredCa {
 }
 
 /**
- * Loads the CA from the store, or creates it. It is encrypted if `cipher` covers its key. If two servers create it at
- * the same time, both use the one that was written first.
+ * Loads the CA from the store, or creates it. The stored value is encrypted if `cipher` applies to its store key. If
+ * two servers create the CA at the same time, both use the CA that was written first.
  */
 export async function loadStoredCa(store: Store, pki: Pki, spec: StoredCa, cipher?: ValueCipher): Promise<KeyPair> {
   const key = new TextEncoder().encode(spec.key);

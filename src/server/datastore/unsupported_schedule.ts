@@ -1,4 +1,7 @@
-/** With an external etcd, Wherry takes no backups. New schedules are rejected, and an existing one is reported. */
+/**
+ * With an external etcd, Wherry takes no backups. New backup schedules are rejected, and an existing schedule is
+ * reported as failing.
+ */
 import { BackupState, scheduleKey, scheduleObject, stateOfSchedule } from "../../additions/backup/schedule.ts";
 import { findBackupState, findSchedule, writeBackupState } from "../../additions/volumes/backup/schedule_objects.ts";
 import { type AdmissionPlugin, admissionForbidden } from "../../api/admission/admission.ts";
@@ -13,7 +16,10 @@ const reason =
 const problem = `${reason}. To remove the schedule, run: wherry backup schedule --off`;
 const pollMs = 60_000;
 
-/** Rejects a new or changed schedule, and a state that reports no problem. Both objects can still be deleted. */
+/**
+ * An admission plugin that rejects a new or changed schedule Secret. It also rejects a backup state ConfigMap that
+ * reports no problem. Both objects can still be deleted.
+ */
 export const rejectBackupSchedules: AdmissionPlugin = {
   name: "BackupSchedule",
   validate(request) {
@@ -29,8 +35,8 @@ export const rejectBackupSchedules: AdmissionPlugin = {
 };
 
 /**
- * Runs on the leader until `signal` is aborted. Records a schedule that an earlier release has accepted as failed, so
- * that `status`, `doctor`, the alerts and the console show it.
+ * Marks an existing backup schedule as failed, so that `status`, `doctor`, the alerts and the console show the problem.
+ * Such a schedule can exist because earlier releases accepted it. Runs on the leader until `signal` is aborted.
  */
 export async function reportUnsupportedSchedule(
   { client, clock, log }: Pick<Env, "clock" | "log"> & { readonly client: Client },

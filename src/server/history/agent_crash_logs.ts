@@ -29,7 +29,7 @@ export async function recordAgentCrashLogs(options: AgentCrashLogOptions, signal
     const kubelet: CrashLogOptions["kubelet"] = {
       logs: (...request) => kubelets(nodeName)?.logs(...request) ?? Promise.reject(new Error("it is not connected")),
     };
-    // These promises need no error handling, because neither of them rejects.
+    // These promises need no error handling, because neither function throws.
     void pods.run(recording.signal);
     void recordCrashLogs({ ...options, pods, kubelet, nodeName }, recording.signal);
   };

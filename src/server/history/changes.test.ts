@@ -6,7 +6,7 @@ import { fleet } from "../../sim/fleet.ts";
 import { simulate } from "../../sim/simulation.ts";
 
 test(
-  "every server reports which user changed which fields of a workload, without values and without creating an Event",
+  "the history records which user changed which fields of a workload",
   () =>
     simulate(23, async (sim) => {
       const { clock } = sim;

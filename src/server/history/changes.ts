@@ -1,6 +1,6 @@
 /**
- * Records which user changed which fields of a workload. Only the API server knows this, and only during the request.
- * Values are omitted because they may be secret.
+ * Records in the event history which user changed which fields of a workload. This is done in the API server, because
+ * the user is known only during the request. Field values are omitted because they may be secret.
  */
 
 import type { HistoryEvent } from "../../additions/history/history_event.ts";
@@ -46,10 +46,13 @@ export function recordChanges(store: Store, { clock, log }: Pick<Env, "clock" | 
   };
 }
 
-/** System components are skipped, because controllers report their actions as Events. */
+/**
+ * Whether the user is a system component. Their changes are not recorded, because controllers report their actions as
+ * Events.
+ */
 const isSystemComponent = (user: string) => user.startsWith("system:") && !user.startsWith("system:serviceaccount:");
 
-/** The paths at which two values differ. List entries are identified by name if they all have one. */
+/** Returns the paths at which two values differ. If all entries of a list have a name, they are compared by name. */
 function differences(before: unknown, after: unknown, path: string): string[] {
   if (equalJson(before, after)) return [];
   const [from, to] = [childrenByPathSegment(before), childrenByPathSegment(after)];

@@ -30,7 +30,7 @@ export interface CrashLogOptions extends Pick<Env, "clock" | "log"> {
 const [maxLines, maxLineLength] = [10, 300];
 const readTimeoutMs = 10_000;
 
-/** Follows the node's pods until `signal` is aborted. */
+/** Watches the node's pods and records their container crashes, until `signal` is aborted. */
 export function recordCrashLogs(options: CrashLogOptions, signal: AbortSignal): Promise<void> {
   const { clock, log, pods, store } = options;
   const expiry = new TtlLeases(store, clock);
@@ -47,7 +47,10 @@ export function recordCrashLogs(options: CrashLogOptions, signal: AbortSignal): 
   return new Promise((resolve) => signal.addEventListener("abort", () => resolve(queue), { once: true }));
 }
 
-/** The containers that have failed since `before`. Pods that are being deleted are ignored. */
+/**
+ * Returns the statuses of the containers that have failed since `before`, the pod's previous version. Ignores failures
+ * older than `sinceMs`, and pods that are being deleted.
+ */
 export function newCrashes(pod: Observed<Pod>, before: Observed<Pod> | undefined, sinceMs: number): Status[] {
   if (pod.metadata.deletionTimestamp !== undefined) return [];
   const previousStatuses = before && statusesOf(before);

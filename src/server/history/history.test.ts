@@ -58,7 +58,7 @@ test(
 );
 
 test(
-  "reading the history requires permission to list events, and its log lines require permission to read logs",
+  "the history and its log lines each require their own RBAC permission",
   () =>
     simulate(22, async (sim) => {
       const { clock } = sim;
@@ -130,7 +130,8 @@ test(
       await create("print", "first");
       expect((await read()).lines).toBe("first");
       await remove();
-      // Do not query the history until the namespace is deleted, so that the server first reads this record afterwards.
+      // Do not query the history until the namespace is deleted, so that the server first sees this crash record after
+      // its namespace is gone.
       await create("print", "second");
       await remove();
       expect((await read()).lines).toBe("second");

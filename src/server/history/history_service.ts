@@ -19,14 +19,14 @@ export interface HistoryServiceOptions {
   readonly rpc: Pick<Rpc, "handlers" | "callServers">;
 }
 
-/** The timeout for another server's history. The local history is usually complete without it. */
+/** The timeout for reading another server's history. It is short, because the local history is usually complete. */
 const peerTimeoutMs = 2000;
-/** Only this many of the latest events are returned. */
+/** The maximum number of events in a response. The latest events are returned. */
 const maxEvents = 5000;
 
 /**
- * Returns a service that merges the histories of all servers, because a server that was down has gaps. Also serves this
- * server's history to the other servers.
+ * Returns a service that merges the event histories of all servers, because a server that was down has gaps in its
+ * history. Also registers the RPC handler through which the other servers read this server's history.
  */
 export function historyService(options: HistoryServiceOptions): HistoryService {
   const { history, rpc } = options;
@@ -38,6 +38,7 @@ export function historyService(options: HistoryServiceOptions): HistoryService {
         namespace === undefined || (event.namespace === namespace && (owner === undefined || belongsTo(event, owner)));
       const [localEvents, outcomes] = await Promise.all([
         history.read(sinceMs, isWanted),
+        // `isOwn` requests only this server's history.
         isOwn ? [] : Array.fromAsync(rpc.callServers(readHistory, { namespace, sinceMs }, peerTimeoutMs)),
       ]);
       const mergedEvents = new Map<string, HistoryEvent>();

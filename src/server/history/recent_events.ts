@@ -1,6 +1,6 @@
 /**
- * Reads and writes the records that the store retains for an hour: Events, containers' last log lines, and the authors
- * of workload changes.
+ * Reads and writes the short-lived records from which the event history is built. The store retains them for an hour.
+ * They are Events, the last log lines of crashed containers, and records of who changed a workload.
  */
 
 import type { Recent } from "../../additions/history/history.ts";
@@ -13,7 +13,10 @@ import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { keyBytes } from "../../store/bytes.ts";
 import type { KeyValue, Store } from "../../store/store.ts";
 
-/** Followed by POD-UID/CONTAINER for a crash, or by WORKLOAD-UID/GENERATION for a change. */
+/**
+ * The key prefix of the records that are not Events. It is followed by POD-UID/CONTAINER for a crash, or by
+ * WORKLOAD-UID/GENERATION for a workload change.
+ */
 export const crashLogPrefix = "/wherry/last-words/";
 const crashLogEnd = "/wherry/last-words0";
 
@@ -27,7 +30,7 @@ export async function storeHistoryRecord(store: Store, expiry: TtlLeases, event:
   await store.txn({ compare: [], success: [{ type: "put", key, value, lease }], failure: [] });
 }
 
-/** The namespaces that exist now, by name. It needs no quorum. */
+/** Returns the namespaces that exist now, by name. Reads from this server's cache, so it needs no quorum. */
 export async function readNamespaces(client: Client): Promise<ReadonlyMap<string, NamespaceIdentity>> {
   const { items } = await client.list(namespaceKind, { resourceVersion: "0" });
   return new Map(
@@ -39,8 +42,8 @@ export async function readNamespaces(client: Client): Promise<ReadonlyMap<string
 }
 
 /**
- * Sets each record's namespace UID. A record can outlive its namespace, so it belongs to the current namespace of that
- * name only if it was written after that namespace was created.
+ * Parses the records, and adds the UID of each record's namespace. A record can outlive its namespace, so it gets the
+ * UID of the current namespace with that name only if it was written after that namespace was created.
  */
 async function withNamespaceUids(client: Client, store: Store, records: readonly KeyValue[]): Promise<HistoryEvent[]> {
   if (records.length === 0) return [];
@@ -56,7 +59,10 @@ async function withNamespaceUids(client: Client, store: Store, records: readonly
   return owned;
 }
 
-/** Reads from this server's copy of the store, so it needs no quorum. */
+/**
+ * Returns the records that changed after `afterRevision`. Reads from this server's copy of the store, so it needs no
+ * quorum.
+ */
 export async function recentEvents(client: Client, store: Store, afterRevision: number): Promise<Recent> {
   const first = await client.list(eventKind, { limit: pageSize, resourceVersion: "0" });
   const revision = Number(first.resourceVersion);

@@ -1,7 +1,7 @@
 /**
- * A member is identified by its key, and its address is only the last known one. If every address changes at once (a
- * new router, or a move), no member could find another. Each member is therefore also tried at its name and at the host
- * in --server.
+ * Adds fallback addresses for connecting to the other cluster members. A member is identified by its key, and its
+ * recorded address may be out of date. If all addresses change at once, for example after a router is replaced, the
+ * members could not find each other. Each member is therefore also tried at its hostname and at the host in --server.
  */
 import type { PeerLink, PeerTarget } from "../../env/peer_link.ts";
 

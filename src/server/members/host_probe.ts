@@ -1,12 +1,12 @@
 import { abortAfter, type Clock } from "../../env/clock.ts";
 import type { Dialer } from "../../node/host.ts";
 
-/** A live host on the cluster's network responds within a few milliseconds. */
+/** How long to wait for a response. A live host on the cluster's network responds within a few milliseconds. */
 const probeTimeoutMs = 500;
 
 /**
- * Whether a host does not respond at all, because it has lost power or its network. If only `wherry up` has exited or
- * is restarting, the host refuses the connection immediately, and its pods are still running.
+ * Returns true if a host does not respond at all, because it has lost power or its network. Returns false if the host
+ * refuses the connection: in that case only `wherry up` has exited or is restarting, and the pods are still running.
  */
 export async function isHostUnreachable(
   { dialer, clock }: { readonly dialer: Pick<Dialer, "connect">; readonly clock: Clock },

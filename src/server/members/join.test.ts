@@ -15,8 +15,8 @@ const token = formatJoinToken({
 const grant = { clusterId: "1", memberId: "2", members: [] };
 
 /**
- * Joins a fake server that sends the given responses in order, and then repeats the last one. Returns the outcome and
- * the number of join requests.
+ * Joins a fake server that sends the given responses in order, and then repeats the last response. The first `stalls`
+ * requests get no response at all. Returns the outcome and the number of join requests.
  */
 async function join(
   responses: { readonly cacerts?: (() => Response)[]; readonly join?: (() => Response)[] },

@@ -128,7 +128,7 @@ export async function fetchCa(server: string, env: Pick<Env, "httpClient">, sign
   return caPem;
 }
 
-/** Parses the join response. A failure is final and is not retried, because every join request adds a member. */
+/** Parses the join response. A parse failure is not retried, because every join request adds a member. */
 function readGrant<T>(body: string, responseSchema: z.ZodType<T>, server: string): T {
   try {
     return responseSchema.parse(JSON.parse(body));
@@ -162,7 +162,10 @@ export function joinAsServer(
   return requestJoin({ server, token, role: "server", applicant, responseSchema: JoinGrant }, env, signal);
 }
 
-/** Advice for a server that has just made the number of voting members even; undefined if none is needed. */
+/**
+ * Returns a warning if this server has just made the number of voting members even, which adds no fault tolerance.
+ * Returns undefined otherwise.
+ */
 export function faultToleranceNotice({ members }: MemberGrant): string | undefined {
   const count = members.length;
   if (count % 2 === 1 || members.filter(({ role }) => role !== "witness").length < 4) return undefined;

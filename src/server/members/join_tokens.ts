@@ -43,7 +43,7 @@ export interface CheckedToken {
   requireRole(role: JoinRole): void;
 }
 
-/** Rejects with StatusError 401 unless the token is valid. */
+/** Validates a join token. Throws StatusError 401 if it is invalid. */
 export async function checkJoinToken({ client, clock }: TokenOptions, text: string): Promise<CheckedToken> {
   const token = parseJoinToken(text);
   const unauthorized = (problem: string) => new StatusError(401, "Unauthorized", problem);

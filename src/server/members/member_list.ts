@@ -1,4 +1,4 @@
-/** The cluster's members as this server sees them, for the HTTP API. */
+/** Lists the cluster's members and their connection state from this server's point of view, for the HTTP API. */
 import type { ClusterMembers } from "../../api/cluster_service.ts";
 import { type Clock, rfc3339 } from "../../env/clock.ts";
 import type { ClusterStore } from "../../store/cluster.ts";

@@ -33,7 +33,7 @@ function recorder(lines: string[]): Log {
   return log;
 }
 
-test("each new leader and each loss of the leader is logged once, except on a removed server", async () => {
+test("each leader change is logged once", async () => {
   const status: StoreStatus = {
     revision: 1,
     compactRevision: 0,

@@ -102,7 +102,8 @@ export async function asStatus<T>(work: Promise<T>): Promise<T> {
 }
 
 /**
- * Updates this server's member record, and promotes it to a voter once it has caught up. Resolves when both are done.
+ * Updates this server's member record, and promotes this server to a voter once it has caught up. Resolves when both
+ * are done.
  */
 export async function maintainMembership(
   store: ClusterStore,
@@ -181,8 +182,9 @@ export interface Servers {
   /** The API URL of a node; undefined if the node is not a server. */
   urlOf(nodeName: string): string | undefined;
   /**
-   * Whether a server is connected to this one, or is this one. Undefined if only the node's Lease shows its health: the
-   * node is not a server, or its disk is full, so its kubelet may be unable to report.
+   * Returns true if the named server is this server or is connected to it, and false if it is disconnected. Returns
+   * undefined if the node's health must be judged by its Lease instead. That applies to a node that is not a server,
+   * and to a server with a full disk, whose kubelet may be unable to report.
    */
   reachability(nodeName: string): boolean | undefined;
   /** The API URLs of all other servers, including those that are down. */
@@ -191,11 +193,14 @@ export interface Servers {
   otherNames(): string[];
   /** The addresses of the servers that are not known to be down or to have a full disk, sorted. */
   apiAddresses(): string[];
-  /** While this server's disk is full: the API of a server that can write, preferably the leader's. */
+  /**
+   * If this server's disk is full, returns the API URL of a server that can write, preferably the leader. Otherwise
+   * returns undefined.
+   */
   failoverUrl(): string | undefined;
 }
 
-/** The servers that are members of the embedded store. `ownAddress` is this server's IP address. */
+/** Implements `Servers` from the member list of the embedded store. `ownAddress` is this server's IP address. */
 export function memberServers(store: ClusterStore, ownAddress: string): Servers {
   const failoverUrl = () => {
     const full = store.fullDisks();
@@ -220,8 +225,8 @@ export function memberServers(store: ClusterStore, ownAddress: string): Servers 
       const { memberId } = store.status();
       if (member.id === memberId) return true;
       const full = store.fullDisks();
-      // A member with a full disk renews its Lease through the leader, so let the Lease decide. That works only while
-      // the leader's disk has space.
+      // A member with a full disk renews its Lease through the leader, so its health is judged by the Lease. This works
+      // only while the leader's disk has space.
       if (full.has(member.id) && !full.has(memberId)) return undefined;
       return store.connections().some(({ id, connected }) => id === member.id && connected);
     },

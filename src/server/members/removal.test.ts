@@ -4,7 +4,7 @@ import { untilRemoved } from "./removal.ts";
 
 const connections = () => [{ id: 2n, connected: true }] as never;
 
-test("a removal is confirmed only if the other members keep rejecting this one", async () => {
+test("a removal is confirmed only if the other members keep rejecting this member", async () => {
   const clock = new VirtualClock();
   let isRejected = true;
   let isConfirmed = false;
@@ -38,7 +38,7 @@ test("a member that has applied its own removal confirms it after two seconds", 
   expect(isConfirmed).toBe(true);
 });
 
-test("a delayed check does not shorten the interval to the next one", async () => {
+test("a delayed check does not shorten the interval before the next check", async () => {
   const clock = new VirtualClock();
   let lateMs = 900;
   const busy = {

@@ -9,19 +9,23 @@ import type { Config } from "../config/config.ts";
 import { ConfigError } from "../config/settings.ts";
 
 const checkEveryMs = 1000;
-/** The only member of a cluster cannot be removed, so it checks less often, which reduces idle wake-ups. */
+/**
+ * The check interval in a single-member cluster. The only member cannot be removed, so it checks less often to reduce
+ * idle wake-ups.
+ */
 const checkAloneEveryMs = 5000;
 /**
- * The number of consecutive checks that confirm a removal. Members that start together can appear removed until their
- * first election.
+ * The number of consecutive checks that confirm a removal. Several are needed, because members that start together can
+ * appear removed until their first election.
  */
 const requiredChecks = 10;
 /**
- * Fewer checks suffice once the removal is applied. The delay lets this server respond to the removal request first.
+ * The number of checks once this member has applied its removal from the Raft log. The remaining delay lets this server
+ * respond to the removal request before it exits.
  */
 const requiredChecksOnceApplied = 2;
 
-/** Resolves with true once this member's removal is confirmed, and with false if `signal` is aborted. Never rejects. */
+/** Resolves with true once this member's removal is confirmed, and with false if `signal` is aborted. Never throws. */
 export async function untilRemoved(
   member: Pick<ClusterStore, "wasRemoved" | "hasAppliedRemoval" | "connections">,
   { clock }: Pick<Env, "clock">,
@@ -38,7 +42,7 @@ export async function untilRemoved(
   return true;
 }
 
-/** The error for a member that the others reject as a clone; undefined if they reject it for another reason. */
+/** Returns the error to exit with if the other members reject this member as a clone, and undefined otherwise. */
 export function memberCloned(member: Pick<ClusterStore, "connections">, dataDir: string): ConfigError | undefined {
   if (!member.connections().some(({ hasOurKey }) => hasOurKey)) return undefined;
   return new ConfigError(
@@ -49,8 +53,8 @@ export function memberCloned(member: Pick<ClusterStore, "connections">, dataDir:
 }
 
 /**
- * The error for a removed server. It is a ConfigError, because a restart with the same data directory fails again.
- * `members` are the remaining members.
+ * Returns the error that a removed server exits with. It is a ConfigError, because a restart with the same data
+ * directory would fail again. `members` are the remaining members.
  */
 export function serverRemoved(
   { dataDir, nodeName }: Pick<Config, "dataDir" | "nodeName">,

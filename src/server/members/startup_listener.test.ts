@@ -4,7 +4,7 @@ import { simulate } from "../../sim/simulation.ts";
 
 setDefaultTimeout(60_000);
 
-test("a server that starts alone reports which members it is waiting for, and serves once it has quorum", async () => {
+test("a server that starts without quorum reports which members it is waiting for", async () => {
   await simulate(1, async (sim) => {
     const { clock } = sim;
     const [first, second, third] = await fleet(sim);

@@ -1,4 +1,4 @@
-/** Listens on the API port while this server waits for the others, so that clients learn why it is not ready. */
+/** Listens on the API port while this server waits for the other servers, so that clients learn why it is not ready. */
 
 import { createHash, timingSafeEqual } from "node:crypto";
 import { type CredentialOptions, loadAdminToken, loadCa } from "../../api/credentials.ts";
@@ -12,7 +12,10 @@ import type { Config } from "../config/config.ts";
 import { listMembers } from "./member_list.ts";
 import { adminTokenOf } from "./token_flag.ts";
 
-/** The listener starts after this delay. If all servers are up, the store is ready sooner. */
+/**
+ * How long to wait before listening. If all servers are up, the store is ready within this time, and the listener never
+ * starts.
+ */
 const listenDelayMs = 2000;
 
 type StartingStore = Pick<ClusterStore, "status" | "members" | "connections" | "fullDisks" | "noLeaderReason"> & {
@@ -20,8 +23,8 @@ type StartingStore = Pick<ClusterStore, "status" | "members" | "connections" | "
 };
 
 /**
- * Resolves when the store is ready or has failed, and the port is free for the API. Until then, API requests get a 503
- * response with an explanation. A client with the admin token can also list the members.
+ * Serves the API port until the store is ready or has failed, and then frees the port for the real API. Meanwhile, API
+ * requests get a 503 response with an explanation, and a client with the admin token can list the members.
  */
 export async function serveUntilStoreReady(
   store: StartingStore,

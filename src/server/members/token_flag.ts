@@ -38,8 +38,9 @@ export function rejectFoundingWithJoinToken({ token }: Pick<TokenFlags, "token">
 }
 
 /**
- * Checks `--token` on a node that has already joined. A token for another cluster must not stop the node, because an
- * earlier release ignored it. Resolves to a warning if the token must not be used, and saves it for `wherry doctor`.
+ * Checks `--token` on a node that has already joined. If the token must not be used, returns a warning and saves the
+ * warning for `wherry doctor`. A token for another cluster is not an error, because earlier releases ignored such a
+ * token and the node must still start.
  */
 export async function checkLaterStart(flags: TokenFlags, disk: Disk): Promise<string | undefined> {
   const warning = await tokenWarning(flags, disk);
@@ -64,7 +65,10 @@ async function tokenWarning({ server, token, dataDir }: TokenFlags, disk: Disk):
   return `--token is not used, because it is for a different cluster than the one that ${dataDir} belongs to. ${advice}`;
 }
 
-/** Lets `checkLaterStart` recognise the cluster that a witness has joined with this token. */
+/**
+ * Saves the CA hash from a witness's join token, so that `checkLaterStart` can tell which cluster the witness has
+ * joined.
+ */
 export async function rememberCluster({ token, dataDir }: TokenFlags, disk: Disk): Promise<void> {
   const hash = parseJoinToken(token ?? "")?.caSha256;
   if (hash !== undefined) await disk.writeFileAtomic(caHashPath(dataDir), new TextEncoder().encode(`${hash}\n`));

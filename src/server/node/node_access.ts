@@ -3,23 +3,26 @@ import type { Family } from "../../lib/prometheus_text.ts";
 import type { ImagePeers } from "../../node/images/peers.ts";
 
 /**
- * How the components of a node reach the cluster. On a server, each has an identity of its own and calls the API in
- * process. On an agent, all have the agent's identity and call a server.
+ * The API clients and cluster information for a node's components. On a server, each component has a separate identity
+ * and calls the API in process. On an agent, all components use the agent's identity and call a server.
  */
 export interface NodeAccess {
   readonly clusterUid: string;
-  /** For the kubelet, with the identity system:node:NAME. */
+  /** The kubelet's client, with the identity system:node:NAME. */
   readonly kubeletClient: Client;
-  /** For Services, EndpointSlices and Nodes. */
+  /** The proxy's client, for Services, EndpointSlices and Nodes. */
   readonly proxyClient: Client;
-  /** For the local-path provisioner. */
+  /** The local-path provisioner's client. */
   readonly storageClient: Client;
-  /** For NetworkPolicies. It may see only the labels, addresses and ports of other nodes' pods. */
+  /**
+   * The client for NetworkPolicy enforcement. It may be limited to the labels, addresses and ports of other nodes'
+   * pods.
+   */
   readonly policyClient: Client;
-  /** For everything else: DNS records, Ingresses, load balancer addresses and image volumes. */
+  /** The client for everything else: DNS records, Ingresses, load balancer addresses and image volumes. */
   readonly client: Client;
   readonly imagePeers: ImagePeers;
-  /** The API server on this host and all TCP ports of its process; undefined on an agent. */
+  /** The API port and all other TCP ports of the server process on this host. Undefined on an agent. */
   readonly localServer: { readonly apiPort: number; readonly ports: readonly number[] } | undefined;
   /** This node's part of the cluster CIDR. */
   podCidr(): Promise<string>;

@@ -34,7 +34,8 @@ export function serverAccess(
     imagePeers: serverImagePeers(rpc, servers),
     localServer: { apiPort, ports: serverPortsOf(config, apiPort) },
     podCidr: () => podCidrs.allocate(config.nodeName),
-    // A server whose disk is full reaches the cluster through another one, and keeps its load balancer addresses.
+    // If this server's disk is full, confirm the quorum through another server's API, so that this server keeps its
+    // load balancer addresses.
     confirmQuorum: () =>
       servers.failoverUrl() === undefined
         ? store.range({ key: new Uint8Array([0]), countOnly: true })

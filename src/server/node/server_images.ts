@@ -8,7 +8,10 @@ import type { Servers } from "../members/membership.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
 import { downloadImage, offerImage } from "../rpc/server_operations.ts";
 
-/** `images` returns undefined until the kubelet runs. */
+/**
+ * Registers the RPC handlers through which other servers download this node's images. `images` returns undefined until
+ * the kubelet runs.
+ */
 export function serveImages(handlers: OperationHandlers, images: () => ImageService | undefined): void {
   const requireImage = <T>(value: T | undefined, name: string): T => {
     if (value !== undefined) return value;

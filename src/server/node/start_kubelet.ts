@@ -33,7 +33,10 @@ import type { Lifecycle } from "../lifecycle.ts";
 import type { ServerEnv } from "../server_env.ts";
 import type { NodeAccess } from "./node_access.ts";
 
-/** This node's pods, for the kubelet, and for the proxy because of their host ports. */
+/**
+ * Starts an informer for this node's pods. The kubelet uses it, and so does the proxy, which needs the pods' host
+ * ports.
+ */
 export function watchNodePods(
   access: NodeAccess,
   config: Config,
@@ -48,7 +51,10 @@ export function watchNodePods(
 
 interface KubeletDependencies {
   readonly trash: NodeTrash;
-  /** Gives the free space of the pool image back to its disk. Never rejects. */
+  /**
+   * Shrinks the disk image that holds the replicated volumes, to return its unused space to the host's disk. Never
+   * throws.
+   */
   readonly shrinkPool: () => Promise<void>;
   readonly storagePlugins: readonly StoragePlugin[];
   readonly access: NodeAccess;
@@ -143,7 +149,7 @@ export async function startKubelet(
   return kubelet;
 }
 
-/** The runtime, extended so that Compose services keep the data under their images' VOLUME paths. */
+/** Wraps the runtime so that Compose services keep the data under their images' VOLUME paths. */
 async function withImageVolumes(
   { access, pods, runtime, trash }: Pick<KubeletDependencies, "access" | "pods" | "runtime" | "trash">,
   { nodeName }: Config,
@@ -167,7 +173,10 @@ async function withImageVolumes(
   return volumes.wrap(runtime);
 }
 
-/** Records this node's 24-hour statistics for the console. Returns the kubelet's link, extended to serve them. */
+/**
+ * Records this node's 24-hour statistics for the console. Returns a wrapper around the kubelet that also serves these
+ * statistics.
+ */
 export function startNodeStats(
   { link: kubelet, forgetUsage }: { readonly link: KubeletLink; readonly forgetUsage: (namespace: string) => void },
   { access, pods, runtime, http, httpMetrics }: KubeletDependencies,

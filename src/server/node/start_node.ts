@@ -32,7 +32,10 @@ export interface RunningNode {
   readonly ready: Promise<void>;
 }
 
-/** The proxy starts first, because the kubelet waits for it. Resolves with undefined if the kubelet is disabled. */
+/**
+ * Starts the proxy, the volumes and the kubelet. The proxy starts first, because the kubelet waits for it. Returns
+ * undefined if the kubelet is disabled.
+ */
 export async function startNode(
   access: NodeAccess,
   { handlers, caller }: Pick<Rpc, "handlers" | "caller">,

@@ -19,7 +19,10 @@ import type { Lifecycle } from "../lifecycle.ts";
 import type { ServerEnv } from "../server_env.ts";
 import type { NodeAccess } from "./node_access.ts";
 
-/** Starts the controller of the proxy, a separate process that forwards Service traffic and outlives this one. */
+/**
+ * Starts the controller that configures the proxy. The proxy is a separate process that forwards Service traffic, and
+ * keeps running when this process exits.
+ */
 export function startProxy(
   access: NodeAccess,
   pods: Informer<Pod> | undefined,
@@ -65,7 +68,10 @@ export function startProxy(
   return gate;
 }
 
-/** Announces the addresses of LoadBalancer Services that this node holds, and reports the host's networks and ports. */
+/**
+ * Announces the LoadBalancer IPs that are assigned to this node, and reports the host's networks and ports to the
+ * cluster.
+ */
 export function announceAddresses(access: NodeAccess, config: Config, env: ServerEnv, lifecycle: Lifecycle) {
   const announcing = runAddressAnnouncer(
     {

@@ -5,12 +5,13 @@ import { bundleConsole } from "./bundled_console.ts";
 
 const kilobytes = (texts: readonly string[]) => texts.reduce((sum, text) => sum + gzipSync(text).length, 0) / 1000;
 
-test("the console is at most 300 kB without its editor, and its first page at most 75 kB", async () => {
+test("the gzipped console bundle stays within its size limits", async () => {
   const files = await bundleConsole();
   const isEditor = ([name, text]: readonly [string, string]) => name.endsWith(".js") && text.includes("cm-scroller");
   const others = Object.entries(files).filter((file) => !isEditor(file));
   expect(others).toHaveLength(Object.keys(files).length - 1);
   expect(kilobytes(others.map(([, text]) => text))).toBeLessThan(300);
+  // `parts` lists the chunks that the first page loads.
   const { parts } = await new ServedFiles(async () => files).forPage();
   expect(kilobytes(["app.js", "app.css", ...parts].map((name) => files[name] ?? ""))).toBeLessThan(75);
 }, 120_000);

@@ -19,7 +19,7 @@ describe("lockDataDirectory", () => {
     await (await lockDataDirectory(directory))();
   });
 
-  test("a lock that a running process holds is not taken over", async () => {
+  test("the lock of a running process is not taken over", async () => {
     const parent = process.ppid;
     const stat = await Bun.file(`/proc/${parent}/stat`).text();
     const start = stat.slice(stat.lastIndexOf(")") + 2).split(" ")[19];
@@ -101,7 +101,7 @@ test("only one node can lock a network namespace, and the error names the holder
   await (await lockNetwork("/srv/second", name))();
 });
 
-test("runningNode finds the lock's holder, and ignores a holder that reports another process's pid", async () => {
+test("runningNode returns the lock holder's data directory, and ignores impostors", async () => {
   const name = `\0wherry-test-${crypto.randomUUID()}`;
   expect(await runningNode(name)).toBeUndefined();
   const release = await lockNetwork(directory, name);

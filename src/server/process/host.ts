@@ -38,7 +38,8 @@ export function hostAddress(): string | undefined {
 }
 
 /**
- * Calls `read` until the host has an address, and prints one message if it must wait. A signal still exits the process.
+ * Calls `read` until it no longer throws NoAddressYet, and prints one message if it must wait. SIGTERM and SIGINT still
+ * exit the process meanwhile.
  */
 export async function waitForAddress<T>(read: () => T, clock: Clock, print: (line: string) => void): Promise<T> {
   for (let hasPrinted = false; ; hasPrinted = true) {
@@ -82,13 +83,14 @@ export async function waitForAddressChange(
 
 const addressChangePollMs = 5000;
 
-/** Another process is using the data directory. The message names it. */
+/** Thrown if another process is using the data directory. The message names that process. */
 export class DataDirectoryInUse extends Error {
   override readonly name = "DataDirectoryInUse";
 }
 
 /**
- * A process's start time in clock ticks since boot, which with the pid identifies it. Undefined if it is not running.
+ * Returns a process's start time in clock ticks since boot, or undefined if it is not running. The pid and the start
+ * time together identify a process.
  */
 async function startTimeOf(pid: number): Promise<string | undefined> {
   try {
@@ -104,7 +106,7 @@ async function startTimeOf(pid: number): Promise<string | undefined> {
 
 /**
  * Locks the data directory for this process, and returns a function that unlocks it. A stale lock, left by a power
- * failure or kill -9, is taken over. Rejects with DataDirectoryInUse.
+ * failure or kill -9, is taken over. Throws DataDirectoryInUse if a running process holds the lock.
  *
  * The lock is a symbolic link whose target names the holder. A link is created atomically with its content, so it is
  * never read half-written. It also needs no data block, so a node can start on a full disk.
@@ -145,7 +147,10 @@ async function holderOf(path: string): Promise<string> {
   return content.trim();
 }
 
-/** Removes the lock if it still names `holder`. If another process has taken it meanwhile, its lock is restored. */
+/**
+ * Removes the lock if it still names `holder`. If another process has taken the lock meanwhile, that process's lock is
+ * put back.
+ */
 async function removeStale(path: string, holder: string): Promise<void> {
   const renamedPath = `${path}.${process.pid}`;
   try {
@@ -158,7 +163,7 @@ async function removeStale(path: string, holder: string): Promise<void> {
   else await rename(renamedPath, path);
 }
 
-/** Another node is using the network namespace. The message names it. */
+/** Thrown if another node is using the network namespace. The message names that node. */
 export class NetworkInUse extends Error {
   override readonly name = "NetworkInUse";
 }
@@ -168,7 +173,7 @@ const networkLock = "\0wherry-node";
 
 /**
  * Locks this network namespace for one node, because two nodes would overwrite each other's bridge and rules. Returns a
- * function that unlocks it. Rejects with NetworkInUse.
+ * function that unlocks it. Throws NetworkInUse if another node holds the lock.
  */
 export async function lockNetwork(dataDir: string, name = networkLock): Promise<() => Promise<void>> {
   const server = createServer((socket) => {
@@ -192,8 +197,9 @@ export async function lockNetwork(dataDir: string, name = networkLock): Promise<
 }
 
 /**
- * The data directory of the node that runs in this network namespace. Undefined if there is none, or if it belongs to
- * neither root nor this user: another user could otherwise redirect this user's commands and Secrets to their cluster.
+ * Returns the data directory of the node that runs in this network namespace, or undefined if there is none. A node is
+ * ignored unless it belongs to root or to the current user, because another user could otherwise redirect the current
+ * user's commands and Secrets to a different cluster.
  */
 export async function runningNode(name = networkLock): Promise<string | undefined> {
   // Use a long timeout. Commands behave differently on a host without a node, so a busy node must not be missed.
@@ -213,7 +219,7 @@ export async function runningNode(name = networkLock): Promise<string | undefine
   }
 }
 
-/** Verifies that the process owns the socket, because the socket's owner could report any pid. */
+/** Checks that the process really has the socket open, because the process behind the socket could report any pid. */
 async function holdsSocket(pid: string, name: string): Promise<boolean> {
   const listedName = ` ${name.replace("\0", "@")}`;
   const rows = (await readFile("/proc/net/unix", "utf8")).split("\n").filter((row) => row.endsWith(listedName));

@@ -1,4 +1,7 @@
-/** Keeps a node's installation record up to date. See installation/DESIGN.md. */
+/**
+ * Updates a node's installation record, the file that stores the role, executable and settings of its last start. See
+ * installation/DESIGN.md.
+ */
 
 import { type InstallationRecord, readRecord, updateRecord } from "../../additions/installation/record.ts";
 import type { Settings } from "../../additions/installation/service.ts";
@@ -14,7 +17,10 @@ export interface Start extends Pick<InstallationRecord, "role" | "executable" | 
   readonly settings: Settings;
 }
 
-/** Never rejects, because a node with a full disk must start too. */
+/**
+ * Saves this start in the installation record, and warns about settings that were set at the previous start but are
+ * missing now. Never throws, because a node with a full disk must still start.
+ */
 export async function recordStart({ dataDir, ...start }: Start, { disk, log }: Pick<Env, "disk" | "log">) {
   // An upgrade's trial run uses a temporary file, which is not the node's executable.
   if (start.executable?.endsWith("/upgrade/next/wherry") === true) return;

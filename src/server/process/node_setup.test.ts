@@ -10,6 +10,7 @@ import { recordStart } from "./installation.ts";
 import { readNodeSetup } from "./node_setup.ts";
 import { releaseService, servicesOf } from "./uninstall_services.ts";
 
+/** `pointer` is the path of the file that records the service's data directory. */
 const { environmentFile: defaults, pointer } = nodeService;
 const joining = ["--server", "https://192.0.2.1:6443", "--token", "0123456789abcdef"];
 const inService = { "/proc/self/cgroup": "0::/system.slice/wherry.service\n" };
@@ -35,7 +36,7 @@ async function start(disk: Disk, argv: string[], { executable = "/usr/local/bin/
   return { config, obstacle };
 }
 
-test("the first start saves its flags for the service, without the token, and later starts save nothing", async () => {
+test("only the first start saves its flags for the systemd service", async () => {
   const disk = await diskWith({ [unitPath]: unit(), [defaults]: "A=b" });
   await start(disk, ["--agent", "--data-dir", "/srv/w", "--pod-network", "wireguard", ...joining]);
   const saved = await readText(disk, defaults);
@@ -99,7 +100,7 @@ test("the service creates a cluster on a new host, but not after a failed join",
   expect((await start(after, [])).obstacle).toContain("has tried to join");
 });
 
-test("a setting that the previous start had is logged when it is missing", async () => {
+test("logs a setting that was set at the previous start but is missing now", async () => {
   const lines: string[] = [];
   const env = { disk: await diskWith({ "/data/cluster-uid": "" }), log: recordingLog(lines) };
   await recordStart({ dataDir: "/data", settings: { "disable-upgrade": "true", token: "secret" } }, env);
@@ -108,7 +109,7 @@ test("a setting that the previous start had is logged when it is missing", async
   expect(lines).toEqual([expect.stringContaining("--disable-upgrade was set at the previous start")]);
 });
 
-test("uninstall retires the node's role and token, and keeps the host's settings", async () => {
+test("uninstall removes the node's role and token, and keeps the host's settings", async () => {
   const text = "HTTPS_PROXY=x\nWHERRY_AGENT=true\nWHERRY_TOKEN=secret\nWHERRY_DATA_DIR=/srv/w\n";
   const disk = await diskWith({ [unitPath]: unit("up --node-name a"), [defaults]: text, [pointer]: "/srv/w" });
   expect(await servicesOf(disk, "/srv/other")).toEqual([]);

@@ -1,4 +1,8 @@
-/** Connects `wherry up` and `wherry witness` to the host's service. See installation/DESIGN.md. */
+/**
+ * Keeps `wherry up` and `wherry witness` consistent with the host's systemd service. A start from a shell inherits the
+ * service's settings, and the first such start saves its settings for the service. The pointer file records which data
+ * directory the service uses. See installation/DESIGN.md.
+ */
 
 import { readText } from "../../additions/installation/files.ts";
 import { isSamePath } from "../../additions/installation/local_node.ts";
@@ -38,13 +42,13 @@ interface Start {
 }
 
 export interface NodeSetup {
-  /** The service's settings, for a start from a shell. */
+  /** The service's settings, which a start from a shell inherits. */
   readonly inherited: SettingSources["inherited"];
-  /** Resolves to the reason why this start must not go ahead. It creates nothing. */
+  /** Returns the reason why the node must not start, or undefined if it may. Creates no files. */
   whyNotStart(start: Start & { readonly agent?: boolean; readonly restore?: unknown }): Promise<string | undefined>;
-  /** Call this with the data directory locked, before the node joins or creates a cluster. Never rejects. */
+  /** Call this with the data directory locked, before the node joins or creates a cluster. Never throws. */
   beforeStart(start: Start, log: Log): Promise<void>;
-  /** Call this once the node belongs to a cluster. Never rejects. */
+  /** Call this once the node belongs to a cluster. Never throws. */
   afterStart(start: Start, log: Log): Promise<void>;
 }
 
@@ -58,7 +62,10 @@ function inheritedFrom(service: Service, dataDir: string, ownSettings: Settings)
   return { ...without(service.given, (name) => replacesTransient && isTransient(name)), "data-dir": dataDir };
 }
 
-/** Throws ConfigError. */
+/**
+ * Reads the service's configuration, and decides whether this start sets up the service. Throws ConfigError if the
+ * settings cannot be read.
+ */
 export async function readNodeSetup(options: SetupOptions): Promise<NodeSetup> {
   const { disk, kind, command, sources, executable, resolve } = options;
   const commandSettings = givenSettings(command, sources);

@@ -44,7 +44,7 @@ async function withServer(dataDir: string, work: (kubeconfig: Readonly<Record<st
   }
 }
 
-test("a backup from each release restores with its objects and Secrets, and so does a new backup of the result", async () => {
+test("a backup from each earlier release can be restored and backed up again", async () => {
   const directory = await mkdtemp(join(tmpdir(), "wherry-restored-"));
   const pin = ["get", "secret", "till", "-n", "shop", "-o", "jsonpath={.data.pin}"];
   try {

@@ -136,7 +136,7 @@ test("uninstall keeps mounted volumes and storage disks when the data directory 
   }
 });
 
-test("the backups of upgrades and the copies of the store are removed, because they hold the cluster's keys", async () => {
+test("upgrade backups and copies of the store are removed", async () => {
   const dataDir = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
   // Use a witness's directory, so that nothing outside the directory is touched.
   for (const entry of ["witness", "upgrade/backups", "store.damaged-2", "store.restoring", "store.mine"])
@@ -152,7 +152,7 @@ test("the backups of upgrades and the copies of the store are removed, because t
   }
 });
 
-test("the host's witness is removed only with the executable, even if the node is already gone", async () => {
+test("the host's witness is removed only if the executable is also removed", async () => {
   const disk = await diskWith({ [unitPath.replace("wherry", "wherry-witness")]: unit("witness") });
   const node = { dataDir: "/nonexistent/wherry", dockerHost: undefined };
   expect(await directoriesOf({ ...node, program: false }, disk)).toEqual([node.dataDir]);
@@ -189,7 +189,7 @@ test("the containers and the network of another node on the host are kept", asyn
   }
 });
 
-test("entries that the directory had before the node are kept, also by a second uninstall", async () => {
+test("files that were in the directory before the node was created are kept", async () => {
   const top = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
   const dataDir = join(top, "srv");
   const entries = ["history", "proxy", "upgrade"];

@@ -1,4 +1,6 @@
-/** `wherry uninstall`: removes what a node put on the host. Like up.ts, it wires up real I/O. */
+/**
+ * `wherry uninstall`: removes everything that a node put on the host. Like up.ts, this module uses real I/O directly.
+ */
 
 import { existsSync, lstatSync, readdirSync, readFileSync, realpathSync } from "node:fs";
 import { rm, rmdir } from "node:fs/promises";
@@ -41,7 +43,10 @@ import { releaseService, servicesOf } from "./uninstall_services.ts";
 
 const containerGraceSeconds = 2;
 
-/** The data directories to remove: the node's, and also that of the host's witness if the executable is removed. */
+/**
+ * Returns the data directories to remove. This is the node's directory, plus the directory of the host's witness if
+ * `program` is set, which means that the executable is removed too.
+ */
 export async function directoriesOf({ dataDir, program }: LocalNode, disk: DiskReader = realDisk): Promise<string[]> {
   if (!program) return [dataDir];
   const witness = await findLocalNode({ disk, environment: {} }, {}, witnessService);
@@ -63,7 +68,8 @@ export async function surveyHost(node: LocalNode): Promise<string[]> {
 }
 
 /**
- * Disables a service before deleting its data, and removes the executable last, so that a failed run can be repeated.
+ * Removes the host's nodes and services. A service is disabled before its data is deleted, and the executable is
+ * removed last, so that a failed uninstall can be repeated.
  */
 export async function cleanHost(node: LocalNode, print: (line: string) => Promise<void>): Promise<void> {
   for (const dataDir of await directoriesOf(node)) {
@@ -72,7 +78,8 @@ export async function cleanHost(node: LocalNode, print: (line: string) => Promis
     if ((await surveyNode({ dataDir })).length > 0) await removeNode({ ...node, dataDir }, print);
     for (const kind of services) {
       for (const line of await releaseService(realDisk, kind, !node.program)) await print(line);
-      // This fails harmlessly if the directory still holds the other service's pointer, or the administrator's files.
+      // This fails harmlessly if the directory is not empty. It may still hold the file that records the other
+      // service's data directory, or the administrator's files.
       await rmdir(dirname(kind.pointer)).catch(() => undefined);
     }
   }
@@ -83,7 +90,7 @@ export async function cleanHost(node: LocalNode, print: (line: string) => Promis
   else if (hasFiles) await print("Removed the service and the binary.");
 }
 
-/** Describes what would be removed of one node. Empty if the directory contains no node. */
+/** Describes what would be removed for one node. Returns an empty list if the directory contains no node. */
 export async function surveyNode({ dataDir }: Pick<LocalNode, "dataDir">): Promise<string[]> {
   const present = await ownEntriesIn(realDisk, dataDir);
   if (present.length === 0) return [];
@@ -97,8 +104,8 @@ export async function surveyNode({ dataDir }: Pick<LocalNode, "dataDir">): Promi
 }
 
 /**
- * Rejects with DataDirectoryInUse while the node runs. Also rejects if Docker does not respond, or if another running
- * node may use this node's containers.
+ * Removes a node's containers, network and data. Throws DataDirectoryInUse while the node runs. Also throws if Docker
+ * does not respond, or if another running node may be using this node's containers.
  */
 export async function removeNode(
   { dataDir, dockerHost }: Pick<LocalNode, "dataDir" | "dockerHost">,
@@ -172,7 +179,7 @@ async function removeFromHost(
   // Whether a node has run here and changed the network; a witness whose join failed has not. Check the directories
   // too, because a restore may have removed the cluster-uid file.
   const hasRun = clusterUid !== undefined || ["kubelet", "proxy"].some((entry) => existsSync(join(dataDir, entry)));
-  // Remove the guard first, because Docker cannot stop a container that the guard has frozen.
+  // Remove the fencing guard process first, because Docker cannot stop a container that the guard has frozen.
   await removeGuard(dataDir, clock, log);
   if (clusterUid === undefined && hasRun)
     await print(`No containers were removed, because ${clusterUidPath(dataDir)} is missing. Check "docker ps --all".`);
@@ -235,7 +242,9 @@ function isWitnessDirectory(dataDir: string): boolean {
   return existsSync(join(dataDir, "witness")) && !existsSync(join(dataDir, "store"));
 }
 
-/** The directories that the node's last start was given for local and replicated volumes, instead of the defaults. */
+/**
+ * Returns the non-default directories for local and replicated volumes that were configured at the node's last start.
+ */
 async function customVolumePathsOf(dataDir: string): Promise<string[]> {
   const settings = (await readRecord(realDisk, dataDir))?.settings ?? {};
   const paths = ["default-local-storage-path", "volume-pool-path"].flatMap((name) => settings[name] || []);
@@ -282,8 +291,8 @@ async function removeContainers(runtime: ContainerRuntime, docker: DockerVolumes
 }
 
 /**
- * Unmounts everything in the entries that uninstall removes, such as pods' volumes. Other mounts in the data directory,
- * such as disks for local volumes, stay. Rejects if a mount cannot be detached.
+ * Unmounts everything under the data directory entries that uninstall removes, such as pods' volumes. Other mounts in
+ * the data directory, such as disks for local volumes, stay. Throws if a mount cannot be detached.
  */
 export async function unmountBelow(dataDir: string): Promise<void> {
   for (const entry of await ownEntriesIn(realDisk, dataDir)) await unmountAll(join(dataDir, entry), true);

@@ -25,7 +25,10 @@ export async function servicesOf(disk: Disk, dataDir: string): Promise<ServiceKi
   return kinds;
 }
 
-/** Call this once the service is disabled and its node is removed. Resolves to lines for the user. */
+/**
+ * Removes the node's settings from its systemd service, and returns messages for the user. Call this after the service
+ * is disabled and its node is removed.
+ */
 export async function releaseService(disk: Disk, kind: ServiceKind, keepsProgram: boolean): Promise<string[]> {
   const lines: string[] = [];
   const keep = keepsProgram ? hostSettings : [];

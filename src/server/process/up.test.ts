@@ -110,7 +110,7 @@ test("a port conflict is reported with the port, and the data directory is unloc
   expect(await again.exited).toBe(0);
 });
 
-test("a corrupt store fails the start with its location, and --recover snapshot serves the intact part and logs the loss", async () => {
+test("a corrupt store fails the start, and --recover snapshot serves the intact part", async () => {
   const port = await freePort();
   const node = start(port);
   await firstLine(node);

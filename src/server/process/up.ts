@@ -129,7 +129,8 @@ export async function up(argv: readonly string[], version: string): Promise<numb
   };
   try {
     locks.push(await lockDataDirectory(config.dataDir));
-    // The bridge and the rules are shared by the network namespace. Only the kubelet and the proxy use them.
+    // Lock the network namespace, because all nodes in it would share one bridge and one set of rules. Only the kubelet
+    // and the proxy use those.
     const touchesNetwork = !(config.disable.includes("kubelet") && config.disable.includes("proxy"));
     if (touchesNetwork) {
       locks.push(await lockNetwork(config.dataDir));
@@ -206,7 +207,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     log: env.log.with({ area: "fencing" }),
   });
   const dockerHost = config.dockerHost ?? defaultDockerHost;
-  // An agent must not load the API server and the store.
+  // Import the modules dynamically, so that an agent does not load the code of the API server and the store.
   const startNode = config.agent
     ? (await import("../agent/agent.ts")).startAgent
     : (await import("../server.ts")).startServer;
@@ -329,8 +330,8 @@ export async function up(argv: readonly string[], version: string): Promise<numb
 }
 
 /**
- * Runs `wherry restore` for `--restore`, and resolves with its exit code. It is a child process, so that the server
- * does not retain the memory that decrypting and unpacking a backup takes.
+ * Runs `wherry restore` for `--restore`, and returns its exit code. The restore runs in a child process, so that the
+ * server does not retain the memory used to decrypt and unpack the backup.
  */
 async function restoreIfEmpty(
   { restore, dataDir, server, localStoragePath }: Config,
@@ -371,7 +372,10 @@ async function restoreIfEmpty(
 
 const exitCodeOf = (error: unknown) => (error instanceof ConfigError ? 2 : 1);
 
-/** How to start this same program again with a hidden command: compiled, from source on Bun, or on Deno. */
+/**
+ * Returns the command line that runs this program with the given subcommand, whether it is compiled or runs from source
+ * on Bun or Deno.
+ */
 function selfCommand(command: string): { executable: string; args: string[] } {
   const main = join(fileURLToPath(import.meta.url), "../../../main.ts");
   if (import.meta.url.includes("$bunfs")) return { executable: process.execPath, args: [command] };

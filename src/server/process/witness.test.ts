@@ -80,48 +80,45 @@ async function waitForMembers(server: string, wanted: RegExp): Promise<string> {
   return out;
 }
 
-test.skipIf(!hasNamespaces)(
-  "a witness joins two servers with a token, and the cluster then survives the loss of one",
-  async () => {
-    const first = startServer("a", 1);
-    await ready(first);
-    const server = ["--server", "https://192.0.2.1:6443"];
-    const token = ["--token", (await wherry("a", "token", "create")).out.trim()];
+test.skipIf(!hasNamespaces)("two servers and a witness survive the loss of one server", async () => {
+  const first = startServer("a", 1);
+  await ready(first);
+  const server = ["--server", "https://192.0.2.1:6443"];
+  const token = ["--token", (await wherry("a", "token", "create")).out.trim()];
 
-    // A witness cannot join a single-server cluster, and cannot join without --server and --token.
-    const early = startWitness(...server, ...token);
-    expect(await new Response(early.stderr).text()).toContain("it requires two voting members with data");
-    expect(await early.exited).toBe(1);
-    expect(await startWitness().exited).toBe(1);
-    expect(await startWitness(...server).exited).toBe(2);
+  // A witness cannot join a single-server cluster, and cannot join without --server and --token.
+  const early = startWitness(...server, ...token);
+  expect(await new Response(early.stderr).text()).toContain("it requires two voting members with data");
+  expect(await early.exited).toBe(1);
+  expect(await startWitness().exited).toBe(1);
+  expect(await startWitness(...server).exited).toBe(2);
 
-    await ready(startServer("b", 2, ...server, ...token));
-    await waitForMembers("a", /2 of 2 voting members connected/);
-    const witness = startWitness(...server, ...token);
-    expect(await ready(witness)).toBe("ready witness=w port=2380\n");
-    expect(await waitForMembers("b", /tolerates the loss of 1 more/)).toMatch(/^w +[0-9a-f]+ +witness +connected /m);
+  await ready(startServer("b", 2, ...server, ...token));
+  await waitForMembers("a", /2 of 2 voting members connected/);
+  const witness = startWitness(...server, ...token);
+  expect(await ready(witness)).toBe("ready witness=w port=2380\n");
+  expect(await waitForMembers("b", /tolerates the loss of 1 more/)).toMatch(/^w +[0-9a-f]+ +witness +connected /m);
 
-    // The witness stores none of the cluster's secrets, and restarts without --server.
-    expect(
-      spawnSync("grep", ["-rlE", "BEGIN CERTIFICATE|token", join(directory, "w")])
-        .stdout.toString()
-        .trim(),
-    ).toBe(join(directory, "w", "pki", "peer.crt"));
-    witness.kill("SIGTERM");
-    expect(await witness.exited).toBe(0);
-    await waitForMembers("a", /^w .* lost /m);
-    await ready(startWitness());
-    await waitForMembers("a", /tolerates the loss of 1 more/);
+  // The witness stores none of the cluster's secrets, and restarts without --server.
+  expect(
+    spawnSync("grep", ["-rlE", "BEGIN CERTIFICATE|token", join(directory, "w")])
+      .stdout.toString()
+      .trim(),
+  ).toBe(join(directory, "w", "pki", "peer.crt"));
+  witness.kill("SIGTERM");
+  expect(await witness.exited).toBe(0);
+  await waitForMembers("a", /^w .* lost /m);
+  await ready(startWitness());
+  await waitForMembers("a", /tolerates the loss of 1 more/);
 
-    first.kill("SIGKILL");
-    const written = await wherry("b", "create", "configmap", "after", "--from-literal=a=b");
-    expect([written.code, written.out, written.error]).toEqual([0, "configmap/after created\n", ""]);
-    await waitForMembers("b", /2 of 3 voting members connected: the next failure blocks writes/);
-    await ready(startServer("a", 1));
-    await waitForMembers("a", /tolerates the loss of 1 more/);
-    expect((await wherry("a", "get", "configmap", "after")).code).toBe(0);
-  },
-);
+  first.kill("SIGKILL");
+  const written = await wherry("b", "create", "configmap", "after", "--from-literal=a=b");
+  expect([written.code, written.out, written.error]).toEqual([0, "configmap/after created\n", ""]);
+  await waitForMembers("b", /2 of 3 voting members connected: the next failure blocks writes/);
+  await ready(startServer("a", 1));
+  await waitForMembers("a", /tolerates the loss of 1 more/);
+  expect((await wherry("a", "get", "configmap", "after")).code).toBe(0);
+});
 
 test.skipIf(!hasNamespaces)("a removed member exits with instructions, and exits again after a restart", async () => {
   const expectExitTwice = async (

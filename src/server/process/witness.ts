@@ -28,7 +28,7 @@ import { DataDirectoryInUse, hostAddress, hostName, lockDataDirectory, resolvePa
 import { recordStart } from "./installation.ts";
 import { type NodeSetup, readNodeSetup } from "./node_setup.ts";
 
-/** Runs a witness until SIGTERM or SIGINT. Resolves with the exit code, as `up` does. */
+/** Runs a witness until SIGTERM or SIGINT. Returns the exit code, which has the same meaning as for `wherry up`. */
 export async function witness(argv: readonly string[], version: string): Promise<number> {
   const print = (line: string) => void process.stderr.write(`${line}\n`);
   if (argv.includes("--help") || argv.includes("-h")) {

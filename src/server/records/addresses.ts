@@ -9,12 +9,16 @@ export interface NodeAddress {
 interface OtherNode {
   readonly name: string;
   readonly addresses: readonly NodeAddress[];
-  /** For an agent that roams with WireGuard: the source address of its tunnels. */
+  /**
+   * The source address of the node's tunnels. Set only for a roaming agent, which connects over WireGuard and may be
+   * behind NAT.
+   */
   readonly roamsFrom?: string | undefined;
 }
 
+/** The addresses that are already in use, against which an agent's new address is checked. */
 export interface AddressUsers {
-  /** The source addresses of the agent's tunnels, as the servers saw them. */
+  /** The source addresses of the agent's tunnels, as seen by the servers. */
   readonly observed: readonly string[];
   /** The name of the server that runs this check. */
   readonly serverName: string;
@@ -36,7 +40,7 @@ const reservedCidrs = [
   "ff00::/8",
 ];
 
-/** Why the agent cannot have the address; undefined if it can. */
+/** Returns the reason why the agent must not use the address, or undefined if it may. */
 export function addressProblem({ type, address = "" }: NodeAddress, users: AddressUsers): string | undefined {
   if (parseIp(address) === undefined && type !== "InternalIP" && type !== "ExternalIP")
     return users.otherNodes.some(({ name }) => name === address) ? "it is the name of another node" : undefined;
@@ -44,7 +48,8 @@ export function addressProblem({ type, address = "" }: NodeAddress, users: Addre
   const cidr = users.clusterCidrs.find((one) => isIn(address, [one]));
   if (cidr !== undefined) return `the cluster uses ${cidr} for pods or Services`;
   const isSame = (other = "") => canonical(other) === canonical(address);
-  // Always allow the address that the agent connects from. DHCP may have given it one that another Node still lists.
+  // Always allow the address that the agent connects from. DHCP may have given the agent an address that another Node
+  // still lists.
   if (users.observed.some(isSame)) return undefined;
   const isOnServer = users.observed.some((one) => isIn(canonical(one), loopbackCidrs));
   if (isIn(address, isOnServer ? reservedCidrs : [...reservedCidrs, ...loopbackCidrs]))

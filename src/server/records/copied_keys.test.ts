@@ -9,7 +9,10 @@ const token = formatJoinToken({ caSha256: "0".repeat(64), id, secret });
 const stored = bootstrapTokenSecret(id, secret, "2999-01-01T00:00:00Z", "");
 const data = Object.fromEntries(Object.entries(stored.stringData ?? {}).map(([key, value]) => [key, btoa(value)]));
 
-/** Joins with the key of the member "two", which is connected for `connectedMs`. Resolves to the error's message. */
+/**
+ * Tries to join with the key of the existing member "two", which stays connected for `connectedMs`. Returns the error
+ * message, which contains "passed" if the key check accepted the join.
+ */
 async function join(nodeName: string, role: Member["role"], connectedMs: number, memberId = 1n): Promise<string> {
   const clock = new VirtualClock();
   const untilMs = clock.monotonicMs() + connectedMs;
@@ -39,13 +42,14 @@ test("a join does not replace the server that receives it", async () => {
   expect(await join("two", "voter", 0, 2n)).toContain("which is connected");
 });
 
-test("a member that is off is replaced only under its own name, unless it never finished joining", async () => {
+test("a disconnected member is replaced only by a join with the same name", async () => {
   expect(await join("copy", "voter", 0)).toContain("but another name");
   expect(await join("copy", "witness", 0)).toContain("but another name");
+  // A learner is exempt, because it never finished joining.
   expect(await join("copy", "learner", 0)).toContain("passed");
   expect(await join("two", "voter", 0)).toContain("passed");
 });
 
-test("a member that has lost its data rejoins once its old connection has timed out", async () => {
+test("a member that lost its data can rejoin once its old connection times out", async () => {
   expect(await join("two", "voter", 3000)).toContain("passed");
 });

@@ -1,14 +1,20 @@
-/** A join with a member's key replaces that member. This check keeps a clone from doing so. See DESIGN.md. */
+/**
+ * Stops a cloned host from taking over a cluster member. The check is needed because a host that joins with an existing
+ * member's key replaces that member. See DESIGN.md.
+ */
 import { type Clock, sleep } from "../../env/clock.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { ClusterStore } from "../../store/cluster.ts";
 import type { Applicant } from "./names.ts";
 
-/** Longer than it takes to notice that a peer's connection is silent. */
+/** How long to wait for the member's old connection to close. It is longer than it takes to detect a silent peer. */
 const disconnectMs = 5000;
 const pollMs = 250;
 
-/** Rejects with StatusError 409 if the applicant's key is that of a member that is running, or has another name. */
+/**
+ * Throws StatusError 409 if the joining host's key belongs to a member that is still running, or to a member with a
+ * different name.
+ */
 export async function rejectCopiedKey(
   cluster: Pick<ClusterStore, "members" | "connections" | "status">,
   { name, publicKey }: Pick<Applicant, "name" | "publicKey">,

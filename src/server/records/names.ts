@@ -10,6 +10,7 @@ import { type Store, StoreError } from "../../store/store.ts";
 import { readAgent } from "../agent_hub/registry.ts";
 import { dnsLabel } from "../config/settings.ts";
 
+/** A node that requests a name, because it is joining or being renamed. */
 export interface Applicant {
   readonly name: string;
   readonly role: JoinRole;
@@ -17,12 +18,12 @@ export interface Applicant {
   readonly publicKey: string;
 }
 
-/** Everything that may already use a name. */
+/** The existing members, agents and Nodes that may already use a name. */
 export interface NameUsers {
   readonly members: readonly Pick<Member, "id" | "name" | "role" | "publicKey">[];
-  /** The key of the agent with that name. */
+  /** The public key of the agent that has the requested name, if there is one. */
   readonly agentKey: string | undefined;
-  /** Whether a server with that name uses the external etcd. */
+  /** Whether a server with the requested name is registered in the external etcd. */
   readonly isExternalServer: boolean;
   readonly hasNode: boolean;
 }
@@ -68,7 +69,10 @@ export function nameProblem({ name, role, publicKey }: Applicant, users: NameUse
   return undefined;
 }
 
-/** Runs `nameProblem` on the result of linearizable reads. Rejects with StoreError. */
+/**
+ * Reads the current users of the name with linearizable reads, and calls `nameProblem`. Throws StoreError if a read
+ * fails.
+ */
 export async function readNameProblem(sources: NameSources, applicant: Applicant): Promise<string | undefined> {
   const { store, cluster, servers } = sources;
   const { name } = applicant;
@@ -86,8 +90,8 @@ export async function readNameProblem(sources: NameSources, applicant: Applicant
 }
 
 /**
- * Calls `write`, which records the applicant under its name, while no other applicant can take that name. Rejects with
- * StoreError: InvalidArgument if the name is in use, and Unavailable if another applicant is claiming it right now.
+ * Locks the applicant's name, and calls `write` to record the applicant under that name. Throws StoreError with the
+ * code InvalidArgument if the name is in use, or Unavailable if another applicant holds the lock.
  */
 export async function claimName<T>(sources: NameSources, applicant: Applicant, write: () => Promise<T>): Promise<T> {
   const { store } = sources;
@@ -118,7 +122,8 @@ export async function claimName<T>(sources: NameSources, applicant: Applicant, w
     mayStillCommit = succeeded && error instanceof StoreError && error.code === "Unavailable";
     throw error;
   } finally {
-    // Not awaited, because a joining member may have to start before the store can commit again.
+    // Do not await the release of the lock, because the store may be unable to commit until the joining member has
+    // started.
     if (!mayStillCommit) store.leaseRevoke(lease).catch(() => undefined);
   }
 }

@@ -1,4 +1,7 @@
-/** The record of every server, witness and agent. See DESIGN.md. */
+/**
+ * A uniform view of the identity and addresses of every server, witness and agent. A member is a server or a witness,
+ * which both take part in Raft. See DESIGN.md.
+ */
 
 import type { JoinRole } from "../../additions/wherry_api/cluster/bootstrap_token.ts";
 import { apiUrlOf, type Member } from "../../store/cluster.ts";
@@ -11,9 +14,15 @@ export interface NodeRecord {
   readonly role: JoinRole;
   /** Distinguishes this node from an earlier one with the same name. Empty for a server with an external etcd. */
   readonly id: string;
-  /** An agent's public key as PEM, or the SHA-256 of a member's. Empty for a server with an external etcd. */
+  /**
+   * For an agent, its public key as PEM. For a member, the SHA-256 hash of its public key. Empty for a server with an
+   * external etcd.
+   */
   readonly publicKey: string;
-  /** Where a member listens for its peers, or where an agent's host connected from. Never send credentials there. */
+  /**
+   * The addresses on which a member listens for its peers, or the address that an agent connected from. Never send
+   * credentials to these addresses.
+   */
   readonly addresses: readonly string[];
   /** The URL of a server's API. Witnesses and agents have none. */
   readonly url: string | undefined;
@@ -21,7 +30,7 @@ export interface NodeRecord {
   readonly podCidr: string | undefined;
 }
 
-/** Reads come from this server's memory, and may lag behind the store. */
+/** Looks up node records in this server's memory, which may lag behind the store. */
 export class NodeRecords {
   readonly #datastore: Pick<Datastore, "cluster" | "servers">;
   readonly #registry: Pick<AgentRegistry, "get" | "claimedPodCidr">;
@@ -35,7 +44,8 @@ export class NodeRecords {
   }
 
   /**
-   * Finds a node by name. If an earlier release allowed duplicates, prefers an agent, then a server, then a witness.
+   * Finds a node by name. Earlier releases allowed several nodes to share a name. In that case, prefers an agent, then
+   * a server, then a witness.
    */
   get(name: string): NodeRecord | undefined {
     const agent = this.#registry.get(name);

@@ -1,4 +1,7 @@
-/** The one allocator of pod CIDRs, for servers, agents and Nodes that an administrator creates. See DESIGN.md. */
+/**
+ * Allocates the pod CIDRs of all nodes: servers, agents and Nodes that an administrator creates. A claim is the record
+ * in the store that reserves a CIDR for a node. See DESIGN.md.
+ */
 import type { Client } from "../../client/client.ts";
 import { freePodCidr } from "../../control/nodes/node_ipam.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
@@ -10,16 +13,18 @@ export interface PodCidrsOptions {
   /** Returns a client with administrator rights. */
   readonly client: () => Client;
   readonly clusterCidr: string;
-  /** Whether the name is that of a server, even of one that is down. */
+  /** Whether a server has this name, even if that server is down. */
   isServer(name: string): boolean;
 }
 
-/** Writes a claim that replaces `stale`, if any. Resolves with false if another node was quicker. */
+/**
+ * Writes a claim, replacing the `stale` claim if there is one. Returns false if another node claimed the CIDR first.
+ */
 export type WriteClaim = (podCidr: string, stale: PodCidrClaim | undefined) => Promise<boolean>;
 
 const maxAttempts = 50;
 
-/** Methods reject with StatusError or StoreError. */
+/** The pod CIDR allocator. Its methods throw StatusError or StoreError. */
 export class PodCidrs {
   readonly #options: PodCidrsOptions;
   /** Allocations on this server are serialized, because all of them compete for the lowest free CIDR. */
@@ -29,7 +34,10 @@ export class PodCidrs {
     this.#options = options;
   }
 
-  /** The node's pod CIDR, or else the lowest free one. A joining agent passes `write`, which also adds its record. */
+  /**
+   * Returns the node's pod CIDR, and allocates the lowest free CIDR if the node has none. For a joining agent, `write`
+   * stores the claim together with the agent's record.
+   */
   allocate(name: string, write?: WriteClaim): Promise<string> {
     const result = this.#lastAllocation.then(() => this.#allocate(name, write));
     this.#lastAllocation = result.catch(() => undefined);
@@ -64,7 +72,8 @@ export class PodCidrs {
       }
       const stale = claims.find((one) => one.podCidr === podCidr && !one.isAgent);
       if (nodeCidr) {
-        // A release without claims assigned this CIDR. The node must start even if the claim cannot be written now.
+        // An earlier release assigned this CIDR without writing a claim. Write the claim now, but let the node start
+        // even if that fails.
         if (!takenCidrs.has(nodeCidr)) await claim(nodeCidr, stale).catch(() => false);
         return nodeCidr;
       }

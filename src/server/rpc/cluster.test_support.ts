@@ -1,6 +1,7 @@
 /**
- * Every kind of node in memory, connected by the real router, transports and routes. Calls start at the server "n1".
- * "n2" is another server and "old" one of an earlier release. "a1", "a2" and "a3" are their agents; "w" is a witness.
+ * An in-memory test cluster with every kind of node, connected by the real router, transports and routes. Calls start
+ * at the server "n1". "n2" is another server, and "old" is a server of an earlier release. The agents "a1", "a2" and
+ * "a3" are connected to "n1", "n2" and "old" respectively. "w" is a witness.
  */
 
 import { NodeOperations } from "../../additions/rpc/handlers.ts";
@@ -34,7 +35,7 @@ export class TestNodes {
   /** The servers that run an earlier release. */
   readonly earlier = new Set(["old"]);
   readonly urls = new Map(["n1", "n2", "old"].map((name) => [name, `https://${name}`]));
-  /** Serves the upgrade operation on every node. */
+  /** The handler of the upgrade operation on every node. Tests replace it. */
   install: Installation["handle"] = unused;
   /** The number of upgraded connections that the serving side has not closed. */
   openConnections = 0;
@@ -66,7 +67,9 @@ export class TestNodes {
     requireEntry(this.#stops, name)();
   }
 
-  /** A client certificate is simulated by its list of groups. */
+  /**
+   * The HTTP client for requests between servers. A fake client certificate is just a comma-separated list of groups.
+   */
   readonly httpClient: HttpClient = {
     fetch: (url, { tls, ...init } = {}) => {
       this.sent.push({ url, init });
@@ -148,7 +151,7 @@ export class TestNodes {
       clock: this.clock,
       volumes: rpc.route,
       kubelets: rpc.kubelets,
-      // A pod is named after its node.
+      // In these tests, a pod has the same name as its node.
       readPod: async (_, nodeName) => ({ metadata: {}, spec: { nodeName, containers: [{ name: "c" }] } }),
     });
     const current = rpc.serve(api, api);
@@ -162,7 +165,7 @@ export class TestNodes {
     };
   }
 
-  /** Returns the server's end of the tunnel. */
+  /** Starts an agent, and returns the server's end of its tunnel. */
   #startAgent(name: string): Tunnel {
     const { clock } = this;
     const [agentEnd, serverEnd] = connectionPair(clock);
@@ -199,7 +202,8 @@ function requireEntry<T>(map: ReadonlyMap<string, T>, name: string): T {
 }
 
 /**
- * A fake kubelet. Its log is the node's name, and never ends if it is followed. Processes and ports echo their input.
+ * Creates a fake kubelet. Every container log consists of the node's name, and a followed log never ends. Exec, attach
+ * and port-forward echo their input.
  */
 function testKubelet(nodeName: string): KubeletLink {
   const echo = (): ByteStream => {

@@ -9,10 +9,16 @@ import { confirmQuorum } from "./server_operations.ts";
 
 type Feature = "operations" | "kubelet" | "remote kubelet" | "processes";
 const allFeatures: readonly Feature[] = ["operations", "kubelet", "remote kubelet", "processes"];
-/** Exec on an earlier release uses WebSockets: see earlier_kubelet.test.ts. */
+/**
+ * The features of a server of an earlier release. Its exec uses WebSockets, and is tested in earlier_kubelet.test.ts
+ * instead.
+ */
 const earlierReleaseFeatures: readonly Feature[] = ["operations", "kubelet", "remote kubelet"];
 
-/** `fails` is the node that is stopped in the cases about failures. */
+/**
+ * The transports under test. `node` is the node to call, `fails` is the node to stop in the failure tests, and `has`
+ * lists the supported features.
+ */
 const transports: readonly { title: string; node: string; fails: string; has: readonly Feature[] }[] = [
   { title: "this server", node: "n1", fails: "n1", has: ["operations", "kubelet"] },
   { title: "an agent", node: "a1", fails: "a1", has: allFeatures },
@@ -94,14 +100,14 @@ describe.each([...transports])("$title", ({ node, fails, has }) => {
     expect(await failure(caller.stream(node, dataDownload, {}, never))).toMatchObject({ code: 501 });
   });
 
-  testIf("operations", "does not raise an administrator's rights to a server's", async () => {
+  testIf("operations", "denies an administrator an operation that is reserved for servers", async () => {
     const { nodes, failure } = start();
     nodes.handlers(node).handle(workOperation, async () => "done");
     const request = { nodeName: node, operation: "work", body: {}, access: "admins", signal: never } as const;
     expect(await failure(nodes.server().route(request))).toMatchObject({ code: 403 });
   });
 
-  testIf("operations", "reports progress, and aborts the handler with the caller", async () => {
+  testIf("operations", "aborts the handler when the caller aborts", async () => {
     const { nodes, caller, run, failure } = start();
     const aborted = Promise.withResolvers<void>();
     nodes.handlers(node).handle(workOperation, (_, { signal, report }) => {
@@ -116,7 +122,7 @@ describe.each([...transports])("$title", ({ node, fails, has }) => {
     await run(aborted.promise);
   });
 
-  testIf("operations", "streams bytes, and never mistakes a cut stream for a complete one", async () => {
+  testIf("operations", "reports an interrupted download as an error", async () => {
     const { nodes, caller, run, failure, stopSoon } = start();
     const text = "x".repeat(1_500_000);
     let ends = true;
@@ -140,7 +146,7 @@ describe.each([...transports])("$title", ({ node, fails, has }) => {
     expect([response.status, await run(response.text())]).toEqual([202, `${node} GET /stats?a=b%26c`]);
   });
 
-  testIf("remote kubelet", "fails a followed log that is cut, and later requests with 503", async () => {
+  testIf("remote kubelet", "fails a followed log if the node dies", async () => {
     const { kubelet, failure, stopSoon } = start();
     stopSoon();
     const following = kubelet().logs({ ...log, follow: true }, never);
@@ -148,7 +154,7 @@ describe.each([...transports])("$title", ({ node, fails, has }) => {
     expect(await failure(kubelet().logs(log, never))).toMatchObject({ code: 503 });
   });
 
-  testIf("processes", "carries a process's streams and a port's bytes, and leaves no connection open", async () => {
+  testIf("processes", "relays exec, attach and port-forward without leaking connections", async () => {
     const { nodes, clock, kubelet, run } = start();
     for (const type of ["exec", "attach"] as const) {
       const process = await run(kubelet()[type](exec));
@@ -167,7 +173,7 @@ describe.each([...transports])("$title", ({ node, fails, has }) => {
     expect(nodes.openConnections).toBe(0);
   });
 
-  testIf("processes", "reports no exit code for a process whose stream is cut", async () => {
+  testIf("processes", "reports an error instead of an exit code if exec is interrupted", async () => {
     const { kubelet, run, failure, stopSoon } = start();
     const process = await run(kubelet().exec(exec));
     stopSoon();
@@ -176,7 +182,7 @@ describe.each([...transports])("$title", ({ node, fails, has }) => {
   });
 });
 
-test("calling all servers yields the fastest result first, and a dead or silent server fails only its own call", async () => {
+test("a call to all servers is not blocked by a dead or silent server", async () => {
   const nodes = new TestNodes();
   nodes.urls.set("dead", "https://dead");
   nodes.handlers("n2").handle(confirmQuorum, forever);

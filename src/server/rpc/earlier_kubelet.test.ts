@@ -43,7 +43,7 @@ function fakeServer(frames: readonly Uint8Array[], respond: () => Response = () 
   return { link, sent, urls };
 }
 
-test("exec through the other server relays stdout, stderr, stdin with its EOF, and the exit code", async () => {
+test("exec through another server relays all streams and the exit code", async () => {
   const status = {
     status: "Failure",
     reason: "NonZeroExitCode",
@@ -92,7 +92,7 @@ test("logs are streamed, and an error keeps its code and reason", async () => {
     expect([error.code, error.reason, error.message]).toEqual([400, "BadRequest", "no such container"]);
 });
 
-test("an unreachable server is reported with its node and the cause, and a rejected stream keeps its message", async () => {
+test("connection failures become 503 errors, and API errors keep their message", async () => {
   const refused = () => Promise.reject(new Error("dial tcp 192.0.2.8:6443: connect: connection refused"));
   const body = JSON.stringify({ kind: "Status", reason: "BadRequest", message: "no such container", code: 400 });
   const options = { nodeName: "n2", server: "https://192.0.2.8:6443", tls: async () => ({}) };

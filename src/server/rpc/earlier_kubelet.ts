@@ -27,14 +27,17 @@ export interface EarlierKubeletOptions {
   readonly server: string;
   /** Returns TLS settings with this server's client certificate. */
   readonly tls: () => Promise<ClientTls>;
-  /** A connection to a port of the pod, over the pods' network. */
+  /** Connects to a port of the pod over the pod network. */
   readonly connect: (pod: PodRef, port: number) => Promise<ByteStream>;
 }
 
 const protocol = "v5.channel.k8s.io";
 const channel = { stdin: 0, stdout: 1, stderr: 2, error: 3, resize: 4, close: 255 } as const;
 
-/** The kubelet of another node, through the API of a server of an earlier release. Its StatusErrors are passed on. */
+/**
+ * Returns a client for another node's kubelet, which is reached through the Kubernetes API of a server that runs an
+ * earlier release. StatusErrors from that API are rethrown unchanged.
+ */
 export function earlierKubelet(options: EarlierKubeletOptions): KubeletLink {
   const { server, tls } = options;
   const urlOf = (pod: PodRef, subresource: string, query: readonly (readonly [string, string])[]) => {
@@ -142,7 +145,10 @@ function containerStream(connection: WebSocketClientConnection): ContainerStream
   };
 }
 
-/** Throws StatusError when the command could not be run at all. */
+/**
+ * Returns the exit code from the Status at the end of an exec stream. Throws StatusError if the command could not be
+ * run at all.
+ */
 function exitCodeOf(text: string): number {
   const status: unknown = JSON.parse(text);
   if (!isRecord(status) || status.status === "Success") return 0;

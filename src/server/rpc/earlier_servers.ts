@@ -1,6 +1,7 @@
 /**
- * Calls servers of releases that lack the route for calls between servers, through the routes that those releases have.
- * This server authenticates with a short-lived client certificate, so the receiver gets nothing that it could reuse.
+ * Calls servers that run an earlier release. Such servers lack the RPC route, so each call is translated to an HTTP
+ * route that they do have. This server authenticates with a short-lived client certificate instead of a token, so that
+ * the receiver cannot reuse the credential.
  */
 
 import { NodeOperations } from "../../additions/rpc/handlers.ts";
@@ -44,7 +45,7 @@ export interface EarlierServersOptions extends Pick<Env, "clock" | "httpClient">
   readonly stopSignal: AbortSignal;
 }
 
-/** The user to impersonate. It has at most one group, because fetch joins repeated headers with commas. */
+/** The user to impersonate. At most one group is supported, because fetch joins repeated headers with commas. */
 export interface ApiUser {
   readonly name: string;
   readonly group: string | undefined;
@@ -77,7 +78,7 @@ export class EarlierServers {
     };
   }
 
-  /** Sends API requests with the rights of that user. */
+  /** Returns an HTTP client that impersonates the given user in its API requests. */
   api({ name, group }: ApiUser): HttpClient {
     return {
       fetch: async (url, init) => {
@@ -131,7 +132,7 @@ export class EarlierServers {
     return operations;
   }
 
-  /** Rejects with StatusError unless the response is a success. */
+  /** Sends a request to the server. Throws StatusError unless the response is a success. */
   async #fetch({ name, url }: ServerAddress, path: string, init: RequestInit): Promise<Response> {
     const response = await this.#options.httpClient
       .fetch(url + path, { ...init, tls: await this.#tls() })

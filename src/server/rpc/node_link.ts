@@ -2,9 +2,9 @@ import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_link.t
 import type { NodeOperationRequest } from "../../additions/wherry_api/storage/node_operations.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 
-/** One transport to one node. Every implementation passes contract.test.ts. */
+/** A transport for calling one node. Every implementation must pass contract.test.ts. */
 export interface NodeLink {
-  /** Resolves to the response body once the node has accepted the request. Rejects with StatusError. */
+  /** Sends a request, and returns the response body once the node has accepted it. Throws StatusError on failure. */
   open(request: NodeOperationRequest): Promise<AsyncIterable<Uint8Array>>;
   /** Undefined if the node is known to run no kubelet. */
   readonly kubelet: KubeletLink | undefined;
@@ -12,7 +12,7 @@ export interface NodeLink {
 
 export interface ServerAddress {
   readonly name: string;
-  /** Its API: "https://192.0.2.8:6443". */
+  /** The URL of the server's API, such as "https://192.0.2.8:6443". */
   readonly url: string;
 }
 

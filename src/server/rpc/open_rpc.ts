@@ -43,18 +43,18 @@ export interface RpcOptions {
 export interface Rpc {
   /** The operations that this node serves. */
   readonly handlers: NodeOperations;
-  /** Calls any node with a server's rights. */
+  /** Calls any node with the permissions of a server. */
   readonly caller: NodeCaller;
   /** Calls all other servers, including those that are down. */
   readonly callServers: GroupCall;
-  /** Delivers a request that the API or the agent hub has authorized. */
+  /** Delivers an already authorized request to its target node. */
   readonly route: VolumeService;
   readonly kubelets: KubeletDirectory;
-  /** The API of the other server at `url`, with the rights of `user`. */
+  /** Returns a client for the API of the other server at `url`, which acts as `user`. */
   apiAt(url: string, user: ApiUser): HttpClient;
-  /** Whether another server has that name and runs an earlier release now. Rejects with 503 if it does not respond. */
+  /** Whether the named server currently runs an earlier release. Throws 503 if that server does not respond. */
   isEarlierServer(name: string): Promise<boolean>;
-  /** Adds the route for the other servers' calls to `inner`. */
+  /** Wraps the `inner` handler with the route that serves RPC calls from other servers. */
   serve(inner: HttpHandler, api: Pick<ApiHandler, "fetchAs">): HttpHandler;
 }
 

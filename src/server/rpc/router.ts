@@ -7,12 +7,16 @@ import { type NodeLink, type ServerAddress, unreachable } from "./node_link.ts";
 
 export interface RouterOptions {
   readonly nodeName: string;
+  /** The link to this server's own node. */
   readonly own: NodeLink;
-  /** Undefined if this server has no tunnel to the node. */
+  /** Returns the link to an agent, or undefined if this server has no tunnel to it. */
   agent(nodeName: string): NodeLink | undefined;
-  /** Undefined if no witness has that name. */
+  /** Returns the link to a witness, or undefined if no witness has that name. */
   witness(nodeName: string): NodeLink | undefined;
-  /** The other server that is the node, or that has a tunnel to it. */
+  /**
+   * Returns the other server through which the node is reached: the node itself if it is a server, or a server that has
+   * a tunnel to it.
+   */
   serverOf(nodeName: string): ServerAddress | undefined;
   through(server: ServerAddress, nodeName: string): NodeLink;
 }
@@ -24,10 +28,14 @@ export class NodeRouter {
     this.#options = options;
   }
 
-  /** Resolves to the response body once the node has accepted the request. Rejects with StatusError. */
+  /**
+   * Sends a request to its target node, and returns the response body once the node has accepted it. Throws StatusError
+   * on failure.
+   */
   async open(request: NodeOperationRequest): Promise<AsyncIterable<Uint8Array>> {
     const { nodeName, operation, isForwarded = false } = request;
-    // A witness only takes part in upgrades, so it gets no call that is meant for a Node of the same name.
+    // Look for a witness only for the upgrade operation, because witnesses support no other operation. This also keeps
+    // a witness from receiving calls for a Node with the same name.
     const witness = operation === upgradeOperation.name ? this.#options.witness(nodeName) : undefined;
     const link = witness ?? this.#linkTo(nodeName, isForwarded);
     if (link !== undefined) return link.open(request);
@@ -39,7 +47,7 @@ export class NodeRouter {
     );
   }
 
-  /** Undefined if the node is unknown, or cannot be reached from here. */
+  /** Returns the node's kubelet, or undefined if the node is unknown or cannot be reached from this server. */
   kubelet(nodeName: string, isForwarded = false): KubeletLink | undefined {
     return this.#linkTo(nodeName, isForwarded)?.kubelet;
   }

@@ -1,4 +1,6 @@
-/** The transport to other servers, and through them to their agents. server_routes.ts is the other side. */
+/**
+ * The client side of RPC calls to other servers, and through them to their agents. server_routes.ts is the server side.
+ */
 
 import type { CallCredentials } from "../../additions/rpc/credentials.ts";
 import type { KubeletLink } from "../../additions/wherry_api/node/kubelet_link.ts";
@@ -72,7 +74,7 @@ export class ServerLinks {
     };
   }
 
-  /** The server's API, with the rights of `user`. Request bodies must be strings. */
+  /** Returns a client for the server's API, which acts as `user`. Request bodies must be strings. */
   api(server: ServerAddress, user: ApiUser): HttpClient {
     return {
       fetch: (url, init = {}) => {
@@ -86,7 +88,10 @@ export class ServerLinks {
     };
   }
 
-  /** Whether the server runs a release without the route. Sends no credential, and rejects if the check fails. */
+  /**
+   * Whether the server runs an earlier release, which lacks the RPC route. The check sends no credential, and throws if
+   * it fails.
+   */
   async isEarlier({ url }: ServerAddress, signal?: Signal): Promise<boolean> {
     const { httpClient, caPem } = this.#options;
     const response = await this.#withConnectTimeout(signal, async (signal) => {
@@ -101,7 +106,7 @@ export class ServerLinks {
     return !isCurrent;
   }
 
-  /** Sends a call in the form that the server's release understands. */
+  /** Sends a call with `forms.current` or `forms.earlier`, depending on the server's release. */
   async #send<T>(
     server: ServerAddress,
     node: string,
@@ -119,8 +124,8 @@ export class ServerLinks {
         if (code === undefined || code === 401 || code === 503) this.#urlsWithRpcRoute.delete(server.url);
         if (code === undefined) throw unreachable(node, this.#explain(error));
         if (code !== 401) throw error;
-        // A call that got 401 has not run, so retry it once. Then report 503 instead of 401, because the user's own
-        // credentials are valid.
+        // A call that got 401 has not run, so it is safe to retry once. If it fails again, report 503 instead of 401,
+        // because the user's own credentials are valid.
         if (isRepeat) throw unreachable(node, `${server.url} rejected this server: ${describeError(error)}`);
       }
   }
@@ -136,7 +141,7 @@ export class ServerLinks {
     return `${message}. The calling server's clock says ${now}: correct the clock on whichever server is wrong`;
   }
 
-  /** Rejects if the response is 401. */
+  /** Sends a signed request. Throws StatusError if the response is 401. */
   async #fetch(server: ServerAddress, call: ServerCall, init: RequestInit): Promise<Response> {
     const { httpClient, caPem, credentials } = this.#options;
     const { method = "GET", body } = init;
@@ -168,8 +173,8 @@ export class ServerLinks {
   }
 
   /**
-   * Runs `work` with the connect timeout. Its signal is never aborted after it resolves, because that would close an
-   * upgraded connection.
+   * Runs `work` with the connect timeout. The signal passed to `work` is never aborted after `work` resolves, because
+   * that would close an upgraded connection.
    */
   async #withConnectTimeout<T>(signal: Signal, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
     signal?.throwIfAborted();

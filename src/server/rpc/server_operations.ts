@@ -1,4 +1,4 @@
-/** The operations that servers run on each other. They need no kubelet. */
+/** The RPC operations that servers call on each other. They are available even if the kubelet is disabled. */
 import { z } from "zod";
 import { EncryptionKeys } from "../../api/cluster_service.ts";
 import type { Event } from "../../kinds/core/event_versions.ts";
@@ -6,7 +6,7 @@ import type { Observed } from "../../kinds/kind.ts";
 
 const Empty = z.object({});
 
-/** The events in one server's own history, with the containers' last log lines. */
+/** Returns the events in the called server's own history, including the last log lines of crashed containers. */
 export const readHistory = {
   name: "history",
   allowed: "servers",
@@ -16,7 +16,7 @@ export const readHistory = {
   result: z.object({ items: z.array(z.custom<Observed<Event>>((item) => typeof item === "object")) }),
 } as const;
 
-/** Fails with 404 if the server does not offer the image. */
+/** Describes an image that the called server can provide. Fails with 404 if it does not offer the image. */
 export const offerImage = {
   name: "image-offer",
   allowed: "servers",
@@ -38,7 +38,7 @@ export const downloadImage = {
   request: z.object({ name: z.string(), id: z.string() }),
 } as const;
 
-/** The time of each Git source's last poll. Fails with 404 on a server that does not poll. */
+/** Returns when each Git source was last polled. Fails with 404 on a server that does not poll. */
 export const readSourceChecks = {
   name: "source-checks",
   allowed: "servers",

@@ -1,9 +1,15 @@
-/** The HTTP requests between servers. Releases call each other, so parameters may only be added. */
+/**
+ * The format of RPC requests between servers. Servers of different releases call each other, so parameters may be
+ * added, but never changed or removed.
+ */
 import { z } from "zod";
 
 export const rpcPath = "/wherry/v1/rpc";
 
-/** The query of a request. It names the node and the purpose, and is signed with the method and the body. */
+/**
+ * The query parameters of a request, which name the target node and the purpose. The request's signature covers the
+ * query, the method and the body.
+ */
 export const ServerCall = z.discriminatedUnion("purpose", [
   z.object({
     purpose: z.literal("operation"),
@@ -11,11 +17,11 @@ export const ServerCall = z.discriminatedUnion("purpose", [
     operation: z.string(),
     access: z.enum(["admins", "servers"]),
   }),
-  /** Upgrades the connection to a tunnel, which carries one stream of that type. */
+  /** Upgrades the connection to a tunnel, which carries one stream of the type in `purpose`. */
   z.object({ purpose: z.enum(["logs", "exec", "attach", "portForward"]), node: z.string() }),
   /** A request to the kubelet's HTTP API. */
   z.object({ purpose: z.literal("kubelet"), node: z.string(), path: z.string().startsWith("/") }),
-  /** An API request of a component of a server whose disk is full. */
+  /** A Kubernetes API request that a server with a full disk forwards on behalf of one of its components. */
   z.object({
     purpose: z.literal("api"),
     user: z.string(),

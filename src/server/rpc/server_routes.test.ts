@@ -54,7 +54,7 @@ test("an operation that arrives through the API runs with the rights of its orig
   }
 });
 
-test("a credential is valid only for its request, at its server, for a short time", async () => {
+test("a credential is valid only for one request to one server, and expires", async () => {
   const { nodes, run, call, lastSent } = start();
   nodes.earlier.clear();
   expect(await call("n2")).toBe("n2");
@@ -97,7 +97,7 @@ test("a certificate that is not yet valid is reported with the caller's time", a
   expect(await call("n2")).toContain("The calling server's clock says");
 });
 
-test("a credential for logs does not open a process", async () => {
+test("a credential for logs cannot be used for exec", async () => {
   const { nodes, run, lastSent } = start();
   await run(nodes.server().kubelets("n2")?.logs(log, never) ?? expect.unreachable());
   const { url, init } = lastSent();
@@ -111,7 +111,7 @@ test("a credential for logs does not open a process", async () => {
   expect(await run(kubelet.exec(exec).catch(String))).toContain("only one stream of the type logs");
 });
 
-test("calls follow a server through an upgrade and a rollback, and no bearer token is ever sent", async () => {
+test("calls keep working while a server is upgraded and rolled back", async () => {
   const { nodes, call, lastSent } = start();
   for (const isEarlier of [true, false, true, false]) {
     if (isEarlier) nodes.earlier.add("old");
@@ -125,7 +125,7 @@ test("calls follow a server through an upgrade and a rollback, and no bearer tok
   for (const name of ["n1", "n2", "a3", "w", "removed"]) expect(await nodes.server().isEarlierServer(name)).toBe(false);
 });
 
-test("nothing runs on a server that has taken another's address, and nothing is sent without TLS", async () => {
+test("a call fails if the target's URL is not HTTPS or belongs to a different server", async () => {
   const { nodes, call } = start();
   nodes.urls.set("plain", "http://n2");
   expect(await call("plain")).toContain("is not HTTPS");
@@ -136,7 +136,7 @@ test("nothing runs on a server that has taken another's address, and nothing is 
   }
 });
 
-test("a server with a full disk gets the rights of the named component, regardless of the headers", async () => {
+test("a forwarded API request gets only the permissions of the named component", async () => {
   const { nodes, run } = start();
   for (const server of ["https://n2", "https://old"]) {
     const status = async (group: string | undefined, headers = {}) => {

@@ -1,6 +1,6 @@
 /**
- * Serves the calls of other servers, in front of the API. This route accepts only the servers' call credentials, and
- * the API never accepts those.
+ * Serves the RPC calls of other servers, in front of the API. This route accepts only the servers' RPC credentials,
+ * which the API itself never accepts.
  */
 
 import { type CallCredentials, ExpiredCredential, timeHeader } from "../../additions/rpc/credentials.ts";
@@ -28,14 +28,14 @@ export interface ServerRoutesOptions {
   readonly stopSignal: AbortSignal;
 }
 
-/** Higher than the API's own limit, so that the API is the one to report a body that is too large. */
+/** The maximum body size. It is higher than the API's own limit, so that an oversized body gets the API's error. */
 const maxBodyBytes = 4 * 1024 * 1024;
 /**
  * The only headers that are passed on to the API. Headers are not signed, so these must not affect the caller's rights.
  */
 const apiHeaders = ["accept", "content-type", "user-agent"];
 
-/** `inner` serves all other requests. */
+/** Wraps the `inner` handler with the RPC route. All other requests are passed to `inner`. */
 export function withServerRoutes(
   inner: HttpHandler,
   api: Pick<ApiHandler, "fetchAs">,
@@ -118,7 +118,10 @@ export function withServerRoutes(
   };
 }
 
-/** Every API request passes here, so the URL is parsed only if it may match. */
+/**
+ * Whether the request is for the RPC route. This runs for every API request, so a substring check comes before parsing
+ * the URL.
+ */
 const isCall = ({ url }: Request) => url.includes(rpcPath) && new URL(url).pathname === rpcPath;
 
 function rejection(error: unknown): Response {

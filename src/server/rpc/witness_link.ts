@@ -1,4 +1,7 @@
-/** The transport to a witness: the peer link, on which both ends are pinned to their keys. It only carries upgrades. */
+/**
+ * The RPC transport to a witness. It uses the Raft peer connection, on which both ends are authenticated by their keys,
+ * and supports only the upgrade operation.
+ */
 import { z } from "zod";
 import { NodeOperations } from "../../additions/rpc/handlers.ts";
 import {
@@ -18,10 +21,10 @@ const Response = z.union([z.object({ status: NodeStatus }), z.object({ error: z.
 const encode = (value: unknown) => new TextEncoder().encode(JSON.stringify(value));
 const decode = (bytes: Uint8Array): unknown => JSON.parse(new TextDecoder().decode(bytes));
 
-/** The link times out this much earlier than the caller, because its error is more specific. */
+/** How much earlier than its caller the link times out, so that the caller gets the link's more specific error. */
 const marginMs = 1000;
 
-/** Undefined if no witness has that name. */
+/** Returns the link to a witness, or undefined if no witness has that name. */
 export function witnessLink(
   store: Pick<ClusterStore, "members" | "connections" | "callWitness">,
   name: string,

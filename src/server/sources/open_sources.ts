@@ -1,4 +1,7 @@
-/** Connects Git sources to the API and to the leader. Their code is loaded when the first source is used. */
+/**
+ * Sets up Git sources, the repositories that Wherry polls and deploys from: their API routes, and the poller on the
+ * leader. Their code is loaded when the first source is used.
+ */
 
 import type { SourceContext } from "../../additions/sources/context.ts";
 import type { Poller } from "../../additions/sources/poller.ts";

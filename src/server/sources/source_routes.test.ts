@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import type { Caller } from "../api/caller_routes.ts";
 import { type SourceRouteOptions, serveSources } from "./source_routes.ts";
 
-test("source checks accept only GET", async () => {
+test("the source-checks route accepts only GET", async () => {
   const authorizer = { decide: () => ({ allowed: true }) };
   const options = { api: { core: { authorizer } }, ownChecks: () => ({}) } as unknown as SourceRouteOptions;
   const caller = { identity: { name: "admin", groups: [] } } as unknown as Caller;

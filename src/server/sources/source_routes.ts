@@ -1,4 +1,7 @@
-/** The HTTP side of sources/source_service.ts. */
+/**
+ * The HTTP routes for Git sources, the repositories that Wherry polls and deploys from. The logic is in
+ * sources/source_service.ts.
+ */
 
 import type { z } from "zod";
 import { hazardText } from "../../additions/deploy/plan/hazard.ts";
@@ -25,17 +28,20 @@ export interface SourceRouteOptions extends Pick<Env, "clock"> {
   readonly context: SourceContext;
   readonly api: Pick<ApiServer, "core">;
   readonly rpc: Pick<Rpc, "callServers">;
-  /** The times of the last polls. Undefined unless this server polls. */
+  /** Returns when each source was last polled, or undefined if this server does not poll. */
   ownChecks(): Checks | undefined;
 }
 
-/** Servers of earlier releases request this path. */
+/** The route from which servers of earlier releases read the poll times. */
 const checksPath = "/wherry/v1/source-checks";
 const bodyOptions: JsonBodyOptions = {
   maxBytes: 512 * 1024,
   invalid: (issues) => new SourceError("Invalid", describeIssues(issues.slice(0, 10))),
 };
-/** Shorter than the API's 60-second deadline, whose error would not mention the repository. */
+/**
+ * The timeout for checking a repository. It is shorter than the API's 60-second deadline, whose error would not mention
+ * the repository.
+ */
 const checkTimeoutMs = 55_000;
 
 export async function serveSources(options: SourceRouteOptions, request: Request, caller: Caller): Promise<Response> {

@@ -8,7 +8,7 @@ export interface Probe {
   readonly timeoutMs: number;
 }
 
-// The cast is safe, because firewall_scenario.ts writes the argument.
+// Safe cast: firewall_scenario.ts writes the argument.
 const probes = JSON.parse(process.argv[2] ?? "[]") as Probe[];
 const reaches = ({ timeoutMs, ...target }: Probe) =>
   new Promise<boolean>((resolve) => {

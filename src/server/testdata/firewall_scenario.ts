@@ -1,7 +1,8 @@
 /**
- * Run by firewall.test.ts as `unshare -n bun firewall_scenario.ts BACKEND`. Sets up a node with the kubelet's and the
- * proxy's kernel rules, a pod, and a neighbour on the same link, behind a default-deny firewall that has the rules of
- * release 0.1.0. Prints "done" or throws. BACKEND "firewalld" requires firewalld to run in this network namespace.
+ * A scenario that firewall.test.ts runs as `unshare -n bun firewall_scenario.ts BACKEND`. It sets up a node with the
+ * kubelet's and the proxy's kernel rules, a pod, and a neighbour on the same link. The node has a default-deny firewall
+ * that contains the accept rules of release 0.1.0. Prints "done" or throws. With the BACKEND "firewalld", firewalld
+ * must run in this network namespace.
  */
 import { strict as assert } from "node:assert";
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
@@ -23,7 +24,7 @@ const enter = (pid: number, command: readonly string[]) =>
 const shell = (pid: number, ...lines: string[]) => enter(pid, ["sh", "-ec", lines.join("\n")]);
 const node = process.pid;
 
-/** A network namespace in which port 8080 accepts connections. */
+/** Starts a process in a new network namespace that accepts connections on port 8080, and returns its pid. */
 async function namespace(): Promise<number> {
   const listen =
     'require("node:net").createServer((s) => s.on("error", () => {})).listen(8080, "0.0.0.0", () => console.log("up"))';
@@ -101,7 +102,7 @@ try {
     "nft add table ip peer; nft 'add chain ip peer in { type filter hook input priority 0; }'",
     "nft add rule ip peer in ip saddr 192.0.2.9 ip daddr 10.42.1.5 drop",
   );
-  // The API, DNS, Ingress, and a port that the firewall keeps closed.
+  // Listen on the ports of the API, DNS and Ingress, and on a port that the firewall keeps closed.
   for (const port of [6443, 5353, 80, 22])
     await once(
       net
@@ -165,7 +166,8 @@ try {
     ["10.42.1.5", 8080],
   ]);
 
-  // Replies to spoofed packets go elsewhere, so count what arrives.
+  // Count the spoofed packets that arrive. A connection test would not detect them, because the replies go to another
+  // address.
   const count = [
     "nft add table ip seen; nft 'add chain ip seen in { type filter hook input priority 200; }'",
     `nft 'add rule ip seen in ip saddr { ${spoofed.join(", ")} } counter'`,

@@ -1,9 +1,12 @@
-/** The paths and messages between agents and servers. Their releases may differ, so unknown fields are ignored. */
+/**
+ * The HTTP paths and messages between agents and servers. An agent and a server may run different releases, so unknown
+ * fields are ignored.
+ */
 import { z } from "zod";
 import { dnsLabel } from "../config/settings.ts";
 
 export const agentPaths = {
-  /** POST, with a join token. All other paths need an agent's certificate. */
+  /** Joins the cluster, with a POST request and a join token. All other paths require an agent's certificate. */
   join: "/wherry/v1/agent/join",
   tunnel: "/wherry/v1/agent/tunnel",
   sync: "/wherry/v1/agent/sync",
@@ -20,7 +23,10 @@ export const tunnelProtocol = "wherry-tunnel/1";
 export const removedReason = "AgentRemoved";
 /** The reason of the Status that rejects a tunnel because another host with the agent's key is connected. */
 export const clonedReason = "AgentCloned";
-/** On the request for a tunnel: identifies the agent's host until it reboots or changes its address. */
+/**
+ * The header of a tunnel request that identifies the agent's host. The value changes when the host reboots or changes
+ * its address.
+ */
 export const hostHeader = "wherry-host";
 
 export const AgentSyncRequest = z.object({
@@ -34,7 +40,7 @@ export const AgentJoinRequest = AgentSyncRequest.extend({
 });
 export type AgentJoinRequest = z.infer<typeof AgentJoinRequest>;
 
-/** What an agent needs to know of its cluster. Nothing in it is secret. */
+/** The cluster settings that an agent receives from the servers. None of them is secret. */
 export const AgentSettings = z.object({
   clusterUid: z.string(),
   clusterCidr: z.string(),
@@ -47,7 +53,7 @@ export const AgentSettings = z.object({
   ingress: z.boolean(),
   /** The URLs of all servers, sorted. */
   servers: z.array(z.url()),
-  /** Set by the agent: the URL by which it joined, if no server has that address. */
+  /** The URL through which the agent joined, if it is not in `servers`. The agent sets this field itself. */
   entryPoint: z.url().optional(),
 });
 export type AgentSettings = z.infer<typeof AgentSettings>;

@@ -1,4 +1,7 @@
-/** An HTTP request as a stream of a tunnel. Request bodies are buffered, and response bodies are streamed. */
+/**
+ * Sends HTTP requests over a tunnel, one stream per request. Request bodies are buffered, and response bodies are
+ * streamed.
+ */
 import { z } from "zod";
 import { pullStream } from "../../api/http/streams/pull_stream.ts";
 import { notifyWritten, setResponseAborter } from "../../env/http.ts";
@@ -8,7 +11,7 @@ import type { TunnelStream } from "../../protocols/tunnel/tunnel_stream.ts";
 const HeaderList = z.array(z.tuple([z.string(), z.string()]));
 
 export const HttpStreamHeader = z.object({
-  /** A server serves "api". An agent serves the others. */
+  /** The handler for the request. Servers handle "api", and agents handle "kubelet" and "volumes". */
   type: z.enum(["api", "kubelet", "volumes"]),
   method: z.string(),
   /** The path, including the query string. */
@@ -19,15 +22,20 @@ export type HttpStreamHeader = z.infer<typeof HttpStreamHeader>;
 
 const Reply = z.object({ status: z.int().min(200).max(599), headers: HeaderList });
 
-/** Higher than the API's own limit, so that the API is the one to report a body that is too large. */
+/**
+ * The maximum request body size. It is higher than the API's own limit, so that an oversized body gets the API's error.
+ */
 const maxRequestBytes = 4 * 1024 * 1024;
-/** A response up to this length is sent in one write, with its status and its end. */
+/** A response up to this length is sent in a single write, which also ends the stream. */
 const shortResponseBytes = 64 * 1024;
 const emptyStatuses: ReadonlySet<number> = new Set([204, 205, 304]);
 
 export type TunnelRequestInit = Pick<RequestInit, "method" | "headers" | "body" | "signal">;
 
-/** Like fetch. The request's body must be a string or bytes. Reading the response throws if it is cut short. */
+/**
+ * Like fetch, but through a tunnel. The request body must be a string or bytes. Reading the response body throws if it
+ * is truncated.
+ */
 export async function fetchThrough(
   tunnel: Tunnel,
   type: HttpStreamHeader["type"],
@@ -44,7 +52,7 @@ export async function fetchThrough(
     stream.reset("the request was cancelled");
   };
   signal?.addEventListener("abort", cancel);
-  // The write error is not rethrown here, because `stream.replied` rejects too.
+  // A write error is not rethrown here, because awaiting `stream.replied` below throws too.
   stream.writeLast(bytes).catch(cancel);
   try {
     const reply = Reply.parse(await stream.replied);
@@ -62,7 +70,7 @@ export async function fetchThrough(
   }
 }
 
-/** Serves a stream that `fetchThrough` opened. `origin` completes the request's URL. */
+/** Serves a stream that `fetchThrough` opened. `origin` is prepended to the path to form the request's URL. */
 export async function serveHttpStream(
   { method, path, headers }: HttpStreamHeader,
   stream: TunnelStream,

@@ -1,4 +1,7 @@
-/** Logs, exec, attach and port-forward as streams of a tunnel: the server's client, and the agent's handler. */
+/**
+ * Sends logs, exec, attach and port-forward over a tunnel. Contains both the client, which runs on a server, and the
+ * handler, which runs on the pod's node.
+ */
 import { z } from "zod";
 import type {
   ByteStream,
@@ -43,7 +46,10 @@ export const KubeletStreamHeader = z.discriminatedUnion("type", [
 ]);
 export type KubeletStreamHeader = z.infer<typeof KubeletStreamHeader>;
 
-/** The reply to a header, and the last chunk of a process. `failure` is a Status in JSON. */
+/**
+ * The result of a request. It is sent as the reply to the stream's header, and as the last chunk when a process exits.
+ * `failure` is a Kubernetes Status in JSON.
+ */
 const Outcome = z.object({ failure: z.string().optional(), exitCode: z.int().optional() });
 const TerminalSize = z.tuple([z.number(), z.number()]);
 const channels = { stdin: 0, stdout: 1, stderr: 2, outcome: 3, resize: 4, endOfStdin: 5 } as const;
@@ -63,7 +69,7 @@ function exitCodeOf(outcome: unknown): number | undefined {
   return exitCode;
 }
 
-/** The kubelet at the other end of a tunnel. Its StatusErrors are rethrown unchanged. */
+/** Returns a client for the kubelet at the other end of a tunnel. The kubelet's StatusErrors are rethrown unchanged. */
 export function tunnelKubelet(tunnel: Tunnel, nodeName: string): KubeletLink {
   const toStatusError = (error: unknown) =>
     error instanceof StatusError

@@ -1,4 +1,7 @@
-/** Operations as streams of a tunnel: the server's client, and the agent's handler. */
+/**
+ * Sends node operations (RPC calls) over a tunnel. Contains both the client, which runs on a server, and the handler,
+ * which runs on the agent.
+ */
 
 import { z } from "zod";
 import type { NodeOperations } from "../../additions/rpc/handlers.ts";
@@ -16,7 +19,7 @@ import { fetchThrough } from "./http_stream.ts";
 const Call = AgentVolumeCall.extend({ access: z.enum(["admins", "servers"]) });
 const maxStatusBytes = 64 * 1024;
 
-/** The response body of an operation. Rejects with StatusError. */
+/** Returns the body of an operation's response. Throws StatusError if the request failed. */
 export async function operationBody(
   nodeName: string,
   responding: Promise<Response>,
@@ -39,7 +42,7 @@ export function operateThrough(
   return operationBody(nodeName, fetchThrough(tunnel, "volumes", "/", init));
 }
 
-/** Serves a request of `operateThrough`. The server has authorized it. */
+/** Serves a request that `operateThrough` sent. The sending server has already authorized it. */
 export async function serveOperation(handlers: NodeOperations, request: Request): Promise<Response> {
   const { body, ...call } = Call.parse(await request.json());
   try {

@@ -1,4 +1,7 @@
-/** Connects `upgrade/` to a server. An idle server only watches two keys. */
+/**
+ * Runs cluster upgrades (see `upgrade/`) on a server. While no upgrade is in progress, the server only watches two
+ * store keys.
+ */
 
 import type { NodeCaller } from "../../additions/rpc/operation.ts";
 import type { UpgradeCluster, UpgradeNode } from "../../additions/upgrade/cluster.ts";
@@ -27,7 +30,10 @@ const upgradeKey = keyBytes("/wherry/upgrade");
 const formatsKey = keyBytes(`/registry/core/configmaps/${formatsConfigMap.namespace}/${formatsConfigMap.name}`);
 const retryMs = 2000;
 
-/** Returns undefined in the simulator, which has no executable to replace. */
+/**
+ * Starts the upgrade tasks, and returns the service for the upgrade API. Returns undefined in the simulator, which has
+ * no executable to replace.
+ */
 export function startUpgrades(
   api: ApiServer,
   datastore: Datastore,

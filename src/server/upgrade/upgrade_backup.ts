@@ -5,7 +5,10 @@ import type { Env } from "../../env/env.ts";
 
 const retainedBackupCount = 3;
 
-/** The passphrase is stored beside the backups, because the data directory already contains the same secrets. */
+/**
+ * Saves an encrypted backup in the data directory, and deletes the oldest backups there. Storing the passphrase next to
+ * the backups is safe, because the data directory already contains the same secrets.
+ */
 export async function takeUpgradeBackup(
   archive: AsyncIterable<Uint8Array>,
   dataDir: string,

@@ -1,4 +1,4 @@
-/** Serves this node's part of volume backups. The code is loaded by the first request. */
+/** Registers this node's RPC handlers for volume backups. Their code is loaded on the first request. */
 
 import { earlierBackupOperation } from "../../additions/volumes/backup/earlier_release.ts";
 import type { NodeBackup } from "../../additions/volumes/backup/node_backup.ts";
@@ -22,7 +22,7 @@ export function startBackup(context: VolumeContext): void {
   const freezer = env.freezer ?? { whileFrozen: () => Promise.reject(new Error("this node cannot freeze pods")) };
   const create = async () => {
     const { NodeBackup } = await import("../../additions/volumes/backup/node_backup.ts");
-    // Without the complete list of pods, a volume in use would look unused.
+    // Wait for the complete list of pods, because a volume that is in use would otherwise look unused.
     await Promise.all([pods.synced, recovered]);
     const { nodeName, dataDir } = config;
     return new NodeBackup({

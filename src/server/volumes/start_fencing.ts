@@ -1,4 +1,7 @@
-/** Starts volume fencing. Call this before starting the kubelet, which must use the returned runtime. */
+/**
+ * Starts volume fencing, which freezes this node's pods before their volume fails over to another node. Call this
+ * before starting the kubelet, which must use the returned runtime.
+ */
 
 import { Fence } from "../../additions/volumes/fencing/fence.ts";
 import { FencedPods } from "../../additions/volumes/fencing/fenced_pods.ts";
@@ -25,7 +28,8 @@ export async function startFencing(
   const events = new EventRecorder({ client, clock, log, component: "volume-fencing", host: nodeName });
   const fencedPods = new FencedPods(runtime, guard);
   const fence = new Fence({ client, events, guard, pods: fencedPods, runtime, nodeName, clock, log });
-  // Do not arm failover yet. Replication starts later, and replaces this with a check that the copy is fresh.
+  // Keep automatic failover off for now. Replication starts later, and replaces this callback with a check that the
+  // standby copy is up to date.
   fence.armOnlyIf(() => false);
   await fence.recover();
   const volumes = new Informer(persistentVolumeKind, { client, clock, random, log });
@@ -37,7 +41,8 @@ export async function startFencing(
   lifecycle.run("fenced volumes", volumes.run(lifecycle.stopSignal));
   lifecycle.run("volume leases", fence.run(lifecycle.stopSignal));
   lifecycle.closeFirst("automatic failover", () => fence.disarm());
-  // On an agent, the kubelet's client still finds a pod's local volumes while no server is reachable.
+  // Use the kubelet's client, because on an agent its offline cache can find a pod's local volumes while no server is
+  // reachable.
   const options = { fence, fencedPods, client: access.kubeletClient, pods, paused: env.freezer };
   return { fence, runtime: fencedRuntime(runtime, options) };
 }

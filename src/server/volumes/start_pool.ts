@@ -14,7 +14,10 @@ import { KubeletRoot } from "../../node/kubelet_root.ts";
 import { isLocalVolumeInUse } from "../../node/volumes/local_storage.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
-/** Starts the node's side of the `replicated` class. Other parts may add checks to `beforeMount`. */
+/**
+ * Starts this node's support for the `replicated` StorageClass. Its volumes are stored in the pool, a btrfs file
+ * system. Other components may add checks to the returned `beforeMount` list.
+ */
 export function startPool({ client, caller, handlers, config, env, runtime, lifecycle }: VolumeContext, trash: Trash) {
   const { clock, random, pool, podFiles: files } = env;
   const { nodeName } = config;
@@ -33,8 +36,8 @@ export function startPool({ client, caller, handlers, config, env, runtime, life
     claims: informers.of(persistentVolumeClaimKind),
     volumes: informers.of(persistentVolumeKind),
     events: new EventRecorder({ client, clock, log, component: `${replicatedDriver}_${nodeName}` }),
-    // Skip the check on an agent: it may not read the record of stored formats, and any cluster that accepts agents is
-    // new enough.
+    // `checkCluster` verifies that all servers are new enough for replicated volumes. An agent skips it, because it
+    // lacks permission to read that information, and any cluster that accepts agents is new enough.
     checkCluster: config.agent ? undefined : () => useFormat(client, "replicated-volumes"),
     isInUse: (volumeName: string) => isLocalVolumeInUse(files, podsDir, volumeName),
   };
@@ -59,8 +62,8 @@ export function startPool({ client, caller, handlers, config, env, runtime, life
 }
 
 /**
- * Returns a function that looks up and caches Docker's root directory. It waits at most a second, because the pool must
- * keep growing while Docker hangs.
+ * Returns a function that looks up and caches Docker's root directory. The function waits at most a second, because the
+ * pool must still be able to grow while Docker hangs.
  */
 function dockerRootDirOf(runtime: VolumeContext["runtime"], clock: Clock): () => Promise<string | undefined> {
   let cachedRootDir: string | undefined;

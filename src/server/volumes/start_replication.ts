@@ -1,4 +1,4 @@
-/** Starts the two halves of replication: one on every node, and the controller on the leader. */
+/** Starts volume replication, which consists of a component on every node and a controller on the leader. */
 
 import type { NodeCaller } from "../../additions/rpc/operation.ts";
 import type { MountCheck } from "../../additions/volumes/pool/pool_storage.ts";
@@ -66,13 +66,15 @@ export function startReplicaController(
     random,
     log: log.with({ area: "replication" }),
     isServer: (nodeName: string) => nodeName === ownName || servers.urlOf(nodeName) !== undefined,
-    // How long it takes to detect a node's failure: the timeouts of node_lifecycle.ts plus a margin. That is 10 s for a
-    // member, 25 s for an agent, and 60 s for a server that is monitored only through its Lease.
+    // Returns how long it takes to detect a node's failure: the timeouts in node_lifecycle.ts plus a margin. That is 10
+    // s for a server with a Raft connection, 25 s for an agent, and 60 s for a server that is monitored only through
+    // its Lease.
     detectionMs(nodeName: string) {
       if (servers.reachability(nodeName) !== undefined) return 10_000;
       return servers.urlOf(nodeName) === undefined ? 25_000 : 60_000;
     },
-    // An external etcd counts as a third vote, because its own members keep their quorum when a server fails.
+    // Whether the cluster keeps its quorum when one server fails. With an external etcd it always does, because etcd
+    // has its own members.
     hasThirdVote: () => cluster === undefined || cluster.members().filter(({ role }) => role !== "learner").length >= 3,
   };
   const control = (term: number, signal: AbortSignal) =>

@@ -1,4 +1,7 @@
-/** Connects `volumes/restore/` to a node, and completes the restore of a cluster on its first server. */
+/**
+ * Registers a node's handlers for restoring volumes (see `volumes/restore/`), and completes the restore of a cluster on
+ * its first server.
+ */
 
 import type { NodeCaller } from "../../additions/rpc/operation.ts";
 import { readInventoryInput } from "../../additions/volumes/groups/read_inventory.ts";
@@ -63,11 +66,11 @@ const backupDelayMs = 3_600_000;
 
 /**
  * Continues a cluster restore, if `wherry restore` left a plan in the data directory. Await this before starting the
- * controllers and the kubelet, because it puts a hold on every volume and path that still lacks its data. The data is
- * then restored in the background.
+ * controllers and the kubelet, because it puts a hold on every volume and host path that still lacks its data, which
+ * keeps pods from using them. The data is then restored in the background.
  *
- * Scheduled backups wait for `restored`, because a backup is always overdue after a restore, and would find every
- * volume on hold.
+ * Scheduled backups wait for the returned `restored` promise, because a backup is always overdue after a restore, and
+ * would find every volume on hold.
  */
 export async function resumeClusterRestore(
   { admin: client, takeoverClient }: Pick<ApiServer, "admin" | "takeoverClient">,
@@ -82,6 +85,7 @@ export async function resumeClusterRestore(
   const log = env.log.with({ area: "restore" });
   const save = (plan: ClusterPlan) => disk.writeFileAtomic(path, encodeClusterPlan(plan), { mode: 0o600 });
   const plan = await readClusterPlan(disk, path);
+  // The takeover is the step that adapts the restored objects to this host.
   let { takeover } = plan;
   if (takeover === undefined) {
     const host = { nodeName, wasNode: (await env.podFiles.kindOf(new KubeletRoot(dataDir).path)) !== undefined };

@@ -3,13 +3,14 @@ import { readTrashOf, serveTrash } from "../../additions/volumes/trash/operation
 import { EventRecorder } from "../../client/events.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
+/** Starts this node's trash, which retains the data of deleted volumes for a while so that it can be recovered. */
 export function startTrash(context: VolumeContext): NodeTrash {
   const { client, handlers, config, env, lifecycle } = context;
   const { clock, random, disk, diskStats } = env;
   const { nodeName } = config;
   const log = env.log.with({ area: "trash" });
   const events = new EventRecorder({ client, clock, log, component: "trash", host: nodeName });
-  // The kubelet also uses the node's name as its UID in events.
+  // Use the node's name as its UID, as the kubelet does in its events.
   const node = { apiVersion: "v1", kind: "Node", metadata: { name: nodeName, uid: nodeName } };
   const trash = new NodeTrash({
     clock,

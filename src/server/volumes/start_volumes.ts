@@ -1,4 +1,4 @@
-/** Connects the parts of `volumes/` to a node. Each part has its own `start_*.ts` file in this directory. */
+/** Starts the components of `volumes/` on a node. Each component has a `start_*.ts` file in this directory. */
 
 import { serveNodeHealth } from "../../additions/volumes/health/node_health.ts";
 import { serveVolumeUse } from "../../additions/volumes/hold/volume_use.ts";
@@ -12,7 +12,10 @@ import { startRestore } from "./start_restore.ts";
 import { startTrash } from "./start_trash.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
-/** Starts the node's parts, before the kubelet. Returns what the kubelet and the provisioner need from them. */
+/**
+ * Starts the node's volume components. Call this before starting the kubelet. Returns the objects that the kubelet and
+ * the local-path provisioner need.
+ */
 export async function startVolumes(context: VolumeContext) {
   const { handlers, config, env } = context;
   serveVolumeUse(handlers, env.podFiles, new KubeletRoot(config.dataDir).pods);

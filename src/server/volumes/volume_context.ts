@@ -10,10 +10,13 @@ import type { Config } from "../config/config.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { ServerEnv } from "../server_env.ts";
 
-/** What the parts of `volumes/` get on a node. It has no store and no keys, because not every node is a server. */
+/**
+ * The dependencies of a node's volume components. They include neither the store nor the cluster's keys, because agents
+ * have neither.
+ */
 export interface VolumeContext {
   readonly client: Client;
-  /** Register handlers before the `start` function returns. */
+  /** The node's RPC handlers. A component must register its handlers before its `start` function returns. */
   readonly handlers: OperationHandlers;
   /** Calls any node, including this one, with the rights of a server. */
   readonly caller: NodeCaller;

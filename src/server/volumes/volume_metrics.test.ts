@@ -3,7 +3,7 @@ import { type ProtectionInput, volumeProtection } from "../../additions/diagnosi
 import { exposition } from "../../lib/prometheus_text.ts";
 import { volumeFamilies } from "./volume_metrics.ts";
 
-test("a replicated volume that is behind and was never backed up reports its backup, lag, failover and state", () => {
+test("a lagging replicated volume without a backup reports the expected metrics", () => {
   const copiedAt = "2026-12-19T12:00:00Z";
   const record = {
     version: 1,
@@ -24,7 +24,7 @@ test("a replicated volume that is behind and was never backed up reports its bac
     },
     status: { phase: "Bound" },
   };
-  // The cast is safe, because no other fields are read.
+  // Safe cast: no other fields are read.
   const rows = volumeProtection({ volumes: [volume] } as unknown as ProtectionInput);
   const lines = exposition(volumeFamilies(rows, Date.parse(copiedAt) + 90_000)).split("\n");
   const labels = 'namespace="shop",persistentvolumeclaim="data",persistentvolume="pv1"';

@@ -18,7 +18,10 @@ import { exposition, type Family, type Labels } from "../../lib/prometheus_text.
 /** Limits how long a scrape waits, because an external etcd may not respond. */
 const timeoutMs = 2000;
 
-/** Reads this server's own copy of the store, so that a scrape does not wait for quorum. Empty after a timeout. */
+/**
+ * Returns the metrics in the Prometheus text format, or "" after a timeout. Reads this server's own copy of the store,
+ * so that a scrape does not wait for quorum.
+ */
 export function volumeMetricsText(client: Client, clock: Clock): Promise<string> {
   const { signal, cancel } = abortAfter(clock, timeoutMs);
   const timedOut = new Promise<string>((resolve) => signal.addEventListener("abort", () => resolve("")));
@@ -43,8 +46,8 @@ async function readMetrics(client: Client, nowMs: number): Promise<string> {
 }
 
 /**
- * The backup metrics of bind mounts, host paths, dumps and images. They come from the last backup's record, so that a
- * scrape does not need to list every pod.
+ * Returns the backup metrics of bind mounts, host paths, database dumps and images. They come from the last backup's
+ * record, so that a scrape does not need to list every pod.
  */
 export function itemFamilies(statuses: ItemStatuses): Family[] {
   const includedItems = Object.entries(statuses).filter(([, { lastAttempt }]) => lastAttempt.result !== "excluded");
@@ -125,7 +128,10 @@ export function volumeFamilies(rows: readonly VolumeProtection[], nowMs: number)
   ];
 }
 
-/** The label names are those of the kubelet's volume metrics and of kube-state-metrics. */
+/**
+ * Returns a volume's metric labels. The label names match those of the kubelet's volume metrics and of
+ * kube-state-metrics.
+ */
 function labelsOf({ namespace, claim, volume }: VolumeProtection): Labels {
   return { namespace, persistentvolumeclaim: claim, persistentvolume: volume.metadata.name };
 }

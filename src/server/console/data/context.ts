@@ -7,7 +7,8 @@ import type { Random } from "../../../env/random.ts";
 import type { Destinations } from "./destinations.ts";
 
 /**
- * What a backup route works with. `client`, `caller` and `archive` have the rights of the user who sent the request.
+ * The dependencies of a backup route. `client`, `caller` and `archive` act with the permissions of the user who sent
+ * the request.
  */
 export interface BackupContext extends VolumeCluster {
   readonly random: Random;

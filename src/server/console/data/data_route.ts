@@ -1,4 +1,7 @@
-/** Connects `/wherry/v1/data/` to a server. Its code is loaded on the first request. */
+/**
+ * The route `/wherry/v1/data/`, through which the console manages volumes, backups and the trash. Its code is loaded on
+ * the first request.
+ */
 
 import type { NodeCaller } from "../../../additions/rpc/operation.ts";
 import { dataPath } from "../../../additions/wherry_api/storage/data_api.ts";

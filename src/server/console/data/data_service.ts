@@ -1,4 +1,7 @@
-/** Serves `/wherry/v1/data/`. DESIGN.md describes the permissions. */
+/**
+ * Serves `/wherry/v1/data/`, through which the console manages volumes, backups and the trash (deleted data that can
+ * still be recovered). DESIGN.md describes the permissions.
+ */
 
 import { archivePath } from "../../../additions/backup/archive.ts";
 import { BackupError } from "../../../additions/backup/backup_error.ts";
@@ -43,7 +46,7 @@ export class DataService {
     this.#destinations = new Destinations(options);
   }
 
-  /** Rejects with StatusError. */
+  /** Handles a request. Throws StatusError if it fails. */
   async serve(request: Request, caller: Caller): Promise<Response> {
     try {
       const result = await this.#route(request, caller);

@@ -1,4 +1,7 @@
-/** Opens backup destinations for requests that must not wait for ever. */
+/**
+ * Accesses backup destinations (directories or S3 buckets) with a timeout, so that a hung destination does not block a
+ * request forever.
+ */
 import { BackupError } from "../../../additions/backup/backup_error.ts";
 import type { Destination } from "../../../additions/backup/destination.ts";
 import { type BackupSchedule, destinationAt } from "../../../additions/backup/schedule.ts";
@@ -25,7 +28,7 @@ export class Destinations {
     return destinationAt(to, s3, this.#env, signal);
   }
 
-  /** Rejects with BackupError if `work` is not done in time. */
+  /** Opens the destination and runs `work` on it. Throws BackupError if `work` does not finish in time. */
   async use<T>(target: Target, work: (destination: Destination) => Promise<T>, timeoutMs = defaultTimeoutMs) {
     const { to } = target;
     const advice = "check that it is reachable from the servers";

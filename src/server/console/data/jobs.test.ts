@@ -30,7 +30,7 @@ function cluster({ clock, random }: Pick<JobsOptions, "clock" | "random">) {
   return { state, server };
 }
 
-test("every server shows a job's progress and result, and nothing is written afterwards", async () => {
+test("every server reports a job's progress and result", async () => {
   await simulate(1, async (sim) => {
     const { server, state } = cluster(sim);
     const [first, second] = [server("n1"), server("n2")];
@@ -50,13 +50,14 @@ test("every server shows a job's progress and result, and nothing is written aft
     await sim.clock.advance(10_000);
     const [job] = await second.jobs.list();
     expect([job?.state, job?.lines[0]?.text, job?.omittedLines]).toEqual(["incomplete", "an early warning", 51]);
+    // A finished job causes no further writes.
     const { writes } = state;
     await sim.clock.advance(600_000);
     expect(state.writes).toBe(writes);
   });
 });
 
-test("a job whose server stopped is interrupted and can be started again; a restored cluster ignores it", async () => {
+test("a job is reported as interrupted if its server stops", async () => {
   await simulate(1, async (sim) => {
     const { server, state } = cluster(sim);
     const [first, second] = [server("n1"), server("n2")];
@@ -68,12 +69,13 @@ test("a job whose server stopped is interrupted and can be started again; a rest
     await second.jobs.start(jobInfo, () => Promise.reject(new Error("the disk is full")));
     await sim.clock.advance(1000);
     expect(await server("n1").jobs.list()).toMatchObject([{ state: "failed", error: "the disk is full" }]);
+    // A restore gives the cluster a new ID, so the jobs from before the restore are ignored.
     state.clusterId = "c2";
     expect(await second.state()).toBeUndefined();
   });
 });
 
-test("a destination that hangs fails in time, and is not called again until it responds", async () => {
+test("a hung destination times out, and gets no new calls until it responds", async () => {
   await simulate(1, async ({ clock }) => {
     const destinations = new Destinations({ clock } as never);
     const use = (work: () => Promise<unknown>) => destinations.use({ to: "/mnt/share" }, work).catch(String);

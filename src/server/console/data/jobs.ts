@@ -1,4 +1,7 @@
-/** Runs operations that outlive their request, and records their progress and result in the store. See DESIGN.md. */
+/**
+ * Runs console jobs: backups, restores and undeletes that continue after their HTTP request. These are not Kubernetes
+ * Jobs. Their progress and result are recorded in the store. See DESIGN.md.
+ */
 
 import type { DataJob } from "../../../additions/wherry_api/storage/data_api.ts";
 import { rfc3339, sleep } from "../../../env/clock.ts";
@@ -13,7 +16,7 @@ import type { Store } from "../../../store/store.ts";
 export interface JobsOptions extends Pick<Env, "clock" | "random" | "log"> {
   readonly store: Pick<Store, "range" | "txn">;
   readonly nodeName: string;
-  /** The store's cluster ID, which a restore of the cluster replaces. */
+  /** Returns the store's cluster ID, which changes when the cluster is restored from a backup. */
   readonly clusterId: () => string;
   readonly stopSignal: AbortSignal;
 }
@@ -24,7 +27,7 @@ export interface JobOutput {
   showProgress(progress: DataJob["progress"]): void;
 }
 
-/** Resolves to whether every part succeeded. */
+/** The function that performs a job. It returns true if the job succeeded completely, and false if it is incomplete. */
 export type JobWork = (output: JobOutput) => Promise<boolean>;
 
 type Kind = DataJob["kind"];
@@ -50,7 +53,7 @@ export class Jobs {
     return (await Promise.all(kinds.map((kind) => this.#load(kind)))).flatMap(({ job }) => job ?? []);
   }
 
-  /** Resolves once the job is recorded. Rejects with 409 if one of its kind is running. */
+  /** Starts a job, and returns once it is recorded in the store. Throws 409 if a job of the same kind is running. */
   async start(jobInfo: Pick<DataJob, "kind" | "subject" | "user">, work: JobWork): Promise<DataJob> {
     const { clock, random, nodeName: server } = this.#options;
     const busy = (which: string) => new StatusError(409, "Conflict", `${which} is running. Wait until it has finished`);
@@ -134,7 +137,7 @@ export class Jobs {
     const [stored] = (await store.range({ key: keyOf(kind) })).kvs;
     if (stored === undefined) return { job: undefined, revision: 0 };
     const revision = stored.modRevision;
-    // The cast is safe, because only #save writes this key.
+    // Safe cast: only #save writes this key.
     const record = JSON.parse(new TextDecoder().decode(stored.value)) as { clusterId: string; job: DataJob };
     const { job } = record;
     if (record.clusterId !== clusterId()) return { job: undefined, revision };

@@ -1,4 +1,7 @@
-/** The volumes and the trash, limited to the namespaces that the caller may see. */
+/**
+ * Lists the volumes and the trash (deleted data that can still be recovered), limited to the namespaces that the user
+ * may see.
+ */
 
 import { describeKeepReason } from "../../../additions/inventory/gate.ts";
 import type { VolumeCluster } from "../../../additions/volumes/cluster.ts";
@@ -8,12 +11,16 @@ import type { DataList, TrashItem, VolumeSummary } from "../../../additions/wher
 import { rfc3339 } from "../../../env/clock.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 
-/** `namespace` is undefined to check access to all namespaces, which a volume without a claim also requires. */
+/**
+ * Returns whether the user may see a namespace. Pass undefined to check for cluster-wide access, which is also required
+ * to see a volume that has no PVC.
+ */
 export type IsVisible = (namespace: string | undefined) => boolean;
 
 /**
- * Returns a predicate for whether the caller may see an item from a given time. A user without cluster-wide access does
- * not see items that predate their namespace, because those belong to an earlier namespace of the same name.
+ * Returns a predicate that tells whether the user may see an item, given the item's namespace and timestamp. A user
+ * without cluster-wide access cannot see items that are older than the namespace, because they belong to an earlier
+ * namespace with the same name.
  */
 async function visibleSince({ client }: VolumeCluster, isVisible: IsVisible) {
   const namespaces = isVisible(undefined) ? [] : (await client.listAll(namespaceKind)).items;

@@ -28,7 +28,7 @@ const Location = z
   );
 
 export const ScheduleRequest = z.strictObject({
-  /** A setting that is absent stays as it is. */
+  /** The cron schedule. In this request, an omitted field keeps its current value. */
   schedule: validatedString(scheduleProblem).optional(),
   to: Location.optional(),
   createDirectory: z.boolean().default(false),
@@ -50,7 +50,7 @@ export const ScheduleRequest = z.strictObject({
       endpoint: z.url({ protocol: /^https?$/, error: "must be an http:// or https:// URL" }),
       region: z.string().min(1),
       accessKeyId: z.string().min(1),
-      /** Default: the stored one, if the endpoint and the key ID are unchanged. */
+      /** Defaults to the stored secret key, if the endpoint and the key ID are unchanged. */
       secretAccessKey: z.string().min(1).optional(),
     })
     .optional(),
@@ -69,10 +69,10 @@ export const FilesRequest = SavedBackup.extend({ volume: ObjectName, path: Inner
 
 export const RestoreRequest = SavedBackup.extend({
   namespace: NamespaceName,
-  /** Restore only this claim's data, or only `path` in it. */
+  /** If set, only the data of this PVC is restored. `path` narrows the restore to one path in that volume. */
   claim: ObjectName.optional(),
   path: InnerPath.optional(),
-  /** The new name of the claim if `claim` is set, and otherwise of the namespace. */
+  /** The name to restore under: a PVC name if `claim` is set, and otherwise a namespace name. */
   newName: ObjectName.optional(),
   inPlace: z.boolean().default(false),
   allowMixed: z.boolean().default(false),

@@ -1,4 +1,4 @@
-/** Previews and runs the restore of a namespace, a claim or a path. A preview changes nothing. */
+/** Previews and runs the restore of a namespace, a PVC, or a path inside a volume. A preview changes nothing. */
 import { BackupError } from "../../../additions/backup/backup_error.ts";
 import { podsOfVolume } from "../../../additions/volumes/hold/volume_pods.ts";
 import type { RestoreContext, RestoreSource } from "../../../additions/volumes/restore/context.ts";
@@ -45,7 +45,10 @@ export async function previewRestore(context: BackupContext, request: RestoreReq
   return { origin: origin.text, warnings, ...(await previewObjects(client, plan)), claims };
 }
 
-/** Decrypts the backup, so that a wrong key fails the request, and returns the restore as a job. */
+/**
+ * Returns a job that performs the restore. The backup is decrypted first, so that a wrong key fails the request instead
+ * of the job.
+ */
 export async function prepareRestore(
   context: BackupContext,
   request: RestoreRequest,
@@ -80,6 +83,7 @@ async function planClaim(
   return { data, origin, plan: await planData(context, data, request, origin.otherCluster) };
 }
 
+/** Describes for the preview what the restore does to one member of its plan, which is a PVC or a host path. */
 async function describeMember(client: Client, member: ReadyMember): Promise<RestorePreview["claims"][number]> {
   const { claimName, action, data, missing, live, write } = member;
   const described = {

@@ -1,4 +1,4 @@
-/** `wherry backup now` on a server, with the schedule's destination and key. */
+/** Takes a backup on a server, like `wherry backup now`, with the destination and key of the backup schedule. */
 import { lightWorkFactor } from "../../../additions/backup/encryption.ts";
 import { saveBackup } from "../../../additions/backup/save.ts";
 import { checkDestination, recordBackup } from "../../../additions/volumes/backup/destination_history.ts";
@@ -17,10 +17,11 @@ import { checkRestic } from "./schedule.ts";
 
 const archiveTimeoutMs = 20 * 60_000;
 
-/** Checks the destination and restic, and returns the backup as a job. */
+/** Checks that the destination is usable and that restic is installed. Returns a job that takes the backup. */
 export async function prepareBackup(context: BackupContext): Promise<{ subject: string; work: JobWork }> {
   const { client, clock, destinations, stopSignal: signal } = context;
   const schedule = await requireSchedule(context);
+  // `seal` holds the encryption settings: a passphrase or age recipients.
   const { to, s3, seal, volumes } = schedule;
   await destinations.use(schedule, (destination) => checkDestination(client, destination));
   if (volumes) await checkRestic(context);

@@ -33,7 +33,7 @@ import type { SavedBackup } from "./requests.ts";
 const readTimeoutMs = 50_000;
 const silent: JobOutput = { print: async () => {}, warn: async () => {}, showProgress: () => {} };
 
-/** The console prompts for the key when it gets a 422 response. */
+/** Creates the 422 error that makes the console prompt for the decryption key. */
 const needsKey = (message: string) => new StatusError(422, "Invalid", message);
 
 export function restoreContext(context: BackupContext, { print, warn, showProgress } = silent): RestoreContext {
@@ -59,8 +59,8 @@ function decryptionFor({ seal }: BackupSchedule, key: string | undefined): Decry
 }
 
 /**
- * Rejects a backup whose scrypt work factor is so high that decrypting it would stall the server. Checking the
- * archive's header is enough, because its key file uses the same work factor.
+ * Throws if the backup's scrypt work factor is so high that decrypting it would stall the server. Only the archive's
+ * header is checked, because the backup's key file for volume data uses the same work factor.
  */
 async function checkWorkFactor(destination: Destination, name: string): Promise<void> {
   let header = "";

@@ -1,4 +1,4 @@
-/** Shows the backup schedule without its secrets, and sets it after checking that a backup can succeed. */
+/** Shows and changes the backup schedule for the console. The schedule's secrets are never shown. */
 import { BackupError } from "../../../additions/backup/backup_error.ts";
 import { backupProblem, vanishedPhrase } from "../../../additions/backup/backup_problem.ts";
 import { encryptBackup } from "../../../additions/backup/encryption.ts";
@@ -78,7 +78,10 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
   return { schedule: summaryOf(schedule), due, last, problems, warnings, hasVanished, backups };
 }
 
-/** Returns the backup findings that concern one specific item, or items that backups leave out. */
+/**
+ * Returns the gaps in backup coverage: the findings about a specific volume or other item, and about items that the
+ * schedule excludes.
+ */
 async function gapsOf(client: Client, backups: Backups, nowMs: number): Promise<Finding[]> {
   if (scheduleOf(backups)?.volumes !== "on") return [];
   const { volumes, claims, pods, ...known } = await readInventoryInput(client);
@@ -128,8 +131,8 @@ async function* testContent(): AsyncGenerator<Uint8Array> {
 }
 
 /**
- * Rejects if a node with volumes lacks restic, or if every node does. Unreachable nodes are ignored, because the backup
- * reports them.
+ * Throws if restic is missing on a node with volumes, or on all nodes. Unreachable nodes are ignored, because the
+ * backup itself reports them.
  */
 export async function checkRestic({ client, caller, clock }: BackupContext): Promise<void> {
   const [nodes, volumes] = await Promise.all([client.listAll(nodeKind), client.listAll(persistentVolumeKind)]);
