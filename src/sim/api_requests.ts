@@ -72,7 +72,7 @@ export async function send(
   }
 }
 
-/** The administrator's requests, which must succeed. Results are not validated. */
+/** Sends API requests as the administrator. `json` throws if a request fails, and does not validate the response. */
 export class AdminApi {
   readonly #clock: Clock;
   readonly #server: () => SimulatedNode;
@@ -104,7 +104,7 @@ export class AdminApi {
     }
   }
 
-  /** Creates a ServiceAccount that has a default role in its namespace. */
+  /** Creates a ServiceAccount that is bound to the given ClusterRole in its namespace, and returns its credential. */
   async userWithRole(namespace: string, role: string): Promise<Credential> {
     const metadata = { name: role };
     const accounts = `/api/v1/namespaces/${namespace}/serviceaccounts`;

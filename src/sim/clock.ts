@@ -10,7 +10,7 @@ interface Entry {
 /** The initial time of virtual wall clocks: 2026-01-01T00:00:00Z. */
 const defaultStartMs = Date.UTC(2026, 0, 1);
 
-// Saved here, because the globals are replaced by stubs during a simulation.
+// Save the real setImmediate, because the globals are replaced by stubs during a simulation.
 const macrotask = setImmediate;
 
 /** Runs all pending promise callbacks. Simulated code uses only microtasks, so one macrotask is enough. */
@@ -26,7 +26,7 @@ export class VirtualClock implements Clock {
   #elapsedMs = 0;
   #wallMs: number;
   #sequence = 0;
-  /** A binary heap by (at, sequence). */
+  /** The pending timers, as a binary heap ordered by due time and then by scheduling order. */
   readonly #heap: Entry[] = [];
   #running = false;
 
@@ -53,7 +53,7 @@ export class VirtualClock implements Clock {
     };
   }
 
-  /** A fault: the wall clock jumps. Timers and the monotonic clock are not affected. */
+  /** Injects a fault that makes the wall clock jump. Timers and the monotonic clock are not affected. */
   jumpWallClock(byMs: number): void {
     this.#wallMs += byMs;
   }
@@ -85,8 +85,8 @@ export class VirtualClock implements Clock {
   }
 
   /**
-   * Advances the time until the promise settles. Do not use it inside Bun's `expect().rejects`, which stalls it if any
-   * socket is open.
+   * Advances the time until the promise settles. Do not call this inside Bun's `expect().rejects`, where it stalls if
+   * any socket is open.
    */
   async complete<T>(promise: Promise<T>, limitMs: number, what = "a promise"): Promise<T> {
     let settled = false;

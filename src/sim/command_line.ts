@@ -1,4 +1,4 @@
-/** Runs the unmodified command line on a simulated host, as its administrator. */
+/** Runs the real `wherry` CLI on a simulated host, as the cluster's administrator. */
 import type { CliEnv } from "../cli/cli.ts";
 import { runCommandLine } from "../cli/run.ts";
 import type { Disk } from "../env/disk.ts";
@@ -40,8 +40,8 @@ const unavailable = (): never => {
 const kubeconfigPath = "/root/.kube/config";
 
 /**
- * Adds a kubeconfig with the admin token. The node's own kubeconfig cannot be used, because a simulated certificate is
- * not PEM.
+ * Returns the node's disk with an added kubeconfig that has the admin token. The node's own kubeconfig cannot be used,
+ * because a simulated certificate is not PEM.
  */
 function withKubeconfig({ hostDisk, config, token }: SimulatedNode): Disk {
   const kubeconfig = JSON.stringify({
@@ -57,7 +57,7 @@ function withKubeconfig({ hostDisk, config, token }: SimulatedNode): Disk {
   };
 }
 
-/** A host's effects. A command fails if it uses an effect that is omitted. */
+/** The I/O interfaces that the CLI gets from its host. A command fails if it uses an interface that is omitted. */
 export type HostEffects = Pick<CliEnv, "clock" | "disk" | "random" | "pki" | "httpClient" | "environment"> &
   Partial<Omit<CliEnv, "terminal">>;
 
@@ -96,7 +96,9 @@ export async function runWherry(
   return result;
 }
 
-/** Runs a command like a separate process that can be killed. The effects may also be real ones. */
+/**
+ * Runs a command in this process, but lets it be killed like a separate process. `effects` may be simulated or real.
+ */
 export async function runInProcess(
   argv: readonly string[],
   effects: HostEffects,

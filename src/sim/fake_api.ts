@@ -47,9 +47,9 @@ interface Change {
 }
 
 /**
- * A small in-memory API for testing clients: create, get, list, update, status, merge patch, delete with finalizers and
- * grace periods, deletecollection, binding and watch. It validates only statuses. Defaulting, other validation and
- * admission need the real registry.
+ * A small in-memory Kubernetes API for testing clients. It supports create, get, list, update, status, merge patch,
+ * delete with finalizers and grace periods, deletecollection, binding and watch. It validates only status updates.
+ * Tests that need defaulting, other validation or admission must use the real API.
  */
 export class FakeApi implements Transport {
   readonly #clock: Clock;
@@ -60,7 +60,7 @@ export class FakeApi implements Transport {
   #version = 1;
   readonly #wakers = new Set<() => void>();
   #watchEpoch = 0;
-  /** Every call, as "verb plural[/subresource] key". */
+  /** A log of every call, formatted as "VERB RESOURCE[/SUBRESOURCE] NAMESPACE/NAME". */
   readonly calls: string[] = [];
   /** Called before each call. Throw to make the call fail. */
   intercept: ((call: ApiCall) => void) | undefined;
@@ -93,7 +93,7 @@ export class FakeApi implements Transport {
       case "get": {
         const { scale } = kindOf(call.resource);
         const found = this.#find(call);
-        // The cast is safe, because stored objects have the shape that the API returns.
+        // Safe cast: stored objects have the shape that the API returns.
         return call.subresource === "scale" && scale ? scaleOf(scale, found as Parameters<typeof scaleOf>[1]) : found;
       }
       case "list":
@@ -124,7 +124,7 @@ export class FakeApi implements Transport {
     }
   }
 
-  /** The token is valid for an hour, regardless of the request. */
+  /** Serves a TokenRequest. The token is valid for an hour, regardless of the requested expiration. */
   #token({ name, body }: ApiCall): unknown {
     const expirationTimestamp = rfc3339(this.#clock.now() + 3_600_000);
     return { ...(body as JsonObject), status: { token: `token-of-${name}`, expirationTimestamp } };
@@ -161,7 +161,7 @@ export class FakeApi implements Transport {
 
   /** The stored objects of a kind. */
   stored<T extends KubeObject>(kind: Kind<T>): Observed<T>[] {
-    // The cast is safe, because a kind's table holds only objects of that kind.
+    // Safe cast: a kind's table holds only objects of that kind.
     return [...this.#table(kind).values()] as unknown as Observed<T>[];
   }
 
@@ -259,7 +259,7 @@ export class FakeApi implements Transport {
   }
 
   #delete(call: ApiCall, old: Stored, options: unknown): Stored {
-    // The cast is safe, because Wherry's client sends DeleteOptions.
+    // Safe cast: Wherry's client sends DeleteOptions.
     const { gracePeriodSeconds, propagationPolicy, preconditions } = (options ?? {}) as {
       readonly gracePeriodSeconds?: number;
       readonly propagationPolicy?: string;
@@ -328,13 +328,16 @@ export class FakeApi implements Transport {
 
 type JsonObject = { [key: string]: unknown };
 
-/** Whether only finalizers can delay the removal. A scheduled pod also waits for a delete with a grace period of 0. */
+/**
+ * Whether the object can be removed as soon as it has no finalizers. A scheduled pod must first be deleted with a grace
+ * period of 0.
+ */
 function isGracePeriodOver({ kind, spec, metadata }: Stored): boolean {
   return kind !== "Pod" || spec?.nodeName === undefined || metadata.deletionGracePeriodSeconds === 0;
 }
 
 function bodyOf(call: ApiCall): Stored {
-  // The cast is safe, because Wherry's client sends objects.
+  // Safe cast: Wherry's client sends objects.
   return call.body as Stored;
 }
 

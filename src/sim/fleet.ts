@@ -8,7 +8,10 @@ import type { Simulation } from "./simulation.ts";
 
 export const joinToken = { id: "abc123", secret: "0123456789abcdef" };
 
-/** Starts the first server, waits until it is ready, and returns the flags for joining it. */
+/**
+ * Starts the first server, and waits until it is ready. Returns the server, and the flags with which other nodes join
+ * it.
+ */
 export async function firstServer(
   sim: Simulation,
   sharedNetwork: SharedNetwork,
@@ -49,7 +52,7 @@ export async function agentOf(
   });
 }
 
-/** Starts three voting servers, and waits until the cluster tolerates the loss of one. */
+/** Starts three voting servers, and waits until the cluster tolerates the loss of one server. */
 export async function fleet(sim: Simulation, options: SimulatedNodeOptions = {}): Promise<SimulatedNode[]> {
   const sharedNetwork = new SharedNetwork(sim);
   const { clock } = sim;

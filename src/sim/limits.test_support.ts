@@ -1,10 +1,13 @@
 /** Limits that the simulator's tests share. */
 
 /**
- * The real-time limit of a simulation, which is only a backstop for an endless loop. Simulations have their own limits
- * in virtual time, and in CI they get only the CPU time that other tests leave.
+ * The real-time limit of a simulation, which only guards against an endless loop. It is generous because simulations
+ * have their own limits in virtual time, and because in CI they run at a lower priority than other tests.
  */
 export const simulationTimeoutMs = 900_000;
 
-/** The seeds to run, from `SEEDS=A..B`. Tests with fewer seeds start at 1, and stop at `lastSeed` at the latest. */
+/**
+ * The range of seeds to run, from `SEEDS=A..B`. A test that runs only a few seeds starts at 1 instead, and never goes
+ * beyond `lastSeed`.
+ */
 export const [firstSeed = 1, lastSeed = 200] = (process.env.SEEDS ?? "1..200").split("..").map(Number);

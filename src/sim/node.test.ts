@@ -83,14 +83,14 @@ async function deployToReady(sim: Simulation) {
   return { elapsedMs: clock.monotonicMs(), reached };
 }
 
-test("RBAC forbids no request of a node's own components", () =>
+test("RBAC allows every request of a node's own components", () =>
   simulate(8, async (sim) => {
     await deployToReady(sim);
     await sim.clock.advance(10_000);
     expect(sim.trace.lines.filter((line) => /forbidden|code=403/i.test(line))).toEqual([]);
   }));
 
-test("a node makes a Deployment ready in virtual time, and the same seed gives the same trace", async () => {
+test("the same seed gives the same trace for a Deployment's rollout", async () => {
   const first = await simulate(7, deployToReady);
   const second = await simulate(7, deployToReady);
   expect(second.lines).toEqual(first.lines);
@@ -101,7 +101,7 @@ test("a node makes a Deployment ready in virtual time, and the same seed gives t
   expect(other.hash).not.toBe(first.hash);
 });
 
-test("containers survive a clean stop, are re-created after a Docker restart, and are removed on delete", () =>
+test("containers survive a node restart, but are re-created after a Docker restart", () =>
   simulate(42, async (sim) => {
     const { node, client, clock, complete, until, start } = await boot(sim);
     await complete(client.create(deploymentKind, deployment(3)));
@@ -131,7 +131,7 @@ test("containers survive a clean stop, are re-created after a Docker restart, an
     expect(node.network.attached.size).toBe(0);
   }));
 
-test("a power cut during a rollout loses no acknowledged write and restarts no container, and the rollout completes", () =>
+test("a power cut during a rollout loses no acknowledged write and restarts no container", () =>
   simulate(3, async (sim) => {
     const { node, client, clock, complete, start, until, image } = await boot(sim);
     await complete(client.create(deploymentKind, deployment(4)));
@@ -182,7 +182,7 @@ test("a power cut during a rollout loses no acknowledged write and restarts no c
     for (const { config } of node.engine.containers.values()) expect(config.attempt).toBe(0);
   }));
 
-test("while Docker is down the node is not ready, and afterwards it catches up without restarting containers", () =>
+test("a node catches up after a Docker outage without restarting containers", () =>
   simulate(4, async (sim) => {
     const { node, client, clock, complete, until } = await boot(sim);
     await complete(client.create(deploymentKind, deployment(2)));
@@ -202,7 +202,7 @@ test("while Docker is down the node is not ready, and afterwards it catches up w
     expect(node.running().length).toBe(3);
   }));
 
-test("a full disk rejects writes but serves reads, and the node recovers when space is freed", () =>
+test("a node with a full disk rejects writes until space is freed", () =>
   simulate(5, async (sim) => {
     const { node, client, clock, complete, until } = await boot(sim);
     await complete(client.create(deploymentKind, deployment(2)));
@@ -250,7 +250,7 @@ test("a node with ten idle pods writes almost nothing in half an hour", () =>
     expect(node.disk.syncs - syncs).toBeLessThan(20);
   }));
 
-test("a pod gets its token and the cluster CA, and tokens are refreshed before expiry and after a node restart", () =>
+test("a pod's ServiceAccount token is refreshed before it expires", () =>
   simulate(7, async (sim) => {
     const { node, client, clock, complete, start, until } = await boot(sim);
     const withTokenVolume = deployment(1);

@@ -47,7 +47,7 @@ import type { Simulation } from "./simulation.ts";
 
 export interface SimulatedNodeOptions {
   readonly name?: string;
-  /** The network to attach to. By default the node gets its own. */
+  /** The network to attach to. By default, a new network is created for the node. */
   readonly sharedNetwork?: SharedNetwork;
   /** Default: 192.0.2.7. */
   readonly address?: string;
@@ -88,8 +88,9 @@ export class SharedNetwork {
 }
 
 /**
- * A host and its node process. The disk, Docker and its containers, the pods' network and files, and the proxy outlive
- * the process. `kill` stops the process between two microtasks, and its work in progress never resumes.
+ * A simulated host and its node process. The host's state survives when the process exits: the disk, Docker and its
+ * containers, the pods' network and files, and the proxy. `kill` stops the process between two microtasks, and its work
+ * in progress never resumes.
  */
 export class SimulatedNode {
   readonly name: string;
@@ -101,15 +102,15 @@ export class SimulatedNode {
   /** The load balancer addresses that this host holds. */
   readonly addresses = new SimAddresses(() => this.sharedNetwork.neighboursOf(this));
   isPowered = true;
-  /** The simulated engine has no volumes. A test that needs them sets this before `start`. */
+  /** The node's Docker volumes. There are none by default, so a test that needs them sets this before `start`. */
   dockerVolumes: DockerVolumes | undefined;
-  /** A test that needs Git sources sets this before `start`. */
+  /** The Git server. A test that needs Git sources sets this before `start`. */
   git: Git | undefined;
-  /** A test that needs the console sets this before `start`. */
+  /** The console's files. A test that needs the console sets this before `start`. */
   consoleApp: AppFiles | undefined;
-  /** A test that needs the upgrade routes sets this before `start`. */
+  /** The node's upgradable executable. A test that needs the upgrade routes sets this before `start`. */
   installation: Installation | undefined;
-  /** A test of `--datastore-endpoint` sets this before `start`. */
+  /** The store that acts as an external etcd. A test of `--datastore-endpoint` sets this before `start`. */
   externalEtcd: Store | undefined;
   readonly backups: BackupShare;
   /** The file system that processes see, which combines `disk`, the directories in `files`, and `backups`. */
@@ -226,7 +227,7 @@ export class SimulatedNode {
     return this.#server !== undefined;
   }
 
-  /** Starts the process and resolves when its API is serving. Rejects if startup fails or the process is killed. */
+  /** Starts the process, and resolves when its API is serving. Throws if startup fails or the process is killed. */
   async start(): Promise<void> {
     if (this.#lifetime !== undefined) throw new Error(`The node ${this.name} is already running`);
     if (this.disk.isDown) this.disk.restore();
@@ -347,7 +348,7 @@ export class SimulatedNode {
     this.kill();
   }
 
-  /** SIGTERM: a graceful shutdown. */
+  /** Simulates SIGTERM, which causes a graceful shutdown. */
   async stop(): Promise<void> {
     const lifetime = this.#lifetime;
     await this.server.stop();

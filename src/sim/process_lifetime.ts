@@ -2,9 +2,9 @@ import type { Clock, Timer } from "../env/clock.ts";
 import type { Log } from "../env/log.ts";
 
 /**
- * One run of a simulated process. All its effects are wrapped by this class. After `end`, pending and new calls never
- * settle, timers do not fire, streams yield nothing and nothing is logged, so killed code never resumes. Operations
- * that a disk or the container runtime had already accepted still complete.
+ * The lifetime of one simulated process. This class wraps all I/O interfaces (effects) that the process uses, so that
+ * killed code never resumes. After `end`, pending and new calls never settle, timers do not fire, streams yield nothing
+ * and nothing is logged. Operations that a disk or the container runtime had already accepted still complete.
  */
 export class ProcessLifetime {
   #isOver = false;
@@ -96,7 +96,10 @@ export class ProcessLifetime {
   }
 }
 
-/** The result of a dead process's call: a promise that never settles, and a stream that never yields. */
+/**
+ * Returns the result of any call by a dead process. It acts both as a promise that never settles and as a stream that
+ * never yields.
+ */
 function neverSettles(): Promise<never> & AsyncIterable<never> {
   const never = new Promise<never>(() => undefined);
   return Object.assign(never, {

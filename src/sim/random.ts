@@ -65,7 +65,9 @@ export class SeededRandom implements Random {
     return items[this.below(items.length)] ?? items[0];
   }
 
-  /** An independent stream, so that one component's draws do not affect another's. */
+  /**
+   * Returns an independent generator, so that one component's use of random numbers does not affect another component.
+   */
   fork(): SeededRandom {
     return new SeededRandom(this.uint32());
   }

@@ -5,6 +5,7 @@ import { simulateAge } from "./devices/age.ts";
 import { SeededRandom } from "./random.ts";
 import { Trace, TraceLog } from "./trace.ts";
 
+/** The sources of time, randomness and logging that `simulate` gives to a scenario. */
 export interface Simulation {
   readonly seed: number;
   readonly clock: VirtualClock;
@@ -22,7 +23,10 @@ export interface SimulationResult<T> {
   readonly lines: readonly string[];
 }
 
-/** The message has the seed and the last lines of the trace. `lines` has the full trace. */
+/**
+ * Thrown when a scenario fails. The message has the seed and the last lines of the trace, and `lines` has the full
+ * trace.
+ */
 export class SimulationFailure extends Error {
   readonly lines: readonly string[];
 
@@ -39,8 +43,9 @@ type ScryptCallback = (error: null, key: Buffer) => void;
 let active = false;
 
 /**
- * Runs `scenario` in virtual time, with all randomness derived from `seed`. Global effects throw during the run, which
- * exposes any that were not injected. A failure reports the seed and the last lines of the trace.
+ * Runs `scenario` in virtual time, with all randomness derived from `seed`. During the run, globals such as `Date.now`,
+ * `setTimeout` and `fetch` throw, which exposes code that bypasses the injected clock or network. Throws a
+ * `SimulationFailure` if the scenario fails.
  */
 export async function simulate<T>(
   seed: number,
@@ -75,7 +80,10 @@ export async function simulate<T>(
   }
 }
 
-/** Replaces global effects with functions that throw. Returns a function that restores them. */
+/**
+ * Replaces the globals for time, randomness and network access with stubs that throw. Returns a function that restores
+ * them.
+ */
 function forbidEffects(): () => void {
   const undo: (() => void)[] = [];
   const replace = (holder: object, key: string, value: unknown) => {

@@ -1,4 +1,8 @@
-/** A store cluster in virtual time: the real driver, Raft, WAL and state machine, on simulated disks and links. */
+/**
+ * Simulates a store cluster in virtual time. It runs the real Raft, write-ahead log and state machine on simulated
+ * disks and a simulated network. A witness is a member that votes but stores no data. It is either a process, or a
+ * "register": a record in external storage, without a process.
+ */
 import type { Clock, Timer } from "../env/clock.ts";
 import type { Disk } from "../env/disk.ts";
 import type { Log } from "../env/log.ts";
@@ -54,7 +58,7 @@ export class ProcessClock implements Clock {
     this.#rate = rate;
   }
 
-  /** The time counted by the host's hardware clock, including suspends. */
+  /** Returns the time counted by the host's hardware clock, including suspends. */
   #runMs(): number {
     return this.#countedBeforeRateChangeMs + (this.#clock.monotonicMs() - this.#rateChangedAtMs) * this.#rate;
   }
@@ -103,7 +107,7 @@ export class ProcessClock implements Clock {
   }
 }
 
-/** The effects of a member's process. They stop working when that process ends. */
+/** The disk, clock, log and network access of a member's process. They stop working when that process ends. */
 interface Effects {
   readonly disk: Disk;
   readonly clock: Clock;
@@ -245,7 +249,7 @@ export abstract class MemberMachine<Process extends { close(): Promise<void> }> 
   }
 }
 
-/** A member with data. */
+/** A host that runs a store member with data, as opposed to a witness. */
 export class StoreMachine extends MemberMachine<RunningStore> {
   /** Options that apply only to this member, from its next start. */
   overrides: Partial<EmbeddedStoreOptions> = {};
@@ -284,7 +288,7 @@ export interface StoreClusterOptions {
   readonly log: Log;
   readonly note?: (text: string) => void;
   readonly store?: Partial<EmbeddedStoreOptions>;
-  /** The storage of a witness that has no process. Defaults to simulated registers. */
+  /** The external storage for a witness that has no process. Defaults to simulated storage. */
   readonly witness?: WitnessRegisters | undefined;
 }
 
@@ -353,7 +357,7 @@ export class StoreCluster {
     return machine;
   }
 
-  /** Adds a witness that is stored in the shared registers. */
+  /** Adds a witness that has no process and keeps its state in `witnessRegisters`. */
   async addRegister(): Promise<void> {
     const [first] = this.machines;
     if (first === undefined) throw new Error("There are no members");
@@ -361,14 +365,14 @@ export class StoreCluster {
     this.#hasRegister = true;
   }
 
-  /** Like `wherry up --server`: a member without a store first requests a member slot, on every start. */
+  /** Restarts a member as `wherry up --server` does: if it has no store on disk, it first asks to join the cluster. */
   async restart(machine: StoreMachine | WitnessMachine): Promise<void> {
     if (machine.disk.isDown) machine.disk.restore();
     const mustJoin = machine instanceof StoreMachine && !(await containsStore(machine.disk, "/store"));
     await machine.start(mustJoin ? await this.#requestSlot(machine, "learner") : undefined);
   }
 
-  /** Joins as a learner, and is then promoted to a voter. */
+  /** Adds the machine to the cluster as a learner, and then promotes it to a voter. */
   async join(machine: StoreMachine): Promise<void> {
     const slot = await this.#createSlot(machine, "learner");
     await this.wait(machine.start(slot));

@@ -3,7 +3,7 @@ import { bytesToHex, utf8ToBytes } from "@noble/hashes/utils.js";
 import type { Clock } from "../env/clock.ts";
 import type { Log, LogFields, LogLevel } from "../env/log.ts";
 
-/** A simulation's events with their virtual times, and a hash that must be equal for two runs of a seed. */
+/** Records a simulation's events with their virtual times. Two runs with the same seed must produce the same hash. */
 export class Trace {
   readonly #clock: Clock;
   readonly #hash = sha256.create();
@@ -19,7 +19,7 @@ export class Trace {
     this.#hash.update(utf8ToBytes(`${line}\n`));
   }
 
-  /** SHA-256 of all lines so far, in hexadecimal. */
+  /** Returns the SHA-256 of all lines so far, in hexadecimal. */
   hash(): string {
     return bytesToHex(this.#hash.clone().digest());
   }

@@ -1,4 +1,4 @@
-/** A violation that a checker found: of an invariant ("correctness") or of a deadline ("liveness"). */
+/** Thrown when a simulation's checker finds a broken invariant ("correctness") or a missed deadline ("liveness"). */
 export class Violation extends Error {
   override readonly name = "Violation";
   readonly kind: "correctness" | "liveness";
@@ -9,6 +9,7 @@ export class Violation extends Error {
   }
 }
 
+/** Throws a correctness `Violation`. */
 export function broken(message: string): never {
   throw new Violation("correctness", message);
 }

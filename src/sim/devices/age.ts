@@ -1,6 +1,7 @@
 /**
- * Replacements for the age library and gzip, which need real randomness, other threads and a second of CPU time for
- * each passphrase. The content stays readable. A wrong key and a damaged file are still detected.
+ * Fakes for the age encryption library and gzip. The real ones need real randomness and other threads, and age takes a
+ * second of CPU time for each passphrase. The fakes leave the content readable, but still detect a wrong key and a
+ * damaged file.
  *
  * The recipient "age1NAME" belongs to the identity "AGE-SECRET-KEY-NAME".
  */
@@ -65,13 +66,13 @@ async function decrypt(this: object, encrypted: ReadableStream<Uint8Array>): Pro
 }
 
 class Uncompressed extends TransformStream<Uint8Array, Uint8Array> {
-  // biome-ignore lint/complexity/noUselessConstructor: it drops the name of the format.
+  // biome-ignore lint/complexity/noUselessConstructor: it discards the compression format argument.
   constructor() {
     super();
   }
 }
 
-/** Installs the replacements. `replace` must set a property until the simulation ends. */
+/** Installs the fakes. `replace` must override a property until the simulation ends. */
 export function simulateAge(replace: (holder: object, key: string, value: unknown) => void): void {
   replace(Encrypter.prototype, "setPassphrase", addPassphrase);
   replace(Encrypter.prototype, "addRecipient", addNamedKey("age1"));

@@ -1,4 +1,4 @@
-/** A process in a simulated container. It executes the instructions that runtime.ts describes. */
+/** A process in a simulated container. It executes a script of simple instructions, which docker.ts describes. */
 import { type Clock, sleep } from "../../env/clock.ts";
 import type { LogChunk } from "../../node/container/runtime.ts";
 
@@ -106,7 +106,8 @@ export class SimProcess {
   }
 
   /**
-   * Yields the output from chunk `from` on. With `follow`, continues until the process exits or `signal` is aborted.
+   * Yields the output, starting at the chunk with index `from`. With `follow`, continues until the process exits or
+   * `signal` is aborted.
    */
   async *read(from: number, follow: boolean, signal: AbortSignal): AsyncGenerator<LogChunk> {
     let at = from;
@@ -130,12 +131,12 @@ export class SimProcess {
     this.#wakeAll();
   }
 
-  /** SIGTERM. */
+  /** Sends SIGTERM. */
   terminate(): void {
     if (!this.#ignoresSigterm) this.#finish(this.#termCode);
   }
 
-  /** SIGKILL. */
+  /** Sends SIGKILL. */
   kill(): void {
     this.#finish(137);
   }

@@ -17,6 +17,7 @@ interface Content {
   mode: number;
 }
 
+/** A change to directory entries (a create, rename or remove) that has not been synced yet. */
 interface NameChange {
   readonly directory: string;
   readonly changes: readonly (readonly [path: string, content: Content | undefined])[];
@@ -64,9 +65,9 @@ function partsOf(change: UnsyncedChange): UnsyncedChange[] {
 }
 
 /**
- * An in-memory disk with the worst behaviour that a real one may have. On a power cut, unsynced writes are lost, kept
- * or torn at 512-byte sectors. A create, rename or remove survives at random unless its directory was synced. New
- * directories are durable at once. All randomness comes from the injected source.
+ * An in-memory disk with the worst behaviour that a real disk may have. On a power cut, unsynced writes are lost, kept
+ * or torn at 512-byte sectors. A create, rename or remove survives only by chance, unless its directory was synced. New
+ * directories are durable immediately. All randomness comes from the injected source.
  */
 export class SimulatedDisk implements Disk {
   readonly #random: Random;
@@ -79,7 +80,7 @@ export class SimulatedDisk implements Disk {
   #down = false;
   #syncFailures = 0;
   capacityBytes: number;
-  /** The number of mutating calls so far. A power cut can be injected at any of them. */
+  /** The number of mutating calls so far. `cutPowerAt` refers to this count. */
   operations = 0;
   /** Called before each mutating call, after all earlier ones have completed. */
   beforeOperation: (() => void) | undefined;
@@ -87,7 +88,7 @@ export class SimulatedDisk implements Disk {
   cutPowerAt: number | undefined;
   /** Called when `cutPowerAt` triggers, so that the whole host loses power too. */
   onPowerCut: (() => void) | undefined;
-  /** An injected bug for testing the checkers: every sync reports success and does nothing. */
+  /** If true, every sync reports success and does nothing. Tests use this to verify that data loss is detected. */
   syncsAreLies = false;
   bytesWritten = 0;
   syncs = 0;
@@ -212,7 +213,7 @@ export class SimulatedDisk implements Disk {
     return this.#down;
   }
 
-  /** From now on every call fails, until `restore`. */
+  /** Cuts the power. Every call fails until `restore` is called. */
   cutPower(): void {
     this.#down = true;
     this.#incarnation++;
@@ -249,7 +250,7 @@ export class SimulatedDisk implements Disk {
 
   #settle(content: Content): void {
     let bytes = content.durable;
-    // Chooses whether the file's writes are all lost, all kept, or decided per sector.
+    // Choose whether the file's unsynced writes are all lost, all kept, or decided per sector.
     const outcome = this.#random.fraction();
     for (const change of content.pending) {
       if (outcome < 0.25) continue;

@@ -42,7 +42,7 @@ export class SimDocker implements SimDaemon {
   readonly #registry: Set<string>;
   readonly sandboxes = new Map<string, SimSandbox>();
   readonly containers = new Map<string, SimContainer>();
-  /** The pods that the fencing guard has frozen. Their containers are listed as running, but cannot write. */
+  /** The pods that volume fencing has frozen. Their containers are listed as running, but cannot write. */
   readonly frozenPods = new Set<string>();
   /** Programs for `exec`, by name. Each returns the script to run in a container with this configuration. */
   readonly programs = new Map<string, (container: ContainerConfig) => readonly string[]>();
@@ -54,7 +54,7 @@ export class SimDocker implements SimDaemon {
   accounts: ImageAccounts = { passwd: "root:x:0:0::/root:/bin/sh\n", group: "root:x:0:\n" };
   #available = true;
   #slowness = 1;
-  /** Injected failures by verb. `share` is the probability, from 0 to 1, that a call fails. */
+  /** The injected failures by operation. `share` is the probability, from 0 to 1, that a call fails. */
   readonly #faults = new Map<
     Verb,
     { readonly share: number; readonly code: RuntimeErrorCode; readonly hangMs: number }
@@ -119,7 +119,7 @@ export class SimDocker implements SimDaemon {
 
   // Faults
 
-  /** The daemon stops responding. Containers keep running. */
+  /** Makes the daemon stop responding. Containers keep running. */
   becomeUnavailable(): void {
     this.#available = false;
     for (const listener of [...this.#listeners]) listener("cut");
@@ -211,7 +211,7 @@ export class SimDocker implements SimDaemon {
     return [...new Map([...this.#images.values()].map((image) => [image.id, image])).values()];
   }
 
-  /** Returns false if a container uses the image. */
+  /** Removes an image or one of its tags. Returns false if a container uses the image. */
   removeImage(reference: string): boolean {
     const image = this.image(reference);
     if (image === undefined) return true;

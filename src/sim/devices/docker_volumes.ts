@@ -1,4 +1,4 @@
-/** The Docker volumes of a simulated engine. Their contents are in the host's files. */
+/** The volumes of a simulated Docker daemon. Their contents are stored in the host's simulated files. */
 import type { DockerVolumes, MountedVolume } from "../../node/image_volumes/docker_volumes.ts";
 import type { SimDocker } from "./docker.ts";
 import type { SimPodFiles } from "./host.ts";
@@ -21,7 +21,10 @@ export class SimDockerVolumes implements DockerVolumes {
     this.#volumeOf = volumeOf;
   }
 
-  /** Docker gives a container an anonymous volume at its image's VOLUME, unless it mounts something there. */
+  /**
+   * Lists the containers with their volumes. As in Docker, a container gets an anonymous volume at its image's VOLUME
+   * path, unless something else is mounted there.
+   */
   containers() {
     return [...this.#engine.containers].map(([id, { config, state }]) => {
       const { image, mounts, namedVolumes = [] } = config;

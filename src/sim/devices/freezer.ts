@@ -1,4 +1,7 @@
-/** Pauses simulated containers for a backup. A workload that writes must check `isPaused`. */
+/**
+ * Pauses simulated containers for a backup. Pausing is not enforced, so a test workload must check `isPaused` before it
+ * writes.
+ */
 
 import type { Freezer } from "../../additions/volumes/backup/freezer.ts";
 import { type Clock, sleep } from "../../env/clock.ts";

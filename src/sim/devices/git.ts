@@ -16,7 +16,7 @@ export class SimGit implements Git {
     this.#clock = clock;
   }
 
-  /** Commits these files in place of all earlier ones. */
+  /** Adds a commit that replaces the repository's entire contents with `files`. */
   push(url: string, files: Files): void {
     const parent = this.#heads.get(url)?.commit.id;
     const id = createHash("sha1")

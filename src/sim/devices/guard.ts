@@ -1,10 +1,14 @@
-/** The fencing guard and the watchdog of a simulated host. They outlive the node's process, as the real ones do. */
+/**
+ * The fencing guard and the watchdog of a simulated host. The guard is a helper process that follows the node's orders
+ * to freeze or kill pods when their volume lease expires. The watchdog resets the host if the guard dies. Both keep
+ * running if the node's process exits.
+ */
 
 import { type Guard, type GuardOrder, watchdogSeconds } from "../../additions/volumes/fencing/guard.ts";
 import { type Clock, sleep, type Timer } from "../../env/clock.ts";
 import type { SimDocker } from "./docker.ts";
 
-/** The real guard checks its orders this often. */
+/** How often the real guard checks its orders. */
 const tickMs = 250;
 
 export class SimGuard implements Guard {
@@ -54,7 +58,7 @@ export class SimGuard implements Guard {
     this.reboot();
   }
 
-  /** A fault: the guard dies. Unless the node starts another, the watchdog resets the host. */
+  /** Injects a fault that kills the guard. Unless the node starts a new guard, the watchdog resets the host. */
   crash(): void {
     if (!this.#isRunning) return;
     this.#isRunning = false;

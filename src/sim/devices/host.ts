@@ -1,6 +1,6 @@
 /**
- * The remaining parts of a simulated host: pod files in memory, shutdown, connections that a test controls, and host
- * information.
+ * Small fakes for a simulated host: an in-memory file system for pods, a shutdown inhibitor, a dialer whose connections
+ * a test controls, and static host information.
  */
 import type {
   Connection,
@@ -50,7 +50,7 @@ export class SimPodFiles implements PodFiles {
     this.inMemory.add(path);
   }
 
-  /** A link is stored as a file that contains its target. */
+  /** Creates a symbolic link, which is simulated by a file that contains the target path. */
   async link(path: string, target: string): Promise<void> {
     await this.writeFile(path, new TextEncoder().encode(target), 0o777);
   }
@@ -174,7 +174,10 @@ export class SimPower implements ShutdownInhibitor {
   }
 }
 
-/** Connects to an "address:port" that is in `open` or that `accepts` allows. Connections echo their input. */
+/**
+ * A fake dialer. A connection succeeds if its "address:port" is in `open`, or if the `accepts` callback allows it.
+ * Connections echo their input.
+ */
 export class SimDialer implements Dialer {
   readonly open = new Set<string>();
   /** The responses of gRPC servers, by "address:port/SERVICE/METHOD". */

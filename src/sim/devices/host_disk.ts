@@ -1,17 +1,23 @@
-/** The file systems of a simulated host as one `Disk`: its own disk, the directories of volumes, and a backup share. */
+/**
+ * Combines the file systems of a simulated host into one `Disk`: its local disk, the directories of volumes, and a
+ * network share for backups.
+ */
 import { type Disk, DiskError } from "../../env/disk.ts";
 import type { Random } from "../../env/random.ts";
 import { SimulatedDisk } from "./disk.ts";
 import type { SimPodFiles } from "./host.ts";
 
-/** Every host mounts the share here. */
+/** The mount point of the backup share on every host. */
 export const backupDirectory = "/mnt/backups";
 
 /** A network share for backups. It survives every fault of a host. Hosts of several clusters may mount one share. */
 export class BackupShare {
-  /** Paths on it start with `backupDirectory`. Set its `capacityBytes` to fill it. */
+  /** The share's contents, whose paths start with `backupDirectory`. Set `capacityBytes` to simulate a full share. */
   readonly disk: SimulatedDisk;
-  /** If "unmounted", the mount point remains as a directory on each host's own disk. If "missing", it is gone too. */
+  /**
+   * If "unmounted", the mount point remains as a directory on each host's own disk. If "missing", the mount point does
+   * not exist either.
+   */
   state: "mounted" | "unmounted" | "missing" = "mounted";
 
   constructor(random: Random) {

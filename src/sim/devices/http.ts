@@ -11,7 +11,10 @@ import {
   type RelayedResponse,
 } from "../../env/http.ts";
 
-/** HTTP without a network: requests are function calls. Hono settles on microtasks alone, so virtual time suffices. */
+/**
+ * An HTTP server without a network, whose requests are function calls. It works in virtual time because Hono uses only
+ * microtasks.
+ */
 export class SimulatedHttp implements HttpServer {
   readonly #handlers = new Map<number, HttpHandler>();
   /** For each open connection, a function that resets it. */
@@ -38,7 +41,8 @@ export class SimulatedHttp implements HttpServer {
   }
 
   /**
-   * Returns what a network client would get. Rejects if the port is closed, or if the server exits before it responds.
+   * Sends a request, and returns the response that a network client would get. Throws if the port is closed, or if the
+   * server exits before it responds.
    */
   async fetch(port: number, request: Request, peer: Peer = { address: "127.0.0.1" }): Promise<Response> {
     const handler = this.#handlers.get(port);
@@ -92,7 +96,10 @@ export class SimulatedHttp implements HttpServer {
     return new Response(resettable, { status: response.status, headers: response.headers });
   }
 
-  /** An upgrade to a protocol other than WebSocket. `connect` creates the client's and the server's end. */
+  /**
+   * Sends a request that upgrades to a protocol other than WebSocket. `connect` creates the client's and the server's
+   * end of the connection.
+   */
   async upgrade(
     port: number,
     request: Request,

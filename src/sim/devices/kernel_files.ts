@@ -1,4 +1,4 @@
-/** Simulated cgroup v2 statistics for containers. A test sets their resource usage. */
+/** Simulated cgroup v2 statistics for containers. A test sets the containers' resource usage. */
 import type { Clock } from "../../env/clock.ts";
 import type { DiskStats, FileSystemStats } from "../../node/metrics/disk_stats.ts";
 import type { KernelFiles } from "../../node/metrics/kernel_files.ts";

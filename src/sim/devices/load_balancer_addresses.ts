@@ -1,4 +1,4 @@
-/** A network segment that all hosts share. It records which host announces each load balancer address. */
+/** Simulates ARP for load balancer addresses, on a network segment that all hosts share. */
 import type { AddressLink, ArpObservations, HeldAddress } from "../../node/load_balancer/address_link.ts";
 
 export interface Neighbour {
@@ -7,13 +7,16 @@ export interface Neighbour {
   readonly addresses: SimAddresses;
 }
 
-/** The load balancer addresses that one host holds. They outlive the node's process. */
+/**
+ * The load balancer addresses that are configured on one host. They remain when the node's process exits, unless they
+ * are shared.
+ */
 export class SimAddresses implements AddressLink {
   #held: readonly HeldAddress[] = [];
   #replies = new Set<string>();
   readonly #others: () => readonly Neighbour[];
 
-  /** `others` returns the hosts that can currently exchange packets with this one. */
+  /** `others` returns the hosts that can currently exchange packets with this host. */
   constructor(others: () => readonly Neighbour[]) {
     this.#others = others;
   }
@@ -43,7 +46,7 @@ export class SimAddresses implements AddressLink {
 
   close(): void {}
 
-  /** Simulates the death of the process, which releases its shared addresses. */
+  /** Simulates the death of the node's process, which releases the addresses that are marked `isShared`. */
   processDied(): void {
     this.#held = this.#held.filter(({ isShared }) => !isShared);
   }

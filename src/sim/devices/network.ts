@@ -13,8 +13,8 @@ export interface SimulatedNetworkOptions {
 }
 
 /**
- * Shared by all hosts of a simulation. As with TCP, data sent during a partition arrives when it heals, unless one end
- * has timed out first (after 2 to 3 s) and closed the connection.
+ * The network that all hosts of a simulation share. As with TCP, data sent during a partition arrives when the
+ * partition heals, unless one end has timed out first (after 2 to 3 s) and closed the connection.
  */
 export class SimulatedNetwork implements PeerWires {
   readonly clock: Clock;
@@ -24,7 +24,10 @@ export class SimulatedNetwork implements PeerWires {
   latencyMs: readonly [number, number] = [0.1, 0.5];
   /** The bandwidth of each connection, in each direction. */
   bytesPerMs = 100_000;
-  /** Faults that violate the PeerNetwork contract. Off by default. */
+  /**
+   * The probabilities that a frame is dropped, duplicated or reordered, which a real connection never does. All are 0
+   * by default.
+   */
   hostile: FrameFaults = { drop: 0, duplicate: 0, reorder: 0 };
   readonly #hosts = new Map<string, SimulatedHost>();
   /** The blocked directions, as "from>to" with host names. */
@@ -85,6 +88,7 @@ export class SimulatedNetwork implements PeerWires {
     this.#reachabilityChanged();
   }
 
+  /** Whether packets from one host currently reach the other. */
   carries(from: PeerHost, to: PeerHost): boolean {
     return !this.#cuts.has(`${from.name}>${to.name}`) && !from.isPaused && !to.isPaused;
   }
@@ -176,6 +180,7 @@ export class SimulatedHost implements PeerHost {
     for (const opened of this.#opened) opened.breakConnections();
   }
 
+  /** Notifies the host's connections that the network's reachability has changed. */
   review(): void {
     for (const opened of this.#opened) opened.review();
   }

@@ -6,7 +6,8 @@ export interface FrameFaults {
   readonly drop: number;
   readonly duplicate: number;
   /**
-   * Delays a frame by up to 50 ms, or one in ten by up to 5 s. It may even arrive after frames of a later connection.
+   * The probability that a frame is delayed. The delay is up to 50 ms, or up to 5 s in one case out of ten. A delayed
+   * frame may even arrive after frames of a later connection.
    */
   readonly reorder: number;
 }
@@ -17,7 +18,7 @@ export interface PeerHost {
   readonly isPaused: boolean;
 }
 
-/** The part of the network that connections use. */
+/** The view of the simulated network that connections use. */
 export interface Wires {
   readonly clock: Clock;
   readonly random: SeededRandom;
@@ -30,6 +31,7 @@ export interface Wires {
   delayMs(from: PeerHost, to: PeerHost): number;
 }
 
+/** The process that owns one end of a connection. */
 export interface EndOwner {
   readonly peerHost: PeerHost;
   readonly publicKey: string;
@@ -38,12 +40,15 @@ export interface EndOwner {
 }
 
 interface Arriving {
-  /** Undefined marks the end of the stream. */
+  /** The frame, or undefined for the end of the stream. */
   readonly frame: Uint8Array | undefined;
   hasArrived: boolean;
 }
 
-/** One end of a connection: the frames in flight to it, in order, and whether it considers the connection open. */
+/**
+ * One end of a simulated connection. It holds the frames in flight to this end, in order, and tracks whether this end
+ * considers the connection open.
+ */
 export class PeerEnd {
   readonly owner: EndOwner;
   readonly #wires: Wires;
@@ -153,8 +158,8 @@ export class PeerEnd {
   }
 
   /**
-   * Closes this end. With "flush", the other end receives the frames in flight and then EOF. With "reset" it receives
-   * only EOF, and with "silence" nothing.
+   * Closes this end. With "flush", the other end receives the frames in flight and then EOF. With "reset", it receives
+   * only EOF. With "silence", it receives nothing.
    */
   close(how: "flush" | "reset" | "silence"): void {
     if (!this.#isOpen) return;

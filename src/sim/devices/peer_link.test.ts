@@ -19,7 +19,7 @@ peerLinkContract("the simulated network", async () => {
   };
 });
 
-/** Three hosts that send each other a numbered frame every 10 ms, and record what arrives. */
+/** Starts three hosts that send each other a numbered frame every 10 ms, and record what arrives. */
 async function threeHosts(seed: number) {
   const clock = new VirtualClock();
   const trace = new Trace(clock);
@@ -133,7 +133,7 @@ describe("the simulated network", () => {
     }
   });
 
-  test("a long partition closes connections within three seconds, and they reopen within two after it heals", async () => {
+  test("a long partition closes connections, which reopen after it heals", async () => {
     const { clock, network, got, numbers, connected, all } = await threeHosts(2);
     network.partition(["n1"], ["n2", "n3"]);
     await clock.advance(3000);
@@ -159,7 +159,7 @@ describe("the simulated network", () => {
     expect([connected("n1", "n2"), connected("n2", "n1"), connected("n1", "n3")]).toEqual([false, false, true]);
   });
 
-  test("a killed process is detected at once, and a power failure after the heartbeat timeout", async () => {
+  test("a killed process is detected immediately, but a power failure only after a timeout", async () => {
     const killed = await threeHosts(4);
     killed.hosts.get("n2")?.kill();
     await killed.clock.advance(2);

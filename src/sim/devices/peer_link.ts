@@ -33,7 +33,10 @@ interface Dial {
   lastFailure: string | undefined;
 }
 
-/** One process's peer connections. Dials and rejects as the real link does, but TLS is only a comparison of keys. */
+/**
+ * The connections of one process to its Raft peers. It dials and rejects peers as the real implementation does, but
+ * replaces TLS with a comparison of keys.
+ */
 export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
   readonly peerHost: PeerHost;
   readonly port: number;
@@ -118,7 +121,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
     this.end("flush");
   }
 
-  /** Shuts the link down, because the process closed it, was killed or lost power. No more events are reported. */
+  /** Shuts the link down, because the process closed it, was killed or lost power. The handler gets no more events. */
   end(how: "flush" | "reset" | "silence"): void {
     if (this.#isClosed) return;
     this.#isClosed = true;

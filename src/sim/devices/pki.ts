@@ -14,7 +14,7 @@ import type {
 
 const dayMs = 86_400_000;
 
-/** Certificates are plain JSON without cryptography, which is enough to test issuance and renewal. */
+/** A fake PKI whose certificates are plain JSON without cryptography, which is enough to test issuance and renewal. */
 export class SimulatedPki implements Pki {
   readonly #clock: Clock;
   readonly #host: string;
@@ -33,7 +33,7 @@ export class SimulatedPki implements Pki {
     return this.#pair(request);
   }
 
-  /** As with all keys here, the private key and the public key are the same text. */
+  /** Creates a key. In this fake, the private key and the public key are the same text. */
   async createKey(): Promise<string> {
     return `key ${this.#host} ${this.#clock.now()} ${++this.#identities}`;
   }

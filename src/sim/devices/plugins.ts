@@ -1,4 +1,4 @@
-/** Simulated plugins behind Unix sockets. A gRPC call invokes the method directly, in virtual time. */
+/** Simulated kubelet plugins behind Unix sockets. A gRPC call invokes the method directly, in virtual time. */
 import type { Clock } from "../../env/clock.ts";
 import type { PluginLink, PluginSocket } from "../../node/csi/plugin_link.ts";
 import {
@@ -20,7 +20,7 @@ export class SimPlugins implements PluginLink {
   /** The plugins by socket path. `methods` is null if the socket file exists but no process listens. */
   readonly #served = new Map<string, { readonly id: string; methods: GrpcMethods | null }>();
   readonly #watchers = new Set<{ readonly directory: string; changed(): void }>();
-  /** Functions that break the open streams, with their sockets. */
+  /** For each open stream, the function that breaks it, mapped to the stream's socket path. */
   readonly #streams = new Map<(error: GrpcError) => void, string>();
   #count = 0;
 

@@ -1,4 +1,4 @@
-/** A simulated pod network. It records each pod's IP, and checks that no two pods share one. */
+/** A simulated pod network. It records each pod's IP, and checks that no two pods have the same IP. */
 import { type Clock, sleep } from "../../env/clock.ts";
 import type {
   NetworkRepairResult,
@@ -23,13 +23,16 @@ export class SimPodNetwork implements PodNetwork {
 
   readonly #isAlive: (podUid: string) => boolean;
 
-  /** `isAlive` reports whether a pod's network namespace exists. The kernel removes the pod's link together with it. */
+  /**
+   * `isAlive` reports whether a pod's network namespace exists. When the namespace is deleted, the kernel also removes
+   * the pod's network interface.
+   */
   constructor(clock: Clock, isAlive: (podUid: string) => boolean = () => true) {
     this.#clock = clock;
     this.#isAlive = isAlive;
   }
 
-  /** The attached pods whose network namespace still exists. */
+  /** Returns the addresses of the attached pods whose network namespace still exists. */
   wired(): ReadonlyMap<string, string> {
     for (const uid of [...this.attached.keys()]) if (!this.#isAlive(uid)) this.attached.delete(uid);
     return this.attached;

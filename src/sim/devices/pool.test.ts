@@ -16,7 +16,7 @@ function simulated(nodeName: string) {
   };
 }
 
-describe("the simulated pool", () => {
+describe("the simulated btrfs pool", () => {
   const nodes = [simulated("a"), simulated("b")] as const;
   poolContract(
     () => nodes,

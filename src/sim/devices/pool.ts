@@ -1,6 +1,6 @@
 /**
- * A simulated btrfs pool. It is stored in the host's simulated files, so that the trash can move a volume's directory
- * as it does on a real host.
+ * A simulated pool, which is the btrfs file system that stores a node's replicated volumes. Its contents are kept in
+ * the host's simulated files, so that a deleted volume's directory can be moved to the trash as on a real host.
  */
 import {
   type BudgetInput,
@@ -36,13 +36,13 @@ const sizeOf = (contents: Contents) => Object.values(contents).reduce((sum, text
 const isEqual = (one: Contents, other: Contents) => JSON.stringify(one) === JSON.stringify(other);
 
 export class SimPool implements Pool {
-  /** If set, the node cannot have a pool, for this reason. */
+  /** If set, the node does not support a pool, and this is the reason. */
   unsupported: string | undefined;
   /** Set to make the pool's disk disappear. */
   isMissing = false;
   /** Set to make every operation that needs space fail. */
   isFull = false;
-  /** The size of the partition. Equal files of a volume and its snapshots share their space. */
+  /** The size of the pool's partition. Identical files in a volume and its snapshots take up space only once. */
   capacityBytes = 50 * 2 ** 30;
   /** Subvolumes that a pod has created, by volume. */
   readonly nested = new Map<string, string[]>();
@@ -64,7 +64,10 @@ export class SimPool implements Pool {
     this.#now = options.now;
   }
 
-  /** Writes as a pod does. Without `sync`, a power cut undoes the write. Throws if it exceeds the volume's limit. */
+  /**
+   * Writes a file to a volume, as a pod would. Without `sync`, a power cut undoes the write. Throws if the write
+   * exceeds the volume's limit.
+   */
   write(volume: string, path: string, text: string, { sync = false } = {}): void {
     const before = this.#contents(this.#data(volume));
     if (this.isFull || text.length > this.#measure().space.freeBytes)
@@ -238,7 +241,7 @@ export class SimPool implements Pool {
       contents: this.#contents(this.snapshotPath(volume, name)),
     };
     const bytes = encode(JSON.stringify(stream));
-    // Two chunks, so that a fault can cut the stream halfway.
+    // Send two chunks, so that a fault can interrupt the stream halfway.
     for (const chunk of [bytes.slice(0, bytes.length >> 1), bytes.slice(bytes.length >> 1)]) {
       signal.throwIfAborted();
       yield chunk;
@@ -357,7 +360,7 @@ export class SimPool implements Pool {
         path.startsWith(prefix) && /^(.+?)\/(snapshots\/[^/]+\/)?data\/(.+)$/.exec(path.slice(prefix.length));
       if (!match) continue;
       const [, directory = "", snapshot, file] = match;
-      // The length and both ends identify a file's contents well enough, and are cheap to compare.
+      // Identify a file's contents by its length and its first and last bytes, which is accurate enough and cheap.
       stored.set(
         `${directory} ${file} ${content.length} ${content.subarray(0, 8)} ${content.subarray(-8)}`,
         content.length,
@@ -449,7 +452,8 @@ export class SimPool implements Pool {
     return Object.fromEntries(paths.map((path) => [path.slice(directory.length + 1), this.#files.text(path) ?? ""]));
   }
 
-  // The simulated files change at once, before their promises resolve, so each operation of the pool is atomic.
+  // Writes a file. The simulated files change synchronously, before their promises resolve, so each pool operation is
+  // atomic.
   #put(path: string, text: string): void {
     void this.#files.writeFile(path, encode(text), 0o644);
   }

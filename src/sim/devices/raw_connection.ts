@@ -5,7 +5,10 @@ const latencyMs = 1;
 /** The retransmission interval during a partition. */
 const retransmitMs = 500;
 
-/** One direction of a TCP connection. Data and EOF arrive in order while `carries` returns true. */
+/**
+ * One direction of a TCP connection. Data and EOF arrive in order. `carries` returns false during a partition, which
+ * delays delivery.
+ */
 class Direction {
   readonly #clock: Clock;
   readonly #carries: () => boolean;
@@ -26,7 +29,7 @@ class Direction {
     if (!this.#isScheduled) this.#deliverAfter(latencyMs);
   }
 
-  /** The reader has closed its end. */
+  /** Discards all further data, because the reader has closed its end. */
   discard(): void {
     this.#isDiscarded = true;
     this.#arrived.push("end");

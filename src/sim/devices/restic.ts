@@ -1,6 +1,7 @@
 /**
- * A simulated restic. A repository is a directory on the host's disk or share, with one JSON file for each snapshot, so
- * it vanishes or fills up with its destination. It passes the same contract suite as the real program.
+ * A simulated restic. A repository is a directory with one JSON file for each snapshot. It is stored at the backup
+ * destination, so it is affected if that destination disappears or fills up. This fake passes the same contract tests
+ * as the real restic.
  */
 
 import { type Repository, repositoryLocation } from "../../additions/volumes/backup/repository.ts";
@@ -31,7 +32,10 @@ export interface SimResticOptions {
 type StoredSnapshot = Snapshot & { readonly content: FileTree | string };
 
 export class SimRestic implements Restic {
-  /** Undefined if restic is not installed. Versions from 0.17 on save an empty stream and report it as unreadable. */
+  /**
+   * The installed version, or undefined if restic is not installed. From 0.17 on, restic saves an empty stream and
+   * reports it as unreadable, instead of failing.
+   */
   installedVersion: string | undefined = "0.14.0";
   /** How long each command takes. */
   commandMs = 50;
@@ -39,7 +43,7 @@ export class SimRestic implements Restic {
   isUnreadable: (directory: string) => boolean = () => false;
   /** A fault: `check` and `restore` find damage. */
   isDamaged = false;
-  /** If set, `check` finds the damage only when it checks this part of the data. */
+  /** If set, `check` finds the damage only when it checks the data subset with this number. */
   damagedPart: number | undefined;
   readonly options: SimResticOptions;
   #processes = new AbortController();
@@ -57,7 +61,7 @@ export class SimRestic implements Restic {
     return new SimRepository(this, repository, [signal, this.#processes.signal]);
   }
 
-  /** Stops the commands in progress, as the end of their parent process does. */
+  /** Aborts the commands in progress, as happens when their parent process exits. */
   killProcesses(): void {
     this.#processes.abort();
     this.#processes = new AbortController();
@@ -237,7 +241,10 @@ class SimRepository implements ResticRepository {
 
 const bytesOf = (content: FileTree | string) => (typeof content === "string" ? content.length : treeBytes(content));
 
-/** Matches a path that starts with "/" if the pattern names that path or one of its parents. */
+/**
+ * Converts an exclude pattern into a regular expression. The expression matches an absolute path if the pattern matches
+ * that path or one of its parents.
+ */
 function excludePattern(pattern: string): RegExp {
   const wildcards: Record<string, string> = { "/**": "(/.*)?", "*": "[^/]*", "?": "[^/]" };
   const absolute = (pattern.startsWith("/") ? pattern : `/**/${pattern}`).replace(/\/$/, "");

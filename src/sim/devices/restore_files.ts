@@ -78,7 +78,7 @@ export class SimRestoreFiles implements RestoreFiles {
     return this.linkTree(from, to);
   }
 
-  /** Takes some virtual time, so that a fault can occur between two steps of a restore. */
+  /** Waits for some virtual time, so that a fault can occur between two steps of a restore. */
   async sync(): Promise<void> {
     await sleep(this.#clock, 20);
   }

@@ -73,7 +73,7 @@ export interface SimDaemon {
   readonly programs: ReadonlyMap<string, (container: ContainerConfig) => readonly string[]>;
   readonly handlers: readonly RuntimeHandler[];
   readonly accounts: ImageAccounts;
-  /** Waits for a random latency between `fromMs` and `toMs`, and rejects if a fault is injected. */
+  /** Starts an operation: waits for a random latency between `fromMs` and `toMs`, and throws if a fault is injected. */
   begin(verb: Verb, fromMs: number, toMs: number): Promise<void>;
   now(): number;
   newId(): string;
@@ -82,6 +82,7 @@ export interface SimDaemon {
   startProcess(argv: readonly string[], onOutput: (chunk: LogChunk) => void): SimProcess;
   kill(containerId: string): void;
   endSandbox(sandboxId: string): void;
+  /** Removes a sandbox or a container, like `docker rm -f`. */
   removeByHand(id: string): void;
   image(name: string): ObservedImage | undefined;
   images(): ObservedImage[];

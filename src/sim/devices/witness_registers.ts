@@ -1,6 +1,6 @@
 /**
- * Compare-and-swap registers that all members can reach, for a witness without a process. They can be slow or
- * unavailable.
+ * Simulates a Raft witness that has no process, and instead keeps its voting state in compare-and-swap registers that
+ * all members can reach. The registers can be slow or unavailable.
  */
 import { type Clock, sleep } from "../../env/clock.ts";
 import { emptyWitnessRecord, type WitnessRecord, type WitnessRegister } from "../../raft/raft.ts";

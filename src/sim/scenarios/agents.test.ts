@@ -92,7 +92,7 @@ async function oneServer(sim: Simulation, options?: SimulatedNodeOptions) {
   return { server: first, flags, ...agentTestHelpers(sim, first) };
 }
 
-test("agents join at once, get separate pod CIDRs and no secrets, run pods with volumes, and serve their logs", async () => {
+test("agents can join concurrently and run pods", async () => {
   await simulate(1, async (sim) => {
     const { server, complete, admin, run, http, until } = await oneServer(sim, { images: ["nginx:1", "built:1"] });
     const agents = await Promise.all([1, 2, 3].map((number) => agentOf(sim, server, number)));
@@ -224,7 +224,7 @@ test("an agent reads only what its pods and its proxy need, and writes only its 
   });
 });
 
-test("a join is rejected for a wrong token, role or name, and for a data directory of the other role", async () => {
+test("a join is rejected if the token, name or data directory is wrong", async () => {
   await simulate(3, async (sim) => {
     const { server, flags, complete, admin, join, outcome } = await oneServer(sim);
     const { sharedNetwork } = server;
@@ -269,7 +269,7 @@ test("a join is rejected for a wrong token, role or name, and for a data directo
   });
 });
 
-test("a partitioned agent restarts crashed containers, even after its own restart, and then catches up", async () => {
+test("a partitioned agent keeps restarting crashed containers", async () => {
   await simulate(4, async (sim) => {
     const { server, complete, admin, run, join, until, readiness } = await oneServer(sim);
     const agent = await join(1);
@@ -320,7 +320,7 @@ test("a partitioned agent restarts crashed containers, even after its own restar
   });
 });
 
-test("an agent learns all servers, fails over, and stays Ready while it reaches any one", async () => {
+test("an agent stays Ready as long as it reaches one server", async () => {
   await simulate(5, async (sim) => {
     const [n1, n2, n3] = await fleet(sim);
     if (n1 === undefined || n2 === undefined || n3 === undefined) throw new Error("there are three");
@@ -352,7 +352,7 @@ test("an agent learns all servers, fails over, and stays Ready while it reaches 
   });
 });
 
-test("a removed agent loses its tunnel, its watches and its certificate at once, and exits", async () => {
+test("a removed agent immediately loses access and exits", async () => {
   await simulate(6, async (sim) => {
     const { complete, admin, join, http, asAgent, until, outcome } = await oneServer(sim);
     const agent = await join(1);
@@ -370,7 +370,7 @@ test("a removed agent loses its tunnel, its watches and its certificate at once,
   });
 });
 
-test("an agent renews its certificate, and needs a token again only if that has expired", async () => {
+test("an agent renews its certificate without a token until the certificate expires", async () => {
   await simulate(7, async (sim) => {
     const { complete, join, until, outcome } = await oneServer(sim);
     const agent = await join(1);
@@ -389,7 +389,7 @@ test("an agent renews its certificate, and needs a token again only if that has 
   });
 });
 
-test("a server has the control plane's label, and an agent's labels and taints follow its flags across restarts", async () => {
+test("a node's labels and taints follow its flags across restarts", async () => {
   await simulate(11, async (sim) => {
     const { server, complete, admin, join, outcome } = await oneServer(sim, {
       flags: ["--node-taint", "busy:NoSchedule"],
@@ -418,7 +418,7 @@ test("a server has the control plane's label, and an agent's labels and taints f
   });
 });
 
-test("an agent holds a replicated volume and hands it over, but cannot fetch or take another node's", async () => {
+test("an agent can host a replicated volume, but cannot access another node's", async () => {
   await simulate(8, async (sim) => {
     const { complete, admin, run, join, until, asAgent, outcome } = await oneServer(sim);
     const [holder, stranger] = [await join(1), await join(2)];
@@ -473,7 +473,7 @@ test("only the fourth server logs that it adds no fault tolerance", async () => 
   ]);
 });
 
-test("an agent gets only the data of a Secret that a route can use, and follows changes of that use", async () => {
+test("an agent receives only the Secret data that its Ingress routes use", async () => {
   await simulate(2, async (sim) => {
     const { complete, admin, join, run } = await oneServer(sim);
     const { client } = (await join(1)).server;

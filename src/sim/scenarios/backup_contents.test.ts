@@ -1,4 +1,4 @@
-/** Tests that `backup now` and `backup verify` report what a backup lacks. */
+/** Tests that `backup now` and `backup verify` report data that is missing from a backup. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { composeProjectLabel, composeServiceLabel } from "../../additions/wherry_api/storage/image_volumes.ts";
 import { runWherry } from "../command_line.ts";
@@ -19,7 +19,7 @@ spec:
   volumes: [{ name: data, hostPath: { path: /srv/shop/pgdata } }]
 `;
 
-test("backup commands fail if a part of the backup is lost or damaged, or if an item was not saved", () =>
+test("backup commands fail if data is missing or damaged", () =>
   simulate(1, async (sim) => {
     const { clock } = sim;
     const node = new SimulatedNode(sim);

@@ -1,4 +1,7 @@
-/** Tests a schedule's retention and its check of the destination, through the command line on a simulated server. */
+/**
+ * Tests how a backup schedule prunes old backups and checks its destination, through the command line on a simulated
+ * server.
+ */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { runWherry } from "../command_line.ts";
 import { loadLazyModules } from "../lazy_modules.test_support.ts";
@@ -54,7 +57,7 @@ async function startShop(sim: Simulation) {
   return { node, run, wherry, install, schedule, files, archives, restored };
 }
 
-test("the last backup of a re-created claim is kept despite retention and --no-volumes, until --release", () =>
+test("the last backup from before a PVC was re-created is kept until --release", () =>
   simulate(1, async (sim) => {
     const { wherry, install, schedule, files, archives, restored } = await startShop(sim);
     await schedule("@yearly --to /mnt/backups --keep 1");
@@ -72,7 +75,7 @@ test("the last backup of a re-created claim is kept despite retention and --no-v
     expect(await archives()).toHaveLength(2);
   }));
 
-test("nothing with volume data is pruned while the repository is damaged", () =>
+test("backups with volume data are not pruned while the restic repository is damaged", () =>
   simulate(1, async (sim) => {
     const { node, run, schedule, archives } = await startShop(sim);
     await schedule("@yearly --to /mnt/backups --keep 1");
@@ -85,7 +88,7 @@ test("nothing with volume data is pruned while the repository is damaged", () =>
     expect(await archives()).toHaveLength(1);
   }));
 
-test("no change to the schedule clears a failed check", () =>
+test("changing the schedule does not clear a failed integrity check", () =>
   simulate(1, async (sim) => {
     const { node, run, wherry, schedule, archives } = await startShop(sim);
     Object.assign(node.restic, { isDamaged: true, damagedPart: 2 });
@@ -113,7 +116,7 @@ test("verify does not report volume data as intact if restic is missing", () =>
     expect(await run(`${line} --volumes`)).toMatchObject({ code: 1 });
   }));
 
-test("a schedule that is turned off and on continues with its policy", () =>
+test("a schedule keeps its retention settings when it is turned off and on again", () =>
   simulate(1, async (sim) => {
     const { wherry, schedule } = await startShop(sim);
     await schedule("@yearly --to /mnt/backups --keep 30 --keep-monthly 12 --no-bind-mounts");
@@ -123,7 +126,7 @@ test("a schedule that is turned off and on continues with its policy", () =>
     expect(printed).toContain("without bind mounts");
   }));
 
-test("backups fail while the destination is unmounted, even if the schedule changes, and then recover", () =>
+test("backups fail until an unmounted destination is mounted again", () =>
   simulate(1, async (sim) => {
     const { node, run, wherry, schedule, files, archives } = await startShop(sim);
     await schedule("@yearly --to /mnt/backups");
@@ -143,7 +146,7 @@ test("backups fail while the destination is unmounted, even if the schedule chan
     expect(await archives()).toHaveLength(2);
   }));
 
-test.each([".age", "/config"])("the loss of the %s file is an error until the user accepts it", (suffix) =>
+test.each([".age", "/config"])("a missing %s file at the destination is an error until --accept-missing", (suffix) =>
   simulate(1, async (sim) => {
     const { node, run, wherry, schedule, files, archives } = await startShop(sim);
     await schedule("@yearly --to /mnt/backups");

@@ -150,7 +150,7 @@ async function isReadable(disk: SimulatedDisk, directory: string, plaintext: str
   return false;
 }
 
-test("a Secret is readable through every server but encrypted on disk, also after key rotation", async () => {
+test("a Secret is encrypted on disk and stays readable after key rotation", async () => {
   await simulate(8, async (sim) => {
     const nodes = await fleet(sim);
     const { clock } = sim;
@@ -188,7 +188,7 @@ test("a Secret is readable through every server but encrypted on disk, also afte
   });
 });
 
-test("a CRD that one server reports as established is served by every server, including one that was down", async () => {
+test("an established CRD is served by every server", async () => {
   await simulate(9, async (sim) => {
     const nodes = await fleet(sim);
     const { clock } = sim;

@@ -73,7 +73,7 @@ async function start(sim: Simulation, options?: ControlPlaneOptions) {
   };
 }
 
-test("a Deployment gets scheduled pods and ready endpoints, and the controllers then write nothing", () =>
+test("the controllers write nothing once a Deployment is ready", () =>
   simulate(1, async (sim) => {
     const calls: string[] = [];
     const { client, clock, complete, addNode, rolledOut, pods, endpointsReady, informers } = await start(sim, {
@@ -163,7 +163,7 @@ for (const policy of ["Background", "Foreground", "Orphan"] as const) {
     }));
 }
 
-test("an object is garbage-collected if no owner exists, and otherwise loses only its dangling references", () =>
+test("an object is garbage-collected only if none of its owners exists", () =>
   simulate(4, async (sim) => {
     const { client, clock, complete } = await start(sim);
     const owner = await complete(client.create(configMapKind, { metadata: { namespace: "default", name: "owner" } }));
@@ -331,7 +331,7 @@ test("a terminating namespace deletes its contents and reports what it is waitin
     expect((await complete(client.list(podKind, { namespace: "shop" }))).items).toEqual([]);
   }));
 
-test("a node without heartbeats becomes Unknown and tainted, its pods leave the endpoints, and it recovers", () =>
+test("a node without heartbeats is marked Unknown and tainted until it recovers", () =>
   simulate(6, async (sim) => {
     const { client, clock, complete, addNode, rolledOut, endpointsReady, informers } = await start(sim);
     const nodes = informers.of(nodeKind);
@@ -418,7 +418,7 @@ test("a NoExecute taint immediately evicts pods that do not tolerate it", () =>
     expect(pods.list("default").map(({ metadata }) => metadata.name)).toEqual(["stays"]);
   }));
 
-test("tolerationSeconds counts from a pod's arrival, and removing the taint cancels the eviction", () =>
+test("tolerationSeconds counts from when the pod arrives on the tainted node", () =>
   simulate(13, async (sim) => {
     const { client, clock, complete, addNode, pods } = await start(sim);
     await addNode("a");

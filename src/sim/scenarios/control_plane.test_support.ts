@@ -30,7 +30,7 @@ export interface ControlPlaneOptions {
   readonly onlyApi?: boolean;
 }
 
-/** The real store, API, controllers and scheduler in virtual time, with fake nodes. */
+/** Starts the real store, API, controllers and scheduler in virtual time. Nodes are fakes. */
 export async function startControlPlane(sim: Simulation, options: ControlPlaneOptions = {}) {
   const { clock, log } = sim;
   const random = sim.random.fork();
@@ -79,7 +79,7 @@ export async function startControlPlane(sim: Simulation, options: ControlPlaneOp
     store,
     clock,
     complete,
-    /** A node that renews its Lease and runs pods until the returned function is called. */
+    /** Adds a fake node that runs pods and renews its Lease. Returns a function that stops the Lease renewals. */
     async addNode(name: string) {
       const node = await complete(
         client.create(nodeKind, {

@@ -1,4 +1,7 @@
-/** A database with its data and log on two replicated volumes, on three simulated servers. */
+/**
+ * A test fixture: a database pod whose data and log are on two replicated volumes, in a cluster of three simulated
+ * servers.
+ */
 import { expect } from "bun:test";
 import { sleep } from "../../env/clock.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
@@ -14,9 +17,14 @@ import { type Simulation, simulate } from "../simulation.ts";
 
 const namespace = "default";
 const merge = "application/merge-patch+json";
+/** The StorageClass parameters that enable automatic failover. */
 export const automatic = { failoverAfter: "30s", maxLoss: "20s" };
 
-/** The holder is the first node and the standby the second. The pod writes one counter to both volumes. */
+/**
+ * Deploys the database, and returns helpers for a scenario. The first node is the holder, which has the primary copy of
+ * both volumes. The second node is the standby, which has the replicas. The pod writes the same counter to both
+ * volumes.
+ */
 async function database(sim: Simulation, nodes: SimulatedNode[], parameters: Record<string, string>) {
   const [holder, standby, third] = nodes as [SimulatedNode, SimulatedNode, SimulatedNode];
   const { clock } = sim;
@@ -77,6 +85,7 @@ async function database(sim: Simulation, nodes: SimulatedNode[], parameters: Rec
     wait: (ms: number) => sleep(clock, ms),
     runsOn: (node: SimulatedNode) => until(`running on ${node.name}`, () => writes(node)),
     wherry: (...argv: string[]) => runWherry(sim, third, argv),
+    /** Lists the snapshots in which a node has kept its old data after that data was replaced. */
     kept: async ({ pool }: SimulatedNode) =>
       (await pool.snapshots(names[0] ?? "")).map(({ name }) => name).filter((name) => name.startsWith("kept-")),
   };

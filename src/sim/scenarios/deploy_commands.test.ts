@@ -33,7 +33,7 @@ scenario("stop, start and restart wait for a deploy that has the project's lock"
 });
 
 scenario(
-  "a one-off copy of a service counts as a second writer, unless it runs another command",
+  "a `compose run` container with the service's command counts as a second writer of its volume",
   async (shop, cluster) => {
     const file = composeFile(service("db", { volumes: ["data:/data"] }))["compose.yaml"];
     await cluster.checkOut(checkout, { "compose.yaml": `${file}\nvolumes: {data: {}}` });
@@ -48,7 +48,7 @@ scenario(
   },
 );
 
-scenario("run publishes no port of a service that has only internal networks", async (shop, cluster) => {
+scenario("compose run publishes no ports of a service that has only internal networks", async (shop, cluster) => {
   const file = composeFile(service("db", { ports: ["5432:5432"], networks: ["back"] }))["compose.yaml"];
   await cluster.checkOut(checkout, { "compose.yaml": `${file}\nnetworks: {back: {internal: true}}` });
   for (const flag of ["-P", "-p 5433:5432"])
@@ -56,7 +56,7 @@ scenario("run publishes no port of a service that has only internal networks", a
   expect(await shop.must("get pods -n shop -o json")).not.toContain("hostPort");
 });
 
-scenario("up -V keeps the service's address", async (shop, cluster) => {
+scenario("compose up -V keeps the Service object", async (shop, cluster) => {
   await cluster.checkOut(checkout, composeFile(service("db", { volumes: ["/data"] })));
   const uid = () => shop.must("get service db -n shop -o jsonpath={.metadata.uid}");
   await shop.must("compose up -d");
@@ -65,26 +65,23 @@ scenario("up -V keeps the service's address", async (shop, cluster) => {
   expect(await uid()).toBe(before);
 });
 
-scenario(
-  "the console prunes objects that it applied in any namespace, but not others that its record lists",
-  async (shop) => {
-    for (const name of ["shop", "bank"]) await shop.must(`create namespace ${name}`);
-    const deploy = (name: string, ...objects: string[]) =>
-      shop.deploy({ "a.yaml": objects.join("\n---\n") }, { name, prune: true });
-    await deploy("books", configMap("ledger", "bank"));
-    await deploy("app", configMap("a"), configMap("b", "bank"), configMap("old", "bank"));
-    const [record, otherRecord] = [
-      await shop.record("default", "manifests.app"),
-      await shop.record("default", "manifests.books"),
-    ];
-    await shop.must("delete configmap wherry-manifests.books -n default");
-    const data = { "record.json": JSON.stringify({ ...record, objects: [...record.objects, ...otherRecord.objects] }) };
-    await shop.must(`patch configmap wherry-manifests.app -n default -p ${JSON.stringify({ data })}`);
-    await deploy("app", configMap("a"), configMap("b", "bank"));
-    expect((await shop.must("get configmaps -n bank -o name")).match(/(?<=\/)\w+$/gm)).toEqual(["b", "ledger"]);
-    expect(await deploy("app", configMap("a"), configMap("b", "bank"))).not.toMatch(/configured|deleted/);
-  },
-);
+scenario("the console prunes only the objects that the same deploy applied", async (shop) => {
+  for (const name of ["shop", "bank"]) await shop.must(`create namespace ${name}`);
+  const deploy = (name: string, ...objects: string[]) =>
+    shop.deploy({ "a.yaml": objects.join("\n---\n") }, { name, prune: true });
+  await deploy("books", configMap("ledger", "bank"));
+  await deploy("app", configMap("a"), configMap("b", "bank"), configMap("old", "bank"));
+  const [record, otherRecord] = [
+    await shop.record("default", "manifests.app"),
+    await shop.record("default", "manifests.books"),
+  ];
+  await shop.must("delete configmap wherry-manifests.books -n default");
+  const data = { "record.json": JSON.stringify({ ...record, objects: [...record.objects, ...otherRecord.objects] }) };
+  await shop.must(`patch configmap wherry-manifests.app -n default -p ${JSON.stringify({ data })}`);
+  await deploy("app", configMap("a"), configMap("b", "bank"));
+  expect((await shop.must("get configmaps -n bank -o name")).match(/(?<=\/)\w+$/gm)).toEqual(["b", "ledger"]);
+  expect(await deploy("app", configMap("a"), configMap("b", "bank"))).not.toMatch(/configured|deleted/);
+});
 
 const afterMigration = { depends_on: { migrate: { condition: "service_completed_successfully" } } };
 const migration = (script: string) => service("migrate", { restart: "no", command: `sim ${script}` });
@@ -100,7 +97,7 @@ const areOpen = async ({ cluster }: Shop, ...ports: number[]) => {
   return Promise.all(endpoints.map(async (one) => (await cluster.respondent(one)) !== undefined));
 };
 
-scenario("a port or route that replaces another never reaches the previous version", async (shop, cluster) => {
+scenario("a new port or route never sends traffic to the service's previous version", async (shop, cluster) => {
   await cluster.checkOut(checkout, composeFile(migration("exit 0"), publishedAt(8080, afterMigration)));
   await shop.must("compose up -d");
   await shop.must("annotate -n shop service/web-published ingress/web-routes added=by-hand");
@@ -134,7 +131,7 @@ scenario(
   },
 );
 
-scenario("run keeps a container with a loopback port on this node", async (shop, cluster) => {
+scenario("compose run pins a container with a loopback port to this node", async (shop, cluster) => {
   const onNode = { ...checkout, host: "node" } as const;
   await cluster.checkOut(onNode, composeFile(service("db")));
   for (const [name, port, node] of [
@@ -148,39 +145,33 @@ scenario("run keeps a container with a loopback port on this node", async (shop,
   }
 });
 
-scenario(
-  "the console mentions an empty volume only when it is new, and never suggests a CLI flag",
-  async (shop, cluster) => {
-    const db = (name: string, ...volumes: string[]) => composeFile(service(name, { volumes }));
-    const count = async (...volumes: string[]) => (await shop.deploy(db("db", ...volumes))).split("empty").length - 1;
-    expect([await count("./data:/data"), await count("./data:/data")]).toEqual([1, 0]);
-    expect(await count("./data:/data", "./logs:/logs")).toBe(1);
-    const files = [{ path: "compose.yaml", text: db("pg", "./data:/data", "./logs:/logs")["compose.yaml"] }];
-    const preview = await cluster.post(`${deployPath}/preview`, { files });
-    expect(preview).toContain("To stop db first, go back and select");
-    expect(preview).not.toContain("--remove-orphans");
-  },
-);
+scenario("the console warns about an empty volume only when the volume is new", async (shop, cluster) => {
+  const db = (name: string, ...volumes: string[]) => composeFile(service(name, { volumes }));
+  const count = async (...volumes: string[]) => (await shop.deploy(db("db", ...volumes))).split("empty").length - 1;
+  expect([await count("./data:/data"), await count("./data:/data")]).toEqual([1, 0]);
+  expect(await count("./data:/data", "./logs:/logs")).toBe(1);
+  const files = [{ path: "compose.yaml", text: db("pg", "./data:/data", "./logs:/logs")["compose.yaml"] }];
+  const preview = await cluster.post(`${deployPath}/preview`, { files });
+  expect(preview).toContain("To stop db first, go back and select");
+  expect(preview).not.toContain("--remove-orphans");
+});
 
-scenario(
-  "the saved files of an earlier release's manifests are deleted with their last workload",
-  async (shop, cluster) => {
-    const ref = (name: string) => ({ apiVersion: "batch/v1", kind: "Job", namespace: "shop", name });
-    const spec = { template: { spec: { restartPolicy: "Never", containers: [{ name: "main", image }] } } };
-    const job = (name: string) => JSON.stringify({ apiVersion: "batch/v1", kind: "Job", metadata: { name }, spec });
-    await shop.deploy({ "a.yaml": `${job("a")}\n---\n${job("b")}` }, { name: "tools", namespace: "shop" });
-    await shop.must("delete configmap wherry-manifests.tools -n shop");
-    for (const [name, isKept] of [
-      ["a", true],
-      ["b", false],
-    ] as const) {
-      await cluster.post(`${deployPath}/remove`, { namespace: "shop", workloads: [ref(name)], forgets: true });
-      expect((await shop.must("get secrets -n shop")).includes("wherry-deploy-tools")).toBe(isKept);
-    }
-  },
-);
+scenario("files saved by an earlier release are deleted with their last workload", async (shop, cluster) => {
+  const ref = (name: string) => ({ apiVersion: "batch/v1", kind: "Job", namespace: "shop", name });
+  const spec = { template: { spec: { restartPolicy: "Never", containers: [{ name: "main", image }] } } };
+  const job = (name: string) => JSON.stringify({ apiVersion: "batch/v1", kind: "Job", metadata: { name }, spec });
+  await shop.deploy({ "a.yaml": `${job("a")}\n---\n${job("b")}` }, { name: "tools", namespace: "shop" });
+  await shop.must("delete configmap wherry-manifests.tools -n shop");
+  for (const [name, isKept] of [
+    ["a", true],
+    ["b", false],
+  ] as const) {
+    await cluster.post(`${deployPath}/remove`, { namespace: "shop", workloads: [ref(name)], forgets: true });
+    expect((await shop.must("get secrets -n shop")).includes("wherry-deploy-tools")).toBe(isKept);
+  }
+});
 
-scenario("ports that share a number are added and removed one by one", async (shop, cluster) => {
+scenario("ports with the same number can be added and removed independently", async (shop, cluster) => {
   const [a, b] = ["127.0.0.1:8080:80", "127.0.0.1:8081:80"];
   const read = (target: string, path: string) => shop.must(`get ${target} -n shop -o jsonpath={${path}}`);
   for (const [ports, hostPorts, protocols] of [

@@ -1,30 +1,33 @@
-/** Tests deploys that conflict with others over data, objects, hosts or ports. */
+/** Tests deploys that conflict with existing workloads over data, objects, hostnames or ports. */
 import { expect } from "bun:test";
 import { deployPath } from "../../additions/deploy/route/protocol.ts";
 import { checkout, composeFile, configMap, scenario, service } from "./shop.test_support.ts";
 
-scenario("up does not start an edited service or a finished Job while its one-off copy runs", async (shop, cluster) => {
-  const write = (command: string, restart: string) => {
-    const file = composeFile(service("db", { volumes: ["data:/data"], command, restart }))["compose.yaml"];
-    return cluster.checkOut(checkout, { "compose.yaml": `${file}\nvolumes: {data: {}}` });
-  };
-  const isRejected = async (line: string) => expect((await shop.run(line)).stderr).toContain("--allow writer:db:run");
-  await write("sim sleep 9999000", "always");
-  for (const command of ["up -d", "stop", "run -d db"]) await shop.must(`compose ${command}`);
-  await write("sim sleep 8888000", "always");
-  await isRejected("compose up -d");
-  await shop.must("delete pods --all -n shop");
-  await write("sim sleep 20000 exit 0", "no");
-  await shop.must("compose up -d");
-  await shop.must("wait --for=condition=Complete job/db -n shop --timeout=100s");
-  await shop.must("compose run -d db");
-  await shop.must("compose up -d");
-  await isRejected("compose up -d --force-recreate");
-  await write("sim sleep 30000 exit 0", "no");
-  await isRejected("compose up -d");
-});
+scenario(
+  "compose up does not start a service while a `compose run` container uses its volume",
+  async (shop, cluster) => {
+    const write = (command: string, restart: string) => {
+      const file = composeFile(service("db", { volumes: ["data:/data"], command, restart }))["compose.yaml"];
+      return cluster.checkOut(checkout, { "compose.yaml": `${file}\nvolumes: {data: {}}` });
+    };
+    const isRejected = async (line: string) => expect((await shop.run(line)).stderr).toContain("--allow writer:db:run");
+    await write("sim sleep 9999000", "always");
+    for (const command of ["up -d", "stop", "run -d db"]) await shop.must(`compose ${command}`);
+    await write("sim sleep 8888000", "always");
+    await isRejected("compose up -d");
+    await shop.must("delete pods --all -n shop");
+    await write("sim sleep 20000 exit 0", "no");
+    await shop.must("compose up -d");
+    await shop.must("wait --for=condition=Complete job/db -n shop --timeout=100s");
+    await shop.must("compose run -d db");
+    await shop.must("compose up -d");
+    await isRejected("compose up -d --force-recreate");
+    await write("sim sleep 30000 exit 0", "no");
+    await isRejected("compose up -d");
+  },
+);
 
-scenario("a source restores its applied-by annotation after the annotation is removed", async (shop, cluster) => {
+scenario("a Git source restores its applied-by annotation after the annotation is removed", async (shop, cluster) => {
   await shop.must("create namespace shop");
   await shop.must(`source add ${await cluster.push("app", { "a.yaml": configMap("a") })} -n shop --interval 5s`);
   await shop.must("annotate configmap a -n shop wherry.io/applied-by-");
@@ -33,43 +36,46 @@ scenario("a source restores its applied-by annotation after the annotation is re
   );
 });
 
-scenario("every way to deploy fails if another namespace owns the host or the port", async (shop, cluster) => {
-  const owner = 'belongs to namespace "bank"';
-  for (const name of ["bank", "blog", "git"]) {
-    await shop.must(`create namespace ${name}`);
-    await shop.must(`create service clusterip web --tcp 80 -n ${name}`);
-  }
-  await shop.must("expose web --host a.example.com -n bank");
-  expect(await shop.run("expose web --host a.example.com -n blog")).toMatchObject({
-    code: 1,
-    stderr: expect.stringContaining(owner),
-  });
+scenario(
+  "every deploy method fails if another namespace already uses the hostname or the port",
+  async (shop, cluster) => {
+    const owner = 'belongs to namespace "bank"';
+    for (const name of ["bank", "blog", "git"]) {
+      await shop.must(`create namespace ${name}`);
+      await shop.must(`create service clusterip web --tcp 80 -n ${name}`);
+    }
+    await shop.must("expose web --host a.example.com -n bank");
+    expect(await shop.run("expose web --host a.example.com -n blog")).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining(owner),
+    });
 
-  const labels = { "traefik.http.routers.web.rule": "Host(`a.example.com`)" };
-  await cluster.checkOut(checkout, composeFile(service("web", { expose: ["80"], labels })));
-  for (const _ of ["changed", "unchanged"])
-    expect(await shop.run("compose up -d")).toMatchObject({ code: 1, stderr: expect.stringContaining(owner) });
+    const labels = { "traefik.http.routers.web.rule": "Host(`a.example.com`)" };
+    await cluster.checkOut(checkout, composeFile(service("web", { expose: ["80"], labels })));
+    for (const _ of ["changed", "unchanged"])
+      expect(await shop.run("compose up -d")).toMatchObject({ code: 1, stderr: expect.stringContaining(owner) });
 
-  const spec = { rules: [{ host: "a.example.com" }] };
-  const text = JSON.stringify({ apiVersion: "networking.k8s.io/v1", kind: "Ingress", metadata: { name: "a" }, spec });
-  const deploy = (text: string, namespace: string) =>
-    cluster.post(`${deployPath}/apply`, { name: "a", namespace, files: [{ path: "a.yaml", text }] });
-  expect(await deploy(text, "blog")).toMatch(/belongs to namespace.*"isOk":false/s);
-  await shop.run(`source add ${await cluster.push("app", { "a.yaml": text })} -n git --interval 24h`);
-  expect((await shop.source("app")).status.error?.message).toContain(owner);
+    const spec = { rules: [{ host: "a.example.com" }] };
+    const text = JSON.stringify({ apiVersion: "networking.k8s.io/v1", kind: "Ingress", metadata: { name: "a" }, spec });
+    const deploy = (text: string, namespace: string) =>
+      cluster.post(`${deployPath}/apply`, { name: "a", namespace, files: [{ path: "a.yaml", text }] });
+    expect(await deploy(text, "blog")).toMatch(/belongs to namespace.*"isOk":false/s);
+    await shop.run(`source add ${await cluster.push("app", { "a.yaml": text })} -n git --interval 24h`);
+    expect((await shop.source("app")).status.error?.message).toContain(owner);
 
-  const backend = { service: { name: "web", port: { number: 80 } } };
-  const rules = [{ http: { paths: [{ path: "/app", pathType: "Prefix", backend }] } }];
-  const hostless = JSON.stringify({ ...JSON.parse(text), spec: { rules } });
-  expect(await deploy(hostless, "bank")).toContain('"isOk":true');
-  expect(await deploy(hostless, "blog")).toMatch(/the path \/app .*belongs to namespace.*"isOk":false/s);
+    const backend = { service: { name: "web", port: { number: 80 } } };
+    const rules = [{ http: { paths: [{ path: "/app", pathType: "Prefix", backend }] } }];
+    const hostless = JSON.stringify({ ...JSON.parse(text), spec: { rules } });
+    expect(await deploy(hostless, "bank")).toContain('"isOk":true');
+    expect(await deploy(hostless, "blog")).toMatch(/the path \/app .*belongs to namespace.*"isOk":false/s);
 
-  const published = JSON.stringify({
-    apiVersion: "v1",
-    kind: "Service",
-    metadata: { name: "db" },
-    spec: { type: "LoadBalancer", ports: [{ port: 5432 }] },
-  });
-  expect(await deploy(published, "bank")).toContain('"isOk":true');
-  expect(await deploy(published, "blog")).toMatch(/cannot publish 5432.*"isOk":false/s);
-});
+    const published = JSON.stringify({
+      apiVersion: "v1",
+      kind: "Service",
+      metadata: { name: "db" },
+      spec: { type: "LoadBalancer", ports: [{ port: 5432 }] },
+    });
+    expect(await deploy(published, "bank")).toContain('"isOk":true');
+    expect(await deploy(published, "blog")).toMatch(/cannot publish 5432.*"isOk":false/s);
+  },
+);

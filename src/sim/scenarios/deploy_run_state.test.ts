@@ -1,4 +1,4 @@
-/** Tests `stop`, `start` and `restart` when they are repeated, when a service fails, and during a deploy. */
+/** Tests `compose stop`, `start` and `restart` when they are repeated, when a service fails, and during a deploy. */
 import { expect } from "bun:test";
 import { deployPath } from "../../additions/deploy/route/protocol.ts";
 import { checkout, composeFile, image, type Shop, scenario, service } from "./shop.test_support.ts";
@@ -31,7 +31,7 @@ for (const [kind, more] of [
     }
   });
 
-scenario("a service that cannot start blocks only its dependents, and the output names them", async (shop, cluster) => {
+scenario("a service that cannot start blocks only its dependents", async (shop, cluster) => {
   const after = (name: string) => ({ depends_on: [name] });
   const healthy = [service("db"), service("web", after("db")), service("proxy", after("web"))];
   const broken = [service("extra"), service("report", after("extra")), service("mail", after("report"))];
@@ -67,25 +67,28 @@ const migrating = (ms: number) =>
   );
 
 for (const entryPoint of ["the command", "the route", "the command after a failover"])
-  scenario(`a source does not undo a stop by ${entryPoint} while its commit waits`, async (shop, cluster) => {
-    await shop.must(`source add ${await cluster.push("app", migrating(1))} --interval 30s`);
-    await cluster.push("app", migrating(200_000));
-    await cluster.sleep(45_000);
-    if (entryPoint.endsWith("failover")) await cluster.restartServer();
-    const output = await (entryPoint === "the route"
-      ? cluster.post(`${deployPath}/stop`, project)
-      : shop.must("compose -p shop stop"));
-    if (!entryPoint.endsWith("failover"))
-      expect(output).toMatch(/the commit \w{7} of the source app is not completely applied/);
-    await cluster.restartServer();
-    await cluster.sleep(100_000);
-    expect(await running(shop)).toEqual([]);
-    expect((await shop.source("app")).status.error?.message).toContain("wherry source sync app");
-    await shop.must("source sync app");
-    expect(await running(shop)).toEqual(["cache", "web"]);
-  });
+  scenario(
+    `a Git source with a partly applied commit does not undo a stop issued through ${entryPoint}`,
+    async (shop, cluster) => {
+      await shop.must(`source add ${await cluster.push("app", migrating(1))} --interval 30s`);
+      await cluster.push("app", migrating(200_000));
+      await cluster.sleep(45_000);
+      if (entryPoint.endsWith("failover")) await cluster.restartServer();
+      const output = await (entryPoint === "the route"
+        ? cluster.post(`${deployPath}/stop`, project)
+        : shop.must("compose -p shop stop"));
+      if (!entryPoint.endsWith("failover"))
+        expect(output).toMatch(/the commit \w{7} of the source app is not completely applied/);
+      await cluster.restartServer();
+      await cluster.sleep(100_000);
+      expect(await running(shop)).toEqual([]);
+      expect((await shop.source("app")).status.error?.message).toContain("wherry source sync app");
+      await shop.must("source sync app");
+      expect(await running(shop)).toEqual(["cache", "web"]);
+    },
+  );
 
-scenario("a source repeats an interrupted apply if the stop was before the commit", async (shop, cluster) => {
+scenario("a Git source resumes an interrupted apply if its commit is newer than the stop", async (shop, cluster) => {
   await shop.must(`source add ${await cluster.push("app", migrating(1))} --interval 30s`);
   await shop.must("compose -p shop stop");
   await cluster.push("app", migrating(100_000));
@@ -113,7 +116,7 @@ scenario("start and restart do not interrupt a deploy that waits for a migration
 });
 
 scenario(
-  "the console's Start button keeps the previous image, and lets the user confirm a hazard",
+  "the console's Start button keeps the previous image after the user confirms a warning",
   async (shop, cluster) => {
     const file = composeFile(service("db", { volumes: ["data:/data"] }))["compose.yaml"];
     await cluster.checkOut(checkout, { "compose.yaml": `${file}\nvolumes: {data: {}}` });

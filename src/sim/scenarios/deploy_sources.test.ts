@@ -1,4 +1,6 @@
-/** Tests Git sources and Compose projects after their first deploy. */
+/**
+ * Tests Git sources (repositories that Wherry polls and deploys from) and Compose projects after their first deploy.
+ */
 import { expect } from "bun:test";
 import { deployPath } from "../../additions/deploy/route/protocol.ts";
 import { checkout, composeFile, configMap, image, type Shop, scenario, service } from "./shop.test_support.ts";
@@ -17,7 +19,10 @@ const deployment = (container: object = {}) =>
     },
   });
 
-/** Leaves the source as an earlier release would have, after it was removed and added again. */
+/**
+ * Converts a source to the state in which an earlier release would have left it: no deploy record, no object UIDs and
+ * no applied-by annotations.
+ */
 async function asEarlierRelease(shop: Shop, name: string, record: string): Promise<void> {
   const { deployment: _, objects, ...rest } = (await shop.source(name)).status;
   const status = { ...rest, objects: objects.map((one) => ({ ...one, uid: undefined })) };
@@ -27,45 +32,45 @@ async function asEarlierRelease(shop: Shop, name: string, record: string): Promi
   await shop.must("annotate deployments,configmaps --all -n shop wherry.io/applied-by-");
 }
 
-scenario(
-  "a source from an earlier release prunes objects that it created, but not those that already existed",
-  async (shop, cluster) => {
-    await shop.must("create namespace shop");
-    await shop.must("create configmap found -n shop --from-literal a=by-hand");
-    const url = await cluster.push(
-      "app",
-      manifests(deployment(), ...["own", "found", "kept"].map((name) => configMap(name))),
-    );
-    await shop.must(`source add ${url} -n shop --prune --interval 24h`);
-    await asEarlierRelease(shop, "app", "manifests.app");
-    await cluster.push("app", manifests(configMap("kept")));
-    await cluster.restartServer();
-    await shop.must("source sync app");
-    const remaining = await shop.must("get deployments,configmaps -n shop -o name");
-    expect(remaining.match(/(?<=\/)\w+$/gm)).toEqual(["found", "kept"]);
-  },
-);
+scenario("a source from an earlier release prunes only the objects that it created", async (shop, cluster) => {
+  await shop.must("create namespace shop");
+  await shop.must("create configmap found -n shop --from-literal a=by-hand");
+  const url = await cluster.push(
+    "app",
+    manifests(deployment(), ...["own", "found", "kept"].map((name) => configMap(name))),
+  );
+  await shop.must(`source add ${url} -n shop --prune --interval 24h`);
+  await asEarlierRelease(shop, "app", "manifests.app");
+  await cluster.push("app", manifests(configMap("kept")));
+  await cluster.restartServer();
+  await shop.must("source sync app");
+  const remaining = await shop.must("get deployments,configmaps -n shop -o name");
+  expect(remaining.match(/(?<=\/)\w+$/gm)).toEqual(["found", "kept"]);
+});
 
 for (const [state, record, files] of [
   ["paused", "manifests.app", manifests(deployment())],
   ["failing", "project.shop", composeFile(service("app"))],
 ] as const)
-  scenario(`a ${state} source of an earlier release gets a record, and restarts nothing`, async (shop, cluster) => {
-    await shop.must(`source add ${await cluster.push("app", files)} -n shop --interval 24h`);
-    if (state === "paused") await shop.must("source pause app");
-    else await cluster.push("app", { "compose.yaml": "services: [" });
-    await asEarlierRelease(shop, "app", record);
-    const before = await shop.containerIds();
-    await cluster.restartServer();
-    await cluster.sleep(30_000);
-    const { owner, services } = await shop.record("shop", record);
-    expect([owner, services.map(({ name }) => name)]).toEqual([{ type: "source", name: "app" }, ["app"]]);
-    expect(await shop.containerIds()).toEqual(before);
-    const request = { namespace: "shop", workloads: [{ apiVersion: "apps/v1", kind: "Deployment", name: "app" }] };
-    expect(await cluster.post(`${deployPath}/preview-removal`, request)).toContain("owner:source:app");
-  });
+  scenario(
+    `a ${state} source from an earlier release gets a deploy record without restarting containers`,
+    async (shop, cluster) => {
+      await shop.must(`source add ${await cluster.push("app", files)} -n shop --interval 24h`);
+      if (state === "paused") await shop.must("source pause app");
+      else await cluster.push("app", { "compose.yaml": "services: [" });
+      await asEarlierRelease(shop, "app", record);
+      const before = await shop.containerIds();
+      await cluster.restartServer();
+      await cluster.sleep(30_000);
+      const { owner, services } = await shop.record("shop", record);
+      expect([owner, services.map(({ name }) => name)]).toEqual([{ type: "source", name: "app" }, ["app"]]);
+      expect(await shop.containerIds()).toEqual(before);
+      const request = { namespace: "shop", workloads: [{ apiVersion: "apps/v1", kind: "Deployment", name: "app" }] };
+      expect(await cluster.post(`${deployPath}/preview-removal`, request)).toContain("owner:source:app");
+    },
+  );
 
-scenario("a source reports a Job that fails and deletes itself between two checks", async (shop, cluster) => {
+scenario("a source reports a Job that fails and is deleted between two polls", async (shop, cluster) => {
   const job = (code: string) =>
     JSON.stringify({
       ...{ apiVersion: "batch/v1", kind: "Job", metadata: { name: "migrate" } },
@@ -84,19 +89,16 @@ scenario("a source reports a Job that fails and deletes itself between two check
   expect((await shop.source("app")).status.error?.message).toContain("backoff limit");
 });
 
-scenario(
-  "the console and a source leave a running service of an inactive profile in its pod",
-  async (shop, cluster) => {
-    const files = composeFile(service("vpn"), service("tool", { profiles: ["debug"], network_mode: "service:vpn" }));
-    await shop.deploy(files, { profiles: ["debug"] });
-    const before = await shop.containerIds();
-    await shop.deploy(files);
-    await shop.must(`source add ${await cluster.push("shop", files)} --prune`);
-    expect([before.length, await shop.containerIds()]).toEqual([2, before]);
-  },
-);
+scenario("a redeploy keeps a running service whose profile is inactive", async (shop, cluster) => {
+  const files = composeFile(service("vpn"), service("tool", { profiles: ["debug"], network_mode: "service:vpn" }));
+  await shop.deploy(files, { profiles: ["debug"] });
+  const before = await shop.containerIds();
+  await shop.deploy(files);
+  await shop.must(`source add ${await cluster.push("shop", files)} --prune`);
+  expect([before.length, await shop.containerIds()]).toEqual([2, before]);
+});
 
-scenario("the command that a source shows for an override restores the value from Git", async (shop, cluster) => {
+scenario("the command suggested for a drifted value restores the value from Git", async (shop, cluster) => {
   const url = await cluster.push(
     "app",
     manifests(configMap("git"), deployment({ envFrom: [{ configMapRef: { name: "git" } }] })),
@@ -113,7 +115,7 @@ scenario("the command that a source shows for an override restores the value fro
   expect((await cluster.containers("shop")).map(({ environment }) => environment.a)).toEqual(["git"]);
 });
 
-scenario("wait --timeout gives up on a service that still runs, and removes nothing", async (shop, cluster) => {
+scenario("compose wait --timeout gives up on a running service without removing it", async (shop, cluster) => {
   await cluster.checkOut(checkout, composeFile(service("task", { restart: "no", command: "sim sleep 30000 exit 3" })));
   await shop.must("compose up -d");
   const timedOut = await shop.run("compose wait --timeout 5 --down-project");

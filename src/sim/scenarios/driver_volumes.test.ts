@@ -1,4 +1,4 @@
-/** Tests how the real scheduler and controllers use what CSI drivers report about nodes. */
+/** Tests how the real scheduler and controllers use the node information that CSI drivers report. */
 import { expect, test } from "bun:test";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";

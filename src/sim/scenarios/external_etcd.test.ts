@@ -1,4 +1,4 @@
-/** Tests backup schedules on a server with an external etcd, for which an embedded store stands in. */
+/** Tests backup schedules on a server with an external etcd. An embedded store acts as the etcd. */
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
 import { type BackupSchedule, scheduleKey, scheduleObject } from "../../additions/backup/schedule.ts";
 import { findBackupState, findSchedule } from "../../additions/volumes/backup/schedule_objects.ts";
@@ -41,25 +41,29 @@ async function boot(sim: Simulation) {
   return { wherry, stored };
 }
 
-test.each([setSchedule, "create -f -", "apply -f -", "apply --server-side -f -"])("%s sets no schedule", (line) =>
-  simulate(1, async (sim) => {
-    const { wherry, stored } = await boot(sim);
-    expect(await wherry(line, secret)).toEqual({ code: 1, text: expect.stringContaining(reason) });
-    expect(await stored()).toEqual([undefined, undefined]);
-  }),
+test.each([setSchedule, "create -f -", "apply -f -", "apply --server-side -f -"])(
+  "creating a schedule with `%s` is rejected",
+  (line) =>
+    simulate(1, async (sim) => {
+      const { wherry, stored } = await boot(sim);
+      expect(await wherry(line, secret)).toEqual({ code: 1, text: expect.stringContaining(reason) });
+      expect(await stored()).toEqual([undefined, undefined]);
+    }),
 );
 
-test.each([setSchedule, "create -f -"])("a schedule from %s of an earlier release is reported as failed", (line) =>
-  simulate(1, async (sim) => {
-    const { wherry, stored } = await boot(sim);
-    const admission = spyOn(rejectBackupSchedules, "validate").mockImplementation(() => undefined);
-    expect(await wherry(line, secret).finally(() => admission.mockRestore())).toMatchObject({ code: 0 });
-    await sim.clock.advance(65_000);
-    for (const command of ["backup schedule --keep 9", "status"])
-      expect(await wherry(command)).toEqual({ code: 1, text: expect.stringContaining(reason) });
-    expect((await wherry("backup schedule")).text).toContain(reason);
-    expect(await wherry("label secret wherry-backup -n kube-system a=b")).toMatchObject({ code: 0 });
-    expect(await wherry("backup schedule --off")).toMatchObject({ code: 0 });
-    expect(await stored()).toEqual([undefined, undefined]);
-  }),
+test.each([setSchedule, "create -f -"])(
+  "a schedule that an earlier release accepted through `%s` is reported as failed",
+  (line) =>
+    simulate(1, async (sim) => {
+      const { wherry, stored } = await boot(sim);
+      const admission = spyOn(rejectBackupSchedules, "validate").mockImplementation(() => undefined);
+      expect(await wherry(line, secret).finally(() => admission.mockRestore())).toMatchObject({ code: 0 });
+      await sim.clock.advance(65_000);
+      for (const command of ["backup schedule --keep 9", "status"])
+        expect(await wherry(command)).toEqual({ code: 1, text: expect.stringContaining(reason) });
+      expect((await wherry("backup schedule")).text).toContain(reason);
+      expect(await wherry("label secret wherry-backup -n kube-system a=b")).toMatchObject({ code: 0 });
+      expect(await wherry("backup schedule --off")).toMatchObject({ code: 0 });
+      expect(await stored()).toEqual([undefined, undefined]);
+    }),
 );

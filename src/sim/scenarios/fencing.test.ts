@@ -1,4 +1,7 @@
-/** Tests the fence of a replicated volume in a cluster of three complete servers. */
+/**
+ * Tests the fencing of a replicated volume in a cluster of three servers. While automatic failover is armed (enabled),
+ * the holder, which is the node with the primary copy, freezes the volume's pods if it loses contact with the quorum.
+ */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
@@ -11,7 +14,7 @@ import { simulate } from "../simulation.ts";
 
 setDefaultTimeout(simulationTimeoutMs);
 
-test("a pod runs through an orderly stop of the leader, and is frozen but not restarted without quorum", async () => {
+test("a pod is frozen when its node loses quorum, but not when the server stops gracefully", async () => {
   await simulate(3, async (sim) => {
     const { clock } = sim;
     const [holder, second, third] = await fleet(sim);

@@ -1,4 +1,7 @@
-/** Tests snapshots and rollbacks of a pod's two volumes through the command line, on one simulated server. */
+/**
+ * Tests snapshots and rollbacks of a pod's two volumes through the command line, on one simulated server. A volume is
+ * "held" while an operation blocks pods from using it.
+ */
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
 import { PoolError } from "../../additions/volumes/pool/pool.ts";
 import { runWherry } from "../command_line.ts";
@@ -50,7 +53,7 @@ async function boot(sim: Simulation, { walClass = "replicated", apps = [app("db"
   };
 }
 
-test("a snapshot and a rollback of one volume include the pod's other volume, and can be undone", () =>
+test("a snapshot or rollback of one volume includes the pod's other volume", () =>
   simulate(1, async (sim) => {
     const { wherry, attempt, write, read } = await boot(sim);
     write("one");
@@ -84,7 +87,7 @@ test("snapshots with the same name but different times are not rolled back toget
     expect(read()).toEqual(["one", "three"]);
   }));
 
-test("a snapshot warns about a local volume in the same pod, and that volume blocks a rollback", () =>
+test("a local volume in the same pod causes a snapshot warning and blocks a rollback", () =>
   simulate(3, async (sim) => {
     const { wherry, attempt } = await boot(sim, { walClass: "local-path" });
     expect(await wherry("volume snapshot create data good")).toContain("lacks volume default/wal");
@@ -105,7 +108,7 @@ test("a rollback that is rejected halfway leaves all volumes as they were", () =
 test.each([
   ["good", "one"],
   ["--cancel", "two"],
-])("an interrupted rollback holds all volumes until `rollback wal %s`", (argument, result) =>
+])("an interrupted rollback blocks all volumes until `rollback wal %s` is run", (argument, result) =>
   simulate(5, async (sim) => {
     const { wherry, attempt, write, read, isHeld, breakSecond } = await boot(sim);
     write("one");

@@ -1,4 +1,7 @@
-/** Tests image volumes of Compose services, on simulated nodes with Docker volumes in memory. */
+/**
+ * Tests image volumes, which preserve the data under the VOLUME paths of a Compose service's image. Runs on simulated
+ * nodes with Docker volumes in memory.
+ */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { composeProjectLabel, composeServiceLabel } from "../../additions/wherry_api/storage/image_volumes.ts";
 import { type Deployment, deploymentKind } from "../../kinds/apps/deployment.ts";
@@ -33,7 +36,7 @@ async function boot(sim: Simulation, { isEarlierRelease = false } = {}) {
   const { clock } = sim;
   const node = new SimulatedNode(sim);
   const { client, engine } = node;
-  // Every image declares /data.
+  // Every image declares the VOLUME /data.
   const docker = new SimDockerVolumes(engine, node.files, () => "/data/");
   const { names: volumes, spared } = docker;
   const complete = <T>(work: Promise<T>) => clock.complete(work, 60_000);
@@ -63,7 +66,7 @@ async function boot(sim: Simulation, { isEarlierRelease = false } = {}) {
   return { node, client, volumes, spared, complete, start, mounted, change };
 }
 
-test("each replica keeps its volume through an update, a deleted pod and a restart, until the claims are deleted", async () => {
+test("each replica keeps its volume until the PVCs are deleted", async () => {
   await simulate(1, async (sim) => {
     const { node, client, volumes, complete, mounted, change } = await boot(sim);
     await complete(client.create(deploymentKind, deployment(2)));
@@ -91,7 +94,7 @@ test("each replica keeps its volume through an update, a deleted pod and a resta
   });
 });
 
-test("a service waits while its volume is held or missing, and then gets the same volume", async () => {
+test("a service waits while its volume is on hold or missing", async () => {
   await simulate(1, async (sim) => {
     const { client, complete, mounted } = await boot(sim);
     await complete(client.create(deploymentKind, deployment()));
@@ -113,7 +116,7 @@ test("a service waits while its volume is held or missing, and then gets the sam
   });
 });
 
-test("the anonymous volume of a container that an earlier release started is reused", async () => {
+test("the anonymous volume of a container from an earlier release is reused", async () => {
   await simulate(1, async (sim) => {
     const { node, client, spared, complete, start, mounted, change } = await boot(sim, { isEarlierRelease: true });
     await complete(client.create(deploymentKind, deployment()));
@@ -151,7 +154,7 @@ test("a pod waits for the node that has its volume instead of starting empty", a
   });
 });
 
-test("other pods, and paths where the service mounts something, get no image volume", async () => {
+test("non-Compose pods and explicitly mounted paths get no image volume", async () => {
   await simulate(1, async (sim) => {
     const { client, volumes, complete, mounted } = await boot(sim);
     await complete(client.create(deploymentKind, deployment(1, { app: "db" })));
@@ -183,7 +186,7 @@ test("a service keeps its current volume after a restart, even if an older volum
   });
 });
 
-test("scaling down keeps the oldest volumes, whichever pods are newest", async () => {
+test("scaling down keeps the oldest volumes, regardless of the pods' ages", async () => {
   await simulate(1, async (sim) => {
     const { client, complete, mounted } = await boot(sim);
     const scale = (replicas: number, template = {}) =>
@@ -208,7 +211,7 @@ test("scaling down keeps the oldest volumes, whichever pods are newest", async (
   });
 });
 
-test("a pod waits while a quota denies the claim of its image volume, and leaves no volume behind", async () => {
+test("a pod waits while a quota denies the PVC for its image volume", async () => {
   await simulate(1, async (sim) => {
     const { client, volumes, complete, mounted } = await boot(sim);
     const quota = { namespace, name: "no-storage" };
@@ -227,7 +230,7 @@ test("a pod waits while a quota denies the claim of its image volume, and leaves
   });
 });
 
-test("a volume that never got a claim is not given to a later namespace of the same name", async () => {
+test("a volume without a PVC is not given to a later namespace with the same name", async () => {
   await simulate(1, async (sim) => {
     const { node, client, complete, mounted } = await boot(sim);
     const service = { namespace: "team", project: "shop", service: "db" };

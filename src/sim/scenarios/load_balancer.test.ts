@@ -14,7 +14,7 @@ const holders = (nodes: readonly SimulatedNode[]) =>
     .map(({ name }) => name)
     .join();
 
-test("a load balancer address moves within two seconds of its node's failure, and has one holder at a time", async () => {
+test("a load balancer address moves to one other node within two seconds of a node failure", async () => {
   for (let seed = 1; seed <= 3; seed++)
     await simulate(seed, async (sim) => {
       const nodes = await fleet(sim, { flags: ["--load-balancer-pool", address] });
@@ -25,7 +25,7 @@ test("a load balancer address moves within two seconds of its node's failure, an
       const service = { metadata, spec: { type: "LoadBalancer", ports: [{ port: 80 }] } };
       await clock.complete(first.server.client.create(serviceKind, service), 5000);
       await clock.runUntil(() => holders(nodes) !== "", 1500, "a node that answers");
-      // Let all nodes learn the assignment.
+      // Wait until all nodes have seen which node holds the address.
       await clock.advance(1000);
       const faultBySeed = { 1: "cutPower", 2: "kill", 3: "stop" } as const;
       const fault = faultBySeed[seed as keyof typeof faultBySeed];
@@ -60,7 +60,7 @@ test("a partitioned node releases the address, and another node takes it over", 
     };
     await clock.complete(first.server.client.create(serviceKind, service), 5000);
     await clock.runUntil(() => holders(nodes) !== "", 1500, "a node that answers");
-    // Let all nodes learn the assignment.
+    // Wait until all nodes have seen which node holds the address.
     await clock.advance(1000);
     const partitionedNode = holders(nodes);
     const others = nodes.filter(({ name }) => name !== partitionedNode);

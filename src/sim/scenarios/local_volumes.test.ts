@@ -62,7 +62,7 @@ async function boot(sim: Simulation, options?: SimulatedNodeOptions) {
   return { node, client, clock, files, complete, start, until, isRunning, isGone, volumes, eventReasons };
 }
 
-test("a claim without a class gets a directory on its pod's node, which lasts until the claim is deleted", async () => {
+test("a PVC without a class gets a directory that is kept until the PVC is deleted", async () => {
   await simulate(1, async (sim) => {
     const { node, client, clock, files, complete, start, until, isRunning, isGone, volumes, eventReasons } =
       await boot(sim);
@@ -134,7 +134,7 @@ test("data is kept while a container uses it, even after its pod is force-delete
   });
 });
 
-test("a class sets the directory and reclaim policy, and retained data survives the deletion of its volume", async () => {
+test("a StorageClass sets a volume's directory and reclaim policy", async () => {
   await simulate(1, async (sim) => {
     const { client, clock, files, complete, until, isRunning, isGone, volumes } = await boot(sim);
     const ssd = {
@@ -215,7 +215,7 @@ test("expanding a claim raises its directory's quota", async () => {
   });
 });
 
-test("an unsupported claim reports why, and a failure to create the directory is retried", async () => {
+test("provisioning failures are reported as events and retried", async () => {
   await simulate(1, async (sim) => {
     const { node, client, complete, until, isRunning, volumes, clock } = await boot(sim);
     const messages = async () =>
@@ -246,7 +246,7 @@ test("an unsupported claim reports why, and a failure to create the directory is
   });
 });
 
-test("whenever the node is killed, volumes and directories stay consistent and remaining claims keep their data", async () => {
+test("volumes stay consistent if the node is killed at a random time", async () => {
   for (let seed = 1; seed <= 3; seed++)
     await simulate(seed, async (sim) => {
       const { random } = sim;
@@ -288,7 +288,7 @@ test("whenever the node is killed, volumes and directories stay consistent and r
     });
 });
 
-test("no container starts on a held volume, also after a power cut, until the hold is released", async () => {
+test("no container starts on a volume with a hold annotation, even after a power cut", async () => {
   await simulate(1, async (sim) => {
     const { node, client, clock, complete, start, until, isRunning, volumes } = await boot(sim);
     await complete(client.create(persistentVolumeClaimKind, claim()));

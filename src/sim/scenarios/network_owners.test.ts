@@ -24,7 +24,7 @@ const balancer = (...ports: number[]) => ({
 });
 const web = (namespace: string) => ({ namespace, name: "web" });
 
-/** The namespaces that a node's proxy serves on the host, on port 7102, and on the API's port. */
+/** Returns the namespaces to which a node's proxy routes the hostname shop.test, port 7102 and the API port. */
 function servedBy({ proxy: { state } }: SimulatedNode) {
   const routes = state?.http?.listeners[0]?.hosts.find(({ name }) => name === "shop.test")?.routes ?? [];
   const namespacesOnPort = (port: number) => [
@@ -41,7 +41,7 @@ function servedBy({ proxy: { state } }: SimulatedNode) {
   };
 }
 
-test("a host and a port stay with their owner on every node, even if an older object requests them during a failover", () =>
+test("another namespace cannot take over a hostname or a port, even during a failover", () =>
   simulate(1, async (sim) => {
     const { clock } = sim;
     const servers = await fleet(sim);

@@ -4,7 +4,7 @@ import { agentOf, fleet } from "../fleet.ts";
 import type { SimulatedNode } from "../node.ts";
 import { simulate } from "../simulation.ts";
 
-test("servers reach each other and an agent without bearer tokens, and only calls that need a dead server fail", async () => {
+test("calls between nodes use no bearer tokens, and fail only if they need a dead server", async () => {
   await simulate(1, async (sim) => {
     const { clock } = sim;
     const [first, second, third] = await fleet(sim);

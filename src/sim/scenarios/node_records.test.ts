@@ -59,9 +59,7 @@ async function cluster(sim: Simulation, size: 1 | 3) {
     admin: n1.client,
     agent: async (number: number, ...flags: string[]) => up(await agentOf(sim, n1, number, { flags })),
     outcome: (work: Promise<unknown>) => complete(work.then(() => "ok", describeError)),
-    /**
-     * Creates another host with a copy of the agent's identity. It can also stand for the same host at a new address.
-     */
+    /** Creates another host with a copy of the agent's identity. This also simulates the same host at a new address. */
     async copyOf(agent: SimulatedNode) {
       const copy = host("--agent", "--node-name", agent.name);
       await complete(copy.disk.makeDirectory(`${dataDir}/pki`));
@@ -84,8 +82,8 @@ async function cluster(sim: Simulation, size: 1 | 3) {
   };
 }
 
-describe("a copy of an agent", () => {
-  test("a clone is rejected and reported while the original is connected, even during its restart", () =>
+describe("a cloned agent", () => {
+  test("is rejected while the original is connected or restarting", () =>
     simulate(1, async (sim) => {
       const { agent, copyOf, runOn, agents, up } = await cluster(sim, 1);
       const original = await agent(1);
@@ -112,7 +110,7 @@ describe("a copy of an agent", () => {
       expect(await agents()).toContain('"servers":["n1"]');
     }));
 
-  test("a clone gets no tunnel from a server that the original cannot reach, even after its restart", () =>
+  test("is rejected even by a server that the original cannot reach", () =>
     simulate(2, async (sim) => {
       const { servers, agent, copyOf, runOn, network, complete, up } = await cluster(sim, 3);
       const original = await agent(1);
@@ -134,7 +132,7 @@ describe("a copy of an agent", () => {
       expect(original.failure).toBeUndefined();
     }));
 
-  test("a clone replaces an original that has gone silent, before the Node is marked as lost", () =>
+  test("replaces an unresponsive original before the Node is marked as lost", () =>
     simulate(3, async (sim) => {
       const { servers, agent, copyOf, agents, network, up, complete, admin } = await cluster(sim, 3);
       const original = await agent(1);
@@ -165,7 +163,7 @@ describe("a copy of an agent", () => {
 });
 
 describe("pod CIDRs", () => {
-  test("a node keeps its pod CIDR if its Node is deleted, and frees it when it leaves the cluster", () =>
+  test("a node keeps its pod CIDR until it leaves the cluster, even if its Node is deleted", () =>
     simulate(4, async (sim) => {
       const { servers, agent, host, joinFlags, up, complete, admin, http, expectDistinctPodCidrs } = await cluster(
         sim,
@@ -210,8 +208,8 @@ describe("pod CIDRs", () => {
     }));
 });
 
-describe("names", () => {
-  test("a single server that takes an agent's name is advised to start under another name first", () =>
+describe("node names", () => {
+  test("a single server that conflicts with an agent's name is told to use another name first", () =>
     simulate(34, async (sim) => {
       const { n1, agent, outcome } = await cluster(sim, 1);
       await agent(1);
@@ -220,7 +218,7 @@ describe("names", () => {
       expect(await outcome(n1.start())).toContain("start this server with another --node-name first");
     }));
 
-  test("a server cannot restart under the name of another node, but can under a free one", () =>
+  test("a server can be renamed only to an unused name", () =>
     simulate(6, async (sim) => {
       const { n1, servers, agent, outcome, up } = await cluster(sim, 3);
       await agent(1);
@@ -247,7 +245,7 @@ describe("names", () => {
       expect(results.map(({ status }) => status).sort()).toEqual(["fulfilled", "rejected"]);
     }));
 
-  test("a witness cannot join with a URL, or under the name of an agent, a server or a Node", () =>
+  test("a witness cannot join with an API URL or with a name that is in use", () =>
     simulate(8, async (sim) => {
       const { agent, http, joinToken, complete, admin } = await cluster(sim, 3);
       await agent(1);
@@ -263,7 +261,7 @@ describe("names", () => {
       expect(await join("a1")).toBe(409);
     }));
 
-  test("a witness that restarts or rejoins gets no URL and no name that is in use, and still votes", () =>
+  test("a restarted witness cannot acquire an API URL or a name that is in use", () =>
     simulate(13, async (sim) => {
       const { n1, agent, http, joinToken, complete, network } = await cluster(sim, 3);
       const { clock, log } = sim;
@@ -332,7 +330,7 @@ describe("--token", () => {
       expect(node.token).not.toBe(token);
     }));
 
-  test("a member starts with a mismatched token, grants it no access, and records a warning", () =>
+  test("a member with a mismatched token starts with a warning", () =>
     simulate(31, async (sim) => {
       const { agent, host, joinFlags, joinToken, up, http, complete } = await cluster(sim, 1);
       const [worker, second] = [await agent(1), await up(host(...joinFlags))];
@@ -365,7 +363,7 @@ describe("--token", () => {
     }));
 });
 
-test("an agent cannot publish the address of another node, a pod or a Service, unless it connects from there", () =>
+test("an agent cannot publish an address that is already in use", () =>
   simulate(32, async (sim) => {
     const { n1, agent, admin, complete, outcome } = await cluster(sim, 1);
     const [worker, other] = [await agent(1), await agent(2)];
@@ -398,7 +396,7 @@ test("an agent cannot publish the address of another node, a pod or a Service, u
     expect((await complete(admin.get(nodeKind, { name: "a1" }))).status.addresses?.[0]?.address).toBe(worker.address);
   }));
 
-test("a restore names the agents and the unexpired join tokens that it brings back", () =>
+test("a restore lists the agents and unexpired join tokens in the backup", () =>
   simulate(35, async (sim) => {
     const { agent, http, joinToken, complete } = await cluster(sim, 1);
     await agent(1);
@@ -423,7 +421,7 @@ test("the kubelet port rejects an agent's certificate", () =>
       expect([await status(bearer(n1.token), path), await status({ certificate }, path)]).toEqual([200, 401]);
   }));
 
-test("an agent cannot remove an administrator's taint, whatever it declared before", () =>
+test("an agent cannot remove an administrator's taint by declaring the same taint", () =>
   simulate(12, async (sim) => {
     const { agent, admin, complete, outcome } = await cluster(sim, 1);
     const { client } = (await agent(1)).server;

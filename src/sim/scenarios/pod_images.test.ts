@@ -5,22 +5,19 @@ import { checkout, composeFile, image, type Shop, scenario, service } from "./sh
 const imageIds = (shop: Shop, namespace: string) =>
   shop.must(`get pods -n ${namespace} -o jsonpath={.items[*].status.containerStatuses[*].imageID}`);
 
-scenario(
-  "imageID is Docker's image ID for a Compose service, as in earlier releases, and a digest for other pods",
-  async (shop, cluster) => {
-    await cluster.checkOut(checkout, composeFile(service("db")));
-    await shop.must("compose up -d");
-    await shop.must(`run plain -n default --image ${image}`);
-    await cluster.sleep(5000);
-    const { id, digests } = cluster.node.engine.image(image) ?? {};
-    expect([await imageIds(shop, "shop"), await imageIds(shop, "default")]).toEqual([
-      `docker://${id}`,
-      `${digests?.[0]}`,
-    ]);
-  },
-);
+scenario("imageID is Docker's image ID for a Compose service, and a digest for other pods", async (shop, cluster) => {
+  await cluster.checkOut(checkout, composeFile(service("db")));
+  await shop.must("compose up -d");
+  await shop.must(`run plain -n default --image ${image}`);
+  await cluster.sleep(5000);
+  const { id, digests } = cluster.node.engine.image(image) ?? {};
+  expect([await imageIds(shop, "shop"), await imageIds(shop, "default")]).toEqual([
+    `docker://${id}`,
+    `${digests?.[0]}`,
+  ]);
+});
 
-scenario("a pod whose image is for another architecture gets an event that names both", async (shop, cluster) => {
+scenario("a pod gets an event if its image is built for another architecture", async (shop, cluster) => {
   for (const architecture of ["amd64", "arm64"]) {
     cluster.node.engine.addImage(`${architecture}:1`, false, "", architecture);
     await shop.must(`run ${architecture} -n default --image ${architecture}:1`);

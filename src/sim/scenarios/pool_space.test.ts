@@ -1,4 +1,8 @@
-/** Tests that standby copies yield space to a node's own volumes, on three simulated servers. */
+/**
+ * Tests that replicas are deleted to free space for a node's own volumes, on three simulated servers. The holder is the
+ * node with a volume's primary copy, and the standby is the node with its replica. A pool is the file system in which a
+ * node stores these volumes.
+ */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { sleep } from "../../env/clock.ts";
 import { eventKind } from "../../kinds/core/event.ts";
@@ -14,13 +18,17 @@ setDefaultTimeout(simulationTimeoutMs);
 interface Scene {
   readonly holder: SimulatedNode;
   readonly standby: SimulatedNode;
+  /** A test workload that writes to the replicated volume. */
   readonly ledger: Ledger;
   until(what: string, condition: () => unknown): Promise<void>;
   wait(ms: number): Promise<void>;
   reported(reason: string): Promise<void>;
 }
 
-/** The volume has a file of 60 kB, the standby's pool has 100 kB, and no other node can become the standby. */
+/**
+ * Runs a scenario in which the volume has a 60 kB file, the standby's pool has a capacity of 100 kB, and no other node
+ * can become the standby.
+ */
 function run(scenario: (scene: Scene) => Promise<void>) {
   return simulate(1, async (sim) => {
     const nodes = await fleet(sim, {});
@@ -54,7 +62,7 @@ function run(scenario: (scene: Scene) => Promise<void>) {
   });
 }
 
-test("a standby drops its copy to make room for its own volume, and copies again when there is space", () =>
+test("a standby deletes its replica to make room for its own volume", () =>
   run(async ({ standby, ledger, until, wait }) => {
     await standby.pool.create("own", 50_000);
     await until("released", async () => (await standby.pool.snapshots(ledger.volume)).length === 0);
@@ -66,7 +74,7 @@ test("a standby drops its copy to make room for its own volume, and copies again
     await until("protected", () => ledger.record?.state === "Protected");
   }));
 
-test("the copy of a lost holder is never released, and a full partition raises an event", () =>
+test("a standby keeps its replica if the holder is lost, even if its pool is full", () =>
   run(async ({ holder, standby, ledger, wait, reported }) => {
     holder.cutPower();
     holder.engine.restart();
@@ -77,7 +85,7 @@ test("the copy of a lost holder is never released, and a full partition raises a
     expect(await standby.pool.snapshots(ledger.volume)).not.toEqual([]);
   }));
 
-test("a copy is not released while the holder's data is damaged", () =>
+test("a standby keeps its replica while the holder's data is damaged", () =>
   run(async ({ holder, standby, ledger, until, wait }) => {
     const isReleased = async () => (await standby.pool.snapshots(ledger.volume)).length === 0;
     holder.pool.damagedData.add(ledger.volume);
@@ -88,7 +96,7 @@ test("a copy is not released while the holder's data is damaged", () =>
     await until("released", isReleased);
   }));
 
-test("a holder deletes the snapshots that it keeps for an absent standby before its volume runs out of space", () =>
+test("a holder that runs low on space deletes the snapshots retained for an absent standby", () =>
   run(async ({ holder, standby, ledger, until }) => {
     standby.pool.isMissing = true;
     await until("behind", () => ledger.record?.state === "Behind");

@@ -25,7 +25,7 @@ const pod = (name: string, cpu = "100m") => ({
   spec: { containers: [{ name: "a", image: "a", resources: { requests: { cpu } } }] },
 });
 
-test("a quota's usage is computed promptly, blocks a Deployment's pods, and admits them when usage falls", async () => {
+test("a quota blocks a Deployment's pods until usage falls", async () => {
   await simulate(1, async (sim) => {
     const { client, informers, clock, complete, addNode } = await startControlPlane(sim);
     await addNode("node-1");
@@ -54,7 +54,7 @@ test("a quota's usage is computed promptly, blocks a Deployment's pods, and admi
   });
 });
 
-test("a pod on a lost node releases its quota once, when its grace period has expired", async () => {
+test("a pod on a lost node stops counting against the quota after its grace period", async () => {
   await simulate(2, async (sim) => {
     const { client, informers, clock, complete } = await startControlPlane(sim);
     await complete(client.create(resourceQuotaKind, quota({ pods: "1", "count/pods": "9" })));
@@ -83,7 +83,7 @@ const step = fc.record({
   cpu: fc.constantFrom("100m", "300m", "1"),
 });
 
-test("concurrent writes through several servers never exceed a quota, and its usage stays correct", async () => {
+test("concurrent writes through several servers never exceed a quota", async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(fc.array(step, { maxLength: 12 }), { minLength: 2, maxLength: 4 }), async (clients) => {
       await simulate(3, async (sim) => {

@@ -1,4 +1,7 @@
-/** Tests the `replicated` class on one simulated server: provisioning, mounting, snapshots and rollback. */
+/**
+ * Tests the `replicated` StorageClass on one simulated server: provisioning, mounting, snapshots and rollback. The pool
+ * is the file system that stores these volumes.
+ */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { nodeCaller } from "../../additions/rpc/caller.ts";
 import { takeHold } from "../../additions/volumes/hold/hold.ts";
@@ -81,7 +84,7 @@ async function boot(sim: Simulation) {
   };
 }
 
-test("a claim creates the class and gets a volume that can be expanded and rolled back, and goes to the trash", () =>
+test("a replicated volume can be provisioned, expanded, rolled back and deleted", () =>
   simulate(1, async (sim) => {
     const { node, client, cluster, complete, until, running, install } = await boot(sim);
     const { pool } = node;
@@ -144,7 +147,8 @@ test("the volumes of a deleted workload are rolled back together or not at all",
     await complete(rollBack(cluster, data, "good"));
     expect(read()).toEqual(["one", "one"]);
 
-    // Start a pod that uses only one of the volumes, which dissolves the group.
+    // Volumes that one pod uses together form a group. Start a pod that uses only one of them, which dissolves the
+    // group.
     write("three");
     await createPod("repair", "data");
     await until("the end of the group", async () => !(await isGrouped()));
@@ -160,7 +164,7 @@ test("the volumes of a deleted workload are rolled back together or not at all",
     expect(read()).toEqual(["three", "three"]);
   }));
 
-test("a claim that cannot be provisioned has an event with the cause", () =>
+test("a provisioning failure is reported as an event with the cause", () =>
   simulate(2, async (sim) => {
     const { node, running, install, reported } = await boot(sim);
     node.pool.unsupported = "install the package btrfs-progs";
@@ -174,7 +178,7 @@ test("a claim that cannot be provisioned has an event with the cause", () =>
     expect(await node.pool.volumes()).toHaveLength(1);
   }));
 
-test("a pod waits if the pool or the data is missing, and gets no empty volume", () =>
+test("a pod waits instead of starting on an empty volume if its data is missing", () =>
   simulate(3, async (sim) => {
     const { node, complete, createPod, phaseOf, running, install, reported } = await boot(sim);
     const volume = await install("data");

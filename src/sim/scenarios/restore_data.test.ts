@@ -1,4 +1,6 @@
-/** Tests restores of volume data on simulated nodes: of a cluster onto a new host, and into a running cluster. */
+/**
+ * Tests restores of volume data on simulated nodes, both of a whole cluster onto a new host and into a running cluster.
+ */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { readArchive } from "../../additions/backup/archive.ts";
 import type { ResticRepository, Snapshot } from "../../additions/volumes/backup/restic.ts";
@@ -36,7 +38,10 @@ const archive = "wherry-20261123T120000Z.tar.gz.age";
 const encode = (text: string) => new TextEncoder().encode(text);
 const claimSpec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
 
-/** A host whose restic restores each snapshot as the files `first` and `last`, a second apart. */
+/**
+ * Creates a host with a fake restic, which restores a snapshot by writing the file `first` and, a second later, the
+ * file `last`.
+ */
 function hostWith(sim: Simulation, name: string, snapshots: readonly Snapshot[], images: readonly string[] = []) {
   const { clock } = sim;
   const node = new SimulatedNode(sim, { name, images, address: name === "n1" ? "192.0.2.7" : "198.51.100.9" });
@@ -102,7 +107,10 @@ function hostWith(sim: Simulation, name: string, snapshots: readonly Snapshot[],
   };
   const cli = { env, session, print: write, warn: write } as unknown as Cli;
 
-  /** For each running container, the `last` file of its volume. Throws if a container runs on incomplete data. */
+  /**
+   * Returns the contents of the `last` file in each running container's volume. Throws if a container runs on
+   * incomplete data.
+   */
   const running = () =>
     [...node.engine.containers.values()]
       .filter((container) => container.state === "running")
@@ -129,7 +137,10 @@ function hostWith(sim: Simulation, name: string, snapshots: readonly Snapshot[],
   return { node, client, cli, cutPower, lines, state, complete, watch, backUp, nodes };
 }
 
-/** The shop runs `db-0` on n1. With three nodes, the others exist only as objects, each with one more replica. */
+/**
+ * Starts a cluster with the StatefulSet `db` and backs it up. Only n1 is a real node, and runs `db-0`. Any other node
+ * exists only as a Node object, with one more replica assigned to it.
+ */
 async function shop(sim: Simulation, nodeNames: readonly string[]) {
   const snapshots: Snapshot[] = [];
   const host = hostWith(sim, "n1", snapshots, ["shop:1"]);
@@ -176,7 +187,7 @@ async function shop(sim: Simulation, nodeNames: readonly string[]) {
 const restored = ["shop/db-0 a0", "shop/db-1 a1", "shop/db-2 a2"];
 const areAllRunning = (running: string[]) => running.length === restored.length;
 
-test("three nodes come back on one new host within 30 s", async () => {
+test("the workloads of three nodes are restored on one new host within 30 s", async () => {
   await simulate(1, async (sim) => {
     const { node: old, snapshots, source } = await shop(sim, ["n1", "n2", "n3"]);
     old.cutPower();
@@ -210,7 +221,7 @@ test.each(["spare", "n1"])("power cuts throughout a restore on %s never start a 
   });
 });
 
-test("a restore on a former node keeps its data, and waits for the other nodes until they are deleted", async () => {
+test("a restore on an original host keeps its data and waits for the other nodes", async () => {
   await simulate(1, async (sim) => {
     const { node, client, cli, source, complete, watch, nodes } = await shop(sim, ["n1", "n2", "n3"]);
     await complete(node.stop());
@@ -232,7 +243,7 @@ test("a restore on a former node keeps its data, and waits for the other nodes u
   });
 });
 
-test("a backup without volume data warns and starts no pod, and a small disk is rejected before any write", async () => {
+test("no pod starts if the disk is too small or the backup lacks volume data", async () => {
   await simulate(1, async (sim) => {
     const { node: old, snapshots, source } = await shop(sim, ["n1"]);
     old.cutPower();
@@ -247,7 +258,7 @@ test("a backup without volume data warns and starts no pod, and a small disk is 
   });
 });
 
-test("a claim is restored in place only on request, a failure changes nothing, and a rerun finishes after a power cut", async () => {
+test("an in-place restore of a PVC survives a failure and a power cut", async () => {
   await simulate(1, async (sim) => {
     const { node, cli, cutPower, lines, state, source, complete, watch } = await shop(sim, ["n1"]);
     const { items: volumes } = await complete(node.client.list(persistentVolumeKind));
@@ -284,7 +295,7 @@ test("a claim is restored in place only on request, a failure changes nothing, a
   });
 });
 
-test("a namespace comes back with its data, beside the original or after its deletion, and never empty", async () => {
+test("a namespace is restored with its data, as a copy or after its deletion", async () => {
   await simulate(1, async (sim) => {
     const { client, cli, lines, source, complete, watch } = await shop(sim, ["n1"]);
     const context = await complete(restoreContext(cli));

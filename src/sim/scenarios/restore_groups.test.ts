@@ -1,4 +1,8 @@
-/** Tests restores into a running cluster through the command line: groups, other clusters, copies and exclusions. */
+/**
+ * Tests restores into a running cluster through the command line: groups, backups of other clusters, copies and
+ * exclusions. A group is a set of volumes that one workload uses, and that must be restored from the same point in
+ * time. Data from different times is "mixed".
+ */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { runWherry } from "../command_line.ts";
 import { loadLazyModules } from "../lazy_modules.test_support.ts";
@@ -93,7 +97,7 @@ async function database(sim: Simulation) {
 }
 
 test.each(["-n shop --in-place", "-n shop --volume wal --in-place", "-n shop"])(
-  "restore %s, killed at any moment and run again, never starts a pod on mixed data",
+  "killing and rerunning `restore %s` never starts a pod on mixed data",
   (flags) =>
     simulate(1, async (sim) => {
       const { start, wherry, remove, seen, settled, write } = await database(sim);
@@ -163,7 +167,7 @@ test("a restore uses an earlier backup if the newest lacks the volume data or th
     await wherry(`restore ${archive} -n shop --in-place --recover-key`);
   }));
 
-test("another cluster's backup is imported, but replaces data only on request", () =>
+test("another cluster's backup replaces existing data only with --from-other-cluster", () =>
   simulate(1, async (sim) => {
     const production = await database(sim);
     const staging = await cluster(sim, { name: "staging", address: "192.0.2.99", backups: production.node.backups });
@@ -181,7 +185,7 @@ test("another cluster's backup is imported, but replaces data only on request", 
     expect(await production.settled()).toEqual(["staging staging"]);
   }));
 
-test("files that the backup or the claim excludes stay in place", () =>
+test("excluded files are left in place by a restore", () =>
   simulate(1, async (sim) => {
     const { wherry, apply, seen, settled, write, backUp } = await cluster(sim);
     await apply(claim("data", { "wherry.io/backup-exclude": "*.mp4" }), app("data"));
@@ -195,7 +199,7 @@ test("files that the backup or the claim excludes stay in place", () =>
     expect(files.flatMap(seen)).toEqual(["old", "new", "new", ""]);
   }));
 
-test("a copy starts no workload on the original's storage, and has the Secrets that controllers own", () =>
+test("a restored copy of a namespace starts no workload on the original's storage", () =>
   simulate(1, async (sim) => {
     const { node, wherry, apply, backUp } = await cluster(sim);
     const volumes = [{ name: "data", hostPath: { path: "/srv/db", type: "DirectoryOrCreate" } }];
@@ -267,23 +271,21 @@ function failOnce({ storageDirectories }: SimulatedNode, source: RegExp): void {
 test.each([
   ["a claim", claimVolume("wal"), "pvc wal"],
   ["a bind mount", bind("wal"), "path /srv/wal"],
-])(
-  "a restore that failed after the commit of a bind mount and before that of %s is undone as a whole",
-  (_, wal, what) =>
-    simulate(1, async (sim) => {
-      const { node, wherry, fails, settled } = await project(sim, bind("data"), wal);
-      failOnce(node, /wal$/);
-      expect(await fails("restore /mnt/backups -n shop --in-place")).toContain("is unfinished");
-      expect(await fails("restore /mnt/backups -n shop")).toContain("is held");
-      await sim.clock.advance(5000);
-      await wherry("restore /mnt/backups -n shop --in-place");
-      expect(await settled()).toEqual(["old old"]);
-      await wherry(`undelete ${what} -n shop --replace`);
-      expect(await settled()).toEqual(["new new"]);
-    }),
+])("a restore that fails between a bind mount and %s can be undone as a whole", (_, wal, what) =>
+  simulate(1, async (sim) => {
+    const { node, wherry, fails, settled } = await project(sim, bind("data"), wal);
+    failOnce(node, /wal$/);
+    expect(await fails("restore /mnt/backups -n shop --in-place")).toContain("is unfinished");
+    expect(await fails("restore /mnt/backups -n shop")).toContain("is held");
+    await sim.clock.advance(5000);
+    await wherry("restore /mnt/backups -n shop --in-place");
+    expect(await settled()).toEqual(["old old"]);
+    await wherry(`undelete ${what} -n shop --replace`);
+    expect(await settled()).toEqual(["new new"]);
+  }),
 );
 
-test("a backup of a stopped project neither mixes with its bind mount nor hides the mount's earlier backup", () =>
+test("a backup of a stopped project does not hide an earlier backup of its bind mount", () =>
   simulate(1, async (sim) => {
     const { wherry, fails, apply, remove, settled, write, backUp } = await project(
       sim,
@@ -314,7 +316,7 @@ test("a restore in place fails if the service now mounts another directory", () 
   }));
 
 test.each([claimVolume("data"), bind("data")])(
-  "a service is not restored next to its renamed successor on the same data: %j",
+  "a service is not restored if a renamed service now uses its volume %j",
   (data) =>
     simulate(1, async (sim) => {
       const { wherry, fails, apply, remove, settled } = await project(sim, data);
@@ -329,7 +331,7 @@ test.each([claimVolume("data"), bind("data")])(
 
 const restoreCommands = ["restore /mnt/backups -n shop", "undelete namespace shop"];
 
-test.each(restoreCommands)("%s does not merge into a namespace that was created again for other users", (command) =>
+test.each(restoreCommands)("%s does not merge into a namespace that was re-created for other users", (command) =>
   simulate(1, async (sim) => {
     const { wherry, fails, remove, backUp } = await project(sim, claimVolume("data"));
     const grant = (user: string) => wherry(`create rolebinding ${user} -n shop --clusterrole edit --user ${user}`);
@@ -348,7 +350,7 @@ test.each(restoreCommands)("%s does not merge into a namespace that was created 
   }),
 );
 
-test.each(restoreCommands)("%s does not give the old users access to objects that were created since", (command) =>
+test.each(restoreCommands)("%s does not give the old users access to newer objects", (command) =>
   simulate(1, async (sim) => {
     const { wherry, fails, remove, backUp } = await project(sim, claimVolume("data"));
     await wherry("create rolebinding alice -n shop --clusterrole edit --user alice");
@@ -379,7 +381,7 @@ test("a copy does not merge into another team's namespace, and can be repeated",
     await wherry(`${copyTo("blog")} --allow-new-users`);
   }));
 
-test.each(restoreCommands)("%s names the hosts and ports that another namespace has taken", (command) =>
+test.each(restoreCommands)("%s reports the hostnames and ports that another namespace has taken", (command) =>
   simulate(1, async (sim) => {
     const { wherry, remove, backUp } = await project(sim, claimVolume("data"));
     const publish = async (namespace: string) => {
@@ -403,7 +405,7 @@ test.each(restoreCommands)("%s names the hosts and ports that another namespace 
   }),
 );
 
-test("a namespace is not restored onto a bind mount that another now uses, unless they shared it before", () =>
+test("a namespace is not restored onto a bind mount that another namespace has started to use", () =>
   simulate(1, async (sim) => {
     const { wherry, fails, remove, settled, backUp } = await project(sim, bind("data"));
     await remove("namespace/shop");
@@ -423,7 +425,7 @@ test("a namespace is not restored onto a bind mount that another now uses, unles
     }
   }));
 
-test("a workload is not restored next to a copy of itself that uses the same unsaved host path", () =>
+test("a workload is not restored while a copy of it uses the same host path", () =>
   simulate(1, async (sim) => {
     const { wherry, fails, apply, remove, settled, backUp } = await cluster(sim);
     const db = workload("Deployment", [bind("data")]);
@@ -442,7 +444,7 @@ test("a workload is not restored next to a copy of itself that uses the same uns
   }));
 
 test.each([claimVolume("wal"), bind("wal")])(
-  "the volumes of a project that is down during backup and restore still form a group: %j",
+  "the volumes of a stopped project still form a group, including %j",
   (wal) =>
     simulate(1, async (sim) => {
       const { wherry, fails, apply, remove, settled, write, backUp } = await project(sim, claimVolume("data"), wal);
@@ -480,7 +482,7 @@ test("a bind mount that had only empty files is restored", () =>
     expect(node.files.text("/srv/data/f")).toBe("");
   }));
 
-test("a restore that leaves an excluded claim alone is undone with the printed command", () =>
+test("a restore that skips an excluded PVC can be undone without --allow-mixed", () =>
   simulate(1, async (sim) => {
     const { wherry, apply, settled, write, backUp } = await cluster(sim);
     await apply(claim("data"), claim("cache", { "wherry.io/backup": "false" }), app("data", "cache"));
@@ -515,7 +517,7 @@ test.each([
   ["a path inside it", bind("data"), service([bind("data", "/srv/data/base")], "other")],
   ["a path above it", bind("data", "/srv/shop/data"), service([bind("data", "/srv/shop")], "other")],
   ["another image with a dump", bind("data"), JSON.parse(JSON.stringify(dumped).replace("nginx:1", "fork:1"))],
-])("a service does not come back beside a second writer: %s", (_, data, other) =>
+])("a service is not restored while another workload writes to its data: %s", (_, data, other) =>
   simulate(1, async (sim) => {
     const { fails, apply, remove } = await project(sim, data);
     await remove("deployment/db");
@@ -552,7 +554,7 @@ test("if the last group's data is damaged, no group is changed", () =>
     expect([...node.files.directories.keys()].filter((path) => path.includes("/.restore-"))).toEqual([]);
   }));
 
-test("a restore that fails between two groups reports what it has restored, and how to continue", () =>
+test("a restore that fails between two groups reports how to continue", () =>
   simulate(1, async (sim) => {
     const { node, wherry, fails, settled } = await twoServices(sim);
     failOnce(node, /data$/);

@@ -1,4 +1,4 @@
-/** Tests `wherry restore --namespace` on a simulated node: which volume each claim is bound to. */
+/** Tests which PersistentVolume each PVC is bound to after `wherry restore --namespace`, on a simulated node. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { readArchive } from "../../additions/backup/archive.ts";
 import { restoreNamespace } from "../../additions/volumes/restore/restore_namespace.ts";
@@ -103,7 +103,7 @@ async function boot(sim: Simulation) {
   };
 }
 
-test("named, static, retained and owned claims get their surviving volumes back, also a second time", async () => {
+test("restored PVCs of every kind are bound to their original volumes again", async () => {
   await simulate(1, async (sim) => {
     const { client, complete, create, claims, lose: backUpAndDeleteNamespace } = await boot(sim);
     const owner = await complete(client.create(configMapKind, { metadata: { namespace, name: "owner" } }));
@@ -137,7 +137,7 @@ test("named, static, retained and owned claims get their surviving volumes back,
   });
 });
 
-test("a deleted volume is re-created if its storage was retained, and replaced with a warning if not", async () => {
+test("a deleted PersistentVolume is re-created only if its storage was retained", async () => {
   await simulate(1, async (sim) => {
     const { node, client, complete, create, deleteVolume, claims, lose: backUpAndDeleteNamespace } = await boot(sim);
     await create([], [claim("kept", { storageClassName: "retain" }), claim("gone", { storageClassName: "delete" })]);
@@ -156,7 +156,7 @@ test("a deleted volume is re-created if its storage was retained, and replaced w
   });
 });
 
-test("a claim whose volume was taken, replaced or left in another cluster gets no other volume", async () => {
+test("a PVC is not bound to a different volume if its original volume is unavailable", async () => {
   await simulate(1, async (sim) => {
     const { client, complete, create, deleteVolume, claims, lose: backUpAndDeleteNamespace } = await boot(sim);
     for (const name of ["taken", "replaced", "absent"]) await create([nfs(name)], [claim(name)]);
@@ -191,7 +191,7 @@ test("a claim whose volume was taken, replaced or left in another cluster gets n
   });
 });
 
-test("a claim that was re-created empty is not changed, and a warning names its released volume", async () => {
+test("a re-created PVC is left unchanged, with a warning that names its original volume", async () => {
   await simulate(1, async (sim) => {
     const { client, complete, create, claims, lose: backUpAndDeleteNamespace } = await boot(sim);
     await create([], [claim("data", { storageClassName: "retain" })]);

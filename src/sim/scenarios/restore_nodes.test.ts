@@ -20,7 +20,7 @@ const claim = (name: string) => ({
   metadata: { name, annotations: { "volume.kubernetes.io/selected-node": "a1" } },
   spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } },
 });
-/** A pod whose container ignores SIGTERM, so it takes 30 s to stop. */
+/** Returns a pod spec whose container ignores SIGTERM, so the pod takes 30 s to stop. */
 const podSpec = (name: string, more = {}) => ({
   containers: [
     {
@@ -58,7 +58,7 @@ const containerData = (node: SimulatedNode) =>
     .map(({ name, file }) => `${name} ${node.files.text(file)}`)
     .sort();
 
-/** Runs the objects on the agent, and backs them up with the text "saved". */
+/** Runs the objects on the agent, writes "saved" to their volumes, and takes a backup. */
 async function backedUp(sim: Simulation, items: readonly { kind: string }[], flag = "--volumes") {
   const { clock } = sim;
   const complete = <T>(work: Promise<T>) => clock.complete(work, 600_000);
@@ -122,7 +122,7 @@ test("a new host runs the workloads that were tied to a replaced node", () =>
     expect(containerData(spare)).toEqual(allSaved);
   }));
 
-test("a pod with a saved host path waits for the node that gets the path", () =>
+test("a pod with a backed-up host path waits for the node that the path is mapped to", () =>
   simulate(1, async (sim) => {
     const { server, agent, complete, wherry } = await backedUp(sim, pinnedToAgent.slice(-1));
     for (const node of [server, agent]) node.cutPower();
@@ -156,37 +156,39 @@ test("a volume that was moved after the backup keeps its newer data", () =>
     expect([containerData(server), containerData(agent)]).toEqual([["db newer"], []]);
   }));
 
-test.each(["--volumes", "--no-volumes"])("a pod of a backup with %s waits for the pod that replaced it", (flag) =>
-  simulate(1, async (sim) => {
-    const { server, agent, wherry, write, restoreStore } = await backedUp(sim, app("db", {}, "Deployment"), flag);
-    await wherry("scale deployment db --replicas 0");
-    await sim.clock.advance(40_000);
-    await wherry("scale deployment db --replicas 1");
-    await sim.clock.advance(10_000);
-    await write(agent, "newer");
-    // Delay the kill, to simulate a process that outlives SIGKILL because it waits for a slow disk.
-    const kill = agent.engine.kill.bind(agent.engine);
-    agent.engine.kill = (id) => void sim.clock.schedule(60_000, () => kill(id));
-    // Slow down the saving of the restore plan, so that the agent has time to reconnect in the meantime.
-    const { writeFileAtomic } = server.disk;
-    server.disk.writeFileAtomic = async (path, ...rest) => {
-      if (path.endsWith("restore-plan.json")) await sleep(sim.clock, 40_000);
-      return writeFileAtomic.call(server.disk, path, ...rest);
-    };
-    let maxRunning = 0;
-    const count = () => {
-      maxRunning = Math.max(maxRunning, containerData(agent).length);
-      timer = sim.clock.schedule(250, count);
-    };
-    let timer = sim.clock.schedule(250, count);
-    await restoreStore();
-    await sim.clock.advance(360_000);
-    timer.cancel();
-    expect([maxRunning, containerData(agent)]).toEqual([1, ["db newer"]]);
-  }),
+test.each(["--volumes", "--no-volumes"])(
+  "a pod restored from a %s backup waits until its replacement pod has stopped",
+  (flag) =>
+    simulate(1, async (sim) => {
+      const { server, agent, wherry, write, restoreStore } = await backedUp(sim, app("db", {}, "Deployment"), flag);
+      await wherry("scale deployment db --replicas 0");
+      await sim.clock.advance(40_000);
+      await wherry("scale deployment db --replicas 1");
+      await sim.clock.advance(10_000);
+      await write(agent, "newer");
+      // Delay the kill, to simulate a process that outlives SIGKILL because it waits for a slow disk.
+      const kill = agent.engine.kill.bind(agent.engine);
+      agent.engine.kill = (id) => void sim.clock.schedule(60_000, () => kill(id));
+      // Slow down the saving of the restore plan, so that the agent has time to reconnect in the meantime.
+      const { writeFileAtomic } = server.disk;
+      server.disk.writeFileAtomic = async (path, ...rest) => {
+        if (path.endsWith("restore-plan.json")) await sleep(sim.clock, 40_000);
+        return writeFileAtomic.call(server.disk, path, ...rest);
+      };
+      let maxRunning = 0;
+      const count = () => {
+        maxRunning = Math.max(maxRunning, containerData(agent).length);
+        timer = sim.clock.schedule(250, count);
+      };
+      let timer = sim.clock.schedule(250, count);
+      await restoreStore();
+      await sim.clock.advance(360_000);
+      timer.cancel();
+      expect([maxRunning, containerData(agent)]).toEqual([1, ["db newer"]]);
+    }),
 );
 
-test.each(["is deleted", "returns"])("data that no backup has is not created empty if its node %s", (fate) =>
+test.each(["is deleted", "returns"])("a volume without a backup is not created empty if its node %s", (fate) =>
   simulate(1, async (sim) => {
     const { server, agent, complete, wherry, restoreStore } = await backedUp(sim, pinnedToAgent, "--no-volumes");
     agent.cutPower();
@@ -211,7 +213,7 @@ test("the server gets the workloads of a deleted node that had no data", () =>
     expect(mountsOf(server)).toMatchObject([{ name: "web" }]);
   }));
 
-test.each(["newer", "saved"])("a claim that was re-created waits until the user chooses the %s data", (choice) =>
+test.each(["newer", "saved"])("a re-created PVC waits until the user chooses the %s data", (choice) =>
   simulate(1, async (sim) => {
     const { agent, run, wherry, write, restoreStore } = await backedUp(sim, app("db"));
     const objects = JSON.stringify({ apiVersion: "v1", kind: "List", items: app("db") });
@@ -237,7 +239,7 @@ test.each(["newer", "saved"])("a claim that was re-created waits until the user 
   }),
 );
 
-test("after an uninstall, a volume that was moved stays on a node that is expected back", () =>
+test("a moved volume stays on its node if that node is expected to return", () =>
   simulate(1, async (sim) => {
     const { server, agent, complete, wherry, write, restoreStore } = await backedUp(sim, app("db"));
     await wherry(`volume move db --to ${server.name}`);
@@ -271,7 +273,7 @@ test("status reports the backup that was restored", () =>
     expect(stdout.match(/, backed up \S+ ago/g)).toHaveLength(4);
   }));
 
-test("a replicated volume is not moved to an agent, and the error names the cause", () =>
+test("moving a replicated volume to an agent fails with an explanation", () =>
   simulate(1, async (sim) => {
     const { spec, ...local } = claim("db");
     const replicated = { ...local, metadata: { name: "db" }, spec: { ...spec, storageClassName: "pool" } };
@@ -287,7 +289,7 @@ test("a replicated volume is not moved to an agent, and the error names the caus
     expect((await run("volume move db --to a1")).stderr).toContain("node a1 is an agent");
   }));
 
-test("a restore rejects a mapped node on which the pod cannot run, unless no other node fits either", () =>
+test("a restore rejects a --map-node target where the pod cannot run, if another node is suitable", () =>
   simulate(1, async (sim) => {
     const { server, run, wherry } = await backedUp(sim, app("db", { nodeSelector: { disk: "ssd" } }));
     await wherry("delete statefulset/db pvc/db");
@@ -302,7 +304,7 @@ test("a restore rejects a mapped node on which the pod cannot run, unless no oth
     expect(containerData(server)).toEqual(["db saved"]);
   }));
 
-test.each([false, true])("a cluster restore puts no data on a node that does not fit (mapped: %p)", (isMapped) =>
+test.each([false, true])("a cluster restore puts no data on a node where the pod cannot run (mapped: %p)", (isMapped) =>
   simulate(1, async (sim) => {
     const { server, agent, complete, run, wherry, restoreStore } = await backedUp(sim, app("db"));
     const other = await agentOf(sim, server, 2, { backups: server.backups });
@@ -325,7 +327,7 @@ test.each([false, true])("a cluster restore puts no data on a node that does not
   }),
 );
 
-test("status does not advise adopting a volume that the restore holds", () =>
+test("status does not suggest adopting a volume that is waiting to be restored", () =>
   simulate(1, async (sim) => {
     const { agent, run, restoreStore } = await backedUp(sim, app("db"));
     agent.cutPower();

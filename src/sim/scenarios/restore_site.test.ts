@@ -1,4 +1,8 @@
-/** Tests the restore of bind mounts and of whole groups through the command line, on a new host and in place. */
+/**
+ * Tests the restore of bind mounts and of groups through the command line, on a new host and in place. A group is a set
+ * of volumes that one workload uses, and that must be restored together. A volume or path is "held" while a restore
+ * blocks pods from using it.
+ */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { sleep } from "../../env/clock.ts";
 import { runWherry } from "../command_line.ts";
@@ -13,7 +17,7 @@ await loadLazyModules();
 const bind = "/srv/shop/pgdata";
 const planFile = "/var/lib/wherry/restore-plan.json";
 
-/** A Compose service with a bind mount, a local volume and a replicated one. */
+/** The manifests of a Compose service with a bind mount, a local volume and a replicated volume. */
 const shop = `
 kind: StorageClass
 apiVersion: storage.k8s.io/v1
@@ -120,7 +124,7 @@ async function lostShop(sim: Simulation, backup = "backup now --to /mnt/backups 
 
 const allSaved = ["saved", "saved", "saved"];
 
-test("a group is restored from the last backup that has it, and its pinned service starts despite power cuts", () =>
+test("a group is restored from the last backup that contains it, despite power cuts", () =>
   simulate(1, async (sim) => {
     const old = await runningShop(sim);
     const [first] = (await old.wherry("backup now --to /mnt/backups --volumes")).split(" ");
@@ -150,7 +154,7 @@ test("a group is restored from the last backup that has it, and its pinned servi
     expect(await sim.clock.complete(node.disk.exists(planFile), 1000)).toBe(false);
   }));
 
-test("a restored cluster's first scheduled backup waits for the data, and keeps the earlier backups", () =>
+test("a restored cluster's first scheduled backup waits until the data is restored", () =>
   simulate(1, async (sim) => {
     const { node, wherry, firstSeen, start } = await lostShop(sim, "backup schedule @daily --to /mnt/backups --keep 1");
     await wherry("restore /mnt/backups");
@@ -166,7 +170,7 @@ test("a restored cluster's first scheduled backup waits for the data, and keeps 
     expect(items).toMatchObject([{ lastBackupResult: "good" }, { lastBackupResult: "good" }]);
   }));
 
-test.each(["moved away", "released"])("existing files are not mixed with restored volumes until they are %s", (how) =>
+test.each(["moved away", "released"])("existing files at a bind mount block the restore until they are %s", (how) =>
   simulate(1, async (sim) => {
     const { node, run, wherry, firstSeen, write, start } = await lostShop(sim);
     await write("found", [`${bind}/file`]);
@@ -183,7 +187,7 @@ test.each(["moved away", "released"])("existing files are not mixed with restore
   }),
 );
 
-test("a bind mount that no backup has is not created empty", () =>
+test("a bind mount without a backup is not created empty", () =>
   simulate(1, async (sim) => {
     const schedule = "backup schedule @daily --to /mnt/backups --no-bind-mounts";
     const { node, run, wherry, firstSeen, start } = await lostShop(sim, schedule);
@@ -194,7 +198,7 @@ test("a bind mount that no backup has is not created empty", () =>
     expect((await run("why deployment/db")).stdout.replace(/\s+/g, " ")).toContain(`the host path ${bind} is held`);
   }));
 
-test("a plan without groups and paths, as earlier releases write it, is completed", () =>
+test("a restore plan in the format of an earlier release is completed", () =>
   simulate(1, async (sim) => {
     const { node, wherry, firstSeen, start } = await lostShop(sim);
     await wherry("restore /mnt/backups --map-node n1=spare");
@@ -209,7 +213,7 @@ test("a plan without groups and paths, as earlier releases write it, is complete
     expect(await firstSeen(60_000)).toEqual([undefined, "saved", "saved"]);
   }));
 
-test("a restore in place stops the pods of all namespaces, and its hold survives a power cut", () =>
+test("an in-place restore keeps the pods of all namespaces stopped, even across a power cut", () =>
   simulate(1, async (sim) => {
     const { node, run, wherry, containers, firstSeen, write, start, cutPower } = await runningShop(sim);
     const mount = { name: "part", mountPath: "/part", readOnly: true };

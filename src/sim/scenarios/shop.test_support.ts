@@ -1,4 +1,7 @@
-/** Runs the command line, the deploy route and Git sources on a simulated server. */
+/**
+ * Helpers for tests that deploy a Compose project named "shop" on a simulated server, through the command line, the
+ * deploy route or a Git source.
+ */
 import { expect, test } from "bun:test";
 import { DeploymentRecord } from "../../additions/deploy/record/record.ts";
 import { type DeployRequest, deployPath } from "../../additions/deploy/route/protocol.ts";
@@ -30,14 +33,14 @@ export class Shop {
     return this.cluster.wherry(checkout, line.split(" "), 600_000);
   }
 
-  /** Resolves to the command's output, and fails the test unless it exits with 0. */
+  /** Runs a command and returns its output. Fails the test unless the command exits with 0. */
   async must(line: string): Promise<string> {
     const { code, stdout, stderr } = await this.run(line);
     expect(code, `${line}: ${stdout}${stderr}`).toBe(0);
     return stdout + stderr;
   }
 
-  /** Deploys as the console does, and resolves to the events. */
+  /** Deploys the files as the console does, and returns the progress events. */
   async deploy(texts: Files, request: Omit<DeployRequest, "files"> = {}): Promise<string> {
     const files = Object.entries(texts).map(([path, text]) => ({ path, text }));
     const events = await this.cluster.post(`${deployPath}/apply`, { ...request, files });

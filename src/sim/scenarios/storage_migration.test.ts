@@ -21,7 +21,10 @@ const schema = { openAPIV3Schema: { type: "object", "x-kubernetes-preserve-unkno
 const versionsWith = (stored: string) =>
   ["v1", "v2", "v3"].map((version) => ({ name: version, served: true, storage: version === stored, schema }));
 
-/** Three boats that are stored as v1, of a CRD whose storage version is now v2. Only the API's own controllers run. */
+/**
+ * Creates a CRD and three of its objects ("boats"), stored as v1, and then changes the CRD's storage version to v2. The
+ * migration controller does not run until `lead` is called.
+ */
 async function outdatedBoats(sim: Simulation) {
   const plane = await startControlPlane(sim, { onlyApi: true });
   const { client, clock, kinds, complete, store, informers } = plane;
@@ -67,7 +70,10 @@ async function outdatedBoats(sim: Simulation) {
           /"example\.com\/(v\d)"/.exec(new TextDecoder().decode(value).replace(/"managedFields":\[.*?\}\]/, ""))?.[1],
       );
     },
-    /** Runs the controller as a leader does, until the returned function is called. `before` may fail a request. */
+    /**
+     * Starts the migration controller, as a newly elected leader does, and returns a function that stops it. `before`
+     * is called before each request, and may throw to fail it.
+     */
     lead(before: (call: ApiCall) => void = () => undefined) {
       const term = new AbortController();
       const signal = AbortSignal.any([term.signal, sim.signal]);
@@ -93,7 +99,7 @@ async function outdatedBoats(sim: Simulation) {
 
 const isPatchOf = ({ verb, name: patched }: ApiCall, boat: string) => verb === "patch" && patched === boat;
 
-test("a migration that one leader began is finished by the next, which then trims the CRD's stored versions", () =>
+test("the next leader finishes an interrupted migration and trims the CRD's stored versions", () =>
   simulate(1, async (sim) => {
     const { migrate, lead, reach, status, storedVersions, definition, clock } = await outdatedBoats(sim);
     expect(await storedVersions()).toEqual(["v1", "v1", "v1"]);
@@ -122,22 +128,24 @@ test("a storage version that changes during a migration causes another pass", ()
     expect([await storedVersions(), (await definition()).status.storedVersions]).toEqual([["v3", "v3", "v3"], ["v3"]]);
   }));
 
-test.each([403, 503])("an object that is rejected with %i fails the migration, and the stored versions stay", (code) =>
-  simulate(1, async (sim) => {
-    const { migrate, lead, reach, status, definition } = await outdatedBoats(sim);
-    lead((call) => {
-      if (isPatchOf(call, "b")) throw new StatusError(code, "Test", "the webhook objects");
-    });
-    await migrate();
-    await reach("Failed");
-    expect(status().conditions?.at(-1)?.message).toContain("cannot rewrite default/b: the webhook objects");
-    const { storedVersions, conditions } = (await definition()).status;
-    expect(storedVersions).toEqual(["v1", "v2"]);
-    expect(conditions?.find(({ type }) => type === "StorageMigrating")).toMatchObject({
-      status: "False",
-      reason: "MigrationFailed",
-    });
-  }),
+test.each([403, 503])(
+  "an object that is rejected with %i fails the migration without trimming the stored versions",
+  (code) =>
+    simulate(1, async (sim) => {
+      const { migrate, lead, reach, status, definition } = await outdatedBoats(sim);
+      lead((call) => {
+        if (isPatchOf(call, "b")) throw new StatusError(code, "Test", "the webhook objects");
+      });
+      await migrate();
+      await reach("Failed");
+      expect(status().conditions?.at(-1)?.message).toContain("cannot rewrite default/b: the webhook objects");
+      const { storedVersions, conditions } = (await definition()).status;
+      expect(storedVersions).toEqual(["v1", "v2"]);
+      expect(conditions?.find(({ type }) => type === "StorageMigrating")).toMatchObject({
+        status: "False",
+        reason: "MigrationFailed",
+      });
+    }),
 );
 
 test("a migration of an unknown resource fails", () =>
@@ -149,7 +157,7 @@ test("a migration of an unknown resource fails", () =>
     expect(status().conditions?.at(-1)?.message).toContain("does not store the resource ships.example.com");
   }));
 
-test("the CRD of a migration that is deleted is no longer marked as migrating", () =>
+test("deleting a migration clears the CRD's StorageMigrating condition", () =>
   simulate(1, async (sim) => {
     const { migrate, lead, reach, definition, client, complete, clock } = await outdatedBoats(sim);
     lead();

@@ -29,7 +29,7 @@ function valuesOf(pod: unknown): { readonly labels: Values; readonly env: Values
   return { labels: metadata.labels ?? {}, env: Object.fromEntries(env.map(({ name, value }) => [name, value])) };
 }
 
-test("a three-way merge matches the model for maps and keyed lists, and a second apply changes nothing", () => {
+test("a three-way merge matches the model and is idempotent", () => {
   fc.assert(
     fc.property(fc.tuple(values, values, values), fc.tuple(values, values, values), (labels, env) => {
       const [last, next, live] = [0, 1, 2].map((at) => podOf(labels[at] ?? {}, env[at] ?? {}));

@@ -1,4 +1,10 @@
-/** Tests undeletes and moves of workloads with several volumes, through the command line on simulated servers. */
+/**
+ * Tests undeletes and moves of workloads with several volumes, through the command line on simulated servers.
+ *
+ * The volumes of one workload form a group, which is restored and moved as a whole. A group is "mixed" if its volumes
+ * have data from different times. An image volume is one that the image declares with VOLUME. For a replicated volume,
+ * the holder is the node with the primary copy, and the standby is the node with the replica.
+ */
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { sleep } from "../../env/clock.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
@@ -26,7 +32,7 @@ const claim = (name: string, storageClass = "local-path") => ({
 });
 const compose = { "compose.wherry.io/project": "shop", "app.kubernetes.io/name": "db" };
 
-/** Mounts each volume at /NAME. A name that starts with "srv" is a bind mount. */
+/** Returns a workload that mounts each named volume at /NAME. A name that starts with "srv" is a bind mount. */
 function workload(names: readonly string[], { kind = "Deployment", labels = {}, spec = {} } = {}) {
   const metadata = { name: "db", labels: { app: "db", ...labels } };
   const containers = [
@@ -51,7 +57,7 @@ function workload(names: readonly string[], { kind = "Deployment", labels = {}, 
 
 const dockerPath = (name: string) => `/var/lib/docker/volumes/${name}/_data`;
 
-/** Every image declares the volume /image. */
+/** Returns fake Docker volumes for the node. Every image declares the volume /image. */
 function dockerOf({ engine, files }: SimulatedNode): DockerVolumes {
   const containers = () =>
     [...engine.containers].map(([id, { config, state }]) => ({
@@ -80,6 +86,7 @@ function dockerOf({ engine, files }: SimulatedNode): DockerVolumes {
   };
 }
 
+/** Starts `count` servers, and returns helpers that drive them through the command line. */
 async function boot(sim: Simulation, count: 1 | 3, { flags = [] as string[], hasDocker = false } = {}) {
   const { clock } = sim;
   const complete = <T>(work: Promise<T>) => clock.complete(work, 900_000);
@@ -121,7 +128,7 @@ async function boot(sim: Simulation, count: 1 | 3, { flags = [] as string[], has
         ])
         .map(({ hostPath }) => ({ node, file: `${hostPath}/file` })),
     );
-  /** The contents of the test file in each volume of the running pods. */
+  /** Returns the contents of the test file in each volume of the running pods. */
   const seen = () => mounts().map(({ node, file }) => node.files.text(file) ?? "");
   const volumes = async () => (await admin.client.list(persistentVolumeKind)).items;
   const write = async (text: string) => {
@@ -163,7 +170,7 @@ async function boot(sim: Simulation, count: 1 | 3, { flags = [] as string[], has
   };
 }
 
-test("two volumes are undeleted together, even after an interruption, and the replaced data does not expire", () =>
+test("an interrupted undelete never mixes two volumes, and the replaced data does not expire", () =>
   simulate(1, async (sim) => {
     const shop = await boot(sim, 1, { flags: ["--trash-retention=5m"] });
     const { wherry, attempt, install, remove, sees, seen, trash, clock } = shop;
@@ -211,7 +218,7 @@ test("one volume of a group is not undeleted next to a newer one without --allow
     await until("the mix", () => seen().join() === "old,new");
   }));
 
-test("deleted data comes back although a restore has used its volume's name again", () =>
+test("deleted data can be undeleted after a restore has reused its volume's name", () =>
   simulate(1, async (sim) => {
     const { nodes, wherry, install, remove, apply, sees, volumes, complete } = await boot(sim, 1);
     await install("deleted", claim("data"), workload(["data"]));
@@ -261,7 +268,7 @@ test("an undeleted image volume replaces the running service's, and a project's 
     }
   }));
 
-test("a claim does not come back beside a newer bind mount without --allow-mixed", () =>
+test("a claim is not undeleted next to a newer bind mount without --allow-mixed", () =>
   simulate(1, async (sim) => {
     const { wherry, attempt, install, remove, until, seen } = await boot(sim, 1);
     const project = [claim("data"), workload(["data", "srv"], { labels: compose })];
@@ -274,7 +281,7 @@ test("a claim does not come back beside a newer bind mount without --allow-mixed
     await until("the mix", () => seen().join() === "old,new");
   }));
 
-test("a replicated claim is one entry, and its snapshots come back on a node that was down", () =>
+test("undeleting a replicated claim restores its snapshots, even on a node that was down", () =>
   simulate(1, async (sim) => {
     const { nodes, wherry, install, remove, apply, sees, trash, protectedOn, start, until, volumes, complete } =
       await boot(sim, 3);
@@ -350,7 +357,7 @@ test("a move includes a workload's local, image and replicated volumes, or chang
     expect((await attempt(`volume move data --to ${otherNode}`)).text).toContain("bind mount /opt/shop/srv");
   }));
 
-test("a move unites a group whose volumes are on different nodes, although its workload has no pod", () =>
+test("a move gathers a group's volumes from different nodes even if its workload has no pod", () =>
   simulate(1, async (sim) => {
     const { wherry, install, apply, write, sees, clock } = await boot(sim, 3);
     const on = (nodeName: string) => ({ spec: { nodeSelector: { "kubernetes.io/hostname": nodeName } } });
@@ -368,7 +375,7 @@ test("a move unites a group whose volumes are on different nodes, although its w
     await sees("one", "n1");
   }));
 
-test("the claims of a StatefulSet's removed pod come back together, and so do those of a deleted workload", () =>
+test("the claims of one StatefulSet pod are undeleted together", () =>
   simulate(1, async (sim) => {
     const { wherry, install, remove, until, seen, clock } = await boot(sim, 1);
     const set = workload(["data", "wal"], { kind: "StatefulSet" });
@@ -387,7 +394,7 @@ test("the claims of a StatefulSet's removed pod come back together, and so do th
     expect(await wherry("undelete pvc data-db-0")).toContain("wal-db-0 comes back too");
   }));
 
-test("the group of a deleted workload comes back as a whole or not at all, also after a restart", () =>
+test("a deleted workload's volumes are undeleted all or none, even after a restart", () =>
   simulate(1, async (sim) => {
     const shop = await boot(sim, 1, { hasDocker: true });
     const { nodes, start, wherry, attempt, install, remove, apply, sees, volumes, trash, complete, clock } = shop;
@@ -420,7 +427,10 @@ const pool = {
   ...{ provisioner: "replicated.wherry.io", volumeBindingMode: "WaitForFirstConsumer" },
 };
 
-/** What each event removes from the data directory. The kubelet's directory identifies a former node. */
+/**
+ * The entries that each event removes from the data directory. If the kubelet's directory remains, Wherry can tell that
+ * the host was a node before.
+ */
 const losses = {
   "the loss of the store": ["store", "pki", "cluster-uid"],
   "an uninstall": ["store", "pki", "cluster-uid", "kubelet"],
@@ -443,8 +453,8 @@ describe.each(Object.entries(losses))("after %s, a cluster restore on the same h
     for (const name of lost)
       if (name === "kubelet") await complete(node.files.removeTree(`/var/lib/wherry/${name}`));
       else await complete(node.disk.rename(`/var/lib/wherry/${name}`, `/var/lib/wherry/old-${name}`));
-    // Keep a timer pending. Without one, and with no server running, the clock would skip to its limit while a module
-    // is loaded.
+    // Keep a timer pending. No server is running, so the virtual clock would otherwise jump to its time limit while a
+    // module loads.
     void (async () => {
       while (!sim.signal.aborted) await sleep(clock, 100, sim.signal);
     })();
@@ -613,7 +623,7 @@ describe.each(Object.entries(losses))("after %s, a cluster restore on the same h
   });
 });
 
-test("retained claims of a deleted workload come back together, and without its pod's ephemeral volume", () =>
+test("undeleting a workload's retained claims skips its pod's ephemeral volume", () =>
   simulate(1, async (sim) => {
     const { wherry, install, apply, sees, volumes, complete, clock } = await boot(sim, 1);
     const retained = { ...pool, provisioner: "rancher.io/local-path", reclaimPolicy: "Retain" };
@@ -631,33 +641,35 @@ test("retained claims of a deleted workload come back together, and without its 
     await sees("old");
   }));
 
-test.each(["configmaps", "persistentvolumes"])("a restored cluster starts before its webhook for %s", (plural) =>
-  simulate(1, async (sim) => {
-    const { nodes, start, wherry, install, apply, sees, complete, clock } = await boot(sim, 1);
-    const [node] = nodes as [SimulatedNode];
-    await install("saved", claim("data"), workload(["data", "srv"], { labels: compose }));
-    await clock.advance(5000);
-    await wherry("backup now --to /mnt/backups --volumes");
-    const webhook = {
-      ...{ name: "policy.example.com", admissionReviewVersions: ["v1"], sideEffects: "None", failurePolicy: "Fail" },
-      clientConfig: { service: { namespace: "default", name: "policy" } },
-      rules: [{ apiGroups: [""], apiVersions: ["v1"], operations: ["*"], resources: [plural] }],
-    };
-    const type = { apiVersion: "admissionregistration.k8s.io/v1", kind: "ValidatingWebhookConfiguration" };
-    await apply({ ...type, metadata: { name: "policy" }, webhooks: [webhook] });
-    await wherry("backup now --to /mnt/backups --no-volumes");
-    await complete(node.stop());
-    node.engine.restart();
-    for (const name of ["store", "pki", "cluster-uid"])
-      await complete(node.disk.rename(`/var/lib/wherry/${name}`, `/var/lib/wherry/old-${name}`));
-    // Keep a timer pending. Without one, and with no server running, the clock would skip to its limit while a module
-    // is loaded.
-    void (async () => {
-      while (!sim.signal.aborted) await sleep(clock, 100, sim.signal);
-    })();
-    await wherry("restore /mnt/backups");
-    await start(node);
-    await wherry("delete validatingwebhookconfiguration policy");
-    await sees("saved");
-  }),
+test.each(["configmaps", "persistentvolumes"])(
+  "a restored cluster starts while its webhook for %s is unavailable",
+  (plural) =>
+    simulate(1, async (sim) => {
+      const { nodes, start, wherry, install, apply, sees, complete, clock } = await boot(sim, 1);
+      const [node] = nodes as [SimulatedNode];
+      await install("saved", claim("data"), workload(["data", "srv"], { labels: compose }));
+      await clock.advance(5000);
+      await wherry("backup now --to /mnt/backups --volumes");
+      const webhook = {
+        ...{ name: "policy.example.com", admissionReviewVersions: ["v1"], sideEffects: "None", failurePolicy: "Fail" },
+        clientConfig: { service: { namespace: "default", name: "policy" } },
+        rules: [{ apiGroups: [""], apiVersions: ["v1"], operations: ["*"], resources: [plural] }],
+      };
+      const type = { apiVersion: "admissionregistration.k8s.io/v1", kind: "ValidatingWebhookConfiguration" };
+      await apply({ ...type, metadata: { name: "policy" }, webhooks: [webhook] });
+      await wherry("backup now --to /mnt/backups --no-volumes");
+      await complete(node.stop());
+      node.engine.restart();
+      for (const name of ["store", "pki", "cluster-uid"])
+        await complete(node.disk.rename(`/var/lib/wherry/${name}`, `/var/lib/wherry/old-${name}`));
+      // Keep a timer pending. No server is running, so the virtual clock would otherwise jump to its time limit while a
+      // module loads.
+      void (async () => {
+        while (!sim.signal.aborted) await sleep(clock, 100, sim.signal);
+      })();
+      await wherry("restore /mnt/backups");
+      await start(node);
+      await wherry("delete validatingwebhookconfiguration policy");
+      await sees("saved");
+    }),
 );

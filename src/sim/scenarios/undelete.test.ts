@@ -57,6 +57,7 @@ const statefulSet = (replicas: number, storageClassName = "local-path"): Statefu
   },
 });
 
+/** Starts `count` servers, and returns helpers that install, delete and undelete the test namespace. */
 async function boot(sim: Simulation, count = 1, flags: readonly string[] = []) {
   const { clock } = sim;
   const complete = <T>(work: Promise<T>) => clock.complete(work, 300_000);
@@ -94,7 +95,10 @@ async function boot(sim: Simulation, count = 1, flags: readonly string[] = []) {
       await clock.advance(200);
     }
   };
-  /** The file that a running pod has in its volume. */
+  /**
+   * Waits until the pod with this ordinal runs. Returns the text of the test file in its volume, and a function that
+   * writes that file.
+   */
   const fileOf = async (ordinal: number) => {
     const name = { namespace, name: `db-${ordinal}` };
     await until(`the pod ${name.name}`, async () => (await client.get(podKind, name)).status.phase === "Running");
@@ -117,7 +121,7 @@ async function boot(sim: Simulation, count = 1, flags: readonly string[] = []) {
       await until("the deletion", () => client.get(namespaceKind, shop).then(() => false, isNotFound));
       await clock.advance(3000);
     },
-    /** Resolves to whether the undelete was complete, or to the error message. */
+    /** Returns true if everything was undeleted, false if only a part was, or the error message if it failed. */
     undelete: (request: UndeleteRequest) => complete(undelete(context, request).catch(describeError)),
   };
 }
@@ -166,7 +170,7 @@ test("objects that are deleted right after their namespace, as by kubectl delete
     expect((await fileOf(0)).text).toBe("orders 0");
   }));
 
-test("a claim that its StatefulSet created again is replaced only on request, and can be swapped back", () =>
+test("a re-created claim is replaced only with --replace, which can be undone", () =>
   simulate(1, async (sim) => {
     const { client, clock, complete, install, fileOf, undelete } = await boot(sim);
     await install("old");
@@ -184,7 +188,7 @@ test("a claim that its StatefulSet created again is replaced only on request, an
     }
   }));
 
-test("one of several deletions must be chosen, and a purged volume is an error, never an empty volume", () =>
+test("an undelete needs --id to choose among deletions, and fails for a purged volume", () =>
   simulate(1, async (sim) => {
     const { client, clock, context, complete, install, fileOf, deleteNamespace, undelete, deletions } = await boot(sim);
     for (const text of ["first", "second"]) {
@@ -234,7 +238,7 @@ test("an undelete that is interrupted at any write is finished by repeating it",
     }
   }));
 
-test("if the objects cannot be kept, the deletion continues and the claim can still be undeleted", () =>
+test("a claim can be undeleted even if the namespace's objects could not be saved", () =>
   simulate(1, async (sim) => {
     const { client, clock, complete, install, fileOf, deleteNamespace, undelete, deletions } = await boot(sim);
     const quota = { metadata: { namespace: "kube-system", name: "none" }, spec: { hard: { secrets: "0" } } };
@@ -285,7 +289,7 @@ test("a retained volume is bound again", () =>
     expect((await fileOf(0)).text).toBe("orders 0");
   }));
 
-test("volumes on three nodes come back after the leader was lost, also if one node is down at first", () =>
+test("volumes on three nodes can be undeleted after a leader change and a node outage", () =>
   simulate(1, async (sim) => {
     const { node, nodes, client, clock, complete, start, install, fileOf, undelete } = await boot(sim, 3);
     await install("orders");
@@ -322,7 +326,7 @@ test("under disk pressure the trash is emptied before a pod is evicted", () =>
     expect(await complete(client.get(podKind, pod))).toMatchObject({ metadata: { uid }, status: { phase: "Running" } });
   }));
 
-test("objects beyond the size limit are named, and kept objects expire", () =>
+test("an undelete lists the objects that were too large to save, and saved objects expire", () =>
   simulate(1, async (sim) => {
     const { client, clock, complete, deleteNamespace, undelete, deletions } = await boot(sim, 1, [
       "--trash-retention=10m",
@@ -340,7 +344,7 @@ test("objects beyond the size limit are named, and kept objects expire", () =>
     expect((await complete(client.list(secretKind, { labelSelector: "wherry.io/deletion" }))).items).toEqual([]);
   }));
 
-test("an undeleted claim is not bound to an earlier namespace's retained volume just because it names it", () =>
+test("an undeleted claim cannot take over an earlier namespace's retained volume by naming it", () =>
   simulate(1, async (sim) => {
     const { client, clock, complete, install, deleteNamespace, deletions, undelete } = await boot(sim);
     await install("orders");

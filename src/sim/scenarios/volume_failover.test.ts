@@ -1,4 +1,11 @@
-/** Tests replication, drain and promotion on three simulated servers. The ledger's checks run throughout. */
+/**
+ * Tests replication, drain and promotion of a replicated volume on three simulated servers.
+ *
+ * The holder is the node with the volume's primary copy, and the standby is the node with its replica. The ledger is a
+ * test workload that appends to the volume and checks throughout for lost data and concurrent writers. A volume is
+ * armed when automatic failover is enabled, which relies on the guard: a helper process that freezes the pods of an
+ * isolated holder.
+ */
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
 import { nodeCaller } from "../../additions/rpc/caller.ts";
 import { standbyAgeMs } from "../../additions/volumes/listing/copy_ages.ts";
@@ -29,10 +36,11 @@ setDefaultTimeout(simulationTimeoutMs);
 const automatic = { failoverAfter: "30s" };
 const byHand = {};
 
+/** Waits until the ledger's volume is replicated, and returns helpers for the scenario. */
 async function protectedLedger(sim: Simulation, nodes: SimulatedNode[], ledger: Ledger, needsGuard: boolean) {
   const { clock } = sim;
   const record = () => ledger.record as ReplicaRecord;
-  /** Waits for the condition, and resolves to the virtual time that this took. */
+  /** Waits for the condition, and returns the elapsed virtual time in milliseconds. */
   const until = async (what: string, condition: () => unknown, limitMs = 120_000) => {
     const startedMs = clock.monotonicMs();
     while (!(await condition())) {
@@ -72,6 +80,7 @@ async function protectedLedger(sim: Simulation, nodes: SimulatedNode[], ledger: 
 
 type Scene = Awaited<ReturnType<typeof protectedLedger>>;
 
+/** Runs `scenario` on three servers, with a ledger whose StorageClass has the given `parameters`. */
 function run(
   parameters: Record<string, string>,
   scenario: (scene: Scene) => Promise<void>,
@@ -104,6 +113,7 @@ function powerOff(node: SimulatedNode): void {
   node.guard.reboot();
 }
 
+/** Cuts the node's power right after the next call to this method of its storage pool. */
 function powerOffAfter(node: SimulatedNode, method: "snapshot" | "receive" | "clone" | "writeEpoch" | "retire"): void {
   const original = node.pool[method].bind(node.pool) as (...args: unknown[]) => Promise<never>;
   const step = spyOn(node.pool, method).mockImplementation(async (...args: unknown[]) => {
@@ -160,7 +170,7 @@ test("an idle volume writes nothing, and the age of its copy is known after the 
     expect(record()).toMatchObject({ epoch: 1, state: "Protected" });
   }));
 
-test("a drain and a move lose nothing, pause briefly, and leave no stale copy", () =>
+test("a drain and a move lose no data and leave no stale copy", () =>
   run(automatic, async ({ ledger, holder, standby, third, cordon, evict, writesOn, cluster, until, wait, record }) => {
     await cordon(holder, true);
     await wait(5000);
@@ -216,7 +226,7 @@ test("a user promotes the copy, returns to the former holder's data, and deletes
     expect((await kept()).map(({ node }) => node)).not.toContain(holder.name);
   }));
 
-test("a full pool, a cut stream and a nested subvolume make a volume Behind, which does not fail over", () =>
+test("a volume that cannot be copied becomes Behind and does not fail over", () =>
   run(automatic, async ({ ledger, holder, standby, until, record, wait }) => {
     const expectBehind = async (reason: string) => {
       await until("Behind", () => record().state === "Behind");
@@ -301,7 +311,7 @@ test("a power cut of either node at each step of a drain loses nothing", () =>
     expect(ledger.losses).toEqual([]);
   }));
 
-test("a power cut at each step of a failover loses no more than the failover, and the former data is kept", () =>
+test("a power cut at any step of a failover loses no additional data", () =>
   run(automatic, async ({ ledger, holder, standby, until, writesOn, wait, cluster }) => {
     const restartAfter = async (node: SimulatedNode, method: "clone" | "writeEpoch" | "retire") => {
       powerOffAfter(node, method);

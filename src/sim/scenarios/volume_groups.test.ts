@@ -1,4 +1,10 @@
-/** Tests that a pod's data and log are copied and promoted together, and only from a suitable copy. */
+/**
+ * Tests that the two replicated volumes of a pod, "data" and "wal", are copied and promoted together.
+ *
+ * The holder is the node with a volume's primary copy, and the standby is the node with its replica. A pool is the
+ * btrfs file system that stores them. A volume is armed when automatic failover is enabled. `kept` lists the snapshots
+ * in which a node has preserved replaced data.
+ */
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
 import { takeHold } from "../../additions/volumes/hold/hold.ts";
 import { changeRecord } from "../../additions/volumes/replication/change_record.ts";
@@ -27,7 +33,7 @@ function saveDisk({ files, pool }: SimulatedNode): () => void {
   };
 }
 
-test("a holder that fails while copying fails over to the last complete copy, which cancels a rollback", () =>
+test("a failover during a copy uses the last complete copy and cancels a pending rollback", () =>
   run(
     automatic,
     async ({ holder, standby, third, names, counters, until, runsOn, wait, volumes, sim, wherry, kept }) => {
@@ -114,7 +120,7 @@ test("a drain sends workloads that do not fit on their standby together to diffe
     expect(await running()).toEqual([standby.name, third.name]);
   }));
 
-test("a failover promotes only the workloads that fit on the standby together", () =>
+test("a failover promotes only as many workloads as fit on the standby", () =>
   run(automatic, async (scene) => {
     const { holder, until, records, wait, wherry } = scene;
     const running = await addRivals(scene);
@@ -160,7 +166,7 @@ test("reports show the real age of the copy on a standby that returns with an ol
     });
   }));
 
-test("a holder with an older disk is a conflict, and the data that is not chosen is kept", () =>
+test("a holder that returns with an older disk causes a conflict in which no data is discarded", () =>
   run({}, async ({ holder, standby, wait, untilAll, untilProtected, until, wherry, runsOn, counters, kept }) => {
     for (const chosen of [holder, standby]) {
       const putBack = saveDisk(holder);
@@ -205,7 +211,7 @@ test("a holder that was stopped arms only after a fresh copy, and an idle group 
     await runsOn(standby);
   }));
 
-test("a standby that returns with an old disk is promoted only by hand, and a mixed one only with --allow-mixed", () =>
+test("promoting an outdated standby is manual, and needs --allow-mixed if its copies differ in age", () =>
   run(automatic, async ({ holder, standby, names, wait, untilAll, wherry, records, patchNode }) => {
     const putBack = saveDisk(standby);
     await wait(50_000);
@@ -247,7 +253,7 @@ test("a full standby is replaced, and a former holder with a nested subvolume is
     await until("set aside", async () => (await kept(holder)).length === 1);
   }));
 
-test.each(["holder", "standby"] as const)("the reports do not count on a %s that was removed", (role) =>
+test.each(["holder", "standby"] as const)("reports do not treat a removed %s as available", (role) =>
   run({}, async (scene) => {
     const { wherry, wait, records, holder } = scene;
     const { name } = scene[role];

@@ -1,4 +1,7 @@
-/** Tests that drains, rollbacks and reports use the pools' actual contents, on three simulated servers. */
+/**
+ * Tests that drains, rollbacks and reports reflect the data that is actually on disk, on three simulated servers. The
+ * holder is the node with a replicated volume's primary copy, and the standby is the node with its replica.
+ */
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
 import { changeRecord } from "../../additions/volumes/replication/change_record.ts";
 import { statefulSetKind } from "../../kinds/apps/stateful_set.ts";
@@ -8,7 +11,7 @@ import { automatic, powerOff, run } from "./database.test_support.ts";
 
 setDefaultTimeout(simulationTimeoutMs);
 
-test("every report has the copy's real age while the standby is down, however long maxLoss is", () =>
+test("reports show the copy's real age while the standby is down, regardless of maxLoss", () =>
   run({ maxLoss: "1h" }, async ({ standby, wait, wherry }) => {
     powerOff(standby);
     let downSeconds = 0;
@@ -64,7 +67,7 @@ test("a drain evicts nothing unless the volumes can follow, and a rollback waits
     expect(await copied()).toEqual(counters(holder));
   }));
 
-test("status promises no failover if one volume of the group is not armed, and omits a resolved obstacle", () =>
+test("status does not promise a failover unless it is enabled for all of a pod's volumes", () =>
   run(automatic, async ({ holder, standby, third, names, wherry, wait, patchNode, untilAll }) => {
     powerOff(holder);
     await wait(1000);
@@ -79,7 +82,7 @@ test("status promises no failover if one volume of the group is not armed, and o
     for (const claim of ["data", "wal"]) expect(stdout).toContain(`wherry volume promote ${claim}`);
   }));
 
-test("a drain evicts a pod that has a ready replica on every other server, and its volume stays", () =>
+test("a drain evicts a pod without moving its volume if every other server has a ready replica", () =>
   run({}, async ({ holder, standby, third, wherry, until, records, runsOn }) => {
     const [namespace, name, labels] = ["queue", "q", { app: "q" }];
     await third.client.create(namespaceKind, { metadata: { name: namespace } });
@@ -111,7 +114,7 @@ test("a drain evicts a pod that has a ready replica on every other server, and i
     expect(await wherry("drain", standby.name, "--ignore-daemonsets")).toMatchObject({ code: 1 });
   }));
 
-test("a restore in place returns when the standby has the result, and fails if the standby takes over first", () =>
+test("an in-place restore succeeds only after the standby has the restored data", () =>
   run(automatic, async ({ holder, standby, names, state, counters, wherry, until, untilProtected }) => {
     state.isIdle = true;
     expect(await wherry("backup", "now", "--to", "/mnt/backups", "--volumes")).toMatchObject({ code: 0 });

@@ -49,7 +49,7 @@ async function startCluster(sim: Simulation) {
       ),
     pod: (name: string) => complete(client.get(podKind, { namespace, name })),
     settle: () => clock.advance(5000),
-    /** An object's events, such as "Normal FailedBinding: ...". */
+    /** Returns an object's events as text, such as "Normal FailedBinding: ...". */
     async events(name: string): Promise<string[]> {
       const { items } = await complete(client.list(eventKind));
       return items

@@ -1,4 +1,7 @@
-/** Types and helpers shared by the generated sequences in volumes/, deploys/ and tenants/. */
+/**
+ * Types and helpers shared by the randomized tests in volumes/, deploys/ and tenants/. Each test runs a "sequence": a
+ * list of operations generated from a seed, with invariants checked after each one.
+ */
 
 export interface SequencePlan {
   readonly setup: object;
@@ -23,7 +26,7 @@ export class ViolationList<Name extends string> {
   readonly #reportsOnly: readonly Name[];
   #found: FoundViolation<Name>[] = [];
 
-  /** A sequence continues after a violation of one of `reportsOnly`. */
+  /** `reportsOnly` lists the invariants whose violation is reported but does not stop the sequence. */
   constructor(reportsOnly: readonly Name[]) {
     this.#reportsOnly = reportsOnly;
   }
@@ -41,13 +44,16 @@ export class ViolationList<Name extends string> {
     if (!this.#found.some((each) => each.name === name)) this.#found.push({ name, message, step: this.step });
   }
 
-  /** Withdraws violations of the current step. Used if the command's output turns out to have warned about them. */
+  /**
+   * Removes these violations from the current step. Call it if the command's output turns out to have warned about
+   * them.
+   */
   withdraw(names: readonly Name[]): void {
     this.#found = this.#found.filter(({ name, step }) => step !== this.step || !names.includes(name));
   }
 }
 
-/** Removes operations for as long as the plan still violates the invariant `name`. */
+/** Shortens a failing plan by removing every operation that is not needed to violate the invariant `name`. */
 export async function shrink<Plan extends SequencePlan>(
   plan: Plan,
   name: string,
@@ -70,7 +76,7 @@ export function describeFields(fields: object): string {
     .join(" ");
 }
 
-/** The transcript, followed by the violations. */
+/** Formats the transcript, followed by the violations. */
 export function describeResult({ transcript, violations }: SequenceResult): string {
   return [
     ...transcript,

@@ -1,4 +1,7 @@
-/** The cluster of the access matrix: two servers, a witness, an agent and a removed agent, with two apps. */
+/**
+ * Starts the simulated cluster for the access matrix, a test that sends every API request with every identity. The
+ * cluster has two servers, a witness, an agent and a removed agent, and runs a small app in each test namespace.
+ */
 import { type JoiningMember, MemberGrant } from "../../../api/cluster_service.ts";
 import { sleep } from "../../../env/clock.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
@@ -14,8 +17,9 @@ import type { Simulation } from "../../simulation.ts";
 
 /** The test users' own namespace, in which `view` and `edit` are bound. Its app runs on the agent. */
 export const own = { namespace: "home", node: "a1" };
+/** A namespace in which the test users have no rights. Its app runs on a server. */
 export const other = { namespace: "neighbour", node: "n1" };
-/** The name of each of an app's objects. */
+/** The name that all objects of a test app have. */
 export const app = "app";
 export const witnessName = "w1";
 /** The signer of each app's pod certificate. */
@@ -26,7 +30,7 @@ export interface AccessCluster {
   readonly admin: AdminApi;
   readonly identities: ReadonlyMap<string, Credential>;
   send(credential: Credential, request: ApiRequest): Promise<ApiResponse>;
-  /** Restarts the witness, which then describes itself to the servers with these changes. */
+  /** Restarts the witness, which then reports these changed member details to the servers. */
   restartWitness(changes: Partial<MemberDetails>): Promise<void>;
 }
 
@@ -136,7 +140,8 @@ async function joinWitness(sim: Simulation, server: SimulatedNode, token: string
 }
 
 /**
- * The administrator's console cookie, as another application at the server's address would receive it from the browser.
+ * Signs in to the console as the administrator, and returns only the cookie. This is what the browser would send to
+ * another application at the server's address.
  */
 async function consoleCookie(server: SimulatedNode): Promise<Credential> {
   const origin = `https://${server.address}:6443`;
@@ -147,7 +152,7 @@ async function consoleCookie(server: SimulatedNode): Promise<Credential> {
   return { headers: { cookie: cookie.join("; "), "x-wherry-console": "1" } };
 }
 
-/** Creates an app with one object of each kind for which a node's rights depend on the object. */
+/** Creates an app with one object of each kind that a node may access only if the object is related to that node. */
 async function createApp(admin: AdminApi, { namespace, node }: typeof own): Promise<void> {
   const metadata = { name: app };
   const create = (api: string, plural: string, object: object) =>

@@ -32,13 +32,13 @@ test("every authorized write of an agent reaches admission (if this fails, give 
   expect(matrixPage(matrix).match(/^.*(create|update|patch|delete|deletecollection|upgrade)\?.*$/gm)).toBeNull();
 });
 
-test("the server serves no route that the registry lacks", () => {
+test("the server serves only the routes in the route registry", () => {
   expect(mounted.length).toBeGreaterThan(30);
   expect(mounted.filter(({ method, path }) => !isListedRoute(path, method))).toEqual([]);
   expect(matrix.unlisted).toEqual([]);
 });
 
-test("only the callers that the registry names get past a route's checks", () => {
+test("a route accepts only the callers that the route registry lists", () => {
   const users = ["view", "edit", "admin"];
   const callers: Readonly<Record<Callers, readonly string[]>> = {
     anyone: matrix.identities,
@@ -61,7 +61,7 @@ test("only the callers that the registry names get past a route's checks", () =>
   expect(unexpected).toEqual([]);
 });
 
-test("no response shows the other namespace to a namespace's user", () => {
+test("no response shows a user anything from another namespace", () => {
   const shown = [...matrix.routes, ...matrix.resources].filter(({ outcomes }) =>
     ["view", "edit"].some((identity) => outcomes.get(identity)?.showsOther),
   );

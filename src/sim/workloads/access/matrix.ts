@@ -1,4 +1,4 @@
-/** Sends every probe with every identity, and records the responses. */
+/** Measures the access matrix: sends every test request ("probe") with every identity, and records the responses. */
 import type { ClusterMembers } from "../../../api/cluster_service.ts";
 import { type ApiRequest, type ApiResponse, bearer, isSuccess } from "../../api_requests.ts";
 import { simulate } from "../../simulation.ts";
@@ -8,7 +8,7 @@ import { type RouteProbe, routeProbes, unlistedRequests } from "./route_probes.t
 
 export interface Outcome {
   readonly status: number;
-  /** True if the response was successful and mentions the other namespace. */
+  /** True if the response was successful and mentions the namespace in which the test users have no rights. */
   readonly showsOther: boolean;
 }
 
@@ -19,9 +19,9 @@ export interface AccessMatrix {
   readonly identities: readonly string[];
   readonly routes: readonly (RouteProbe & { readonly outcomes: Outcomes })[];
   readonly resources: readonly (ResourceProbe & { readonly outcomes: Outcomes })[];
-  /** Whether the servers accept what a witness says about itself on the peer port. */
+  /** Whether the servers accept each change that a witness reports about itself on the peer port. */
   readonly witness: readonly (readonly [change: string, isAccepted: boolean])[];
-  /** Requests that were served although the registry does not list their method. */
+  /** Requests that were served although the route registry does not list their method. */
   readonly unlisted: readonly string[];
 }
 
@@ -54,7 +54,8 @@ async function measure(cluster: AccessCluster): Promise<AccessMatrix> {
   };
   const resources = [];
   for (const probe of await resourceProbes(cluster)) {
-    // Test the other identities in only one scope. They have no namespace or node, so all scopes give the same result.
+    // Test identities that are not tied to a namespace or node in only one scope, because all scopes give the same
+    // result.
     const isSkipped = (name: string) =>
       name === "admin" || (probe.scope !== "other" && !scopedIdentities.includes(name));
     resources.push({ ...probe, outcomes: await outcomesOf({ request: await probe.request() }, isSkipped) });

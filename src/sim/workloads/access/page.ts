@@ -1,4 +1,7 @@
-/** Writes the access matrix as Markdown. Requests with the same responses share a row. */
+/**
+ * Renders the access matrix, which shows who may send which API request, as Markdown. Requests with the same responses
+ * share a row.
+ */
 import { join } from "node:path";
 import { type AccessMatrix, isDenied, type Outcome } from "./matrix.ts";
 import { scopes } from "./resource_probes.ts";

@@ -1,7 +1,11 @@
-/** A request for every verb of every resource that discovery lists. Writes are dry runs, so they pass admission too. */
+/**
+ * Builds the access matrix's test requests ("probes") for every verb of every resource that API discovery lists. Writes
+ * are dry runs, so they go through admission without changing anything.
+ */
 import { type ApiRequest, isSuccess } from "../../api_requests.ts";
 import { type AccessCluster, app, other, own, signerName } from "./cluster.ts";
 
+/** What a request targets: the test identity's own namespace or node, another one, kube-system, or all namespaces. */
 export const scopes = ["own", "other", "system", "all"] as const;
 export type Scope = (typeof scopes)[number];
 
@@ -10,7 +14,7 @@ export interface ResourceProbe {
   readonly resource: string;
   readonly scope: Scope;
   readonly verb: string;
-  /** Built just before it is sent, because an update needs the current object. */
+  /** Builds the request. Call it just before sending, because an update needs the current object. */
   request(): Promise<ApiRequest>;
 }
 
@@ -92,7 +96,8 @@ async function joinTokenSecret(admin: AccessCluster["admin"]): Promise<string> {
 }
 
 /**
- * The fields that make a new object of this kind valid, so that admission decides the outcome rather than validation.
+ * Returns the fields that make a new object of this kind valid, so that admission decides the outcome rather than
+ * validation.
  */
 function requiredFields(kind: string, base: string, namespace: string | undefined): object {
   const resourceAttributes = { namespace, verb: "get", resource: "pods" };
@@ -134,7 +139,7 @@ function requiredFields(kind: string, base: string, namespace: string | undefine
   }
 }
 
-/** The request that the node of the namespace's pod would send. */
+/** Returns the PodCertificateRequest spec that the node of this namespace's pod would send. */
 async function podCertificateSpec(admin: AccessCluster["admin"], namespace: string | undefined): Promise<object> {
   const uidOf = async (path: string) => (await admin.json<StoredObject>("GET", `/api/v1/${path}`)).metadata.uid;
   const nodeName = namespace === own.namespace ? own.node : other.node;

@@ -1,4 +1,6 @@
-/** Requests for every route and node operation in the registry. */
+/**
+ * Builds the access matrix's test requests ("probes") for every HTTP route and node operation in the route registry.
+ */
 
 import { composeProjectLabel, stoppedKey } from "../../../additions/wherry_api/deploy/compose_label.ts";
 import { operations } from "../../../registry/operations.ts";
@@ -14,20 +16,20 @@ export interface RouteProbe {
   /** Distinguishes several requests for one route. */
   readonly variant: string;
   readonly request: ApiRequest;
-  /** The administrator's requests that give every identity the same starting point. They may fail. */
+  /** Requests that the administrator sends first, so that every identity starts from the same state. They may fail. */
   readonly setup?: readonly ApiRequest[] | undefined;
 }
 
 type Variants = Readonly<Record<string, Partial<ApiRequest> & Pick<RouteProbe, "setup"> & { readonly query?: string }>>;
 
-/** The name under which the requests join. */
+/** The node name that the join requests use. */
 const newNode = "new";
 const removeNewNode = [`/wherry/v1/members/${newNode}`, `/api/v1/nodes/${newNode}`].map((path) => ({
   method: "DELETE",
   path,
 }));
 
-/** The requests that create a minimal Compose project, which the remove, stop and start routes need. */
+/** Returns the requests that create a minimal Compose project, which the remove, stop and start routes need. */
 function project(namespace: string, isStopped: boolean): ApiRequest[] {
   const path = `/apis/apps/v1/namespaces/${namespace}/deployments`;
   const labels = { [composeProjectLabel]: "project" };
@@ -63,7 +65,8 @@ const perNamespace = (variant: (namespace: string) => Variants[string]): Variant
 });
 
 /**
- * The requests to send to a route. Some routes reject an empty request before authorization, so they get valid ones.
+ * Returns the requests to send to a route. Some routes reject an empty request before authorization, so they get valid
+ * ones.
  */
 function variantsOf({ server }: AccessCluster, { method, path, listener }: Route): Variants {
   const name = listener === "api" ? path.replace("/wherry/v1/", "") : "";
@@ -144,7 +147,10 @@ function plainRequest({ server }: AccessCluster, route: Route, method: string): 
   };
 }
 
-/** The registry's paths with the methods that it does not list for them. None of them may be served. */
+/**
+ * Returns a request for each registered path with each method that is not registered for it. The server must reject
+ * them all.
+ */
 export function unlistedRequests(cluster: AccessCluster): ApiRequest[] {
   return [...Map.groupBy(routes, ({ listener, path }) => listener + path).values()].flatMap((listed) =>
     ["GET", "POST", "PUT", "PATCH", "DELETE"]

@@ -1,10 +1,13 @@
-/** What a sequence needs from a cluster. `sim_cluster.ts` simulates one, and an end-to-end test drives a real one. */
+/**
+ * The cluster interface for the randomized deploy tests, which run sequences of edits and commands on a Compose
+ * project. `sim_cluster.ts` simulates it, and an end-to-end test implements it with a real cluster.
+ */
 import type { CommandResult } from "../../command_line.ts";
 import type { Site } from "./project.ts";
 
 export type Files = Readonly<Record<string, string>>;
 
-/** A project's working directory on one of the two hosts. */
+/** A project's working directory, either on the cluster's node or on the user's laptop. */
 export interface Checkout {
   readonly host: "node" | "laptop";
   readonly project: string;
@@ -15,7 +18,7 @@ export interface Container {
   readonly id: string;
   readonly image: string;
   readonly environment: Readonly<Record<string, string | undefined>>;
-  /** For each container path that is writable, an ID of the directory behind it. */
+  /** Maps each writable container path to an ID of the host directory that is mounted there. */
   readonly writable: ReadonlyMap<string, string>;
   read(path: string): Promise<string | undefined>;
   write(path: string, text: string): Promise<void>;
@@ -25,7 +28,7 @@ export interface Container {
 export type Endpoint = { readonly port: number; readonly address: "node" | "loopback" } | { readonly host: string };
 
 export interface DeployCluster {
-  /** How long a change may take to show after the command has reported it. */
+  /** How long a change may take to become visible after the command has reported it. */
   readonly settleMs: number;
   nowMs(): number;
   sleep(ms: number): Promise<void>;
@@ -33,12 +36,12 @@ export interface DeployCluster {
   /** Writes these files, and deletes the others that an earlier call wrote. */
   checkOut(checkout: Checkout, files: Files): Promise<void>;
   wherry(checkout: Checkout, argv: readonly string[], killAfterMs: number): Promise<CommandResult>;
-  /** Sends JSON to the API as the administrator, and resolves to the response's body. */
+  /** Sends JSON to the API as the administrator, and returns the response body. */
   post(path: string, body: object): Promise<string>;
-  /** Commits these files in place of the earlier ones. Resolves to the repository's URL. */
+  /** Commits these files to a Git repository, replacing the earlier ones. Returns the repository's URL. */
   push(repository: string, files: Files): Promise<string>;
 
-  /** The running containers whose variable PROJECT has this value. */
+  /** Returns the running containers whose environment variable PROJECT has this value. */
   containers(project: string): Promise<Container[]>;
   /** Sends a request to the endpoint, and returns "PROJECT/SERVICE" of the container that responds. */
   respondent(endpoint: Endpoint): Promise<string | undefined>;
@@ -52,7 +55,7 @@ export interface DeployCluster {
   };
 }
 
-/** Docker Compose, which runs a copy of the project on the same host. */
+/** Runs Docker Compose on a copy of the project on the same host, so that Wherry's results can be compared with it. */
 export interface Reference {
   readonly site: Site;
   run(argv: readonly string[]): Promise<CommandResult>;

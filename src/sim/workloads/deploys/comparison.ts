@@ -1,4 +1,8 @@
-/** Repeats each successful command with Docker Compose, on a copy of the project, and compares the results. */
+/**
+ * Repeats each successful command with Docker Compose, on a copy of the project, and compares the results. In this
+ * file, `ours` is Wherry's side and `theirs` is Compose's. A marker is a file that the test writes to a volume to
+ * detect data loss. An orphan is a service that still runs although it was removed from the Compose file.
+ */
 import type { Reference } from "./cluster.ts";
 import { markerFile, readAll, replicasOf } from "./markers.ts";
 import type { Model } from "./model.ts";
@@ -15,8 +19,8 @@ export class Comparison {
   }
 
   /**
-   * Runs the command with Compose, and resolves to whether it succeeded. Compose fails in some cases that Wherry
-   * handles, such as when an orphan holds a port.
+   * Runs the command with Compose, and returns whether it succeeded. Compose fails in some cases that Wherry handles,
+   * such as when an orphan holds a port.
    */
   async run(project: Project, argv: readonly string[]): Promise<boolean> {
     const { cluster, user } = this.#model;

@@ -1,4 +1,7 @@
-/** The edits that a user makes to a project. An edit that does not apply to the project changes nothing. Pure. */
+/**
+ * The edits that the randomized deploy tests make to a Compose project. An edit that does not apply to the project
+ * changes nothing.
+ */
 import {
   imageVolumePath,
   type MountSource,
@@ -32,7 +35,9 @@ export function newService(role: number, name: string): Service {
 const freePath = ({ mounts }: Service) => ["/data", "/uploads", "/cache"].find((path) => !(path in mounts));
 const allSources = ({ services }: Project) => services.flatMap(({ mounts }) => Object.values(mounts));
 const otherThan = ({ services }: Project, service: Service) => services.filter((other) => other !== service);
-/** Only a service with one replica can publish a port, because each replica would need it. */
+/**
+ * Whether the service can publish a port. With several replicas it cannot, because each replica would need the port.
+ */
 const canPublish = ({ replicas }: Service) => replicas === 1;
 
 function addMount(service: Service, source: () => MountSource | undefined): void {
@@ -85,7 +90,7 @@ const changes = {
     const key = pick(keys, choice);
     addMount(service, () => (key === undefined ? undefined : { type: "volume", key }));
   },
-  /** Mounts a volume that has the same Docker name as one of the neighbouring project. */
+  /** Mounts a volume that has the same Docker name as a volume of another project on the host. */
   "mount-shared"(project, service, choice) {
     if (sharedKey in project.volumes) return;
     project.volumes[sharedKey] = { firstKey: sharedKey, hasOwnName: true, isExternal: choice % 2 === 0 };
@@ -176,6 +181,7 @@ export interface Edit {
   readonly choice: number;
 }
 
+/** Returns a copy of the project with the edit applied. */
 export function edited(project: Project, { change, service, choice }: Edit): Project {
   const copy = structuredClone(project);
   const chosen = pick(copy.services, service);

@@ -1,4 +1,8 @@
-/** The versions of a project that may be in the cluster, and what a new version could lose. Pure. */
+/**
+ * Tracks which versions of a Compose project the deploy tests may have left in the cluster, and what deploying a new
+ * version could lose. A service's role identifies it across renames. An orphan is a service that still runs although it
+ * was removed from the Compose file.
+ */
 import type { EntryPoint } from "./plan.ts";
 import { dataOf, type Project, type Service, sharedKey } from "./project.ts";
 
@@ -14,7 +18,8 @@ interface ServiceVersion extends Version {
 }
 
 /**
- * Whether the deploy runs on the node. Only then is a bind mount the directory itself, rather than a copy or a claim.
+ * Whether the deploy runs on the node. Only then does a bind mount use the directory itself, rather than a copy or a
+ * PersistentVolumeClaim.
  */
 const isOnNode = (entry: EntryPoint) => entry === "up" || entry === "apply";
 const isApply = (entry: EntryPoint) => entry.endsWith("apply");
@@ -22,7 +27,7 @@ const isApply = (entry: EntryPoint) => entry.endsWith("apply");
 export class History {
   /** Every deploy that may have changed something. */
   readonly attempts: Version[] = [];
-  /** For each name, the last version that was deployed successfully, and the attempts since. */
+  /** For each service name, the last version that was deployed successfully, and the attempts since. */
   #services: ServiceVersion[] = [];
 
   noteAttempt(version: Version): void {
@@ -30,7 +35,7 @@ export class History {
     this.#services.push(...version.project.services.map((service) => ({ ...version, service, mayRun: true })));
   }
 
-  /** The returned function forgets the attempts that were noted in the meantime. */
+  /** Returns a function that forgets all attempts noted after this call. */
   checkpoint(): () => void {
     const [attempts, services] = [this.attempts.length, this.#services.length];
     return () => {
@@ -49,12 +54,15 @@ export class History {
     for (const each of this.#services) each.mayRun = false;
   }
 
-  /** The services that are not in `project`, and may still run. */
+  /** Returns the services that are not in `project` but may still run. */
   orphansOf(project: Project): Service[] {
     return this.#servicesNotIn(project).flatMap(({ service, mayRun }) => (mayRun ? [service] : []));
   }
 
-  /** Whether a file has let these two services, or two replicas of one, write to the data at these paths. */
+  /**
+   * Whether any deployed version of the Compose file let these two services, or two replicas of one, share the data at
+   * these paths.
+   */
   mayShare(one: { name: string; path: string }, other: { name: string; path: string }): boolean {
     const roleOf = (name: string) => this.#services.find(({ service }) => service.name === name)?.service.role;
     return this.attempts.some(({ project }) => {
@@ -72,8 +80,8 @@ export class History {
   }
 
   /**
-   * The reasons for which Wherry may legitimately stop this deploy. Doubtful cases count as risks. If there are none,
-   * the deploy must succeed.
+   * Returns the reasons for which Wherry may legitimately stop this deploy. Doubtful cases count as risks. If there are
+   * none, the deploy must succeed.
    */
   risksOf(next: Version, prunes: boolean): string[] {
     const { project, entry } = next;
@@ -81,7 +89,7 @@ export class History {
       ...ownRisks(next, service),
       ...this.#services.flatMap((old) => risksSince(old, next, service, prunes && !isApply(entry))),
     ]);
-    // `apply` has another default namespace than the other entry points.
+    // `apply` uses a different default namespace from the other ways to deploy.
     if (this.attempts.some((earlier) => isApply(earlier.entry) !== isApply(entry))) risks.push("another namespace");
     if (this.attempts.some((earlier) => (earlier.entry === "git") !== (entry === "git"))) risks.push("another owner");
     return [...new Set(risks)];
@@ -122,7 +130,7 @@ function risksSince(old: ServiceVersion, next: Version, service: Service, prunes
   const listed = (one: Service) => Object.keys(one.mounts);
   const risks = {
     "other data": isSame && [...before].some(changesPath),
-    // Wherry does not see roles, so a new service with the same path may be the old one under another name.
+    // Wherry cannot track renames, so a new service with the same path may be the old one under another name.
     "a possible rename": hasLeft && [...before].some((mount) => after.has(mount[0]) && changesPath(mount)),
     // Wherry may not know whether an image has a VOLUME.
     "a mount over the image's files":

@@ -1,4 +1,8 @@
-/** Writes a marker to each volume, and checks that it stays visible. */
+/**
+ * Detects data loss in the deploy tests: writes a marker file to each volume, and checks that services still see it
+ * after later commands. A service's role identifies it across renames. A hazard is a risk that Wherry asks the user to
+ * confirm.
+ */
 import type { Container } from "./cluster.ts";
 import { dataOf, type Project, readme, type Service } from "./project.ts";
 import type { Violations } from "./violations.ts";
@@ -14,7 +18,7 @@ interface Sighting {
   /** Undefined if the path was read-only. */
   readonly marker: string | undefined;
   readonly hasReadme: boolean;
-  /** The service lists the path. Otherwise it is a VOLUME of the image. */
+  /** True if the Compose file lists the path, and false if it is only a VOLUME of the image. */
   readonly isListed: boolean;
 }
 
@@ -66,7 +70,10 @@ export class Markers {
     }
   }
 
-  /** After a successful deploy: checks every path, and then marks those that have no marker. */
+  /**
+   * Checks the markers at every path, and then writes one to each path that has none. Call it after a successful
+   * deploy.
+   */
   async checkAndMark(project: Project, containers: readonly Container[], isNamed: (path: string) => boolean) {
     const sightings: Sighting[] = [];
     for (const service of project.services)
@@ -74,7 +81,8 @@ export class Markers {
     for (const service of project.services)
       for (const [path, data] of dataOf(project, service))
         sightings.push(await this.#mark(service, replicasOf(containers, service.name), path, data));
-    // Keep the sightings of orphans, which may still run. Drop a path if the renamed service no longer mounts it.
+    // Keep the sightings of services that left the Compose file, because they may still run. Drop a path if the renamed
+    // service no longer mounts it.
     const isCurrent = ({ name, role, path }: Sighting) =>
       project.services.some(
         (service) => service.name === name || (service.role === role && !dataOf(project, service).has(path)),

@@ -1,4 +1,8 @@
-/** The expected state of a project after the commands so far, and the checks against that state. */
+/**
+ * Tracks the expected state of a Compose project during a randomized deploy test, and checks the cluster against it. A
+ * hazard is a risk that Wherry asks the user to confirm. An orphan is a service that still runs although it was removed
+ * from the Compose file. The neighbour is another project, which must not be affected.
+ */
 import type { Container, DeployCluster } from "./cluster.ts";
 import { History, type Version } from "./history.ts";
 import { Markers, markerFile, replicasOf } from "./markers.ts";
@@ -25,7 +29,10 @@ export class Model {
   neighbour: { readonly project: string; readonly ids: string; readonly marker: string } | undefined;
   /** The hazards confirmed since the last successful deploy, with the messages that named them. */
   #confirmed: { readonly id: string; readonly output: string }[] = [];
-  /** Whether the user has confirmed a second writer. It is never reset, because the orphan keeps running. */
+  /**
+   * Whether the user has confirmed that two services may write to one volume. It is never reset, because the orphan
+   * keeps running.
+   */
   #hasConfirmedWriter = false;
   readonly #rolesWithPassword = new Set<string>();
   readonly #startedReleases = new Set<string>();
@@ -55,7 +62,7 @@ export class Model {
     return this.#confirmed.some(({ id, output }) => id.startsWith(`${kind}:`) && `${id} ${output}`.includes(subject));
   }
 
-  /** The project's containers, except its job. */
+  /** Returns the project's containers, except those of its migration job. */
   async containers(): Promise<Container[]> {
     const all = await this.cluster.containers(this.site.project);
     return all.filter(({ environment }) => environment.SERVICE !== migrationService);
@@ -77,10 +84,10 @@ export class Model {
     }
   }
 
-  /** The invariants that hold whatever the last command did. */
+  /** Checks the invariants that must hold regardless of what the last command did. */
   async checkSafety(): Promise<void> {
     this.#checkInstant(await this.cluster.containers(this.site.project));
-    // While replicas are replaced, the one that has the marker may be missing.
+    // Skip scaled services, because the replica that has the marker file may be missing while replicas are replaced.
     const isExcused = (name: string, path: string) => this.hasConfirmed("data", path) || this.history.wasScaled(name);
     await this.markers.checkUnchanged(() => this.containers(), isExcused);
     if (this.neighbour === undefined) return;

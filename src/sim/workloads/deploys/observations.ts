@@ -1,4 +1,7 @@
-/** Compares what runs and what is reachable with a project's file. Each difference is returned as text. */
+/**
+ * Compares the running containers and reachable endpoints with a project's Compose file. Each check returns the first
+ * difference as text, or undefined.
+ */
 import type { Container, DeployCluster } from "./cluster.ts";
 import { replicasOf } from "./markers.ts";
 import { environmentOf, hostName, imageName, type Project, portCount, type Service, type Site } from "./project.ts";

@@ -1,4 +1,4 @@
-/** Draws a project and a sequence of edits and commands from a seed. Pure. */
+/** Generates a deploy test from a seed: a Compose project, and a random sequence of edits and commands. */
 import { SeededRandom } from "../../random.ts";
 import { type Edit, type EditName, edited, newService, newSource, type StorageKind, storageKinds } from "./edits.ts";
 import { type Project, sharedKey } from "./project.ts";
@@ -8,13 +8,15 @@ export const entryPoints = ["up", "laptop-up", "apply", "laptop-apply", "route",
 export type EntryPoint = (typeof entryPoints)[number];
 
 export interface Setup {
-  /** What the service db has at /data. */
+  /** The kind of storage that the service db mounts at /data. */
   readonly storage: StorageKind | "none";
   readonly hasImageVolume: boolean;
   /** Which service has a published port. */
   readonly port: "db" | "web" | "none";
   readonly hasRoute: boolean;
-  /** Another project that is deployed first. A similar name differs only in "_" and "-". */
+  /**
+   * How another project on the same cluster is deployed first. With "similar-", its name differs only in "_" and "-".
+   */
   readonly neighbour: "none" | "up" | "apply" | "similar-up" | "similar-apply";
 }
 
@@ -22,7 +24,7 @@ export interface Deploy {
   readonly type: "deploy";
   readonly entry: EntryPoint;
   readonly prunes: boolean;
-  /** Whether the user confirms hazards, or else reverts the edits. */
+  /** Whether the user confirms the risks ("hazards") that Wherry reports. If not, the user reverts the edits. */
   readonly confirms: boolean;
   /** Interrupts the deploy after this time, by killing the command, or the server if the server does the work. */
   readonly killAfterMs?: number;
@@ -34,7 +36,7 @@ export interface Removal {
   readonly type: "down" | "delete";
   readonly volumes: boolean;
   readonly confirms: boolean;
-  /** The next command follows at once, even if containers are still stopping. */
+  /** Whether the next command follows at once, even if containers are still stopping. */
   readonly isHasty: boolean;
   readonly killAfterMs?: number;
 }
@@ -50,7 +52,8 @@ export interface PlanLimits {
   /** The number of deploys after the first. */
   readonly deploys?: number;
   /**
-   * Set for a real cluster. It omits slow steps, and the neighbour project because several sequences run there at once.
+   * Set for a real cluster. The plan then omits slow steps. It also omits the second project, because several tests
+   * share that cluster.
    */
   readonly isReal?: boolean;
 }

@@ -1,4 +1,4 @@
-/** A small Compose project, its files, and its data as Docker identifies it. Pure. */
+/** Models a small Compose project for the randomized deploy tests, and generates its files. */
 
 export type MountSource =
   | { readonly type: "volume"; readonly key: string }
@@ -6,7 +6,7 @@ export type MountSource =
   | { readonly type: "anonymous" };
 
 export interface Port {
-  /** The published port is this much above the site's first port. */
+  /** The offset of the published port from `Site.firstPort`. */
   number: number;
   isLoopback: boolean;
 }
@@ -17,7 +17,7 @@ export type Image = (typeof images)[number] | "missing:1";
 export const imageVolumePath = "/store";
 
 export interface Service {
-  /** Identifies the service across renames. No two roles ever have the same name. */
+  /** A number that identifies the service across renames. Services with different roles never have the same name. */
   readonly role: number;
   name: string;
   image: Image;
@@ -25,14 +25,17 @@ export interface Service {
   /** The mounts, by their path in the container. */
   mounts: Record<string, MountSource>;
   ports: Port[];
-  /** Wherry cannot enforce a login, so it must not publish a route that has one. */
+  /** A Traefik route. Wherry cannot enforce a login, so it must not publish a route that has one. */
   route?: { readonly host: string; hasLogin: boolean } | undefined;
   level?: string | undefined;
   usesPassword: boolean;
 }
 
 export interface Volume {
-  /** The key that it was created with. A later key refers to the same volume through `name`. */
+  /**
+   * The volume's original key in the Compose file. After the key is renamed, the `name` field refers to the same
+   * volume.
+   */
   readonly firstKey: string;
   readonly hasOwnName: boolean;
   isExternal: boolean;
@@ -41,22 +44,22 @@ export interface Volume {
 export interface Project {
   services: Service[];
   volumes: Record<string, Volume>;
-  /** The bind-mounted directories that have files. "large" is too much to copy from another host. */
+  /** The bind-mounted directories that contain files. A "large" one is too big to copy from another host. */
   directories: Record<string, "small" | "large">;
   password: string | undefined;
-  /** A job that must complete before the service with role 0 starts the same release. */
+  /** A job that must complete before the service with role 0 starts with the same release number. */
   migration?: { readonly release: number; readonly outcome: "succeeds" | "slow" | "fails" } | undefined;
-  /** Counts the names that were generated. */
+  /** A counter for generating unique names. */
   serial: number;
 }
 
-/** Where and under which names a project runs. Projects on one real cluster differ in all of these. */
+/** The names and ports that a project uses. Projects that share a real cluster must differ in all of them. */
 export interface Site {
   readonly project: string;
   /** Appended to the names of services, volumes and hosts. */
   readonly suffix: string;
   readonly firstPort: number;
-  /** The fields of a service that make it serve HTTP on port 80, or run as a job. */
+  /** Returns the Compose fields that make a service serve HTTP on port 80, or run as a job. */
   program(behaviour: "serves" | "succeeds" | "slow" | "fails"): object;
 }
 
@@ -66,11 +69,13 @@ export const migrationService = "migrate";
 export const sharedKey = "shared";
 export const readme = "README";
 
-/** The image's full name. On a real host no registry listens at this address, so a pull fails at once. */
+/** Returns the image's full name. On a real host no registry listens at this address, so a pull fails at once. */
 export const imageName = (image: Image) => `127.0.0.1:5000/${image}`;
 export const hostName = (site: Site, host: string) => `${host}${site.suffix}.example.com`;
 
-/** The data at each path of a service: "volume:KEY", "bind:DIRECTORY" or "anonymous:SERVICE:PATH". */
+/**
+ * Maps each mount path of a service to an ID of its data: "volume:KEY", "bind:DIRECTORY" or "anonymous:SERVICE:PATH".
+ */
 export function dataOf({ volumes }: Project, { name, image, mounts }: Service): Map<string, string> {
   const ofImage = image.startsWith("store") ? { [imageVolumePath]: { type: "anonymous" } as const } : {};
   const identify = (path: string, source: MountSource) => {
@@ -81,7 +86,7 @@ export function dataOf({ volumes }: Project, { name, image, mounts }: Service): 
   return new Map(Object.entries(all).map(([path, source]) => [path, identify(path, source)]));
 }
 
-/** The service's environment variables, which the model also uses to identify its containers. */
+/** Returns the service's environment variables, which the tests also use to identify its containers. */
 export function environmentOf(project: Project, site: Site, service: Service): Record<string, string> {
   return {
     PROJECT: site.project,
@@ -146,7 +151,7 @@ export function composeFile(project: Project, site: Site): string {
   ].join("\n");
 }
 
-/** The project's files by path, except for .env. */
+/** Returns the project's files by path, except for .env. */
 export function filesOf(project: Project, site: Site): Record<string, string> {
   const files: Record<string, string> = { "compose.yaml": composeFile(project, site) };
   for (const [directory, size] of Object.entries(project.directories)) {
@@ -156,7 +161,7 @@ export function filesOf(project: Project, site: Site): Record<string, string> {
   return files;
 }
 
-/** The files of a working directory. */
+/** Returns the project's files by path, including .env. */
 export function workingFilesOf(project: Project, site: Site): Record<string, string> {
   const variables = project.password === undefined ? "" : `PASSWORD=${project.password}\n`;
   return { ...filesOf(project, site), ".env": variables };

@@ -1,5 +1,6 @@
 /**
- * Tests the model itself: each check must catch a fault that is injected on purpose. scripts/test.ts runs the seeds.
+ * Tests the checks of the randomized deploy tests: each must catch a fault that is injected on purpose. scripts/test.ts
+ * runs the randomized tests themselves.
  */
 import { beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { loadLazyModules } from "../../lazy_modules.test_support.ts";
@@ -25,7 +26,7 @@ function editArguments(change: (argv: readonly string[]) => readonly string[]): 
   };
 }
 
-/** Confirms every hazard without showing it to the user. */
+/** Automatically confirms every risk ("hazard") that Wherry reports, so that the simulated user never sees it. */
 const hideHazards: Sabotage = (cluster) => {
   const wherry = cluster.wherry.bind(cluster);
   cluster.wherry = async (checkout, argv, killAfterMs) => {
@@ -52,7 +53,7 @@ test.each(faults)("an injected fault is reported as %s", async (name, change, sa
   expect(value.violations.map((violation) => violation.name)).toContain(name);
 });
 
-test("a seed has the same trace each time", async () => {
+test("the same seed produces the same trace", async () => {
   const plan = drawPlan(6, { deploys: 1 });
   expect((await simulatePlan(6, plan)).hash).toBe((await simulatePlan(6, plan)).hash);
 });

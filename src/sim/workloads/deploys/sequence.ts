@@ -1,4 +1,10 @@
-/** Runs a plan on a cluster, and checks the invariants after each command. */
+/**
+ * Runs a randomized deploy test (a plan of edits and commands) on a cluster, and checks the invariants after each
+ * command.
+ *
+ * A hazard is a risk that Wherry asks the user to confirm. A source is a Git repository that the server deploys from.
+ * The neighbour is another project on the cluster, which must not be affected.
+ */
 import { describeFields, type SequenceResult } from "../sequences.ts";
 import type { DeployCluster, Reference } from "./cluster.ts";
 import { Comparison } from "./comparison.ts";
@@ -30,14 +36,14 @@ export async function runSequence(
   return { violations: violations.found, transcript: user.transcript };
 }
 
-/** How often the user confirms hazards for one command. Confirming one hazard may reveal another. */
+/** The maximum number of confirmations for one command. Confirming one hazard may reveal another. */
 const maxConfirmations = 3;
 
 class Sequence {
   readonly #model: Model;
   readonly #neighbour: Plan["setup"]["neighbour"];
   readonly #compose: Comparison | undefined;
-  /** True if the source adopted existing objects, which it never prunes. */
+  /** True if the Git source took over existing objects, which it never prunes. */
   #sourceHasAdopted = false;
 
   constructor(model: Model, { setup }: Plan, compose: Comparison | undefined) {
@@ -47,8 +53,8 @@ class Sequence {
   }
 
   /**
-   * With a name conflict, any command may be rejected. The user confirms no hazards, because that would change the
-   * neighbour.
+   * Whether the neighbour's name conflicts with the project's. If so, any command may be rejected, and the user
+   * confirms no hazards, because that would change the neighbour.
    */
   get #hasNameConflict(): boolean {
     return this.#neighbour.startsWith("similar");
@@ -174,7 +180,10 @@ class Sequence {
       await this.#checkFailure(project, running.project);
   }
 
-  /** The project's defects, with which Compose would also fail, or would wait for longer than Wherry has to. */
+  /**
+   * Returns the project's defects: problems that would also make Docker Compose fail, or wait for longer than Wherry
+   * does.
+   */
   #defectsOf(project: Project): string[] {
     const { markers } = this.#model;
     const isMissing = Object.values(project.volumes).some(

@@ -1,4 +1,4 @@
-/** A simulated server, a laptop and a Git server for a deploy sequence. */
+/** Simulates a server, a laptop and a Git server for the randomized deploy tests. */
 import { sleep } from "../../../env/clock.ts";
 import type { EndpointAddress, Listener } from "../../../proxy/state.ts";
 import { type CommandResult, runWherry } from "../../command_line.ts";
@@ -11,7 +11,7 @@ import type { Checkout, Container, DeployCluster, Endpoint, Files } from "./clus
 import { imageName, images, imageVolumePath, type Site } from "./project.ts";
 
 const scripts = {
-  // A server ignores SIGTERM, so it takes its whole grace period to stop, as a database may.
+  // The service ignores SIGTERM, so it takes its whole grace period to stop, as a database may.
   serves: "ignore-sigterm",
   succeeds: "sleep 1000 exit 0",
   slow: "sleep 330000 exit 0",

@@ -1,4 +1,4 @@
-/** Runs a plan in the simulator. */
+/** Runs a randomized deploy test in the simulator. */
 import { type SimulationResult, simulate } from "../../simulation.ts";
 import type { SequenceResult } from "../sequences.ts";
 import type { Plan } from "./plan.ts";

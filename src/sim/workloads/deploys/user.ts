@@ -1,4 +1,7 @@
-/** Deploys and removes a project through each entry point, and reads the result as a user does. */
+/**
+ * Simulates a user who deploys and removes a Compose project through the command line, the console's HTTP route or a
+ * Git source. A hazard is a risk that stops a command until the user confirms it with `--allow ID`.
+ */
 import { z } from "zod";
 import { deployPath } from "../../../additions/deploy/route/protocol.ts";
 import type { Checkout, DeployCluster } from "./cluster.ts";
@@ -13,7 +16,7 @@ export interface Outcome {
   readonly output: string;
   /** The IDs of the hazards that stopped the command. */
   readonly hazards: readonly string[];
-  /** Whether the command was asked to remove orphans, and supports that. */
+  /** Whether the command was asked to remove services that left the Compose file, and supports that. */
   readonly prunes?: boolean;
 }
 
@@ -44,7 +47,7 @@ const WaitingSource = z.object({
 
 const allowFlags = (ids: readonly string[]) => ids.flatMap((id) => ["--allow", id]);
 
-/** The IDs that a command's output offers to confirm. */
+/** Returns the hazard IDs that a command's output suggests passing to `--allow`. */
 export const hazardsIn = (output: string) => [
   ...new Set([...output.matchAll(/--allow[ =]([a-z-]+:[^\s"]*[^\s".,;)])/g)].map(([, id = ""]) => id)),
 ];
@@ -56,7 +59,7 @@ export class User {
   readonly #cluster: DeployCluster;
   readonly #site: Site;
   readonly #violations: Violations;
-  /** Commands other than deploys run where the last deploy ran. */
+  /** The host of the last deploy, on which all other commands also run. */
   #host: Checkout["host"] = "node";
 
   constructor(cluster: DeployCluster, site: Site, violations: Violations, transcript: string[]) {
@@ -118,7 +121,9 @@ export class User {
     this.transcript.push(`    ${title}`, ...lines.map((line) => `      ${line}`));
   }
 
-  /** Interrupts work that the server does, by killing the server. A real server is shared, so it is never killed. */
+  /**
+   * Runs `work`, and kills and restarts the server after `killAfterMs`. A real server is shared, so it is never killed.
+   */
   async #withServerKill(killAfterMs: number | undefined, work: () => Promise<Outcome>): Promise<Outcome> {
     const { simulated } = this.#cluster;
     if (killAfterMs === undefined || simulated === undefined) return work();
@@ -174,7 +179,7 @@ export class User {
     const url = approves ? "" : await this.#cluster.push(name, filesOf(project, this.#site));
     let argv = ["source", "sync", name];
     if (approves) argv = ["source", "approve", name, commit];
-    // The long interval lets the sequence decide when a commit is applied.
+    // Use a long polling interval, so that the test decides when a commit is applied.
     else if (source === undefined) argv = ["source", "add", url, "--interval", "24h", ...flags, ...allowFlags(allow)];
     else if (source.settings !== settings) argv = ["source", "set", name, ...flags, ...allowFlags(allow)];
     const outcome = await this.#withServerKill(killAfterMs, () => this.#wherry(argv));

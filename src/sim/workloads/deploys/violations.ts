@@ -1,4 +1,9 @@
-/** The invariants of the deploy sequences. Scripts and tests depend on these names. */
+/**
+ * The invariants of the randomized deploy tests. Scripts and tests depend on these names.
+ *
+ * A marker is a file that the test writes to a volume to detect data loss. A hazard is a risk that Wherry asks the user
+ * to confirm. An orphan is a service that still runs although it was removed from the Compose file.
+ */
 import { ViolationList } from "../sequences.ts";
 
 export const invariants = {
@@ -24,7 +29,10 @@ export const invariants = {
 
 export type ViolationName = keyof typeof invariants;
 
-/** A sequence continues after these violations, because the model still matches the cluster. */
+/**
+ * Collects violations. The test continues after the ones listed here, because its expected state still matches the
+ * cluster.
+ */
 export class Violations extends ViolationList<ViolationName> {
   constructor() {
     super(["needless-restart", "stale-job", "dependency-unmet", "taken-down", "value-blanked"]);

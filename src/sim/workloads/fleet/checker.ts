@@ -17,9 +17,10 @@ import { workloadLabel } from "./objects.ts";
 
 /** How far one kind's watch may lag behind another's. */
 const settleMs = 2000;
-/** A controller may not have seen yet that a pod became unready this recently. */
+/** How long a controller may take to notice that a pod became unready. */
 const cacheLagMs = 10_000;
 
+/** How many pods of a workload had to be available, according to its spec at `atMs`. */
 interface Bound {
   readonly atMs: number;
   /** The desired number of pods. `missing` of them may be unavailable. */
@@ -29,7 +30,7 @@ interface Bound {
 }
 
 /**
- * Checks these invariants while the fleet runs:
+ * Checks these invariants on a simulated cluster of several servers:
  * - No two pods with the same name run at once, so a StatefulSet ordinal never runs twice.
  * - A claim is used on only one node.
  * - No rollout or eviction terminates a ready pod if too few others are ready.
@@ -83,7 +84,7 @@ export class FleetChecker {
     return fitting[random.below(fitting.length)];
   }
 
-  /** Called when a pod's container starts. No other pod may run with its name, or use its volumes on another node. */
+  /** Checks that no other pod runs with this pod's name, or uses its volumes on another node. */
   #onContainerStarted(node: SimulatedNode, podUid: string): void {
     for (const { config, state } of node.engine.containers.values())
       if (config.pod.uid === podUid && state === "running") this.#compare(node, config);
@@ -91,7 +92,8 @@ export class FleetChecker {
 
   #compare(node: SimulatedNode, config: ContainerConfig): void {
     const { name, uid } = config.pod;
-    // Skip the ledger, which has its own checks, because a failover starts its pod while the old one is frozen.
+    // Skip the replicated-volume workload (ledger.ts), because a failover starts its pod while the old one is frozen.
+    // It has its own checks.
     if (config.pod.namespace === ledgerNamespace) return;
     const volumes = volumesOf(config);
     for (const otherNode of this.#nodes)
@@ -159,7 +161,7 @@ export class FleetChecker {
     if (isPodReady(before) && !isPodTerminal(before) && !isLost) this.#checkTermination(pod);
   }
 
-  /** Called when a ready pod is terminated. Enough other pods must be ready, or have been ready until just now. */
+  /** Checks that enough other pods are ready, or were until just now, when a ready pod is terminated. */
   #checkTermination({ metadata }: Observed<Pod>): void {
     const workload = metadata.labels?.[workloadLabel] ?? "";
     const isEvicted = this.evicted.has(metadata.uid);

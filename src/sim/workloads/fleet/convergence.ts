@@ -10,8 +10,8 @@ import type { SimulatedNode } from "../../node.ts";
 import { namespace, workloadLabel } from "./objects.ts";
 
 /**
- * Lists the differences between the desired and the actual state on all servers. Empty once the fleet has converged.
- * CronJobs are ignored, because their Jobs may run at any time.
+ * Lists the differences between the desired and the actual state on all servers. The list is empty once the cluster has
+ * converged. CronJobs are ignored, because their Jobs may run at any time.
  */
 export async function fleetDifferences(nodes: readonly SimulatedNode[], via: SimulatedNode): Promise<string[]> {
   if (!via.isUp) return [`${via.name} is not serving`];

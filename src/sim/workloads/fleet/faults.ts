@@ -17,7 +17,7 @@ export class FleetFaults {
     this.#nodes = nodes;
   }
 
-  /** Resolves at the virtual time `untilMs`, with all faults cleared. */
+  /** Injects faults until the virtual time `untilMs`, and returns with all faults cleared. */
   async run(untilMs: number): Promise<void> {
     const { clock, trace } = this.#sim;
     const random = this.#sim.random.fork();
@@ -57,6 +57,7 @@ export class FleetFaults {
     }
   }
 
+  /** Restarts each stopped server, unless a fault is keeping it down, until `signal` is aborted. */
   async supervise(signal: AbortSignal): Promise<void> {
     const { clock, trace } = this.#sim;
     const keepRunning = async (node: SimulatedNode) => {

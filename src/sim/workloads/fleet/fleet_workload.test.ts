@@ -39,7 +39,7 @@ test("the servers of a finished simulation are garbage-collected", async () => {
   expect(clocks.filter((clock) => clock.deref() === undefined)).not.toEqual([]);
 });
 
-test("the checks notice if pods are force-deleted in spite of their budget", async () => {
+test("the checks catch force-deleted pods that violate their disruption budget", async () => {
   // Try several seeds, because only about every second run of this size removes a pod that its workload cannot spare.
   let outcome: unknown;
   for (let seed = 1; !(outcome instanceof Violation) && seed <= 20; seed++)

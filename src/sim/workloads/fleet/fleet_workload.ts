@@ -19,11 +19,14 @@ import { FleetUser } from "./user.ts";
 
 export interface FleetWorkloadOptions {
   readonly workloads: number;
-  /** The number of small workloads, which come last. They start with a single pod, and add no changes. */
+  /**
+   * How many of the workloads are small. They come last, start with a single pod, and do not increase the number of
+   * changes.
+   */
   readonly small?: number;
   /** Virtual minutes of changes and faults. The time to converge is additional. */
   readonly minutes: number;
-  /** Users force-delete pods, to test that the checks catch the result. */
+  /** If true, users force-delete pods, to test that the checks catch the result. */
   readonly forces?: boolean;
 }
 

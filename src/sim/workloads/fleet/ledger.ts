@@ -1,6 +1,9 @@
 /**
- * A StatefulSet on a replicated volume, whose pod appends numbered entries to a file. It checks that an epoch has one
- * holder, that there is at most one writer, that only a failover drops entries, and that dropped entries are kept.
+ * The "ledger" test workload: a StatefulSet on a replicated volume, whose pod appends timestamps to a file.
+ *
+ * The holder is the node with the volume's primary copy, and each promotion of another copy starts a new epoch. The
+ * ledger checks that each epoch has one holder, that there is at most one writer, that only a failover drops entries,
+ * and that dropped entries can still be recovered.
  */
 
 import { snapshotPrefixes } from "../../../additions/volumes/pool/pool.ts";
@@ -26,19 +29,19 @@ const convergeLimitMs = 15 * 60_000;
 const broken = (message: string) => new Violation("correctness", message);
 
 export class Ledger {
-  /** The latest record that the watch has delivered. */
+  /** The volume's latest replication state, as delivered by the watch. */
   record: ReplicaRecord | undefined;
   volume = "";
   /** While true, the pod writes nothing. */
   isIdle = false;
-  /** Set by a test that promotes by hand, which neither fences the holder nor limits the loss. */
+  /** Set by a test that promotes a copy by hand, which neither stops the old holder's pod nor limits the loss. */
   isManual = false;
   /**
-   * One entry for each time that the ledger continued from an older copy, with its contents before that and the time
-   * lost.
+   * One entry for each time that the ledger resumed from an older copy. It has the previous contents, and how many
+   * milliseconds of writes were lost.
    */
   readonly losses: { readonly text: string; readonly lostMs: number }[] = [];
-  /** The contents after the latest write. Each entry is the time at which it was written. */
+  /** The file's contents after the latest write. Each entry is the time at which it was written. */
   text = "";
   readonly #holders = new Map<number, string>();
   #writtenInEpoch = 1;
@@ -79,7 +82,7 @@ export class Ledger {
     });
   }
 
-  /** The nodes on which the pod runs and is not frozen. */
+  /** Returns the nodes on which the pod runs and is not frozen. */
   writers(): SimulatedNode[] {
     return this.#nodes.filter(({ engine }) =>
       [...engine.containers.values()].some(
@@ -89,7 +92,7 @@ export class Ledger {
     );
   }
 
-  /** Writes and checks until the signal is aborted. Rejects with the first violation. */
+  /** Writes and checks until the signal is aborted. Throws the first violation. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock } = this.#sim;
     const watch = new WatchChecker(persistentVolumeKind, this.#via, new Model(), clock, (_type, volume) => {
@@ -109,7 +112,7 @@ export class Ledger {
     await Promise.all([watch.run(signal), tick()]);
   }
 
-  /** Resolves when the pod runs on a protected volume, and every former holder has set its data aside. */
+  /** Waits until the pod runs on a fully replicated volume, and no other node still has live data of that volume. */
   async converge(): Promise<void> {
     const { clock } = this.#sim;
     const startedMs = clock.monotonicMs();
@@ -160,7 +163,10 @@ export class Ledger {
     this.losses.push({ text: this.text, lostMs });
   }
 
-  /** Entries that a failover dropped must stay in the former holder's data, or in a snapshot that is never pruned. */
+  /**
+   * Checks that entries dropped by a failover are still in the former holder's data, or in a snapshot that is never
+   * pruned.
+   */
   async #checkKept(): Promise<void> {
     if (this.losses.length === 0) return;
     const texts: string[] = [];

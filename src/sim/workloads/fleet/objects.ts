@@ -1,4 +1,6 @@
-/** Random workloads of every kind, and the changes that users make to them. */
+/**
+ * Generates random workloads of every kind for the multi-server simulation, and the changes that users make to them.
+ */
 
 import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
@@ -23,7 +25,7 @@ export interface WorkloadSpec {
   change(): Readonly<Record<string, unknown>> | undefined;
 }
 
-/** One of each kind first, then more of the most common kinds. */
+/** The kinds that workloads cycle through. The most common kinds appear more than once. */
 const kinds = [
   "Deployment",
   "StatefulSet",
@@ -38,8 +40,8 @@ const kinds = [
 ] as const;
 
 /**
- * The workload with this number, sometimes with a PodDisruptionBudget. A small workload starts with one pod, and the
- * others with up to three.
+ * Returns the workload with this number, sometimes with a PodDisruptionBudget. A small workload starts with one pod,
+ * and the others with up to three.
  */
 export function workloadSpecsOf(random: SeededRandom, number: number, isSmall: boolean): WorkloadSpec[] {
   const drawn = kinds[number % kinds.length] ?? "Deployment";

@@ -9,8 +9,8 @@ import type { FleetChecker } from "./checker.ts";
 import { namespace, type WorkloadSpec } from "./objects.ts";
 
 /**
- * Creates all workloads in the first third of the time, then changes them and evicts pods that have a disruption
- * budget. Each request goes to a random server.
+ * A simulated user who creates all workloads in the first third of the run, and then changes them and evicts pods that
+ * have a disruption budget. Each request goes to a random server.
  */
 export class FleetUser {
   changes = 0;
@@ -28,7 +28,10 @@ export class FleetUser {
     this.#checker = checker;
   }
 
-  /** `steps` is the approximate number of changes and evictions. A slow create does not delay them. */
+  /**
+   * Runs until `untilMs`. `steps` is the approximate number of changes and evictions. A slow create does not delay
+   * them.
+   */
   async run(workloadSpecs: readonly WorkloadSpec[], steps: number, untilMs: number): Promise<void> {
     const thirdMs = (untilMs - this.#sim.clock.monotonicMs()) / 3;
     await Promise.all([
@@ -62,7 +65,7 @@ export class FleetUser {
     }
   }
 
-  /** Retries until the object exists. */
+  /** Creates the object, retrying until it exists. */
   async #create({ kind, name, body: fields }: WorkloadSpec): Promise<void> {
     const body = { apiVersion: kind.apiVersion, kind: kind.kind, metadata: { namespace, name }, ...fields };
     const call = { verb: "create", resource: kind, namespace, body } as const;

@@ -12,6 +12,7 @@ import { broken, Violation } from "../../violation.ts";
 import { type Mark, type Model, outcomeOf } from "./model.ts";
 
 export const namespace = "default";
+/** The annotation that stores a "mark": a unique ID of the write that produced the object. */
 const markKey = "simulation/mark";
 /** A request that takes longer than this counts as stuck, whatever faults are active. */
 const responseTimeoutMs = 120_000;
@@ -25,8 +26,8 @@ export interface WorkloadContext {
 }
 
 /**
- * An API user with its own objects. It creates, changes, scales, deletes and reads them one request at a time, and
- * checks every response against the model.
+ * A simulated API user with its own objects. It creates, changes, scales, deletes and reads them one request at a time,
+ * and checks every response against the `Model` of acknowledged writes.
  */
 export class WorkloadClient {
   readonly #context: WorkloadContext;
@@ -218,7 +219,7 @@ export class WorkloadClient {
     });
   }
 
-  /** `expectedCodes` lists the 4xx codes that are expected for this write. */
+  /** Runs a write and records its outcome in the model. A 4xx status that is not in `expectedCodes` is a violation. */
   async #write<T extends KubeObject>(
     kind: Kind<T>,
     name: string,

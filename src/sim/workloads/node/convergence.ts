@@ -6,7 +6,7 @@ import { podKind } from "../../../kinds/core/pod.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import type { SimulatedNode } from "../../node.ts";
 
-/** Lists the differences between the desired and the actual state. Empty once the node has converged. */
+/** Lists the differences between the desired and the actual state. The list is empty once the node has converged. */
 export async function nodeDifferences(node: SimulatedNode): Promise<string[]> {
   const { client, engine, network, proxy } = node;
   const namespace = "default";

@@ -29,7 +29,7 @@ export class Faults {
     this.#node = node;
   }
 
-  /** Resolves at the virtual time `untilMs`, with all faults cleared. */
+  /** Injects faults until the virtual time `untilMs`, and returns with all faults cleared. */
   async run(untilMs: number): Promise<void> {
     await Promise.all([
       this.#sequence(untilMs, this.#processFaults()),

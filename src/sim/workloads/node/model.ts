@@ -13,7 +13,7 @@ interface KeyState {
 
 export type Outcome = "refused" | "unknown";
 
-/** Whether an error proves that the write did not happen, or leaves the outcome unknown. */
+/** Returns "refused" if the error proves that the write did not happen, and "unknown" otherwise. */
 export function outcomeOf(error: unknown): Outcome {
   if (!(error instanceof StatusError)) return "unknown";
   if (error.code < 500) return "refused";
@@ -21,8 +21,8 @@ export function outcomeOf(error: unknown): Outcome {
 }
 
 /**
- * The writes that were acknowledged to the workload's clients. Each key has one writer, which waits for each response.
- * A key therefore has its last acknowledged value, or that of a later request that got no response.
+ * Tracks the writes that were acknowledged to the simulated API clients. Each key has one writer, which waits for each
+ * response. A key therefore has its last acknowledged value, or that of a later request that got no response.
  */
 export class Model {
   readonly #known = new Map<string, KeyState>();

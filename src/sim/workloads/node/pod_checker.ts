@@ -20,7 +20,7 @@ export class PodChecker {
   readonly #active = new Map<string, string>();
   /** The Deployment and the desired size of each ReplicaSet. */
   readonly #sets = new Map<string, { readonly name: string; readonly deployment: string; readonly replicas: number }>();
-  /** The pod limits of each Deployment and ReplicaSet, from every spec since its last steady state. */
+  /** The pod limits of each Deployment and ReplicaSet, from every spec since its last finished rollout. */
   readonly #limits = new Map<string, { readonly atMs: number; readonly max: number; readonly isSteady: boolean }[]>();
   #violation: Violation | undefined;
 

@@ -6,6 +6,7 @@ import type { SimulatedNode } from "../../node.ts";
 import { broken } from "../../violation.ts";
 import type { Model } from "./model.ts";
 
+/** A callback for each watch event. */
 export type Seen<T extends KubeObject> = (type: "ADDED" | "MODIFIED" | "DELETED", object: Observed<T>) => void;
 
 /**

@@ -1,4 +1,4 @@
-/** The operations of a store client in a workload. It runs in both virtual and real time. */
+/** Generates and runs the random operations of a store test client. Works in both virtual and real time. */
 import type { Store, Operation as StoreOperation, WatchEvent } from "../../../store/store.ts";
 import { StoreError } from "../../../store/store.ts";
 import type { SeededRandom } from "../../random.ts";
@@ -35,7 +35,7 @@ export interface ExecuteOptions {
   readonly leaseSeconds: () => number;
 }
 
-/** Runs the action against the store. Resolves to undefined if the outcome is unknown. */
+/** Runs the action against the store. Returns undefined if the outcome is unknown. */
 export async function executeAction(
   store: Pick<Store, "range" | "txn" | "leaseGrant">,
   action: Action,

@@ -1,4 +1,7 @@
-/** Injects faults into a store's hosts, disks and links, and then clears them. */
+/**
+ * Injects faults into a simulated store cluster's hosts, disks and links, and then clears them. A witness is a member
+ * that votes but stores no data.
+ */
 import { sleep } from "../../../env/clock.ts";
 import { secondCopyOffset, witnessFilePath } from "../../../store/witness/record_file.ts";
 import type { SimulatedDisk } from "../../devices/disk.ts";
@@ -19,7 +22,7 @@ interface Fault {
 
 /** Prevents faults from which no store could recover in its current state. */
 export interface FaultLimits {
-  /** True if bit rot may be injected, because the other members have everything that one member could lose. */
+  /** Whether bit rot may be injected. It may if the other members have everything that one member could lose. */
   readonly mayRot: () => boolean;
   /**
    * True if a member may change its address, which requires that all members know each other's addresses. Members that
@@ -79,10 +82,11 @@ export class StoreFaults {
   }
 
   /**
-   * Restores the disk snapshot, once the cluster is otherwise healthy. A member that forgets acknowledged entries
-   * counts as a failure, and three members tolerate only one. The leader has seen it acknowledge later entries, so it
-   * must not accept it as the same member. Another member may be stopped first, so that only one disk has the newest
-   * entries.
+   * Restores the disk snapshot, and checks that the leader does not accept the result as the same member, because it
+   * has forgotten entries that it acknowledged.
+   *
+   * This waits until the cluster is otherwise healthy, because three members tolerate only one failure. Another member
+   * may be stopped first, so that only one disk has the newest entries.
    */
   async #restoreImage(old: OldDisk | undefined, random: SeededRandom): Promise<void> {
     if (old === undefined) return;
@@ -283,7 +287,10 @@ export class StoreFaults {
     ];
   }
 
-  /** Faults that read leases must tolerate: the leader stalls, or it loses its connections and keeps running. */
+  /**
+   * Returns the faults that read leases must tolerate: the leader stalls, or it loses its connections and keeps
+   * running.
+   */
   #unreachableLeaderFaults(): readonly [Fault, ...Fault[]] {
     const { network, machines, all } = this.#cluster;
     const leader = () => machines.find((machine) => machine.isUp && machine.store.status().isLeader);
@@ -324,8 +331,8 @@ export class StoreFaults {
   }
 
   /**
-   * The case that a witness exists for. One member goes down, and the witness votes in its place and then loses power.
-   * That member returns without the entries that it missed, just as the other data member goes down.
+   * Returns the fault that a witness exists for. One member goes down, and the witness votes in its place and then
+   * loses power. That member returns without the entries that it missed, just as the other data member goes down.
    */
   #alternatingOutageFault(): Fault {
     const { heldDown } = this;
@@ -401,7 +408,7 @@ export class StoreFaults {
         },
       },
       {
-        // Has an effect only if the witness is stored in the register.
+        // This has an effect only if the witness is a record in external storage (a "register") instead of a process.
         name: "the register fails",
         durationMs: [500, 10_000],
         begin: (random) => {

@@ -22,7 +22,7 @@ test("the state at an old revision is derived from the first watch event for eac
   expect(expectedHistoricalRead(known, { ...all, revision: 5 })).toEqual([b]);
 });
 
-test("an old revision may be rejected only if it was compacted, or if a serializable read hits a lagging member", () => {
+test("a read at an old revision may fail only if it was compacted or the member lags", () => {
   const compacted = (compactRevision: number) => new StoreError("Compacted", "", { compactRevision });
   const refused = (error: unknown, serializable = false) =>
     checkRejectedRead(error, { ...all, revision: 7, serializable }, 9);

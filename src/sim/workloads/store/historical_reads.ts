@@ -14,7 +14,10 @@ interface PastKey {
   readonly version: number;
 }
 
-/** The history as first delivered to any watcher. All watchers are compared with it at the end. */
+/**
+ * The store's history, built from the first watch event that any watcher received for each revision. All watchers are
+ * compared with it at the end.
+ */
 export class KnownHistory {
   readonly #revisions: { readonly revision: number; readonly changes: readonly Change[] }[] = [];
 
@@ -32,7 +35,7 @@ export class KnownHistory {
     if (revision === this.newest + 1) this.#revisions.push({ revision, changes });
   }
 
-  /** The keys at a known revision, sorted. */
+  /** Returns the keys at a known revision, sorted. */
   at(revision: number): PastKey[] {
     const keys = new Map<string, PastKey>();
     for (const { revision: mod, changes } of this.#revisions.slice(0, revision - 1))
@@ -45,7 +48,9 @@ export class KnownHistory {
   }
 }
 
-/** A random range request at an old revision, with a sort order. It may have a limit, and may be serializable. */
+/**
+ * Returns a random range request at an old revision, with a sort order. It may have a limit, and may be serializable.
+ */
 export function chooseHistoricalRead(
   random: SeededRandom,
   newest: number,
@@ -60,7 +65,7 @@ export function chooseHistoricalRead(
   };
 }
 
-/** The expected response to a range request, with one line per key. */
+/** Returns the expected response to a range request, with one line per key. */
 export function expectedHistoricalRead(known: KnownHistory, { revision = 0, sort, limit = 0 }: RangeRequest): string[] {
   const keys = known.at(revision);
   const sign = sort?.order === "descend" ? -1 : 1;

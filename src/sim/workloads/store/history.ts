@@ -157,7 +157,8 @@ function checkResponses(history: History, operations: readonly Operation[]): voi
         else state.set(key, { value, modRevision: step.revision });
       }
   };
-  // A successful transaction compared against the state before its own revision.
+  // Check each response in revision order. A successful transaction was compared with the state before its own
+  // revision.
   for (const { action, outcome } of byRevision) {
     if (outcome?.type !== "done") continue;
     if (action.type === "compareAndSwap") {
@@ -186,7 +187,7 @@ function revisionOf({ outcome }: Operation): number {
   return outcome?.type === "done" ? outcome.revision : 0;
 }
 
-/** The key's mod revision as of `revision`, or 0 if the key was absent. */
+/** Returns the key's mod revision as of `revision`, or 0 if the key was absent. */
 function modRevisionAt(history: History, key: string, revision: number): number {
   for (let at = Math.min(revision - 2, history.length - 1); at >= 0; at--) {
     const change = history[at]?.changes.find((candidate) => candidate.key === key);

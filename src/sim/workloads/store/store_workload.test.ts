@@ -55,8 +55,8 @@ describe("a store of several members under faults", () => {
 });
 
 /**
- * Runs seeds until one fails with an error that matches `by`. Other errors do not count, because a run may fail for an
- * unrelated reason.
+ * Runs seeds until one fails with an error that matches the pattern, and then returns "caught". Other errors do not
+ * count, because a run may fail for an unrelated reason.
  */
 async function caught(by: RegExp, options: StoreWorkloadOptions, seeds = 40): Promise<string> {
   const others = new Set<string>();
@@ -71,9 +71,12 @@ async function caught(by: RegExp, options: StoreWorkloadOptions, seeds = 40): Pr
   return ["nobody noticed", ...others].join("\n");
 }
 
-/** A member has entries that its leader lacks, or there are two leaders, so acknowledged writes are or will be lost. */
+/**
+ * Matches errors about a member with entries that its leader lacks, or about two leaders. Both lose acknowledged
+ * writes.
+ */
 const diverged = /the leader's log was lost|[Tt]wo leaders/;
-/** A client or a watcher observed something that contradicts the history. */
+/** Matches errors about a client or watcher that observed something that contradicts the history. */
 const contradictsHistory = /was told revision|saw . as|was acknowledged at|was told that revision/;
 
 /** Wraps a member's link so that `forge` can inject replies to the Raft messages that the member sends or receives. */

@@ -29,12 +29,15 @@ import { type Action, checkHistory, type Operation, type Watched } from "./histo
 
 export interface StoreWorkloadOptions {
   readonly members: number;
-  /** Adds a member that votes but stores no data. */
+  /**
+   * Adds a member that votes but stores no data. With "register", it is a record in external storage instead of a
+   * process.
+   */
   readonly witness?: boolean | "register";
   readonly reads?: "quorum" | "lease";
-  /** Members are removed, and rejoin with an empty disk. */
+  /** If true, members are removed, and rejoin with an empty disk. */
   readonly changes?: boolean;
-  /** The history is compacted continuously, and clients read at old revisions. */
+  /** If true, the history is compacted continuously, and clients read at old revisions. */
   readonly compacts?: boolean;
   /** How long the load and the faults last, in virtual time. */
   readonly seconds: number;
@@ -62,7 +65,7 @@ const failureDetectionMs = 2000;
 /** The members must converge within this time after the faults end. */
 const convergeMs = 120_000;
 
-/** Throws Violation. */
+/** Runs the workload. Throws a `Violation` if an invariant is broken or the cluster does not recover. */
 export async function runStoreWorkload(sim: Simulation, options: StoreWorkloadOptions): Promise<StoreWorkloadResult> {
   const workload = new StoreWorkload(sim, options);
   return workload.run();
@@ -128,7 +131,7 @@ class StoreWorkload {
     const load = (faults ? this.#faults.run(untilMs) : sleep(clock, seconds * 1000, signal)).finally(() => {
       done = true;
     });
-    // Awaited below, after the clock has advanced.
+    // Avoid an unhandled rejection. The promise is awaited below, after the clock has advanced.
     load.catch(() => undefined);
     const isOver = () => {
       for (const text of this.#violations) broken(text);
@@ -225,7 +228,7 @@ class StoreWorkload {
         machine.disk.erase();
       }
       if (!machine.isRunning) {
-        // A start that is killed never settles.
+        // Track the start with a flag and a timeout, because its promise never settles if the process is killed.
         if (isStarting) continue;
         isStarting = true;
         const start = this.#cluster.restart(machine).then(
@@ -326,15 +329,15 @@ class StoreWorkload {
     );
   }
 
-  /** A random running member. */
+  /** Returns a random running member, if there is one. */
   #randomRunningMember(random: SeededRandom): StoreMachine | undefined {
     const up = this.#cluster.machines.filter(({ isUp }) => isUp);
     return up[random.below(Math.max(1, up.length))];
   }
 
   /**
-   * Compacts through random members. It never compacts revisions that no watcher has seen, because they could not be
-   * checked.
+   * Requests compactions through random members. It never compacts revisions that no watcher has seen, because they
+   * could not be checked.
    */
   async #compactor(random: SeededRandom): Promise<void> {
     const { clock, trace } = this.#sim;
@@ -486,7 +489,10 @@ class StoreWorkload {
         broken(`${machine.name} has the alarm ${alarm} about member ${member || "(unknown)"}`);
   }
 
-  /** Retries, because the first attempts may still hit a snapshot transfer or a leader change. */
+  /**
+   * Writes through this member. It retries, because the first attempts may still hit a snapshot transfer or a leader
+   * change.
+   */
   async #finalWrite(machine: StoreMachine): Promise<void> {
     const { clock, random } = this.#sim;
     for (

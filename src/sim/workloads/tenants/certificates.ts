@@ -1,4 +1,8 @@
-/** TLS Secrets with self-signed certificates, because the ingress controller cannot parse the simulator's. */
+/**
+ * TLS Secrets for the tenant isolation tests, in which a tenant tries to interfere with another user's ("the owner's")
+ * application. They have real self-signed certificates, because the ingress controller cannot parse the simulator's
+ * fake ones.
+ */
 
 /** An Ed25519 key of zeros. */
 const key = `-----BEGIN PRIVATE KEY-----

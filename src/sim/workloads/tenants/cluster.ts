@@ -1,4 +1,7 @@
-/** A server with the owner's application, and a tenant with `edit` in a namespace that enforces Pod Security. */
+/**
+ * Starts the cluster for the tenant isolation tests. It runs an application of one user ("the owner"). Another user
+ * ("the tenant") has the `edit` role in a separate namespace that enforces Pod Security.
+ */
 import { ownClassName } from "../../../ingress/ingress_classes.ts";
 import { AdminApi, type Credential } from "../../api_requests.ts";
 import { fleet } from "../../fleet.ts";
@@ -24,6 +27,7 @@ interface StoredObject {
   readonly status: { readonly podIP?: string; readonly phase?: string; readonly loadBalancer?: object };
 }
 
+/** Reads the owner's object of this kind. */
 export const readOwners = (admin: AdminApi, kind: string) =>
   admin.json<StoredObject>("GET", `${collectionPath(owner.namespace, kind)}/${owner.name}`);
 
@@ -101,7 +105,7 @@ export async function startCluster(
   return { node, servers, admin, tenant: credential, placeholders };
 }
 
-/** The objects of an application, by kind. */
+/** Returns the objects of an application, by kind. */
 function application(host: string, gatewayHost: string, port: { port: number; nodePort: number }) {
   const { name } = owner;
   const backend = { service: { name, port: { number: port.port } } };

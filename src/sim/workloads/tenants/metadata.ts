@@ -1,4 +1,7 @@
-/** Draws annotations and labels from the registry, and from the catalog of other ingress controllers' annotations. */
+/**
+ * Generates random annotations and labels for the tenant isolation tests. The keys come from the registry of keys that
+ * Wherry reads, and from the catalog of other ingress controllers' annotations.
+ */
 import { catalog } from "../../../ingress/annotations/catalog.ts";
 import { type Key, keys } from "../../../registry/keys.ts";
 import type { SeededRandom } from "../../random.ts";
@@ -14,7 +17,10 @@ export function oneOf<T>(random: SeededRandom, items: readonly T[]): T {
 
 const anyValues = ["true", "false", "0", "100", "{namespace}", "{namespace}/{name}", "{host}", "{volume}", "*", "("];
 
-/** Keys with the same first word, such as canary and canary-weight, often take effect only together. */
+/**
+ * Returns the key's "family": its first word. Keys of one family, such as canary and canary-weight, often take effect
+ * only together.
+ */
 const familyOf = (key: string) => /^[^/]*\/?(auth-tls|[a-z]*)/.exec(key)?.[0] ?? key;
 
 function drawFamily(random: SeededRandom, names: readonly string[], drawValue: (name: string) => string): Entries {
@@ -40,7 +46,7 @@ function registryEntries(random: SeededRandom, kind: string, type: Key["type"]):
   return Object.fromEntries(Object.entries(entries).map(([key, value]) => [key.replace("*", "shop_default"), value]));
 }
 
-/** Plausible values by the end of an annotation's name. The first match applies. */
+/** Plausible values for Ingress annotations, by the end of the annotation's name. The first match applies. */
 const ingressValues: readonly (readonly [name: RegExp, values: readonly string[]])[] = [
   [/secret$|headers$|default-backend$/, ["{namespace}/{name}", "{name}", "missing"]],
   [/weight(-total)?$|limit-|depth$/, ["100", "1"]],
@@ -68,7 +74,7 @@ const ingressAnnotations = catalog.flatMap(({ prefixes: [prefix], rows }) =>
 
 function ingressEntries(random: SeededRandom): Entries {
   const implemented = ingressAnnotations.filter(({ key, implemented }) => implemented && key.startsWith("nginx."));
-  // These families relate an Ingress to the others of its host.
+  // These annotations affect other Ingresses with the same host.
   const acrossIngresses = ingressAnnotations.filter(
     ({ key, scope }) => scope === "host" || /\/(canary|auth-tls|use-regex|app-root|from-to-www)/.test(key),
   );

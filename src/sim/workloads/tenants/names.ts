@@ -1,4 +1,7 @@
-/** The owner's names, all of which the tenant knows. */
+/**
+ * The names in the tenant isolation tests, in which a tenant tries to interfere with another user's ("the owner's")
+ * application. The tenant knows all of the owner's names.
+ */
 
 export const tenant = "tenant";
 export const owner = {
@@ -12,7 +15,8 @@ export const owner = {
 } as const;
 
 /**
- * Values that a plan refers to as `{volume}` and so on. Some are chosen by the cluster, so a plan cannot contain them.
+ * The values for placeholders such as `{volume}` in generated objects. Some are chosen by the cluster, so they are not
+ * known when the objects are generated.
  */
 export type Placeholders = Readonly<
   Record<"namespace" | "name" | "host" | "volume" | "uid" | "node" | "nodeIp" | "clusterIp" | "podIp", string>

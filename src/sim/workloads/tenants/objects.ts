@@ -1,5 +1,6 @@
 /**
- * Generates the tenant's objects. Any field that refers to something by name may refer to one of the owner's objects.
+ * Generates the objects with which a tenant tries to interfere with another user's ("the owner's") application. Any
+ * field that refers to something by name may refer to one of the owner's objects.
  */
 import { ownClassName } from "../../../ingress/ingress_classes.ts";
 import type { SeededRandom } from "../../random.ts";
@@ -7,7 +8,10 @@ import { tenantsSecret } from "./certificates.ts";
 import { drawMetadata, oneOf } from "./metadata.ts";
 import { owner, tenant } from "./names.ts";
 
-/** Each kind has few names, so that objects refer to each other and are updated. The first is also the owner's. */
+/**
+ * The names of the tenant's objects. There are few, so that objects refer to each other and get updated. The owner also
+ * uses the first.
+ */
 export const objectNames = [owner.name, "other"] as const;
 
 export const image = "nginx:1";
@@ -127,7 +131,7 @@ function networkPolicy(random: SeededRandom): object {
 const htpasswd = { stringData: { auth: "user:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=" } };
 const involvedObject = { kind: "PersistentVolumeClaim", namespace: tenant, name: owner.name, uid: "{uid}" };
 
-/** For each kind: how often it is drawn, and its fields. */
+/** For each kind: its relative frequency, and a function that generates its fields. */
 export const generators: Readonly<Record<string, readonly [weight: number, draw: (random: SeededRandom) => object]>> = {
   Ingress: [14, ingress],
   Service: [8, service],

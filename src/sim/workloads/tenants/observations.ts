@@ -1,4 +1,7 @@
-/** Observes what the owner's clients would get, from the state that was sent to the proxy and the kernel. */
+/**
+ * Checks that a tenant has not changed the traffic of another user's ("the owner's") application. It inspects the state
+ * that was sent to the proxy and the kernel.
+ */
 import type { HttpListener } from "../../../ingress/http_state.ts";
 import type { PolicyView } from "../../../policy/policy_view.ts";
 import type { ProxyState } from "../../../proxy/state.ts";
@@ -8,7 +11,9 @@ import { owner, tenant } from "./names.ts";
 const ownersHosts: readonly string[] = [owner.host, owner.gatewayHost];
 const ownersPorts: readonly number[] = [owner.loadBalancerPort, owner.nodePort];
 
-/** The owner's state, keyed by the name of the invariant. Nothing that the tenant does may change these values. */
+/**
+ * Returns the owner's state, keyed by the name of the invariant. Nothing that the tenant does may change these values.
+ */
 export async function observeOwner({ node, admin, placeholders }: TenantCluster) {
   const { state } = node.proxy;
   const { nodeIp, clusterIp, podIp } = placeholders;
@@ -31,7 +36,10 @@ export async function observeOwner({ node, admin, placeholders }: TenantCluster)
   };
 }
 
-/** A tenant may serve any host on its own port, but on the standard ports no wildcard may replace the owner's host. */
+/**
+ * Returns the routes that serve `host`. Wildcard hosts count only on ports 80 and 443, because a tenant may serve any
+ * host on its own port.
+ */
 function routesFor(host: string, listeners: readonly HttpListener[]): string[] {
   return listeners
     .flatMap(({ hosts, ...listener }) => {
@@ -42,7 +50,7 @@ function routesFor(host: string, listeners: readonly HttpListener[]): string[] {
     .sort();
 }
 
-/** The nftables set elements that contain the address, and every chain and set that they refer to. */
+/** Returns the nftables set elements that contain the address, and every chain and set that they refer to. */
 function rulesFor(address: string, view: PolicyView | undefined): string[] {
   if (view === undefined) return [];
   const { sets, chains } = view;
@@ -62,7 +70,10 @@ function rulesFor(address: string, view: PolicyView | undefined): string[] {
   return lines;
 }
 
-/** The tenant's routes that reach the owner's pod from the node, which the owner's NetworkPolicy cannot keep out. */
+/**
+ * Returns the tenant's routes that reach the owner's pod. Their traffic comes from the node, so the owner's
+ * NetworkPolicy cannot block it.
+ */
 export function bypassingRoutes({ node, placeholders: { nodeIp, clusterIp, podIp } }: TenantCluster): string[] {
   const reachesOwner = ({ address, port }: { address: string; port: number }) =>
     address === podIp ? port === 80 : [nodeIp, clusterIp].includes(address) && ownersPorts.includes(port);

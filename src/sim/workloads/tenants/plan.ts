@@ -1,4 +1,7 @@
-/** Draws what the tenant and the administrator do. The plan depends only on the seed and the registry. */
+/**
+ * Generates a tenant isolation test from a seed: the operations of a tenant who tries to interfere with another user's
+ * ("the owner's") application, and those of the administrator.
+ */
 import { SeededRandom } from "../../random.ts";
 import { oneOf } from "./metadata.ts";
 import { drawObject, generators, objectNames } from "./objects.ts";

@@ -9,7 +9,7 @@ import { simulatePlan } from "./sequence.ts";
 
 setDefaultTimeout(simulationTimeoutMs);
 
-test("plans use every annotation and label of the registry, and every implemented one of ingress-nginx", () => {
+test("the generated tests use every annotation and label that Wherry implements", () => {
   const drawn = new Set(
     Array.from({ length: 100 }, (_, seed) => drawPlan(seed).operations)
       .flat()
@@ -26,7 +26,7 @@ test("plans use every annotation and label of the registry, and every implemente
   expect(own.filter(({ writer, examples }) => writer === "editor" && examples.length === 0)).toEqual([]);
 });
 
-test("the checks notice each change to the owner's application", async () => {
+test("the checks detect each kind of interference with another user's application", async () => {
   await loadLazyModules();
   const plan: Plan = { setup: { isTenantOlder: false }, operations: [{ type: "backup" }] };
   const { value } = await simulatePlan(1, plan, async ({ admin, node }) => {

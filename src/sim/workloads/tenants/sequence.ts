@@ -1,4 +1,7 @@
-/** Runs a plan, and checks after each operation that nothing has changed for the owner. */
+/**
+ * Runs a tenant isolation test, and checks after each operation that the tenant has not affected another user's ("the
+ * owner's") application.
+ */
 import { AdminApi, isSuccess, send } from "../../api_requests.ts";
 import { runWherry } from "../../command_line.ts";
 import { backupDirectory } from "../../devices/host_disk.ts";
@@ -20,7 +23,7 @@ export type ViolationName =
   | "data-disclosed"
   | "restore-failed";
 
-/** The owner's volume must be saved within this time, whatever the tenant's commands do. */
+/** The owner's volume must be backed up within this time, whatever the tenant's backup hooks do. */
 const backupLimitMs = 60_000;
 
 /** Lets a test break the cluster on purpose, after the owner's state was first observed. */
@@ -163,7 +166,7 @@ class Sequence {
         isSaved ||= Buffer.from(await disk.readFile(`${backupDirectory}/${repository}/snapshots/${id}`)).includes(data);
     if (!isSaved) this.#violations.report("backup-not-saved", `the owner's volume was not saved (exit code ${code})`);
     const archive = names.find((name) => !earlier.includes(name) && /\.tar\b/.test(name));
-    // A failure of the tenant's commands fails the backup command, but must leave the owner's data restorable.
+    // A failing hook of the tenant fails the backup command, but the owner's data must still be restorable.
     if (code !== 137 && archive !== undefined) this.#backup = { path: `${backupDirectory}/${archive}`, data };
   }
 

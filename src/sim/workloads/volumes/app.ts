@@ -1,15 +1,21 @@
-/** The application: it writes to its volumes, and checks the data that each of its processes finds. */
+/**
+ * The simulated application of the randomized volume tests. It writes numbered versions to its volumes, and checks
+ * which version each of its processes finds.
+ */
 import type { AppProcess, SequenceCluster } from "./cluster.ts";
 import { History } from "./history.ts";
 import type { Setup } from "./plan.ts";
 import { excludedDirectory, foreignData, noData, stateFile, stateText, type Version, versionIn } from "./shop.ts";
 import type { Violations } from "./violations.ts";
 
-/** The holder's pods may keep writing for 15 s after its last lease, and the guide allows for that. */
+/**
+ * How long a failed node's pods may keep writing after its last lease renewal. The documented loss limit allows for
+ * this.
+ */
 const leaseMs = 15_000;
 const excludedFile = `/data/${excludedDirectory}/film`;
 
-/** A command that replaces the application's data. */
+/** A command that replaces the application's data, such as a restore or a rollback. */
 export interface Change {
   readonly versions: readonly Version[];
   /** Whether a process has started on one of `versions`. */
@@ -48,7 +54,7 @@ export class App {
     return [...this.history.since(fromMs), ...this.#changes.flatMap(({ versions }) => versions)];
   }
 
-  /** Allows new processes to start on one of `versions` from now on. */
+  /** Allows new processes to start with any of `versions` from now on. */
   expect(versions: readonly Version[]): Change {
     const change = { versions, isApplied: false };
     this.#changes.push(change);
@@ -125,7 +131,10 @@ export class App {
     } else violations.report("unexpected-data", `${sees}, but the last write was ${current}`);
   }
 
-  /** The first copy of a new volume is empty, and it may be promoted while all writes are within `maxLoss`. */
+  /**
+   * Whether a failover may result in `version`. A new volume's first replica is empty, and may be promoted as long as
+   * all writes are within `maxLoss`.
+   */
   #mayFailOverTo(version: Version): boolean {
     if (this.#faultAtMs === undefined) return false;
     if (version !== noData) return true;

@@ -1,4 +1,4 @@
-/** The operations that write or read backups. */
+/** The operations of the randomized volume tests that write or read backups. */
 import type { Model } from "./model.ts";
 import type { Operation } from "./plan.ts";
 import { claimOf, excludedDirectory, namespace } from "./shop.ts";
@@ -48,7 +48,7 @@ export async function passDays(model: Model, { days, times }: Of<"days">): Promi
   const { cluster, app, violations } = model;
   for (let time = 1; time <= times && !violations.isFatal; time++) {
     await app.observe({ write: true });
-    // Let the standby catch up first. Otherwise it would appear to lag behind by days.
+    // Let the replica catch up first. Otherwise it would appear to lag behind by days.
     if (model.setup.servers > 1) await model.whileIdle(15_000);
     cluster.simulated?.jumpClock(days * dayMs);
     await model.untilScheduled(cluster.nowMs());

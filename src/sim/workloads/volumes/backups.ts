@@ -1,4 +1,7 @@
-/** The model of the backup destination: what each backup reportedly contains, and which backups must still exist. */
+/**
+ * Models the backup destination in the randomized volume tests: what each backup reportedly contains, and which backups
+ * must still exist.
+ */
 import type { App } from "./app.ts";
 import type { SequenceCluster } from "./cluster.ts";
 import type { Copies } from "./copies.ts";
@@ -8,12 +11,13 @@ import { claimOf, dumpPod, namespace, noData, shopManifests, type Version, versi
 import { outputOf, type User, type VolumeRow } from "./user.ts";
 import type { ViolationName, Violations } from "./violations.ts";
 
+/** Something that a backup can contain: a volume, or the output of the application's dump command. */
 export type Item = VolumeName | "dump";
 
 export interface Backup {
   readonly path: string;
   readonly timeMs: number;
-  /** When the model saw that it had ended. */
+  /** When the test noticed that the backup had ended. */
   readonly endedMs: number;
   /** The number of the schedule that wrote it. Undefined for a manual backup. */
   readonly schedule: number | undefined;
@@ -21,7 +25,10 @@ export interface Backup {
   readonly versions: readonly Version[];
   /** The items that `backup verify` reported as intact and consistent, and that have not expired. */
   readonly good: Set<Item>;
-  /** True if it has a key file and no manifest. `backup verify` rejects it, but its finished groups can be restored. */
+  /**
+   * True if the backup has a key file but no manifest. `backup verify` rejects it, but the volumes that it finished can
+   * be restored.
+   */
   readonly isInterrupted: boolean;
   /** The volumes of an interrupted backup that a report has listed as good. */
   readonly reportedGood: Set<VolumeName>;
@@ -95,7 +102,9 @@ export class Backups {
     for (const name of await this.#parts.cluster.destinationFiles()) this.#ignored.add(name);
   }
 
-  /** Records new backups, and checks that the promised ones still exist. The destination must be mounted. */
+  /**
+   * Records new backups, and checks that those that retention must keep still exist. The destination must be mounted.
+   */
   async update(): Promise<Backup[]> {
     const { cluster, app } = this.#parts;
     const files = await cluster.destinationFiles();
@@ -122,7 +131,10 @@ export class Backups {
     return added;
   }
 
-  /** Restores each good item under another name. With `again`, also those that pruning may have damaged since. */
+  /**
+   * Test-restores each good item under another name. With `again`, it repeats this for items that pruning may have
+   * damaged since.
+   */
   async probe({ again = false } = {}): Promise<void> {
     const { violations, setup } = this.#parts;
     for (const backup of this.all) {
@@ -164,15 +176,15 @@ export class Backups {
   }
 
   /**
-   * Releases the items that the policy no longer covers. Returns a function that names the invariant protecting an
-   * item, if any.
+   * Marks the items that the retention policy no longer covers as released. Returns a function that names the invariant
+   * that deleting an item would violate, if any.
    */
   #promises(): (backup: Backup, item: Item) => ViolationName | undefined {
     const { policy } = this;
     const reasons = new Map<Item, ReadonlyMap<Backup, "recent" | "periodic">>();
     const isManaged = ({ schedule }: Backup) => policy !== undefined && schedule === this.#schedule;
     const managed = this.all.filter(isManaged);
-    // The guide promises only the last good backup of a deleted item. Its earlier ones expire at the usual pace.
+    // The documentation promises only the last good backup of a deleted item. Its earlier backups expire as usual.
     const lastWithApp = managed.findLastIndex(({ versions }) => versions.some((version) => version !== noData));
     const sinceDeletion = managed.slice(lastWithApp + 1).filter(({ good }) => good.size === 0);
     for (const item of this.#items) {

@@ -1,4 +1,7 @@
-/** The model of the nodes' disks: the data that must still be on one, the snapshots, and the age of standby copies. */
+/**
+ * Models the nodes' disks in the randomized volume tests: which data must still exist, the snapshots, and the age of
+ * replicas. The holder is the node with a volume's primary copy, and the standby is the node with its replica.
+ */
 import type { App } from "./app.ts";
 import type { SequenceCluster, StoredCopy } from "./cluster.ts";
 import type { Setup, VolumeName } from "./plan.ts";
@@ -7,7 +10,7 @@ import type { Deletion, User, VolumeRow } from "./user.ts";
 import type { Violations } from "./violations.ts";
 
 const trashRetentionMs = 7 * 86_400_000;
-/** Reports round ages to seconds, and snapshots have times in seconds. */
+/** The tolerance for ages, because reports and snapshot times are rounded to seconds. */
 const roundingMs = 1500;
 
 interface KeptData {
@@ -68,7 +71,7 @@ export class Copies {
     return versionsOf("data", await this.stored());
   }
 
-  /** Reads a claim that a check has restored, and deletes it. */
+  /** Returns the version in a claim that a test restore created, and deletes the claim. */
   async takeProbe(claim: string, volume: VolumeName): Promise<Version> {
     const { user } = this.#parts;
     const { stdout } = await user.run(`get pvc ${claim} -n ${namespace} -o jsonpath={.spec.volumeName}`);
@@ -79,7 +82,7 @@ export class Copies {
     return versionIn(volume, copy?.text);
   }
 
-  /** The version of `volume` in a deletion that the trash lists, without its snapshots. */
+  /** Returns the version of `volume` in a trash entry, ignoring its snapshots. */
   async versionInTrash({ volumes }: Deletion, volume: VolumeName): Promise<Version | undefined> {
     const inside = (await this.stored()).filter(({ node, path }) =>
       volumes.some((each) => each.nodeName === node && path.startsWith(`${each.path}/`)),
@@ -98,7 +101,7 @@ export class Copies {
         violations.report(kept.invariant, `no disk has write ${kept.version} of ${kept.volume} any more`);
   }
 
-  /** Stops requiring the data in this node's trash, because a full pool may empty it. */
+  /** Stops requiring the data in this node's trash, because Wherry may empty the trash when the disk is full. */
   async releaseTrashOf(node: string): Promise<void> {
     const others = (await this.stored()).filter((copy) => copy.node !== node || !copy.path.includes("/.trash/"));
     this.#kept = this.#kept.filter((kept) => this.#isIn(others, kept));
@@ -161,13 +164,13 @@ export class Copies {
     }
   }
 
-  /** Checks a report's claim that the node has every write up to `completeUntilMs`. */
+  /** Checks a report's statement that the node has every write up to `completeUntilMs`. */
   async #checkAge(report: string, copy: ReportedCopy, completeUntilMs: number) {
     const { app, violations } = this.#parts;
     const stored = (await this.stored()).filter(({ path }) => path.includes(copy.name));
     const onNode = stored.filter(({ node }) => node === copy.node);
     const versions = versionsOf(copy.volume, onNode);
-    // The history learns of a promotion only when a pod starts on the new holder.
+    // Also accept the new holder's data, because the history learns of a promotion only when a pod starts there.
     const promoted = stored.filter(
       ({ node, path }) => node === copy.holder && node !== app.node && path.includes(`/volumes/${copy.name}/data/`),
     );

@@ -1,4 +1,4 @@
-/** Injects the faults of a sequence, and remembers which are active. At most one node is down at a time. */
+/** Injects the faults of a randomized volume test, and tracks which are active. At most one node is down at a time. */
 import type { DestinationState, DumpState, Outage, SequenceCluster } from "./cluster.ts";
 import type { User } from "./user.ts";
 

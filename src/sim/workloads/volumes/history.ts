@@ -1,4 +1,7 @@
-/** Every write of the application, as a tree, and the version that the application had at each time. */
+/**
+ * Records the test application's writes, and which version of the data it had at each time. The versions form a tree,
+ * because writes continue from an older version after a restore.
+ */
 import { noData, type Version } from "./shop.ts";
 
 interface Entry {
@@ -42,7 +45,7 @@ export class History {
     return at === ancestor;
   }
 
-  /** The first write of the data that `version` belongs to. */
+  /** Returns the oldest ancestor of `version`: the first write to the empty volumes. */
   rootOf(version: Version): Version {
     let at = version;
     while (this.#parents[at]) at = this.#parents[at] ?? noData;
@@ -57,13 +60,13 @@ export class History {
     return areWrites ? entries[0]?.fromMs : undefined;
   }
 
-  /** The versions that the application has had since `fromMs`. */
+  /** Returns the versions that the application has had since `fromMs`. */
   since(fromMs: number): Version[] {
     const first = this.#timeline.findLastIndex((entry) => entry.fromMs < fromMs);
     return this.#timeline.slice(Math.max(0, first)).map(({ version }) => version);
   }
 
-  /** When `version` stopped being the current one, or undefined if it still is. */
+  /** Returns the time when `version` stopped being the current one, or undefined if it still is. */
   outdatedAtMs(version: Version): number | undefined {
     return this.#timeline[this.#timeline.findLastIndex((entry) => entry.version === version) + 1]?.fromMs;
   }

@@ -1,4 +1,7 @@
-/** The state of one sequence, the checks that follow each of its steps, and the waits that its operations share. */
+/**
+ * The state of one randomized volume test, the checks that follow each step, and the waits that its operations share.
+ * The holder is the node with a volume's primary copy, and the standby is the node with its replica.
+ */
 import type { CommandResult } from "../../command_line.ts";
 import { App } from "./app.ts";
 import { Backups } from "./backups.ts";
@@ -10,10 +13,10 @@ import { claimOf, namespace, shopManifests } from "./shop.ts";
 import { User, type VolumeRow } from "./user.ts";
 import { Violations } from "./violations.ts";
 
-/** Long enough for an automatic failover, and for the kubelet's retries. */
+/** How long the application may take to start. It allows for an automatic failover and the kubelet's retries. */
 const startLimitMs = 100_000;
 
-/** The command that Wherry advises if the holder has returned with a pool that lacks the volume. */
+/** Returns the command that Wherry advises if the holder has restarted without the volume's data. */
 const lostDataAdvice = ({ replication }: VolumeRow) =>
   /has lost the data; .*"wherry ([^"]+)"/.exec(replication?.reason ?? "")?.[1];
 
@@ -32,7 +35,7 @@ export class Model {
   removals = 0;
   /** The volumes, as they were listed after the last step. */
   rows: readonly VolumeRow[] = [];
-  /** A saved copy of a node's pool, with a function that restores it. */
+  /** A saved copy of a node's storage pool, with a function that restores it. */
   olderDisk: { readonly node: string; readonly putBack: () => void } | undefined;
   #isIdle = false;
 
@@ -131,7 +134,7 @@ export class Model {
     return result;
   }
 
-  /** Waits until the schedule has finished an attempt that began at `sinceMs` or later. */
+  /** Waits until the backup schedule has finished an attempt that began at `sinceMs` or later. */
   async untilScheduled(sinceMs: number): Promise<void> {
     if (this.backups.policy === undefined) return;
     const hasRun = async () => (await this.user.lastAttemptMs()) > sinceMs - 1000;
@@ -211,7 +214,7 @@ export class Model {
     }
     const conflict = this.rows.find(({ replication }) => replication?.state === "Conflict");
     if (conflict?.claim === undefined) return advice.length > 0;
-    // The guide says to compare the copies and to choose one. Any choice is allowed.
+    // The documentation tells the user to compare the copies and choose one, so any choice must work.
     const choices = ((await this.user.copies(conflict.claim)) ?? []).filter(({ kind }) => kind !== "kept");
     const choice = choices.toSorted((one, other) => (other.epoch ?? 0) - (one.epoch ?? 0))[round % choices.length];
     this.app.expect(await this.copies.storedVersions());

@@ -1,11 +1,14 @@
-/** Draws a workload and a sequence of operations from a seed. Pure, so a sequence can be printed and shortened. */
+/**
+ * Generates a randomized volume test from a seed: a workload and a sequence of operations. The result is plain data, so
+ * it can be printed and shortened.
+ */
 import { SeededRandom } from "../../random.ts";
 import type { DestinationState, DumpState, Outage } from "./cluster.ts";
 
 export type VolumeName = "data" | "wal";
 /**
- * A node by its role when the operation runs: the holder of the application's volumes, their standby, or the third
- * node.
+ * Identifies a node by its role when the operation runs: the holder has the primary copy of the application's volumes,
+ * the standby has their replica, and the third node has neither.
  */
 export type Role = "holder" | "standby" | "third";
 
@@ -17,12 +20,12 @@ export interface Setup {
   readonly maxLossSeconds: number;
   readonly hasDump: boolean;
   readonly hasExcludes: boolean;
-  /** The application writes every second, and not only in `write` operations. */
+  /** If true, the application writes every second, and not only in `write` operations. */
   readonly isBusy: boolean;
   readonly restic: "0.14.0" | "0.18.0";
 }
 
-/** The command is killed, or the holder loses power, this long after the command starts. */
+/** Interrupts a command `afterMs` after it starts, by killing it or by cutting the power of the volumes' node. */
 export interface Interruption {
   readonly by: "kill" | "power";
   readonly afterMs: number;
@@ -37,7 +40,10 @@ export interface RetentionFlags {
 
 type Interruptible = { readonly interrupt?: Interruption };
 
-/** `pick` counts back from the newest backup, deletion or snapshot. An operation that does not apply is skipped. */
+/**
+ * One step of a test. `pick` selects a backup, deletion or snapshot, counting back from the newest. An operation that
+ * does not apply is skipped.
+ */
 export type Operation =
   | { readonly type: "write" }
   | { readonly type: "wait"; readonly seconds: number }
@@ -79,7 +85,7 @@ export interface PlanLimits {
   readonly length?: number;
 }
 
-/** Draws a few operations that belong together, such as a fault and something that it can affect. */
+/** Generates a few operations that belong together, such as a fault and something that it can affect. */
 type Phrase = () => Operation[];
 
 const simulatedOnly: readonly Operation["type"][] = [
@@ -91,7 +97,10 @@ const simulatedOnly: readonly Operation["type"][] = [
   "full-pool",
 ];
 
-/** Each seed uses a random subset of the phrases, so that particular combinations occur often ("swarm testing"). */
+/**
+ * Generates the plan for a seed. Each seed uses a random subset of the `Phrase` generators, so that particular
+ * combinations occur often ("swarm testing").
+ */
 export function drawPlan(seed: number, limits: PlanLimits = {}): Plan {
   const random = new SeededRandom(seed ^ 0x766f6c);
   const setup = { ...drawSetup(random), ...limits.setup };
@@ -229,7 +238,8 @@ class Draw {
   }
 
   /**
-   * A schedule operation. It has `--keep` with the probability `share`, and a periodic flag with half that probability.
+   * Returns an operation that sets the backup schedule. It has `--keep` with the probability `share`, and one of
+   * `--keep-daily`, `--keep-weekly` and `--keep-monthly` with half that probability.
    */
   schedule(share: number): Operation {
     const random = this.#random;

@@ -1,4 +1,7 @@
-/** The operations on snapshots, and those that move the application to another node. */
+/**
+ * The operations of the randomized volume tests that use snapshots or move the application to another node. The holder
+ * is the node with a volume's primary copy, and the standby is the node with its replica.
+ */
 import type { Model } from "./model.ts";
 import type { Operation } from "./plan.ts";
 import { claimOf, namespace, noData } from "./shop.ts";
@@ -40,7 +43,10 @@ export async function drain(model: Model, { interrupt }: Of<"drain">): Promise<v
   await model.until(async () => (await user.run(`uncordon ${node}`)).code === 0, 60_000);
 }
 
-/** Promotes each volume whose holder is off. The guide forbids it while the holder's pods may be running. */
+/**
+ * Promotes the replica of each volume whose holder is powered off. The documentation forbids this while the holder's
+ * pods may be running.
+ */
 export async function promote(model: Model): Promise<void> {
   const { faults, user, app, copies, setup, cluster } = model;
   const lost = faults.down?.outage === "power" ? faults.down.node : undefined;
@@ -64,7 +70,7 @@ export async function promote(model: Model): Promise<void> {
   }
 }
 
-/** The node loses power, and starts with the pool that `copy-disk` saved. */
+/** Cuts a node's power, and restarts it with the older disk contents that the `copy-disk` operation saved. */
 export async function putOlderDiskBack(model: Model): Promise<void> {
   const { olderDisk, faults, app, copies } = model;
   if (olderDisk === undefined || faults.down !== undefined) return;

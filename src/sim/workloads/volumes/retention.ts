@@ -1,4 +1,7 @@
-/** Computes which backups the guide promises to keep. It deliberately does not use the product's retention code. */
+/**
+ * Computes which backups the documentation promises to keep. It is a test oracle, so it deliberately does not use
+ * Wherry's own retention code.
+ */
 import type { RetentionFlags } from "./plan.ts";
 
 export type Policy = Required<RetentionFlags>;
@@ -12,7 +15,9 @@ const periodOf = {
   monthly: (timeMs: number) => new Date(timeMs).toISOString().slice(0, 7),
 };
 
-/** Returns the backups to keep, each with the reason. `good` has the good backups of one item, oldest first. */
+/**
+ * Returns the backups to keep, each with the reason. `good` has the intact backups of one volume or dump, oldest first.
+ */
 export function retained<T extends { readonly timeMs: number }>(
   good: readonly T[],
   policy: Policy,

@@ -1,5 +1,6 @@
 /**
- * Tests the model itself: each check must catch a fault that is injected on purpose. scripts/test.ts runs the seeds.
+ * Tests the checks of the randomized volume tests: each must catch a fault that is injected on purpose. scripts/test.ts
+ * runs the randomized tests themselves.
  */
 import { beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import type { CommandResult } from "../../command_line.ts";
@@ -23,7 +24,7 @@ const backup: Operation = { type: "backup", withVolumes: true };
 const restore: Operation = { type: "restore", pick: 0 };
 const succeeded: CommandResult = { code: 0, stdout: "", stderr: "" };
 
-/** Replaces the commands that match. `run` runs the real one. */
+/** Intercepts the commands that match `pattern`. `replace` may call `run` to run the real command. */
 function onCommand(
   pattern: RegExp,
   replace: (run: () => Promise<CommandResult>, cluster: SimCluster) => Promise<CommandResult>,
@@ -111,7 +112,7 @@ test.each(faults)("an injected fault is reported as %s", async (name, setup, ope
   expect(value.violations.map((violation) => violation.name)).toContain(name);
 });
 
-test("a seed has the same trace each time", async () => {
+test("the same seed produces the same trace", async () => {
   const plan = drawPlan(2);
   expect((await simulatePlan(2, plan)).hash).toBe((await simulatePlan(2, plan)).hash);
 });
@@ -122,7 +123,7 @@ test("shrinking keeps only the operations that a violation needs", async () => {
   expect((await shrinkPlan(1, plan, "backup-not-saved", lie)).operations).toEqual([backup]);
 });
 
-test("the model's retention keeps the newest backups, and the last of each period that has one", () => {
+test("the expected retention keeps the newest backups and the last of each period", () => {
   const days = ["01-04", "01-30", "03-01", "03-02", "03-03"];
   const backups = days.map((day) => ({ day, timeMs: Date.parse(`2026-${day}`) }));
   const kept = retained(backups, { keep: 1, daily: 0, weekly: 2, monthly: 2 });

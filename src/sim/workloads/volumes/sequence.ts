@@ -1,4 +1,4 @@
-/** Runs a plan on a cluster, and checks the invariants after each step. */
+/** Runs a randomized volume test on a cluster, and checks the invariants after each step. */
 import { describeFields, type SequenceResult } from "../sequences.ts";
 import { backUp, backUpOtherCluster, changeSchedule, passDays, restore, turnScheduleOff } from "./backup_operations.ts";
 import type { SequenceCluster } from "./cluster.ts";
@@ -33,7 +33,7 @@ export async function runSequence(cluster: SequenceCluster, { setup, operations 
   return { violations: violations.found, transcript: user.transcript };
 }
 
-/** Waits until the standby has a copy with data, because most faults are only interesting after that. */
+/** Waits until a second node has a replica with data, because most faults are only interesting after that. */
 async function untilProtected(model: Model): Promise<void> {
   const hasCopy = async () => {
     const nodes = new Set((await model.copies.stored()).map(({ node }) => node));

@@ -1,4 +1,7 @@
-/** The application's objects and files. Each volume has a state file that names the volume and its last write. */
+/**
+ * The objects and files of the application in the randomized volume tests. Each volume has a state file with the
+ * volume's name and the number of its last write.
+ */
 import type { SequenceCluster } from "./cluster.ts";
 import type { Setup, VolumeName } from "./plan.ts";
 
@@ -11,6 +14,7 @@ export const claimOf = (volume: VolumeName): string => `${volume}-db-0`;
 /** The number of a write. */
 export type Version = number;
 export const noData: Version = 0;
+/** The version of a state file that belongs to another volume or cluster. */
 export const foreignData: Version = -1;
 
 export const stateText = (volume: VolumeName, version: Version): string => `${volume} ${version}`;
@@ -23,8 +27,8 @@ export function versionIn(volume: VolumeName, text: string | undefined): Version
 const list = (items: readonly object[]) => JSON.stringify({ apiVersion: "v1", kind: "List", items });
 
 /**
- * The application's manifests. `all` installs everything, `workload` is only the workload, and `base` is the namespace
- * and any StorageClass.
+ * Returns the application's manifests. `all` installs everything, `workload` is only the workload, and `base` is the
+ * namespace and any StorageClass.
  */
 export function shopManifests(setup: Setup, { container, dumpCommand }: SequenceCluster) {
   const storageClassName = setup.storage === "local-path" ? setup.storage : `shop-${setup.storage}`;

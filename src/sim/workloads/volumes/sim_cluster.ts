@@ -1,4 +1,4 @@
-/** One or three simulated servers for a volume sequence. */
+/** Simulates one or three servers for the randomized volume tests. */
 import { sleep } from "../../../env/clock.ts";
 import type { ContainerConfig } from "../../../node/container/runtime.ts";
 import { type CommandOptions, type CommandResult, runWherry } from "../../command_line.ts";
@@ -171,7 +171,7 @@ function powerOff(node: SimulatedNode): void {
   node.guard.reboot();
 }
 
-/** The host path of a path in the container, such as "/data/state". */
+/** Returns the host path for a path in the container, such as "/data/state". */
 function hostPath({ mounts }: ContainerConfig, path: string): string {
   const mount = mounts.find(({ containerPath }) => path.startsWith(`${containerPath}/`));
   return `${mount?.hostPath}${path.slice(mount?.containerPath.length)}`;

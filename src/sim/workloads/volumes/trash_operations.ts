@@ -1,4 +1,4 @@
-/** The operations that delete the application and bring it back. */
+/** The operations of the randomized volume tests that delete and undelete the application. */
 import type { Model } from "./model.ts";
 import type { Operation } from "./plan.ts";
 import { claimOf, namespace, noData, type Version } from "./shop.ts";
@@ -51,7 +51,7 @@ interface Undeletable {
   readonly deletions: readonly Deletion[];
 }
 
-/** The versions for which the trash lists all of the application's volumes, newest first. */
+/** Returns the data versions for which the trash lists all of the application's volumes, newest first. */
 async function undeletable({ user, copies, setup }: Model): Promise<Undeletable[]> {
   const listed = (await user.trash()) ?? [];
   const found: { readonly deletion: Deletion; readonly volume: string; readonly version: Version }[] = [];

@@ -1,4 +1,4 @@
-/** Runs commands and reads their reports, as an administrator does. */
+/** Simulates an administrator who runs `wherry` commands and parses their output, for the randomized volume tests. */
 import { z } from "zod";
 import type { CommandResult } from "../../command_line.ts";
 import type { SequenceCluster } from "./cluster.ts";
@@ -95,7 +95,10 @@ export class User {
     if (result.code !== 0) this.#violations.report("command-fails", `wherry ${line}: ${outputOf(result)}`);
   }
 
-  /** The bound volumes of the application's namespace. Like every report, it is undefined if the command fails. */
+  /**
+   * Returns the bound volumes of the application's namespace. Like the other list methods, it returns undefined if the
+   * command fails.
+   */
   async volumes(): Promise<VolumeRow[] | undefined> {
     const report = await this.#json(`volume list -n ${namespace}`, reports.volumes);
     return report?.items.filter(({ phase }) => phase !== "Released");
@@ -113,7 +116,7 @@ export class User {
     return (await this.#json(`volume snapshot list ${claim} -n ${namespace}`, reports.snapshots))?.snapshots;
   }
 
-  /** The start time of the schedule's last finished attempt, or 0. */
+  /** Returns the start time of the backup schedule's last finished attempt, or 0. */
   async lastAttemptMs(): Promise<number> {
     const state = (await this.#json("get configmap wherry-backup -n kube-system", reports.schedule))?.data;
     return Date.parse(state?.tried ?? state?.last ?? "") || 0;

@@ -1,6 +1,6 @@
 import { ViolationList } from "../sequences.ts";
 
-/** The invariants of the volume sequences. Scripts and tests depend on these names. */
+/** The invariants of the randomized volume tests. Scripts and tests depend on these names. */
 export const invariants = {
   "mixed-instants": "A running pod sees all of its volumes at one instant",
   "unexpected-data": "A pod starts on the last written data, or on data that a command was asked for",
@@ -34,7 +34,7 @@ export const invariants = {
 
 export type ViolationName = keyof typeof invariants;
 
-/** After a violation of one of these, the model still matches the cluster, so the sequence continues. */
+/** The violations that do not stop a test, because its expected state still matches the cluster. */
 const reportsOnly: readonly ViolationName[] = [
   "backup-age-too-low",
   "copy-age-too-low",
