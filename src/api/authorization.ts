@@ -14,7 +14,7 @@ export interface ResourceAttributes {
   readonly subresource?: string | undefined;
   /** Absent for all namespaces and for cluster-scoped resources. */
   readonly namespace?: string | undefined;
-  /** For a list or a watch, the name that its field selector requires. */
+  /** The object's name. For a list or a watch, it comes from a metadata.name field selector. */
   readonly name?: string | undefined;
   /** The raw field selector of a list or a watch. */
   readonly fieldSelector?: string | undefined;
@@ -36,12 +36,18 @@ export interface Decision {
   readonly reason?: string;
 }
 
-/** Decides synchronously from memory, because it runs for every request and inside CEL expressions. */
+/**
+ * Authorizes requests. Decisions are made synchronously from in-memory data, because they are needed for every request
+ * and inside CEL expressions.
+ */
 export interface Authorizer {
   decide(attributes: Attributes): Decision;
   /** The rules that `identity` has in `namespace`. Permissions that rules cannot express are omitted. */
   rulesOf(identity: Identity, namespace: string): EffectiveRules;
-  /** Set until the roles are loaded. Before that, the authorizer may deny requests that it should allow. */
+  /**
+   * Resolves when the roles are loaded, and is undefined afterwards. Until then, the authorizer may deny requests that
+   * it should allow.
+   */
   readonly loading?: Promise<void> | undefined;
 }
 
@@ -61,7 +67,7 @@ const allowed: Decision = { allowed: true };
 const denied: Decision = { allowed: false };
 const noRules: EffectiveRules = { rules: [], problems: [] };
 
-/** Allows everything for system:masters regardless of roles, so that the cluster's owner cannot be locked out. */
+/** Allows everything for system:masters regardless of roles, so that the cluster administrator cannot be locked out. */
 export const mastersAuthorizer: Authorizer = {
   decide: ({ identity }) => (isMaster(identity) ? allowed : denied),
   // The group is also bound to cluster-admin, so RBAC reports its rules.
@@ -108,7 +114,7 @@ export function forbidden(attributes: Attributes, reason: string): StatusError {
   return forbiddenObject(attributes, attributes.name ?? "", explained);
 }
 
-/** `User "x" cannot get resource "pods" in API group "" in the namespace "y"`. */
+/** Formats a denial: `User "x" cannot get resource "pods" in API group "" in the namespace "y"`. */
 export function forbiddenMessage(attributes: Attributes): string {
   const user = `User ${JSON.stringify(attributes.identity.name)}`;
   if ("path" in attributes) return `${user} cannot ${attributes.verb} path ${JSON.stringify(attributes.path)}`;
@@ -121,7 +127,7 @@ export function forbiddenMessage(attributes: Attributes): string {
   return `${user} cannot ${verb} resource "${what}" in API group "${group}" ${where}`;
 }
 
-/** `clusterroles.rbac.authorization.k8s.io "x" is forbidden: WHY`. */
+/** Builds a 403 with a message such as `clusterroles.rbac.authorization.k8s.io "x" is forbidden: WHY`. */
 export function forbiddenObject(
   { group, resource }: { readonly group: string; readonly resource: string },
   name: string,

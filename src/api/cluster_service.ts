@@ -10,37 +10,41 @@ export interface ClusterService {
    */
   readonly caPem: string;
   /**
-   * Adds a member if the token is valid. `applicant` reads the request body, and is called only after that check. A
-   * host that joins again has no data yet, and gets a new member ID. A witness receives no secrets.
+   * Adds a member to the cluster if the join token is valid. `applicant` reads the request body, and is called only
+   * after the token is verified. A host that rejoins starts without data and gets a new member ID. A witness (a member
+   * that only votes in Raft) receives no secrets.
    */
   admit(token: string, applicant: () => Promise<JoiningMember>): Promise<JoinGrant | MemberGrant>;
   /** Creates a join token. */
   createToken(tokenRequest: JoinTokenRequest): Promise<GrantedToken>;
   members(): Promise<ClusterMembers>;
-  /** The worker nodes. Absent if this server does not support agents. */
+  /** Lists the agents (worker nodes). Absent if this server does not support agents. */
   agents?(): readonly AgentStatus[];
   /**
-   * Removes a member by name or hexadecimal ID. Rejects with NotFound, or with Conflict if the remaining members could
-   * not continue.
+   * Removes a member by name or hexadecimal ID. Throws NotFound for an unknown member, and Conflict if the cluster
+   * could not keep running without the member.
    */
   remove(member: string): Promise<void>;
   /** Rotates the key for encryption at rest. Resolves to the number of rewritten values. */
   rotateEncryptionKey(): Promise<number>;
   /** A backup of the cluster, including its secrets, in the format of backup/archive.ts. */
   backup(hasVolumeData?: boolean): AsyncIterable<Uint8Array>;
-  /** Installs the keys that the rotating server sends. */
+  /** Installs the encryption keys that another server sends during a key rotation. */
   adoptEncryptionKeys(keys: readonly string[]): Promise<void>;
 }
 
 export interface AgentStatus {
   readonly name: string;
-  /** The names of the servers that it is connected to. */
+  /** The names of the servers that the agent is connected to. */
   readonly servers: readonly string[];
-  /** Whether it may read the Secrets of Ingresses and Gateways. */
+  /** Whether the agent may read the TLS Secrets of Ingresses and Gateways. */
   readonly ingress: boolean;
-  /** RFC 3339. */
+  /** When the agent joined, in RFC 3339. */
   readonly joinedAt: string;
-  /** The last host that was rejected because it has this agent's key too. `refusedAt` is RFC 3339. */
+  /**
+   * The most recent host that was rejected for presenting the same key as this agent, such as a cloned VM. `refusedAt`
+   * is RFC 3339.
+   */
   readonly clone?: { readonly address: string; readonly refusedAt: string };
 }
 
@@ -87,7 +91,7 @@ export const JoinTokenRequest = z.strictObject({
   /** Default: one day. Maximum: one year. */
   ttlSeconds: z.int().min(60).max(31_536_000).default(86_400),
   description: z.string().max(256).default(""),
-  /** If absent, the token admits every role. */
+  /** The role that a host may join with. If absent, the token is valid for every role. */
   role: z.enum(joinRoles).optional(),
 });
 export type JoinTokenRequest = z.infer<typeof JoinTokenRequest>;
@@ -104,7 +108,7 @@ export const SharedCredentials = z.object({
   /** The cluster CA, which issues the servers' certificates. */
   authority: z.object({ certificatePem: z.string(), privateKeyPem: z.string() }),
   adminToken: z.string(),
-  /** If absent, the key is derived from the CA. */
+  /** The keys for encryption at rest. If absent, the key is derived from the CA. */
   encryptionKeys: EncryptionKeys.optional(),
   settings: ClusterSettings,
 });
@@ -131,7 +135,10 @@ export const ClusterMembers = z.object({
       missingSinceStart: z.boolean().optional(),
       /** If the member's disk is full, the directory that needs free space. */
       fullDisk: z.string().optional(),
-      /** The last host that the responding server rejected because it also has this member's key. */
+      /**
+       * The most recent host that the responding server rejected for presenting the same key as this member, such as a
+       * cloned VM.
+       */
       clone: z.object({ address: z.string(), refusedAt: z.string() }).optional(),
     }),
   ),

@@ -4,7 +4,7 @@
  * defaulting, admission, validation, optimistic concurrency, storage and watch.
  */
 export interface ApiCore {
-  /** Rejects only with StatusError. */
+  /** Handles a request. Throws only StatusError. */
   call(request: CoreRequest): Promise<CoreResponse>;
   /**
    * Yields events until `signal` aborts or the server ends the watch. Throws StatusError: immediately for an invalid or
@@ -12,8 +12,8 @@ export interface ApiCore {
    */
   watch(request: CoreWatchRequest, signal: AbortSignal): AsyncIterable<CoreEvent>;
   /**
-   * Runs admission for an authorized connection to a subresource (exec, attach, portforward, proxy). Resolves to
-   * warnings, or rejects with StatusError.
+   * Runs admission for an authorized connection to a subresource (exec, attach, portforward, proxy). Returns warnings
+   * for the client, or throws StatusError.
    */
   connect(request: CoreConnectRequest): Promise<readonly string[]>;
 }
@@ -41,14 +41,17 @@ export interface CoreRequest extends CoreTarget {
   /** The body as JSON, also if it was sent as protobuf. Its types are unchecked. The core may mutate it. */
   readonly body?: unknown;
   /**
-   * Duplicate keys for strict field validation: `duplicate field "spec.x"` for JSON, or `line 9: key "x" already set in
-   * map` for YAML.
+   * Messages about duplicate keys in the body, for strict field validation. Examples: `duplicate field "spec.x"` for
+   * JSON, and `line 9: key "x" already set in map` for YAML.
    */
   readonly decodeProblems?: readonly string[];
   readonly patchType?: string | undefined;
   /** Allows a very long list to be returned in pages (`CoreResponse.rest`), so that it is never fully in memory. */
   readonly byPages?: boolean;
-  /** A fencing term. Writes are rejected unless it is the current leader's term, so a former leader cannot write. */
+  /**
+   * The Raft term of the calling controller, used as a fencing token. If set, writes are rejected unless it is the
+   * current leader's term, so a former leader cannot write.
+   */
   readonly term?: number | undefined;
   /** Admission adds audit annotations to this map, keyed by "DOMAIN/KEY". */
   readonly auditAnnotations?: Map<string, string> | undefined;
@@ -70,7 +73,10 @@ export interface CoreResponse {
 export interface CoreWatchRequest extends CoreTarget {
   readonly identity: Identity;
   readonly query: Readonly<Record<string, string>>;
-  /** Called if the watcher's queue is full and it has stopped reading. It then receives only the queued events. */
+  /**
+   * Called if the watcher is dropped because it stopped reading and its queue is full. The watcher then receives only
+   * the events that are already queued.
+   */
   readonly dropped?: () => void;
 }
 

@@ -22,7 +22,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(dataDir, { recursive: true, force: true }));
 
-test("the CA is created once, and only its owner can read its key", async () => {
+test("the CA is created once, and its key file has mode 0600", async () => {
   const first = await loadCa(pki, options());
   expect(await loadCa(pki, options())).toEqual(first);
   expect(statSync(join(dataDir, "pki", "ca.key")).mode & 0o777).toBe(0o600);
@@ -34,7 +34,7 @@ test("the CA is not created until the clock is set", async () => {
   await loadCa(pki, options());
 });
 
-test("the server certificate covers all names, and is reused until a name is missing or it is about to expire", async () => {
+test("the server certificate is reused until a name is missing or it is about to expire", async () => {
   const ca = await loadCa(pki, options());
   const loadAt = (nowMs: number, more = names) => loadServerCertificate(pki, ca, more, { ...options(), nowMs });
   const now = realClock.now();
@@ -54,7 +54,7 @@ test("the server certificate covers all names, and is reused until a name is mis
   expect((await pki.inspect(moved.certificatePem)).ipAddresses).toContain("192.0.2.8");
 });
 
-test("certificates are valid after a clock that was ahead at the first start is corrected", async () => {
+test("certificates are valid after correcting a clock that ran ahead at the first start", async () => {
   const now = realClock.now();
   const ahead = realPki({ ...realClock, now: () => now + 30 * dayMs }, realRandom);
   const ca = await loadCa(ahead, options());
@@ -82,7 +82,7 @@ function powerCutAt(name: string): Disk {
   };
 }
 
-test("a renewal that is interrupted between key and certificate is repeated at the next start", async () => {
+test("a renewal is repeated at the next start if it wrote the key but not the certificate", async () => {
   const ca = await loadCa(pki, options());
   const loadCertificateAt = (nowMs: number, disk: Disk = realDisk) =>
     loadServerCertificate(pki, ca, names, { ...options(), disk, nowMs });
@@ -95,12 +95,12 @@ test("a renewal that is interrupted between key and certificate is repeated at t
   expect(await loadCertificateAt(now)).toEqual(second);
 });
 
-test("a CA whose creation was interrupted is created again, because no client trusts it yet", async () => {
+test("the CA is created again if its first creation was interrupted", async () => {
   await expect(loadCa(pki, { ...options(), disk: powerCutAt("ca.crt") })).rejects.toThrow("no power");
   expect(await pki.matches(await loadCa(pki, options()))).toBe(true);
 });
 
-test("a damaged CA that clients trust is never replaced, and the error names the files and the fix", async () => {
+test("a damaged CA is not replaced, and the error explains how to restore it", async () => {
   const file = (name: string) => join(dataDir, "pki", name);
   const ca = await loadCa(pki, options());
   await loadServerCertificate(pki, ca, names, { ...options(), nowMs: realClock.now() });
@@ -140,7 +140,7 @@ test("a kubeconfig contains the server, its CA and the token", () => {
   });
 });
 
-test("the server's certificate is re-issued when a name is added to or removed from the extra names", async () => {
+test("the server certificate is re-issued when its extra names change", async () => {
   const ca = await loadCa(pki, options());
   const load = (...extraNames: string[]) =>
     loadServerCertificate(pki, ca, { ...names, extraNames }, { ...options(), nowMs: realClock.now() });

@@ -12,7 +12,7 @@ import { ipFamily } from "../lib/ip.ts";
 const caValidityDays = 3650;
 const serverDays = 365;
 const dayMs = 86_400_000;
-/** A clock that reports an earlier time than this has not been set. */
+/** If the system clock is earlier than this time, it is assumed not to be set yet. */
 const clockIsSetMs = Date.UTC(2025, 0, 1);
 /**
  * How often a served certificate is checked. The wall clock can jump, for example when it is set after boot, and a
@@ -40,7 +40,10 @@ export interface ServerNames {
   readonly extraNames?: readonly string[];
 }
 
-/** The CA cannot be loaded or created. Clients trust an existing CA, so it is never replaced automatically. */
+/**
+ * Thrown if the CA cannot be loaded or created. An existing CA is never replaced automatically, because clients trust
+ * it.
+ */
 export class CaError extends Error {
   override readonly name = "CaError";
 }
@@ -66,7 +69,7 @@ export async function loadCa(pki: Pki, options: CredentialOptions): Promise<KeyP
   return created;
 }
 
-/** Throws CaError if the host's clock is not set. */
+/** Creates a CA. Throws CaError if the host's clock is not set. */
 export async function createCa(pki: Pki, commonName: string): Promise<KeyPair> {
   const created = await pki.createCa(commonName, caValidityDays);
   const createdMs = (await pki.inspect(created.certificatePem)).notAfter - caValidityDays * dayMs;
@@ -80,7 +83,10 @@ export async function createCa(pki: Pki, commonName: string): Promise<KeyPair> {
   return created;
 }
 
-/** Writes the CA and admin token of the cluster that this server joins. Call it before a CA is created. */
+/**
+ * Saves the CA and admin token of the cluster that this server joins. Call it before `loadCa`, which would otherwise
+ * create a new CA.
+ */
 export async function adoptCredentials(
   options: CredentialOptions,
   { authority: ca, adminToken }: { readonly authority: KeyPair; readonly adminToken: string },
@@ -109,8 +115,8 @@ export async function loadPeerIdentity(pki: Pki, nodeName: string, options: Cred
 }
 
 /**
- * The server's certificate for all of its names, re-issued if a name is missing or was removed, it expires soon, or the
- * CA changed.
+ * Loads the API server's certificate. Re-issues the certificate if a name is missing from it, an extra name was removed
+ * from the configuration, it expires soon, or the CA changed.
  */
 export async function loadServerCertificate(
   pki: Pki,
@@ -127,8 +133,8 @@ export async function loadServerCertificate(
     ipAddresses: [...new Set(["127.0.0.1", "::1", ...names.nodeIps, names.serviceIp, ...extraIps])],
     usages: ["server"] as const,
   };
-  // Record the extra names in a file. The certificate alone cannot distinguish a removed name from an address that the
-  // host has temporarily lost.
+  // Record the configured extra names in a file, to detect when one is removed. The certificate alone cannot show this:
+  // a surplus address in it may also be a node IP that the host has temporarily lost.
   const listPath = `${dataDir}/pki/apiserver.names`;
   const issuedFor = (await disk.exists(listPath)) ? new TextDecoder().decode(await disk.readFile(listPath)) : "";
   const isStale = issuedFor !== extra.join("\n");
@@ -165,7 +171,8 @@ export async function loadCertificate(
   const hasAllNames =
     dnsNames.every((name) => info.dnsNames.includes(name)) &&
     ipAddresses.every((address) => info.ipAddresses.map(canonicalIp).includes(canonicalIp(address)));
-  // A time before the CA's start means that the clock is wrong. The certificate will be valid again once it is set.
+  // If the current time is before the CA's notBefore, the clock is wrong. Keep the certificate, which will be valid
+  // again once the clock is set.
   const isClockUnset = options.nowMs < issuer.notBefore;
   const isWithinValidity =
     isClockUnset || (info.notAfter - options.nowMs > renewBeforeMs && info.notBefore <= options.nowMs);
@@ -185,8 +192,8 @@ export async function loadAdminToken(options: CredentialOptions, configured?: st
   const path = tokenPath(dataDir);
   if (await disk.exists(path)) {
     const token = new TextDecoder().decode(await disk.readFile(path)).trim();
-    // Replace the stored token if it is a join token. A server of an earlier release could pass one on as the admin
-    // token, in a join or in a backup.
+    // Replace the stored token if it is a join token. Older releases could mistakenly hand out a join token as the
+    // admin token, to a joining server or in a backup.
     if (token !== "" && !isJoinToken(token)) return token;
   }
   const token = Array.from(random.bytes(32), (byte) => byte.toString(16).padStart(2, "0")).join("");
@@ -264,7 +271,10 @@ async function readPair(
   return (await pki.matches(pair)) ? pair : "mismatch";
 }
 
-/** Writes the key first, so that a certificate always has a key file. After a crash, the key may be newer. */
+/**
+ * Writes a key and its certificate. The key is written first, so that a certificate always has a key file. After a
+ * crash, the key may be newer than the certificate.
+ */
 async function writePair({ disk, dataDir }: CredentialOptions, name: string, pair: KeyPair): Promise<void> {
   const { certificate, key } = pathsOf(dataDir, name);
   const encoder = new TextEncoder();

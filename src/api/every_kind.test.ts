@@ -1,7 +1,8 @@
 /**
- * Runs every served kind through the API with its example, src/kinds/examples/GROUP/PLURAL.VERSION[.GROUP].yaml. The
- * last document in the file is the example, with a status if the kind has one. Earlier documents are its prerequisites.
- * A kind without an example fails the test.
+ * Tests the full lifecycle of every served kind through the API, using the kind's example file,
+ * src/kinds/examples/GROUP/PLURAL.VERSION[.GROUP].yaml. The last YAML document in the file is the example object, with
+ * a status if the kind has one. Earlier documents are objects that must exist first. The test fails for a kind without
+ * an example.
  */
 import { describe, expect, test } from "bun:test";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
@@ -31,7 +32,7 @@ function documentsOf(kind: AnyKind): Fields[] {
   });
 }
 
-/** Requests about the objects of one kind. */
+/** Sends API requests for the objects of one kind. */
 class Client {
   readonly #cluster: TestCluster;
   readonly #kind: AnyKind;
@@ -186,7 +187,7 @@ test("every example belongs to a served kind", () => {
 test.each([
   ["devicetaintrules", { taint: { key: "a", effect: "NoExecute" } }, "this rule has no effect"],
   ["csidrivers", { nodeAllocatableUpdatePeriodSeconds: 60 }, "nodeAllocatableUpdatePeriodSeconds has no effect"],
-])("a setting of %s that Wherry does not implement returns a warning", async (plural, spec, text) => {
+])("%s: returns a warning for a setting that Wherry does not implement", async (plural, spec, text) => {
   const cluster = await TestCluster.started();
   const { warnings } = await cluster.send(
     "create",

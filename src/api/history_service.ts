@@ -1,7 +1,7 @@
 import type { Event } from "../kinds/core/event_versions.ts";
 import type { Observed } from "../kinds/kind.ts";
 
-/** The Events of the last few days, which server/history/ retains. */
+/** Provides the Kubernetes Events of the last few days, including expired ones. Implemented in server/history/. */
 export interface HistoryService {
   /** Returns the events, oldest first. */
   read(query: HistoryQuery): Promise<readonly Observed<Event>[]>;

@@ -14,7 +14,10 @@ export interface GroupVersionKind {
 export interface AdmissionRequest {
   /** The kind of the resource in the URL. For a subresource, it is the parent's kind. */
   readonly kind: AnyKind;
-  /** The kind in the URL. Set only if `kind` is another version, for a webhook or policy (request_versions.ts). */
+  /**
+   * The kind in the URL. Set only if the request was converted to another API version for a webhook or policy, in which
+   * case `kind` is the converted version. See request_versions.ts.
+   */
   readonly requestKind?: AnyKind;
   readonly operation: "CREATE" | "UPDATE" | "DELETE" | "CONNECT";
   readonly subresource: string | undefined;
@@ -26,24 +29,30 @@ export interface AdmissionRequest {
   readonly dryRun: boolean;
   /** The fields of the request's CreateOptions, UpdateOptions or DeleteOptions. */
   readonly options?: Readonly<Record<string, unknown>>;
-  /** Absent for DELETE. `mutate` may modify it in place. */
+  /** The new object. Absent for DELETE. `mutate` may modify the object in place. */
   readonly object: ApiObject | undefined;
-  /** Absent for CREATE and CONNECT. */
+  /** The stored object before this request. Absent for CREATE and CONNECT. */
   readonly old: StoredObject | undefined;
   /**
-   * Comparisons that the decision depends on. They are added to the write's transaction. If one fails, admission runs
-   * again, so plugins must be idempotent.
+   * Store comparisons that the admission decision depends on. They are added to the write's transaction. If a
+   * comparison fails, admission runs again, so plugins must be idempotent.
    */
   readonly conditions: Compare[];
   /** Warnings for the client. Duplicates are removed later. */
   readonly warnings: string[];
   /** Annotations for the audit log, keyed by "DOMAIN/KEY". */
   readonly auditAnnotations: Map<string, string>;
-  /** A plugin sets `wanted` if other plugins should see its change. All `mutate` steps then rerun with `again` true. */
+  /**
+   * A plugin sets `wanted` to request a second pass of all `mutate` steps, so that other plugins see its change.
+   * `again` is true during the second pass.
+   */
   readonly reinvocation: { wanted: boolean; again: boolean };
 }
 
-/** Either step denies the request by throwing StatusError. All `mutate` steps run before any `validate` step. */
+/**
+ * An admission plugin. `mutate` and `validate` deny a request by throwing StatusError. All plugins' `mutate` steps run
+ * before any `validate` step.
+ */
 export interface AdmissionPlugin {
   readonly name: string;
   mutate?(request: AdmissionRequest): void | Promise<void>;

@@ -75,7 +75,7 @@ describe("a ClusterTrustBundle", () => {
     expect(await messageOf(create("bad", { trustBundle }))).toContain(message);
   });
 
-  test("may have CRLF line endings, and is named after its signer, which cannot change", async () => {
+  test("accepts CRLF line endings, requires the signer's name prefix, and has an immutable signer", async () => {
     const plain = await create("plain", { trustBundle: ca.replaceAll("\n", "\r\n") }, user("writer"));
     expect(await messageOf(create("a:b", { trustBundle: ca }))).toContain('must not have ":"');
     expect(await messageOf(create("other", { signerName, trustBundle: ca }))).toContain("prefix example.com:signer:");
@@ -85,7 +85,7 @@ describe("a ClusterTrustBundle", () => {
     );
   });
 
-  test("with a signer requires the attest permission, even to change only its labels", async () => {
+  test("requires the attest permission on its signer, even for a label change", async () => {
     const [name, spec] = ["example.com:signer:a", { signerName, trustBundle: ca }];
     expect(await messageOf(create(name, spec, user("writer")))).toContain("not permitted to attest");
     await create(name, spec);
@@ -212,7 +212,7 @@ describe("a PodCertificateRequest", () => {
     for (const send of denied) expect((await rejectionOf(send())).code).toBe(403);
   });
 
-  test("is issued or denied once, by a user with the sign permission, and the certificate must match", async () => {
+  test("can be issued or denied only once, and only with the sign permission and a matching certificate", async () => {
     const [own, other] = [await request(), await request()];
     const good = await issuedStatus(own);
     expect(await messageOf(updateStatus(own, good, user("writer")))).toContain('is not permitted to "sign"');

@@ -44,7 +44,10 @@ export class CertificateRequests implements AdmissionPlugin {
     else if (plural === "podcertificaterequests") this.#validatePodRequest(request);
   }
 
-  /** Writing a signer's bundle needs the verb `attest` on that signer. The garbage collector's changes are exempt. */
+  /**
+   * Checks that the user has the verb `attest` on the ClusterTrustBundle's signer. Updates that leave the spec, labels
+   * and annotations unchanged, such as the garbage collector's, are exempt.
+   */
   #validateBundle({ kind, name, identity, object, old }: AdmissionRequest): void {
     const signer = signerOf(object);
     if (object === undefined || signer === "" || this.#isAllowed(identity, "attest", signer)) return;
@@ -61,7 +64,10 @@ export class CertificateRequests implements AdmissionPlugin {
     );
   }
 
-  /** Changing a request's status needs the verb `sign`. Kubernetes reports this as a validation error, not as 403. */
+  /**
+   * Checks that a user who changes a PodCertificateRequest's status has the verb `sign` on its signer. Kubernetes
+   * reports a denial as a validation error, not as 403.
+   */
   #validatePodRequest({ kind, name, subresource, identity, object, old }: AdmissionRequest): void {
     const signer = signerOf(old);
     if (subresource !== "status" || equalJson(object?.status, old?.status) || this.#isAllowed(identity, "sign", signer))
@@ -103,7 +109,7 @@ function signerOf(request: Readonly<Fields> | undefined): string {
   return isRecord(spec) && typeof spec.signerName === "string" ? spec.signerName : "";
 }
 
-/** Returns false for an unparsable request, which validation rejects. */
+/** Whether the CSR requests the group system:masters. Returns false for an unparsable CSR, which validation rejects. */
 function requestsMasters(request: Readonly<Fields> | undefined): boolean {
   const der = derOf(request);
   return der !== undefined && mastersInDer.some((organisation) => der.includes(organisation));
@@ -124,7 +130,8 @@ function derOf(request: Readonly<Fields> | undefined): string | undefined {
 const commonName = "\x06\x03\x55\x04\x03";
 
 /**
- * Returns why a node may not request this certificate, if there is a reason. A kubelet certificate must name the node.
+ * Returns an error message if the node may not create this CSR. The common name of a kubelet certificate must be the
+ * node's user name.
  */
 export function nodeRequestProblem(node: string, request: Readonly<Fields> | undefined): string | undefined {
   const signer = signerOf(request);

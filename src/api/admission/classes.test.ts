@@ -35,7 +35,7 @@ describe("a pod's priority", () => {
     );
   });
 
-  test("can have only one default class", async () => {
+  test("has at most one default PriorityClass", async () => {
     await create("priorityclasses", "a", { value: 1, globalDefault: true });
     expect((await rejectionOf(create("priorityclasses", "b", { value: 1, globalDefault: true }))).message).toEndWith(
       "PriorityClass a is already marked as default. Only one default can exist",
@@ -73,7 +73,7 @@ describe("a PersistentVolumeClaim", () => {
       { namespace: undefined },
     );
 
-  test("gets the newest default class unless it specifies one, and gets the protection finalizer", async () => {
+  test("gets the newest default StorageClass and the protection finalizer", async () => {
     await storageClass("old", true);
     cluster.clock.advance(1000);
     await storageClass("new", true);

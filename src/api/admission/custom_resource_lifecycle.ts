@@ -5,8 +5,8 @@ import type { ObjectStorage } from "../registry/storage/object_storage.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 
 /**
- * Rejects the creation of a custom resource whose definition is deleted or terminating. The write compares the
- * definition's revision, so that no object outlives its definition.
+ * Rejects the creation of a custom resource if its CRD is deleted or terminating. The write is conditional on the CRD's
+ * revision, so that no object is created while the CRD is being deleted.
  */
 export class CustomResourceLifecycle implements AdmissionPlugin {
   readonly name = "CustomResourceLifecycle";

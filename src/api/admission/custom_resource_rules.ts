@@ -8,8 +8,8 @@ import { loadSchemaCompiler } from "../schema_compiler.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 
 /**
- * Validates the patterns and CEL rules in a definition's schemas. This is a plugin because the schema compiler is
- * loaded lazily, which a kind's synchronous validation cannot do.
+ * Validates the regular expressions and CEL rules in a CRD's schemas. This is an admission plugin because the schema
+ * compiler is loaded asynchronously, and a kind's own validation must be synchronous.
  */
 export class CustomResourceRules implements AdmissionPlugin {
   readonly name = "CustomResourceRules";
@@ -17,7 +17,7 @@ export class CustomResourceRules implements AdmissionPlugin {
   async validate({ kind, object, old, subresource, name }: AdmissionRequest): Promise<void> {
     if (kind !== customResourceDefinitionKind || object === undefined || subresource !== undefined) return;
     if (!needsCompiler(object.spec)) return;
-    // Safe cast: both objects were checked against the kind's descriptors.
+    // Safe cast: both objects were already checked against the CRD kind's schema.
     const definition = object as unknown as CustomResourceDefinition;
     const before = old as unknown as Observed<CustomResourceDefinition> | undefined;
     const errors = validateDefinition(definition, before, await loadSchemaCompiler());

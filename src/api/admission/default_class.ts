@@ -11,6 +11,7 @@ export interface ClassUse {
   readonly field: string;
   /** The legacy annotation for the class name. */
   readonly annotation: string;
+  /** The annotations that mark a class as the default when set to "true". */
   readonly isDefault: readonly string[];
 }
 
@@ -31,7 +32,8 @@ export const ingressClassUse: ClassUse = {
 };
 
 /**
- * Sets the default class on a new claim or Ingress that has none. If several classes are the default, the newest wins.
+ * Sets the default StorageClass on a new PVC, or the default IngressClass on a new Ingress, if the object specifies no
+ * class. If several classes are marked as default, the newest is used.
  */
 export class DefaultClass implements AdmissionPlugin {
   readonly name: string;

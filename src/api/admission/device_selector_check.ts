@@ -4,7 +4,10 @@ import { dyn, mapOf, objectOf, parseType, string, typeText } from "../../cel/typ
 import { type FieldError, forbiddenValue, invalidValue } from "../../kinds/meta/status_error.ts";
 import type { DeviceSelector } from "./device_selectors.ts";
 
-/** Device selectors (resource.k8s.io) are only validated, because Wherry does not allocate devices. */
+/**
+ * The CEL environment for compiling device selectors (resource.k8s.io). Selectors are validated but never evaluated,
+ * because Wherry does not allocate devices.
+ */
 const environment = new Environment({
   bindings: true,
   variables: new Map([

@@ -6,7 +6,7 @@ const selectors = (...expressions: string[]) => expressions.map((expression) => 
 const problems = (object: unknown) =>
   selectorProblems(deviceSelectors(object)).map(({ field, message }) => `${field}: ${message.split("\n")[0]}`);
 
-test("a claim's device selectors are compiled at every position", () => {
+test("compiles the device selectors in all fields of a ResourceClaim", () => {
   const validExpressions = [
     `device.driver == "gpu.example.com" && device.attributes["gpu.example.com"].model == "a100"`,
     `device.capacity["gpu.example.com"].memory.isGreaterThan(quantity("10Gi"))`,

@@ -5,7 +5,7 @@ export interface DeviceSelector {
   readonly expression: string;
 }
 
-/** Finds every `cel: {expression: ...}` in a claim, a claim template or a device class. */
+/** Finds every `cel: {expression: ...}` in a ResourceClaim, ResourceClaimTemplate or DeviceClass. */
 export function deviceSelectors(value: unknown, path = ""): DeviceSelector[] {
   if (Array.isArray(value)) return value.flatMap((item, index) => deviceSelectors(item, `${path}[${index}]`));
   if (!isRecord(value)) return [];

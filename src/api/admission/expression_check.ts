@@ -14,8 +14,9 @@ import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 import { deviceSelectors } from "./device_selectors.ts";
 
 /**
- * Rejects policies, webhooks and device selectors whose CEL expressions do not compile, and writes type warnings to a
- * policy's status. This is a plugin because the kinds do not depend on CEL, which is loaded lazily here.
+ * Rejects policies, webhooks and device selectors if their CEL expressions do not compile, and writes type warnings to
+ * a policy's status. This is an admission plugin, not part of each kind's validation, so that the CEL library can be
+ * loaded lazily.
  */
 export class ExpressionCheck implements AdmissionPlugin {
   readonly name = "ExpressionCheck";
@@ -51,7 +52,7 @@ export class ExpressionCheck implements AdmissionPlugin {
 
 const checkedGroups = ["admissionregistration.k8s.io", "resource.k8s.io"];
 
-/** Whether the request writes the main resource. */
+/** Whether the request writes the object itself, not a subresource. */
 const isMainResource = ({ object, subresource }: AdmissionRequest) => object !== undefined && subresource === undefined;
 
 async function check({ kind, name, object }: AdmissionRequest): Promise<void> {

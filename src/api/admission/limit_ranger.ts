@@ -12,9 +12,7 @@ import { type AdmissionPlugin, type AdmissionRequest, admissionForbidden } from 
 
 const annotation = "kubernetes.io/limit-ranger";
 
-/**
- * Applies the namespace's LimitRanges: sets default container resources, and enforces the limits on pods and claims.
- */
+/** Applies the namespace's LimitRanges: sets default container resources, and enforces the limits on pods and PVCs. */
 export class LimitRanger implements AdmissionPlugin {
   readonly name = "LimitRanger";
   readonly #limitRanges: WatchedObjects;
@@ -130,7 +128,7 @@ function amountProblems(item: LimitRangeItem, amounts: Amounts): string[] {
   ];
 }
 
-/** The messages match Kubernetes'. */
+/** Returns a message for each resource that is below the LimitRange's minimum. The messages match Kubernetes'. */
 function minProblems({ type, min }: LimitRangeItem, amounts: Amounts): string[] {
   return [...quantitiesOf(min)].flatMap(([name, bound]) => {
     const text = `minimum ${name} usage per ${type} is ${formatQuantity(bound)}`;

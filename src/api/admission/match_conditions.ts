@@ -5,8 +5,8 @@ import type { AdmissionRequest } from "./admission.ts";
 /** Evaluates the matchConditions of webhooks. */
 export interface MatchConditions {
   /**
-   * Resolves to whether all conditions are true. A false condition takes precedence over evaluation errors. Otherwise,
-   * such errors reject the promise.
+   * Returns true if all conditions are true, and false if any condition is false. Throws if no condition is false but
+   * at least one fails to evaluate.
    */
   matches(conditions: readonly DeepReadonly<MatchCondition>[], request: AdmissionRequest): Promise<boolean>;
 }

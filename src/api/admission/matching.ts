@@ -15,17 +15,21 @@ import type { AdmissionRequest } from "./admission.ts";
 
 const namespaces = { group: "", plural: "namespaces" };
 const registrationGroup = "admissionregistration.k8s.io";
-/** Only the rules of policies can have resourceNames. */
+/** A webhook's or policy's rule. Only policy rules can have resourceNames. */
 type Rule = DeepReadonly<RuleWithOperations & Pick<NamedRuleWithOperations, "resourceNames">>;
 type Selector = DeepReadonly<LabelSelector> | undefined;
 
 /**
- * The identity that prepares a restored store before the API listens, when webhooks can neither run nor be deleted. It
- * is compared by reference, so it cannot be obtained through credentials or impersonation.
+ * The identity that Wherry uses to prepare a store restored from a backup, before the API listens. It bypasses
+ * webhooks, because at that point they can neither run nor be deleted. The identity is compared by reference, so a
+ * client cannot obtain it through credentials or impersonation.
  */
 export const takeoverIdentity: Identity = { name: "system:wherry", groups: ["system:masters", "system:authenticated"] };
 
-/** Webhooks and policies do not see their own configuration, as in Kubernetes, so that a faulty one can be removed. */
+/**
+ * Whether the request bypasses webhooks and policies. As in Kubernetes, changes to their own configuration are exempt,
+ * so that a faulty webhook or policy can always be removed.
+ */
 export function isExempt({ kind, identity }: Pick<AdmissionRequest, "kind" | "identity">): boolean {
   return kind.group === registrationGroup || identity === takeoverIdentity;
 }
@@ -74,7 +78,10 @@ function includesOrWildcard(list: readonly string[], wanted: string): boolean {
   return list.includes("*") || list.includes(wanted);
 }
 
-/** Returns the version in which a policy or binding matches the request, if any. Rejects like `matchesNamespace`. */
+/**
+ * Returns the API version in which a policy or binding matches the request, or undefined if it does not match. Throws
+ * NotFound if a namespace selector is set and the namespace does not exist.
+ */
 export async function matchesResources(
   match: DeepReadonly<MatchResources> | undefined,
   request: AdmissionRequest,
@@ -96,7 +103,10 @@ export function matchesObject(selector: Selector, { object, old }: AdmissionRequ
   return [object, old].some((each) => each !== undefined && matchesLabels(requirements, each.metadata?.labels));
 }
 
-/** Cluster-scoped objects other than Namespaces always match. Rejects with NotFound if the namespace does not exist. */
+/**
+ * Whether the request's namespace matches the selector. Cluster-scoped objects other than Namespaces always match.
+ * Throws NotFound if the namespace does not exist.
+ */
 export async function matchesNamespace(
   selector: Selector,
   request: AdmissionRequest,

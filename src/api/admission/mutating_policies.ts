@@ -7,7 +7,7 @@ import type { PolicyOptions } from "./policies/invocations.ts";
 import { PolicySource } from "./policies/policy_source.ts";
 import { ReinvocationState } from "./reinvocation.ts";
 
-/** Applies MutatingAdmissionPolicies. CEL is loaded when the first policy is bound. */
+/** Applies MutatingAdmissionPolicies. The CEL library is loaded lazily, once a policy has a binding. */
 export class MutatingPolicies implements AdmissionPlugin {
   readonly name = "MutatingAdmissionPolicy";
   readonly #options: PolicyOptions;

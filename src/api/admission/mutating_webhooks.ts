@@ -11,8 +11,9 @@ import type { Hook, WebhookSource } from "./webhook_source.ts";
 import type { Webhooks } from "./webhooks.ts";
 
 /**
- * Calls mutating webhooks in order, so that each sees the earlier changes. After a change, all plugins run once more. A
- * webhook with reinvocationPolicy IfNeeded is then called again if the object changed after its first call.
+ * Calls mutating webhooks in order, so that each webhook sees the changes of the previous ones. If a webhook changes
+ * the object, all mutating plugins run a second time (a second "round"). In that round, a webhook is called again only
+ * if its reinvocationPolicy is IfNeeded and the object changed after its first call.
  */
 export class MutatingWebhooks implements AdmissionPlugin {
   readonly name = "MutatingAdmissionWebhook";

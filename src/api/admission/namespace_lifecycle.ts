@@ -8,8 +8,9 @@ const namespaces = { group: "", plural: "namespaces" };
 const undeletableNamespaces: readonly string[] = ["default", "kube-system", "kube-public"];
 
 /**
- * Rejects creation in a missing or terminating namespace, and the deletion of system namespaces. The write compares the
- * namespace's revision, so that no object is created in a namespace that concurrently becomes Terminating.
+ * Rejects creating objects in a missing or terminating namespace, and deleting system namespaces. The write is
+ * conditional on the namespace's revision, so that no object is created in a namespace that concurrently becomes
+ * Terminating.
  */
 export class NamespaceLifecycle implements AdmissionPlugin {
   readonly name = "NamespaceLifecycle";

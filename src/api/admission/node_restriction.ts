@@ -49,7 +49,7 @@ export class NodeRestriction implements AdmissionPlugin {
       case "certificates.k8s.io/certificatesigningrequests":
         return operation === "CREATE" ? nodeRequestProblem(node, request.object) : undefined;
       case "/persistentvolumeclaims":
-        // An agent also provisions volumes, within the limits of AgentRestriction.
+        // A Wherry agent (worker node) also provisions local volumes. The AgentRestriction plugin limits those writes.
         if (agentNameOf(request.identity) !== undefined) return undefined;
         return subresource === "status" ? undefined : "may only update PVC status";
       case "coordination.k8s.io/leases":
@@ -86,7 +86,8 @@ export class NodeRestriction implements AdmissionPlugin {
   }
 
   /**
-   * A token must be bound to one of the node's pods. Its audience must be in the pod's volumes or allowed by a role.
+   * Checks a node's TokenRequest. The token must be bound to one of the node's pods. The token's audience must appear
+   * in that pod's projected volumes, or be allowed by an RBAC role.
    */
   #tokenProblem(quoted: string, node: string, request: AdmissionRequest): string | undefined {
     const { namespace = "", name, identity, object } = request;
@@ -109,7 +110,10 @@ export class NodeRestriction implements AdmissionPlugin {
   }
 }
 
-/** A node can create only mirror pods. They must not refer to other objects, because the node could then read those. */
+/**
+ * Checks a pod that a node creates. It must be a mirror pod. It must not reference objects such as Secrets, because the
+ * reference would give the node read access to them.
+ */
 function newPodProblem(quoted: string, node: string, pod: DeepReadonly<Pod>): string | undefined {
   const { metadata, spec } = pod;
   if (!isMirrorPod(pod))
@@ -130,19 +134,22 @@ function newPodProblem(quoted: string, node: string, pod: DeepReadonly<Pod>): st
   return claims.size > 0 ? `node ${quoted} can not create pods that reference persistentvolumeclaims` : undefined;
 }
 
-/** Restricts labels and taints, with which a node could attract pods and so gain access to their Secrets. */
+/**
+ * Checks a node's write to its own Node object. Labels and taints are restricted, because a node could use them to
+ * attract pods and so gain access to those pods' Secrets.
+ */
 function nodeProblem(quoted: string, { operation, object, old, identity }: AdmissionRequest): string | undefined {
   if (operation === "DELETE" || object === undefined) return undefined;
   const [node, before] = [object as Node, old as DeepReadonly<Node> | undefined];
-  // A kubelet may not change taints. An agent may change its declared ones, because it applies --node-taint at every
-  // start.
+  // A kubelet may not change taints. A Wherry agent may change the taints that it declared with --node-taint, because
+  // it applies that flag at every start.
   const isTaintChangeAllowed = (from: DeepReadonly<Node>) =>
     agentNameOf(identity) === undefined
       ? equalJson(node.spec?.taints ?? [], from.spec?.taints ?? [])
       : changesOnlyDeclaredTaints(node, from);
   if (before !== undefined && !isTaintChangeAllowed(before)) return `node ${quoted} is not allowed to modify taints`;
-  // With a nonexistent owner, a node could get itself deleted and re-register with other labels and taints
-  // (CVE-2025-5187).
+  // By setting an ownerReference to a nonexistent object, a node could have itself garbage-collected and then
+  // re-register with other labels and taints (CVE-2025-5187).
   if (before !== undefined && !equalJson(object.metadata.ownerReferences ?? [], before.metadata?.ownerReferences ?? []))
     return `node ${quoted} is not allowed to modify ownerReferences`;
   const forbidden = changedLabels(node, before).filter(isRestrictedLabel).sort();

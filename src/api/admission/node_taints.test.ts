@@ -12,7 +12,7 @@ const pod = (name: string, tolerations?: readonly object[]) => ({
   spec: { automountServiceAccountToken: false, containers: [{ name: "app", image: "shop:1" }], tolerations },
 });
 
-test("new pods get the configured toleration seconds, and keep them when they are replaced", async () => {
+test("a pod gets the configured default tolerationSeconds on both create and update", async () => {
   const cluster = await TestCluster.started({ tolerationSeconds: { notReady: 30, unreachable: 0 } });
   const spec = { tolerations: [toleration("not-ready", 30), toleration("unreachable", 0)] };
   expect(await cluster.create("pods", pod("web"))).toMatchObject({ spec });

@@ -5,7 +5,10 @@ import { newPodSpec } from "./new_pod.ts";
 
 const notReady = { key: "node.kubernetes.io/not-ready", effect: "NoSchedule" };
 
-/** Limits how long new pods stay on a failed node. This is a plugin so that webhooks see the tolerations. */
+/**
+ * Adds the default not-ready and unreachable tolerations to new pods, which limit how long a pod stays on a failed
+ * node. This is an admission plugin so that webhooks see the tolerations.
+ */
 export const defaultTolerationSeconds = (seconds: TolerationSeconds | undefined): AdmissionPlugin => ({
   name: "DefaultTolerationSeconds",
   mutate(request) {

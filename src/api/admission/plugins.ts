@@ -51,11 +51,14 @@ export interface PluginOptions {
   readonly kinds: KindRegistry;
   /** Backs the `authorizer` variable in CEL expressions. */
   readonly authorizer: Authorizer;
-  /** The default not-ready and unreachable tolerations of new pods. Default: 300 each. */
+  /** The tolerationSeconds of the not-ready and unreachable tolerations that new pods get. Default: 300 each. */
   readonly tolerationSeconds?: TolerationSeconds | undefined;
 }
 
-/** The plugins in Kubernetes' order (see DESIGN.md). `others` run before the policies and webhooks. */
+/**
+ * Returns the admission plugins in Kubernetes' order (see DESIGN.md). `others` are inserted before the policies and
+ * webhooks.
+ */
 export function standardPlugins(options: PluginOptions, others: readonly AdmissionPlugin[] = []): AdmissionPlugin[] {
   const { storage, hub, authorizer } = options;
   const client = new WebhookClient({ ...options, services: new ServiceResolver(storage) });

@@ -12,8 +12,9 @@ import type { ObjectStorage } from "../registry/storage/object_storage.ts";
 import { type AdmissionPlugin, type AdmissionRequest, admissionForbidden } from "./admission.ts";
 
 /**
- * The part of NodeRestriction that signers rely on: a node's PodCertificateRequest names that node, one of its pods,
- * that pod's service account, and a signer that the pod mounts. Each UID is compared with the stored object's.
+ * Implements NodeRestriction for PodCertificateRequests, so that signers can trust their fields. A node's request must
+ * name the node itself, one of its pods, that pod's service account, and a signer that appears in the pod's projected
+ * volumes. The UIDs in the request must match the stored objects.
  */
 export class PodCertificateRestriction implements AdmissionPlugin {
   readonly name = "PodCertificateRestriction";

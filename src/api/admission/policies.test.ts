@@ -210,7 +210,7 @@ describe("parameters of a policy", () => {
     await create("b", { size: "4" });
   });
 
-  test("deny or allow according to parameterNotFoundAction if they are missing", async () => {
+  test("follow parameterNotFoundAction if they are missing", async () => {
     await policy(limited, { paramRef: { name: "gone", ...elsewhere } });
     expect((await rejectionOf(create("a"))).message).toEndWith(
       "denied request: failed to configure binding: no params found for policy binding with `Deny` parameterNotFoundAction",
@@ -317,7 +317,7 @@ describe("a mutating policy", () => {
   }
   const pod = { metadata: { name: "web" }, spec: { containers: [{ name: "a", image: "a" }] } };
 
-  test("merges an apply configuration, list items by their keys, and fills in defaults", async () => {
+  test("merges an apply configuration (list items by key) and fills in defaults", async () => {
     await mutating([
       apply(`Object{
         metadata: Object.metadata{labels: {'team': 'sea'}},

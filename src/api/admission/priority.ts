@@ -4,7 +4,7 @@ import type { WatchedObjects } from "../registry/watch/watched_objects.ts";
 import { type AdmissionPlugin, type AdmissionRequest, admissionForbidden } from "./admission.ts";
 import { newPodSpec } from "./new_pod.ts";
 
-/** The priority of pods if there is no default class. */
+/** The priority that a pod gets if it names no PriorityClass and no default class exists. */
 const defaultPriority = { name: "", value: 0, preemptionPolicy: "PreemptLowerPriority" };
 
 /** Sets a pod's priority and preemption policy from its PriorityClass or from the default class. */

@@ -2,8 +2,9 @@ import { copyJson, equalJson } from "../registry/object.ts";
 import type { AdmissionRequest } from "./admission.ts";
 
 /**
- * Tracks which webhooks or policies run again in the second mutation round: those with reinvocationPolicy IfNeeded
- * whose first call was followed by a change to the object.
+ * Mutating admission runs in up to two passes ("rounds"). This class tracks which webhooks or policies (`Caller`) run
+ * again in the second round. A webhook or policy runs again if its reinvocationPolicy is IfNeeded and the object
+ * changed after its first call.
  */
 export class ReinvocationState<Caller> {
   readonly #rounds = new WeakMap<AdmissionRequest, Round<Caller>>();
@@ -30,15 +31,17 @@ class Round<Caller> {
 
   begin(): void {
     const { reinvocation, object } = this.#request;
-    // If another plugin has changed the object since, all IfNeeded callers run again.
+    // If another plugin changed the object after the first round, every IfNeeded webhook or policy runs again.
     if (reinvocation.again && !equalJson(this.#previous, object))
       for (const caller of this.#reinvocable) this.#dueForReinvocation.add(caller);
   }
 
+  /** Whether the webhook or policy should run in this round. */
   isDue(caller: Caller): boolean {
     return !this.#request.reinvocation.again || this.#dueForReinvocation.has(caller);
   }
 
+  /** Records that a webhook or policy ran, and whether it changed the object. `policy` is its reinvocationPolicy. */
   called(caller: Caller, changed: boolean, policy: string | undefined): void {
     if (changed) {
       for (const earlier of this.#reinvocable) if (earlier !== caller) this.#dueForReinvocation.add(earlier);

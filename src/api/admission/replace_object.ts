@@ -4,9 +4,9 @@ import { checkedBody, ensureSpecAndStatus } from "../registry/verbs/incoming.ts"
 import type { AdmissionRequest } from "./admission.ts";
 
 /**
- * Replaces the request's object, in place, with the result of a webhook or policy. Changes to its identity, or to a
- * part that the request does not cover, are ignored. Returns true if the object changed. Throws an Error or StatusError
- * 400 if the result is not an object of the kind.
+ * Replaces the request's object, in place, with the result of a webhook or policy. Ignores changes to identity fields
+ * (such as name and UID) and to parts that the request cannot write (such as the spec in a status update). Returns true
+ * if the object changed. Throws an Error or StatusError 400 if the result is not a valid object of the kind.
  */
 export function replaceObject(request: AdmissionRequest, patched: unknown): boolean {
   const { object, kind, objectKind } = request;

@@ -40,7 +40,7 @@ describe("the object is converted to the matched version", () => {
     await report("no");
   });
 
-  test("for a mutating policy, whose change is converted back", async () => {
+  test("for a mutating policy, and the change is converted back", async () => {
     const expression = "Object{note: object.note + '!'}";
     await cluster.create("mutatingadmissionpolicies", {
       metadata: { name: "a" },
@@ -54,7 +54,7 @@ describe("the object is converted to the matched version", () => {
     expect(await report("hello")).toMatchObject({ apiVersion: "v1", message: "hello!" });
   });
 
-  test("for a webhook, whose patch is converted back", async () => {
+  test("for a webhook, and the patch is converted back", async () => {
     await cluster.create("mutatingwebhookconfigurations", {
       metadata: { name: "a" },
       webhooks: [

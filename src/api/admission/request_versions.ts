@@ -5,7 +5,10 @@ import { replaceObject } from "./replace_object.ts";
 
 /** Converts requests for webhooks and policies that match another version of the resource (matchPolicy Equivalent). */
 
-/** Converts the request's objects to the version of `kind`, if that differs. Rejects if the conversion fails. */
+/**
+ * Converts the request's objects to the API version of `kind`, if they have another version. Throws if the conversion
+ * fails.
+ */
 export async function convertRequest(request: AdmissionRequest, kind: AnyKind): Promise<AdmissionRequest> {
   if (kind === request.kind) return request;
   const versionedRequest = { ...request, kind, requestKind: request.kind };
@@ -16,7 +19,10 @@ export async function convertRequest(request: AdmissionRequest, kind: AnyKind): 
   return { ...versionedRequest, object: newer, old: older as StoredObject | undefined };
 }
 
-/** Like `replaceObject`, for a patch to the object of `convertedRequest`. Converts the change back into `request`. */
+/**
+ * Replaces the object of `convertedRequest` with `patched`, then converts the result back and stores it in the original
+ * `request`. Returns true if the object changed.
+ */
 export async function replaceConverted(
   request: AdmissionRequest,
   convertedRequest: AdmissionRequest,

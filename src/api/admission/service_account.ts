@@ -10,14 +10,16 @@ import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 
 const serviceAccounts = { group: "", plural: "serviceaccounts" };
 
-/** The same names as in Kubernetes, because clients in pods depend on them. */
+/**
+ * The name prefix and mount path of the token volume. They match Kubernetes', because clients in pods depend on them.
+ */
 const volumePrefix = "kube-api-access-";
 const mountPath = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 /**
- * Checks that a pod's ServiceAccount exists, copies its imagePullSecrets, and mounts its token unless the pod or the
- * account opts out. "default" does not have to exist yet: the controller creates it shortly after the namespace, and
- * creating a namespace and a pod together should not fail.
+ * Checks that a pod's ServiceAccount exists, copies the account's imagePullSecrets to the pod, and mounts a token
+ * unless automountServiceAccountToken is false. The "default" ServiceAccount does not have to exist yet. A controller
+ * creates it shortly after the namespace, and creating a namespace and a pod together should not fail.
  */
 export class ServiceAccountAdmission implements AdmissionPlugin {
   readonly name = "ServiceAccount";
@@ -52,7 +54,7 @@ export class ServiceAccountAdmission implements AdmissionPlugin {
     if (spec.automountServiceAccountToken ?? automountServiceAccountToken) this.#mountToken(spec);
   }
 
-  /** Containers that already have a mount at the token's path are skipped. */
+  /** Mounts the token volume in every container that does not already have a mount at the token's path. */
   #mountToken(spec: Fields): void {
     const volumes = fieldsIn(spec.volumes);
     const present = volumes.find((volume) => typeof volume.name === "string" && volume.name.startsWith(volumePrefix));

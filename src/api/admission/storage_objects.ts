@@ -4,13 +4,16 @@ import type { Fields } from "../registry/object.ts";
 import type { WatchedObjects } from "../registry/watch/watched_objects.ts";
 import { type AdmissionPlugin, type AdmissionRequest, admissionForbidden } from "./admission.ts";
 
-/** The finalizers that protect claims and volumes in use. The storage protection controller removes them. */
+/**
+ * The finalizers that protect PVCs and PVs from deletion while they are in use. The storage protection controller
+ * removes the finalizers.
+ */
 const protections: ReadonlyMap<string, string> = new Map([
   ["persistentvolumeclaims.", "kubernetes.io/pvc-protection"],
   ["persistentvolumes.", "kubernetes.io/pv-protection"],
 ]);
 
-/** Adds the protection finalizer to new claims and volumes. */
+/** Adds the protection finalizer to new PVCs and PVs. */
 export const storageObjectInUseProtection: AdmissionPlugin = {
   name: "StorageObjectInUseProtection",
   mutate({ kind, operation, subresource, object }) {
@@ -21,7 +24,7 @@ export const storageObjectInUseProtection: AdmissionPlugin = {
   },
 };
 
-/** Allows a claim to be expanded only if it is bound and its StorageClass allows expansion. */
+/** Allows a PVC to be expanded only if it is bound and its StorageClass allows expansion. */
 export class ClaimResize implements AdmissionPlugin {
   readonly name = "PersistentVolumeClaimResize";
   readonly #classes: WatchedObjects;

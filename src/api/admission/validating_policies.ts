@@ -6,7 +6,7 @@ import { isExempt } from "./matching.ts";
 import type { PolicyOptions } from "./policies/invocations.ts";
 import { PolicySource } from "./policies/policy_source.ts";
 
-/** Enforces ValidatingAdmissionPolicies. CEL is loaded when the first policy is bound. */
+/** Enforces ValidatingAdmissionPolicies. The CEL library is loaded lazily, once a policy has a binding. */
 export class ValidatingPolicies implements AdmissionPlugin {
   readonly name = "ValidatingAdmissionPolicy";
   readonly #options: PolicyOptions;

@@ -25,7 +25,10 @@ export function reviewOf(request: AdmissionRequest, uid: string, version: Review
   };
 }
 
-/** The request without its objects. CEL expressions see it as `request`. */
+/**
+ * Builds the AdmissionRequest fields other than `uid`, `object` and `oldObject`. CEL expressions see the result as
+ * `request`.
+ */
 export function requestOf(request: AdmissionRequest): object {
   const { kind, requestKind = kind, identity, operation, subresource, objectKind } = request;
   const isExistingNamespace = kind.group === "" && kind.plural === "namespaces" && operation !== "CREATE";

@@ -11,7 +11,7 @@ import type { Fields } from "../registry/object.ts";
 /** Builds a webhook's response. The server adds the uid and the AdmissionReview envelope. */
 export type WebhookResponse = (request: Fields, path: string) => object | Promise<object>;
 
-/** A webhook server with real TLS, which backs the Service default/hook. */
+/** A webhook server for tests, with real TLS. It acts as the backend of the Service default/hook. */
 export class WebhookServer {
   readonly #listening: Listening;
   readonly caBundle: string;
@@ -65,7 +65,7 @@ export class WebhookServer {
     return { fetch: (url, init) => realHttpClient.fetch(url.replace("10.43.0.9:443", `127.0.0.1:${port}`), init) };
   }
 
-  /** Creates a cluster that has the Service. */
+  /** Starts a test cluster that contains the Service default/hook. */
   async cluster(clock: Clock = realClock): Promise<TestCluster> {
     const cluster = await TestCluster.started({ httpClient: this.httpClient, clock });
     await cluster.create("services", {
@@ -75,7 +75,10 @@ export class WebhookServer {
     return cluster;
   }
 
-  /** A webhook for creating and updating pods and ConfigMaps, at the path /NAME of the Service. */
+  /**
+   * Builds a webhook entry that matches creates and updates of pods and ConfigMaps, and calls the path /NAME on this
+   * server.
+   */
   webhook(name: string, change: object = {}): object {
     return {
       name: `${name}.example.com`,

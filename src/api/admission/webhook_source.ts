@@ -27,7 +27,7 @@ export class WebhookSource<Webhook extends MutatingWebhook | ValidatingWebhook> 
     return this.#configurations.ready();
   }
 
-  /** The result is cached until a configuration changes. Call `ready` first. */
+  /** Returns all webhooks in call order. The result is cached until a configuration changes. Call `ready` first. */
   hooks(): readonly Hook<Webhook>[] {
     const { version } = this.#configurations;
     if (version === this.#version) return this.#hooks;

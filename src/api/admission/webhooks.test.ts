@@ -48,7 +48,7 @@ describe("a validating webhook", () => {
     });
   });
 
-  test("denies without explanation if it gives no reason", async () => {
+  test("produces the message 'without explanation' if its denial has no reason", async () => {
     await configure("validating", server.webhook("no"));
     server.respond = () => ({ allowed: false });
     const error = await rejectionOf(create("a"));
@@ -217,7 +217,7 @@ describe("a webhook that fails", () => {
     });
 });
 
-test("a webhook is called if its match conditions are true, and a condition error counts as a webhook failure", async () => {
+test("match conditions decide whether a webhook is called, and an evaluation error rejects the request", async () => {
   const conditions = (expression: string) => ({
     matchConditions: [
       { name: "broken", expression },

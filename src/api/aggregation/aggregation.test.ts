@@ -1,5 +1,6 @@
 /**
- * Uses a realistic extension server: HTTPS, a certificate for its Service name, and front-proxy client authentication.
+ * Tests the aggregation layer against a realistic extension API server, which uses HTTPS, a certificate for its Service
+ * name, and front-proxy client authentication.
  */
 
 import { afterAll, beforeAll, expect, test } from "bun:test";
@@ -194,7 +195,7 @@ test("a missing Service yields 503, not 404", async () => {
   expect([response.status, (await response.json()).reason]).toEqual([503, "ServiceUnavailable"]);
 });
 
-test("OpenAPI v2 includes the definitions of the extension's version, which cannot replace built-in names or kinds", async () => {
+test("OpenAPI v2 includes the extension's definitions without overriding built-in ones", async () => {
   const builtInDocument = await (await testServer().fetch("/openapi/v2")).json();
   const { fetch } = serverWith(apiService());
   const response = await fetch("/openapi/v2");
@@ -221,7 +222,7 @@ test("OpenAPI v2 includes the definitions of the extension's version, which cann
   expect(await (await fetch("/openapi/v2", { headers: { accept } })).text()).toContain("com.example.Boat");
 });
 
-test("an unavailable server is not queried, and is queried immediately when it recovers", async () => {
+test("an extension server is not queried while unavailable, and is queried as soon as it recovers", async () => {
   const service = { ...apiService() };
   const { fetch } = serverWith(service);
   const accept = "application/json;v=v2;g=apidiscovery.k8s.io;as=APIGroupDiscoveryList";
@@ -239,14 +240,14 @@ test("an unavailable server is not queried, and is queried immediately when it r
   expect(await discoverWithCondition("True", "2026-01-01T00:00:03Z")).toEqual(["Current", 1, 1]);
 });
 
-test("a response whose body stalls times out", async () => {
+test("a request times out if the response body stalls", async () => {
   const { extensions } = serverWith();
   const schedule: typeof realClock.schedule = (delayMs, callback) => realClock.schedule(delayMs / 10, callback);
   const withShortTimeouts = { ...extensions, clock: { ...realClock, schedule } };
   await expect(readExtension(withShortTimeouts, apiService(), "/stalls")).rejects.toThrow();
 });
 
-test("the Available condition requires a response with a certificate from the CA bundle for the Service name", async () => {
+test("the Available condition requires a certificate that the CA bundle signed for the Service name", async () => {
   const { extensions } = serverWith();
   const check = (spec: Partial<APIService["spec"]>) => checkExtensionServer(extensions, apiService(spec));
   expect(await check({})).toEqual({ status: "True", reason: "Passed", message: "all checks passed" });

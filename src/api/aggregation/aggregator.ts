@@ -14,7 +14,10 @@ export interface AggregatorOptions extends ExtensionOptions {
   readonly apiServices: () => readonly Observed<APIService>[];
 }
 
-/** How long an extension server's documents are cached. Failures are cached too, so that not every request waits. */
+/**
+ * How long an extension server's discovery and OpenAPI documents are cached. Failures are cached too, so that a server
+ * that is down does not delay every request.
+ */
 const cacheTtlMs = 10_000;
 
 interface CachedDocument {
@@ -48,7 +51,10 @@ export class Aggregator {
     return proxyToExtension(this.#options, apiService, request, identity, peer.address);
   }
 
-  /** Adds the extension servers' groups to `local`, a legacy or aggregated response to GET /apis. */
+  /**
+   * Adds the extension servers' groups to `local`, which is this server's own response to GET /apis in the legacy or
+   * aggregated discovery format.
+   */
   async withGroups(local: Response): Promise<Response> {
     const remote = this.#externalServices();
     if (remote.length === 0 || local.status !== 200) return local;
@@ -126,7 +132,10 @@ export class Aggregator {
     return all.some(({ spec }) => spec.service) ? all.filter(({ spec }) => spec.service) : [];
   }
 
-  /** The APIService's entry in aggregated discovery. An unreachable server keeps its resources, marked as stale. */
+  /**
+   * Builds the APIService's entry in aggregated discovery. If the server is unreachable, its last known resources are
+   * listed and marked as stale.
+   */
   async #discoveryEntry(apiService: Observed<APIService>): Promise<[Observed<APIService>, unknown]> {
     const { group = "", version = "" } = apiService.spec;
     const { value, isFresh } = await this.#document(apiService, `/apis/${group}/${version}`);

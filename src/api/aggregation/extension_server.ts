@@ -62,7 +62,10 @@ export async function proxyToExtension(
   });
 }
 
-/** Fetches JSON from the server. Rejects on a timeout, and with the server's Status if it returns an error. */
+/**
+ * Fetches JSON from the extension server. Throws on a timeout. If the server responds with an error, throws its Status
+ * as a StatusError.
+ */
 export async function readExtension(
   options: ExtensionOptions,
   apiService: Observed<APIService>,
@@ -109,7 +112,10 @@ export async function checkExtensionServer(
   }
 }
 
-/** The timeout also covers `read`, because the server may stall in the middle of the body. */
+/**
+ * Sends a GET request to the extension server and passes the response to `read`. The timeout also covers `read`,
+ * because the server may stall in the middle of the body.
+ */
 async function fetchFromExtension<T>(
   options: ExtensionOptions,
   apiService: Observed<APIService>,
@@ -156,7 +162,10 @@ async function endpointOf({ core, random }: ExtensionOptions, { spec: { service 
   return endpoint;
 }
 
-/** The header names match those that the ConfigMap extension-apiserver-authentication publishes. */
+/**
+ * Builds the X-Remote-* headers that pass the user's identity. Their names match those in the ConfigMap
+ * extension-apiserver-authentication.
+ */
 function identityHeaders({ name, groups, uid, extra = {} }: Identity): Record<string, readonly string[]> {
   const headers: Record<string, readonly string[]> = { "x-remote-user": [name], "x-remote-group": groups };
   if (uid !== undefined && uid !== "") headers["x-remote-uid"] = [uid];

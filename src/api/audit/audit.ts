@@ -24,7 +24,7 @@ export class Audit {
     this.#options = options;
   }
 
-  /** Returns undefined if the policy does not audit this request. */
+  /** Starts auditing a request. Returns undefined if the policy does not audit this request. */
   begin(ctx: RequestContext, request: Request, attributes: Attributes, caller: Identity): AuditRecord | undefined {
     const { policy, core, clock } = this.#options;
     const decision = evaluateAuditPolicy(policy, attributes);
@@ -63,7 +63,7 @@ export class AuditRecord {
     this.#event = event;
   }
 
-  /** Wraps the core to record the request and response objects, as far as the audit level requires. */
+  /** Wraps the API core so that it records the request and response objects, if the audit level includes them. */
   recording(core: ApiCore): ApiCore {
     return {
       watch: (request, signal) => core.watch(request, signal),
@@ -103,6 +103,7 @@ export class AuditRecord {
     this.emit("ResponseComplete");
   }
 
+  /** Emits the ResponseComplete event. Call it once the response has been written. */
   written(): void {
     this.emit("ResponseComplete");
   }

@@ -12,7 +12,7 @@ function open(disk: SimulatedDisk, clock: VirtualClock, more = {}) {
   return new AuditFile({ disk, clock, log: silentLog, path, maxAgeDays: 0, maxBackup: 2, maxSizeMb: 1, ...more });
 }
 
-test("lines are appended across restarts, a full file is rotated, and old files are pruned", async () => {
+test("appends across restarts, rotates a full file, and prunes old files", async () => {
   const [disk, clock] = [new SimulatedDisk({ random: new SeededRandom(1) }), new VirtualClock()];
   let file = open(disk, clock);
   file.write("one");

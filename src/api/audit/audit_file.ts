@@ -8,14 +8,17 @@ export interface AuditFileOptions {
   readonly clock: Clock;
   readonly log: Log;
   readonly path: string;
-  /** 0 means no limit. */
+  /** How many days to retain rotated files. 0 means no limit. */
   readonly maxAgeDays: number;
   /** The number of rotated files to retain. 0 retains all. */
   readonly maxBackup: number;
   readonly maxSizeMb: number;
 }
 
-/** The buffer size for a slow disk. Further lines are dropped and counted, and an error is logged. */
+/**
+ * The maximum number of bytes to buffer while the disk is slow. Further lines are dropped and counted, and an error is
+ * logged.
+ */
 const maxWaitingBytes = 16 << 20;
 const dayMs = 86_400_000;
 

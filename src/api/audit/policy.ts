@@ -49,7 +49,10 @@ export interface AuditDecision {
 
 const notAudited: AuditDecision = { level: "None", omitStages: new Set(), omitManagedFields: false };
 
-/** The bodies of these requests contain credentials, so they are never logged, regardless of the policy. */
+/**
+ * Resources with credentials in their request or response bodies. Their bodies are never logged, regardless of the
+ * policy.
+ */
 const credentialResources: ReadonlySet<string> = new Set([
   "/secrets/",
   "/serviceaccounts/token",
@@ -62,7 +65,7 @@ function isSecret(attributes: Attributes): boolean {
   return credentialResources.has(`${group}/${resource}/${subresource}`);
 }
 
-/** The first rule that matches decides. */
+/** Returns the audit level and options for a request, from the first rule that matches. */
 export function evaluateAuditPolicy(policy: AuditPolicy, attributes: Attributes): AuditDecision {
   const rule = policy.rules.find((each) => ruleMatches(each, attributes));
   if (rule === undefined || rule.level === "None") return notAudited;
@@ -73,7 +76,7 @@ export function evaluateAuditPolicy(policy: AuditPolicy, attributes: Attributes)
   };
 }
 
-/** An empty list in a rule matches everything. */
+/** Whether a rule matches the request. An empty list in a rule matches everything. */
 function ruleMatches(rule: Rule, attributes: Attributes): boolean {
   const { identity, verb } = attributes;
   if (rule.users.length > 0 && !rule.users.includes(identity.name)) return false;
@@ -96,7 +99,8 @@ function ruleMatches(rule: Rule, attributes: Attributes): boolean {
   );
 }
 
-// Patterns are "pods", "pods/log", "pods/*" or "*". A wildcard resource matches a subresource of every resource.
+// Whether a rule's resource pattern matches. Patterns look like "pods", "pods/log", "pods/*" or "*". A "*" before the
+// slash matches the named subresource of every resource.
 function resourceMatches(pattern: string, resource: string, subresource = ""): boolean {
   if (pattern === "*") return true;
   const [patternResource, patternSubresource] = pattern.split("/");

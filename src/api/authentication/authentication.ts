@@ -17,11 +17,17 @@ export interface AuthenticationOptions {
   readonly knownTokens: () => readonly KnownToken[];
   /** Verifiers for tokens from external issuers. */
   readonly verifiers?: readonly TokenVerifier[];
-  /** Whether the named server runs an earlier release that authenticates with a token. Default: always false. */
+  /**
+   * Whether the named server still runs an older Wherry release, which authenticates to other servers with a token.
+   * Default: always false.
+   */
   readonly isEarlierServer?: (name: string) => Promise<boolean>;
 }
 
-/** Token authentication, and the API procedures that depend on it. */
+/**
+ * Token authentication, and the request handlers (`procedures`) that depend on it, such as TokenReview and
+ * TokenRequest.
+ */
 export interface Authentication {
   readonly issuer: string;
   readonly tokens: BearerTokens;

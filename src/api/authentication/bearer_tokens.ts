@@ -12,7 +12,7 @@ export function knownToken(token: string, identity: Identity): KnownToken {
   return { sha256: digest(token), identity };
 }
 
-/** Native SHA-256, which takes about a microsecond. */
+/** Hashes a token with the native SHA-256, which takes about a microsecond. */
 function digest(token: string): Buffer {
   return hashOf("sha256", token, "buffer");
 }
@@ -24,7 +24,7 @@ export interface VerifiedToken {
   readonly audiences?: readonly string[];
 }
 
-/** A verifier recognized the token's type, but the token is not valid. */
+/** Thrown if a verifier recognizes the token's type but the token is not valid. */
 export class InvalidToken extends Error {
   override readonly name = "InvalidToken";
 }
@@ -32,13 +32,15 @@ export class InvalidToken extends Error {
 /** Verifies one type of token. */
 export interface TokenVerifier {
   /**
-   * Returns undefined for a token of another type. Throws or rejects with InvalidToken. The token must be valid for at
-   * least one of `audiences`.
+   * Verifies a token. Returns undefined for a token of another type. Throws InvalidToken unless the token is valid for
+   * at least one of `audiences`.
    */
   verify(token: string, audiences: readonly string[]): VerifiedToken | undefined | Promise<VerifiedToken | undefined>;
 }
 
-/** How long a verified token is cached. Deleting its ServiceAccount or pod can take this long to invalidate it. */
+/**
+ * How long a verified token is cached. A token can stay valid for this long after its ServiceAccount or pod is deleted.
+ */
 const cacheTtlMs = 10_000;
 const maxCachedTokens = 4096;
 
@@ -64,7 +66,7 @@ export class BearerTokens {
     return this.#options.audiences;
   }
 
-  /** Authenticates a token for this API server. An invalid token yields undefined, never a rejection. */
+  /** Authenticates a token for this API server. Returns undefined for an invalid token instead of throwing. */
   identityOf(token: string): Identity | undefined | Promise<Identity | undefined> {
     const hash = digest(token);
     const known = this.#findStaticToken(hash);
@@ -81,7 +83,7 @@ export class BearerTokens {
     );
   }
 
-  /** Verifies a token for a TokenReview. Rejects with InvalidToken if a verifier recognizes the token as invalid. */
+  /** Verifies a token for a TokenReview. Throws InvalidToken if a verifier finds the token invalid. */
   async review(token: string, audiences: readonly string[]): Promise<Required<VerifiedToken> | undefined> {
     const requestedAudiences = audiences.length === 0 ? this.#options.audiences : audiences;
     const known = this.#findStaticToken(digest(token));

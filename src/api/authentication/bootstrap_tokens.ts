@@ -15,9 +15,9 @@ const bootstrappers = "system:bootstrappers";
 const groupName = /^system:bootstrappers:[a-z0-9:-]{0,255}[a-z0-9]$/;
 
 /**
- * Verifies bootstrap tokens, such as kubeadm's "abcdef.0123456789abcdef". Each is a Secret of type
- * bootstrap.kubernetes.io/token in kube-system with usage-bootstrap-authentication. New nodes use them to request a
- * certificate.
+ * Verifies bootstrap tokens, such as kubeadm's "abcdef.0123456789abcdef". Each token is stored in kube-system, in a
+ * Secret of type bootstrap.kubernetes.io/token that sets usage-bootstrap-authentication to "true". New nodes use these
+ * tokens to request a certificate.
  */
 export class BootstrapTokens implements TokenVerifier {
   readonly #objects: ObjectReader;

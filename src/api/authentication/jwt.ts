@@ -3,7 +3,7 @@ import { constants, type KeyObject, sign, verify } from "node:crypto";
 import { isRecord } from "../../lib/record.ts";
 import type { Fields } from "../registry/object.ts";
 
-/** Longer than any legitimate token. Longer input is rejected without parsing. */
+/** The maximum token length, well above that of any legitimate token. Longer input is rejected without parsing. */
 const maxTokenLength = 16 * 1024;
 
 export interface Jwt {
@@ -14,7 +14,10 @@ export interface Jwt {
   readonly signature: Uint8Array;
 }
 
-/** The key type must match the algorithm, so that a token's header cannot select a weaker verification. */
+/**
+ * A JWT signature algorithm. It specifies the required key type, so that a token's `alg` header cannot select a weaker
+ * verification.
+ */
 interface Algorithm {
   readonly hash: string;
   readonly key: "rsa" | "ec";
@@ -39,7 +42,10 @@ const base64url = { alphabet: "base64url", omitPadding: true } as const;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true });
 
-/** Returns undefined if the token is not a JWT. Do not trust the result before calling `isSignedBy`. */
+/**
+ * Parses a JWT without verifying it. Returns undefined if the token is not a JWT. Do not trust the result before
+ * calling `isSignedBy`.
+ */
 export function readJwt(token: string): Jwt | undefined {
   if (token.length > maxTokenLength) return undefined;
   const [header = "", claims = "", signature = "", more] = token.split(".");
@@ -93,7 +99,7 @@ export function timeProblem({ claims }: Jwt, nowMs: number, leewayMs: number): s
   return undefined;
 }
 
-/** The `aud` claim can be a string or a list of strings. */
+/** Returns the token's audiences. The `aud` claim can be a string or a list of strings. */
 export function audiencesOf({ claims }: Jwt): readonly string[] {
   const list: readonly unknown[] = Array.isArray(claims.aud) ? claims.aud : [claims.aud];
   return list.filter((audience): audience is string => typeof audience === "string");

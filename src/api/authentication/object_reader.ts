@@ -3,7 +3,10 @@ import type { StoredObject } from "../registry/object.ts";
 import { objectKey } from "../registry/storage/keys.ts";
 import { type ObjectStorage, storeUnavailable } from "../registry/storage/object_storage.ts";
 
-/** Reads single objects for authentication, which any request may need. */
+/**
+ * Reads the objects that authentication depends on, such as ServiceAccounts and Secrets. Reads are local where
+ * possible, because any request may trigger one.
+ */
 export class ObjectReader {
   readonly #storage: ObjectStorage;
 
@@ -12,8 +15,8 @@ export class ObjectReader {
   }
 
   /**
-   * Gets an object of the core group from the local store. If it is missing, which may mean that it is new, falls back
-   * to a linearizable read. Rejects with StatusError 503 if there is no quorum.
+   * Gets an object of the core group from this server's local copy of the store. If the object is missing there, it may
+   * just have been created, so a linearizable read follows. Throws StatusError 503 if that read finds no quorum.
    */
   async get(plural: string, namespace: string | undefined, name: string): Promise<StoredObject | undefined> {
     const key = objectKey({ group: "", plural }, namespace, name);

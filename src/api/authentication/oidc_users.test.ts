@@ -43,7 +43,7 @@ test("the username is prefixed with the issuer, and the issuer's keys are fetche
   expect(fetched).toHaveLength(2);
 });
 
-test("an email username has no prefix, and must not be unverified", async () => {
+test("an email username has no prefix, and is rejected if email_verified is false", async () => {
   const { identityOf } = users({ usernameClaim: "email" });
   expect((await identityOf({ email: "jane@example.com", email_verified: true }))?.name).toBe("jane@example.com");
   expect(identityOf({ email: "jane@example.com", email_verified: false })).rejects.toThrow("email not verified");
@@ -55,7 +55,7 @@ test("an issuer cannot grant system groups", async () => {
   expect((await identityOf({ groups: ["system:masters", "clerks"] }))?.groups).toEqual(["clerks"]);
 });
 
-test("tokens with a wrong audience, issuer or signature, or a missing or past expiry, are not accepted", async () => {
+test("rejects a token with an invalid audience, issuer, signature or expiry", async () => {
   const { identityOf, verifier, fetched } = users();
   expect(identityOf({ aud: "shop" })).rejects.toThrow("expected audience");
   expect(identityOf({ exp: undefined })).rejects.toThrow("no expiry");
@@ -73,7 +73,7 @@ test("tokens with a wrong audience, issuer or signature, or a missing or past ex
   expect(fetched).toHaveLength(before + 2);
 });
 
-test("tokens that arrive while the keys are being fetched wait for them", async () => {
+test("concurrent verifications share a single fetch of the issuer's keys", async () => {
   const { identityOf, fetched } = users();
   const identities = await Promise.all([identityOf({}), identityOf({}), identityOf({})]);
   expect(identities.map((identity) => identity?.name)).toEqual(Array(3).fill(`${issuerUrl}#42`));

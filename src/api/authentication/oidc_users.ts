@@ -30,7 +30,9 @@ export interface OidcOptions {
 const Discovery = z.object({ issuer: z.string(), jwks_uri: z.url({ protocol: /^https$/ }) });
 const Keys = z.object({ keys: z.array(z.record(z.string(), z.unknown())).max(100) });
 const leewayMs = 10_000;
-/** The limits are short, because an API request may be waiting. */
+/**
+ * Limits for HTTP requests to the issuer. The timeout is short, because an API request may be waiting for the result.
+ */
 const limits = { totalMs: 10_000, attempts: 2, maxBytes: 1 << 20 };
 /** The minimum interval between fetches, so that tokens with unknown key IDs cannot flood the issuer. */
 const minFetchIntervalMs = 10_000;
@@ -73,7 +75,10 @@ export class OidcUsers implements TokenVerifier {
     return full;
   }
 
-  /** The claim can be a string or a list of strings. Groups that start with "system:" are reserved and are dropped. */
+  /**
+   * Returns the user's groups from the groups claim, which can be a string or a list of strings. Groups that start with
+   * "system:" are reserved and are dropped.
+   */
   #groupsOf({ claims }: Jwt): string[] {
     const { groupsClaim: claim, groupsPrefix } = this.#options.settings;
     const found = claim !== undefined && Object.hasOwn(claims, claim) ? claims[claim] : [];
@@ -104,7 +109,7 @@ export class OidcUsers implements TokenVerifier {
     return find();
   }
 
-  /** Fetches the issuer's signing keys. Never rejects: after a failure, the cached keys stay valid. */
+  /** Fetches the issuer's signing keys. Never throws: after a failure, the cached keys stay valid. */
   async #fetchKeys(): Promise<void> {
     const { settings, clock, log } = this.#options;
     this.#keysFetchedMs = clock.monotonicMs();
@@ -140,7 +145,7 @@ export class OidcUsers implements TokenVerifier {
   }
 }
 
-/** Returns undefined if the key is not for signatures or has an unsupported type. */
+/** Imports a JWK. Returns undefined if the key is not for signatures or has an unsupported type. */
 function readKey(key: Readonly<Record<string, unknown>>): KeyObject | undefined {
   if (key.use !== undefined && key.use !== "sig") return undefined;
   try {

@@ -7,9 +7,9 @@ const issuer = "wherry/server";
 const leewayMs = 60_000;
 
 /**
- * Verifies the tokens with which servers of earlier releases call this server. They grant the ClusterRole
- * wherry:servers. A token is accepted only while the server that it names runs such a release, so an upgrade
- * invalidates all of them.
+ * Verifies the tokens that servers running older Wherry releases use to call this server. Such a token grants the
+ * ClusterRole wherry:servers. It is accepted only while the server in its `sub` claim still runs an older release, so
+ * upgrading all servers invalidates all such tokens.
  */
 export class ServerTokens implements TokenVerifier {
   readonly #keys: SigningKeys;

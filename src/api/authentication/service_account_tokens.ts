@@ -15,9 +15,10 @@ const leewayMs = 10_000;
 const deletionLeewayMs = 60_000;
 
 /**
- * The expiration that the ServiceAccount plugin sets in pods. Some clients read their token file only once, so such a
- * token is valid for a year, although the kubelet renews it as if it were valid for an hour (like Kubernetes'
- * --service-account-extend-token-expiration).
+ * The expirationSeconds that the ServiceAccount admission plugin sets in a pod's token volume. A pod's token that is
+ * requested with exactly this value is actually valid for a year, because some clients read their token file only once.
+ * The kubelet still renews it as if it were valid for an hour. This matches Kubernetes'
+ * --service-account-extend-token-expiration.
  */
 export const podTokenSeconds = 3607;
 

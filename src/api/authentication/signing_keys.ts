@@ -14,13 +14,19 @@ import { type KeyValue, type Store, StoreError, type Watch } from "../../store/s
 import { encryptedValueVersion, type ValueCipher } from "../registry/storage/encryption.ts";
 
 const dayMs = 86_400_000;
-/** How long a key is used for signing. It verifies tokens for as long as it is in the store. */
+/**
+ * How long a key is used for signing. Afterwards, the key is still used for verification for as long as it is in the
+ * store.
+ */
 const signsForMs = 365 * dayMs;
-/** How long a new key is published before it signs, so that verifiers that cache the key set can refresh it. */
+/**
+ * How long a new key is published before it is used for signing, so that external verifiers have time to refresh their
+ * cached key sets.
+ */
 const publishedForMs = dayMs;
 const retryMs = 500;
 
-/** The store key that holds the signing keys. */
+/** The path in the store under which the signing keys are saved. */
 export const signingKeysStoreKey = "/wherry/service-account-keys";
 const storeKey = new TextEncoder().encode(signingKeysStoreKey);
 const text = z.string().max(100);
@@ -132,7 +138,10 @@ export class SigningKeys {
       }
   }
 
-  /** Adds a key. If another server added one first, the comparison fails and the caller reads that key. */
+  /**
+   * Adds a new signing key. If another server added a key first, the transaction has no effect and the caller reads the
+   * other server's key.
+   */
   async #add(stored: StoredKeys | undefined, expectedRevision: number): Promise<void> {
     const { store, clock, random } = this.#options;
     const signsFromMs = clock.now() + (stored === undefined ? 0 : publishedForMs);
@@ -195,7 +204,10 @@ function importKey({ key, signsFromMs }: StoredKeys["keys"][number]): SigningKey
   return { id: createHash("sha256").update(der).digest("base64url"), privateKey, publicKey, signsFromMs };
 }
 
-/** Uses the injected random source, so that a simulation generates the same key from the same seed. */
+/**
+ * Generates a P-256 key. Uses the injected random source, so that a simulation generates the same key from the same
+ * seed.
+ */
 function generateKey(random: Random): StoredKeys["keys"][number]["key"] {
   const curve = createECDH("prime256v1");
   const secret = random.bytes(32);

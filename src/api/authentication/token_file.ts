@@ -1,6 +1,9 @@
 import { type KnownToken, knownToken } from "./bearer_tokens.ts";
 
-/** An invalid line. The message never quotes the line, because it may contain a token. */
+/**
+ * Thrown for an invalid line in the token file. The message never quotes the line, because the line may contain a
+ * token.
+ */
 export class TokenFileError extends Error {
   override readonly name = "TokenFileError";
 }

@@ -28,7 +28,7 @@ export interface TokenRequestOptions {
   readonly audiences: readonly string[];
 }
 
-/** POST serviceaccounts/NAME/token. */
+/** Returns the handler for POST serviceaccounts/NAME/token. */
 export function requestToken({ tokens, objects, audiences: defaultAudiences }: TokenRequestOptions): Procedure {
   return async (registry, subject, request) => {
     const { namespace = "", kind: accounts } = subject;
@@ -40,7 +40,8 @@ export function requestToken({ tokens, objects, audiences: defaultAudiences }: T
     const addError = (detail: string) => errors.push(invalidValue("spec.expirationSeconds", expirationSeconds, detail));
     if (expirationSeconds < minSeconds) addError("may not specify a duration less than 10 minutes");
     if (expirationSeconds > maxSeconds) addError("may not specify a duration larger than 2^32 seconds");
-    // Tokens for webhooks are behind a feature gate that is off, so `boundTo` rejects those references.
+    // Kubernetes allows binding a token to a webhook configuration only behind a feature gate, which is off here.
+    // `boundTo` rejects such references below.
     const { attestations } = tokenSpec.spec;
     const detail = "attestations may only be specified with a webhook bound object reference";
     if (attestations && !boundObjectRef?.kind?.endsWith("WebhookConfiguration"))

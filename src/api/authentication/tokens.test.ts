@@ -56,7 +56,7 @@ describe("a ServiceAccount's token", () => {
     expect(await userOf(cluster, token)).toBeUndefined();
   });
 
-  test("is invalid after the pod that it is bound to is deleted", async () => {
+  test("is invalid after its bound pod is deleted", async () => {
     const cluster = await started();
     const spec = { serviceAccountName: "till", containers: [{ name: "a", image: "x" }] };
     const pod = await cluster.create("pods", { metadata: { name: "web" }, spec });
@@ -110,7 +110,7 @@ describe("a ServiceAccount's token", () => {
     expect((await other.authentication.tokens.identityOf(token))?.name).toBe(account);
   });
 
-  test("survives key rotation: a new key is published a day before it signs, and the old key still verifies", async () => {
+  test("stays verifiable after key rotation, which publishes the new key a day before using it", async () => {
     const cluster = await started();
     const { keys } = cluster.core.authentication;
     await keys.load();
@@ -151,7 +151,7 @@ async function serverToken({ core, clock }: Awaited<ReturnType<typeof started>>,
   return signJwt({ iss: "wherry/server", sub, exp: Math.floor(clock.now() / 1000) + 600 }, privateKey, id);
 }
 
-test("a token without audiences is valid only for this API server, also in a TokenReview", async () => {
+test("a token without audiences passes a TokenReview only for the API server's audience", async () => {
   const cluster = await started();
   const { tokens } = cluster.core.authentication;
   const token = await serverToken(cluster, "boat");
@@ -188,7 +188,7 @@ test("a bootstrap token authenticates as a bootstrapper only if it is enabled fo
   expect(await tokens.identityOf("abcdef.0123456789abcdef")).toBeUndefined();
 });
 
-test("a server's token is valid for ten minutes, and only while that server runs an earlier release", async () => {
+test("a server-to-server token is valid only until it expires or that server is upgraded", async () => {
   const cluster = await started();
   const { tokens, keys } = cluster.core.authentication;
   const token = await serverToken(cluster, "boat");

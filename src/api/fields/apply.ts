@@ -12,7 +12,7 @@ import {
   withoutIdentity,
 } from "./managers.ts";
 
-/** The configuration changes fields that other managers own. */
+/** Thrown if an apply configuration changes fields that other field managers own. */
 export class ApplyConflict extends Error {
   override readonly name = "ApplyConflict";
   readonly conflicts: readonly Owned[];
@@ -25,10 +25,14 @@ export class ApplyConflict extends Error {
 
 export interface ApplyRequest {
   readonly versions: Versions;
+  /** The field manager that applies the configuration. */
   readonly by: Manager;
   readonly config: Readonly<Fields>;
   readonly force: boolean;
-  /** The fields that this request cannot change: status, or everything except status. */
+  /**
+   * The fields that this request cannot change. For the main resource, that is the status. For /status, it is
+   * everything else.
+   */
   readonly ignored: FieldSet;
   readonly time: string;
 }

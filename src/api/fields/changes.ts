@@ -47,7 +47,10 @@ class ChangeCollector {
     this.#removed ??= {};
     this.#removed[step] = set;
   }
-  /** Records the changes in a child that exists both before and after. */
+  /**
+   * Records the changes in a child that exists both before and after. `step` is the child's FieldsV1 key, such as
+   * `f:spec`.
+   */
   different(step: string, changes: Changes | undefined): void {
     if (changes === undefined) return;
     if (changes.changed !== emptySet || changes.removed === emptySet) this.added(step, changes.changed);
@@ -124,7 +127,10 @@ function sameKeys(shape: Extract<Shape, { how: "items" }>, a: unknown, b: unknow
   return isRecord(a) && isRecord(b) && shape.keys.every((key) => ownField(a, key) === ownField(b, key));
 }
 
-/** Maps path steps to items. If keys are duplicated, which is left to validation, the first item wins. */
+/**
+ * Indexes a list's items by their FieldsV1 key ("step"). If several items have the same key, the first is used.
+ * Validation rejects duplicates elsewhere.
+ */
 function itemsByStep(shape: Extract<Shape, { how: "items" | "set" }>, list: readonly unknown[]): Map<string, unknown> {
   const found = new Map<string, unknown>();
   for (const item of list) {
@@ -143,7 +149,7 @@ function stepOf(shape: Extract<Shape, { how: "items" }>, item: unknown): string 
   }
 }
 
-/** The set of an added or removed value and all its descendants. */
+/** Returns the field set that contains an added or removed value and all its descendants. */
 function allFieldsOf(from: Shape, value: unknown): FieldSet {
   const shape = resolved(from, value);
   const set: Record<string, FieldSet> = { ".": member };

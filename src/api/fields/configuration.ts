@@ -25,12 +25,12 @@ function itemShape(shape: Items): Shape {
   return shape.how === "set" ? { how: "whole" } : shape.item();
 }
 
-/** The fields that a configuration specifies, which its applier then owns. */
+/** Returns the fields that an apply configuration specifies. The applying field manager will own them. */
 export function fieldsOf(schema: Message, value: unknown): FieldSet {
   return specifiedFields(shapeOfMessage(schema), value) ?? emptySet;
 }
 
-/** Returns undefined if the value specifies no fields, as with an empty list. */
+/** Returns the fields that a value specifies, or undefined if there are none, as with an empty list. */
 function specifiedFields(from: Shape, value: unknown): FieldSet | undefined {
   const shape = resolved(from, value);
   const set: Record<string, FieldSet> = {};
@@ -83,7 +83,10 @@ function merge(from: Shape, live: unknown, config: unknown, path: string): unkno
   return copyJson(config);
 }
 
-/** Go omits an empty optional map or list, so it is not stored. The applier still owns the field. */
+/**
+ * Whether the value is an empty optional map or list of a built-in kind. Kubernetes does not store those (Go's
+ * omitempty), although the applier still owns the field.
+ */
 function isOmitted(shape: Named, name: string, value: unknown): boolean {
   if (shape.how !== "message" || !shape.schema.name.startsWith("io.k8s.")) return false;
   const field = shape.schema.fields[name];
@@ -134,7 +137,10 @@ function configStep(shape: Items, item: unknown, at: number, path: string): stri
   }
 }
 
-/** Returns undefined for an item without a key, which cannot be owned. */
+/**
+ * Returns a list item's FieldsV1 key, such as `k:{"name":"web"}`. Returns undefined if the item lacks its key fields,
+ * in which case no manager can own it.
+ */
 function liveStep(shape: Items, item: unknown): string | undefined {
   try {
     return stepOf(shape, item);
@@ -158,7 +164,7 @@ export function withoutFields(schema: Message, value: Readonly<Fields>, set: Fie
   return isRecord(rest) ? rest : {};
 }
 
-/** Returns undefined if nothing remains. */
+/** Returns `value` without the fields in `set`, or undefined if nothing remains. */
 function without(from: Shape, value: unknown, set: FieldSet): unknown {
   const shape = resolved(from, value);
   if ((shape.how === "message" || shape.how === "map") && isRecord(value)) {
@@ -184,7 +190,7 @@ function without(from: Shape, value: unknown, set: FieldSet): unknown {
     });
     return rest.length === 0 ? undefined : rest;
   }
-  // An atomic value has no separately owned parts, so a set that refers to its parts removes all of it.
+  // An atomic value cannot be partly removed, so remove all of it if the set refers to anything inside it.
   return isEmptySet(set) ? value : undefined;
 }
 
@@ -192,7 +198,10 @@ function isFieldSet(value: unknown): value is FieldSet {
   return isRecord(value);
 }
 
-/** Adds every struct field on the path to a member as a member itself. Map keys and list items are not added. */
+/**
+ * Returns `set` plus every struct field that is an ancestor of a field in the set. Ancestors that are map keys or list
+ * items are not added.
+ */
 export function withNamedFields(schema: Message, set: FieldSet): FieldSet {
   return addNamedFields(shapeOfMessage(schema), set);
 }

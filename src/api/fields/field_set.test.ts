@@ -45,7 +45,7 @@ describe("field sets behave like sets of paths:", () => {
     );
   });
 
-  test("a deep difference also removes a member's descendants", () => {
+  test("a deep difference also removes the descendants of a removed field", () => {
     const a = { "f:spec": { "f:replicas": {}, "f:template": { "f:metadata": {} } } };
     expect(difference(a, setOf("f:spec", "f:template"), true)).toEqual({ "f:spec": { "f:replicas": {} } });
     expect(isEmptySet(difference(a, setOf("f:spec"), true))).toBe(true);
@@ -66,7 +66,7 @@ test("paths are formatted as in Kubernetes", () => {
   expect([isMember({}), isMember({ "f:a": {} }), isMember({ ".": {}, "f:a": {} })]).toEqual([true, false, true]);
 });
 
-test("steps are sorted in Kubernetes' order, and a sorted set is returned unchanged", () => {
+test("sortedSet uses Kubernetes' key order, and returns a sorted set unchanged", () => {
   const port = (number: number) => `k:{"port":${number},"protocol":"TCP"}`;
   const owned = {
     "f:spec": { "f:ports": { [port(443)]: { "f:port": {}, "f:name": {}, ".": {} }, [port(80)]: {} } },

@@ -1,12 +1,13 @@
 import { parseJson, stringifyJson } from "../../lib/json/text.ts";
 
 /**
- * A set of fields in the metav1.FieldsV1 format of metadata.managedFields. Each key is a path step: `f:NAME` for a
- * field, `k:{...}` for a list item by its keys, and `v:...` for a value in a set. A step without children is a member.
- * A step with children is a member only if they include ".".
+ * A set of fields in the metav1.FieldsV1 format of metadata.managedFields. Each key is a path "step": `f:NAME` for a
+ * field, `k:{...}` for a list item by its keys, and `v:...` for a value in a set. A path is a "member" of the set if
+ * its last step has no children, or if those children include ".".
  *
  * Sets are immutable. Results share structure with their arguments, and an operation that changes nothing returns the
- * same instance. So revisions of an object share their sets, and changes can be detected by comparing references.
+ * same instance. Successive revisions of an object therefore share their sets, and changes can be detected by comparing
+ * references.
  */
 export interface FieldSet {
   readonly [step: string]: FieldSet;
@@ -124,7 +125,10 @@ export function setOf(...path: readonly string[]): FieldSet {
   return path.reduceRight<FieldSet>((deeper, step) => ({ [step]: deeper }), member);
 }
 
-/** Sets that are known to be sorted at every level. Revisions share sets, so each is checked only once. */
+/**
+ * Caches the sets that are known to be sorted at every level. Revisions of an object share their sets, so each set is
+ * checked only once.
+ */
 const sortedSets = new WeakSet<FieldSet>();
 
 /** Sorts the steps in Kubernetes' order, because clients compare the serialized set. */

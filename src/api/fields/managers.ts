@@ -5,7 +5,10 @@ import type { Fields } from "../registry/object.ts";
 import { type Changes, changesOf } from "./changes.ts";
 import { difference, emptySet, type FieldSet, isEmptySet, sortedSet, union } from "./field_set.ts";
 
-/** The maximum number of Update entries. Beyond it, the oldest entries are merged. */
+/**
+ * The maximum number of managedFields entries with the operation Update. If there are more, the oldest entries are
+ * merged.
+ */
 const maxUpdateManagers = 10;
 const mergedManagerName = "ancient-changes";
 
@@ -17,6 +20,7 @@ export interface Manager {
   readonly subresource: string | undefined;
 }
 
+/** A parsed managedFields entry: a field manager and the fields that it owns. */
 export interface Owned extends Manager {
   readonly set: FieldSet;
   readonly time: string | undefined;
@@ -59,10 +63,13 @@ export function withoutIdentity(set: FieldSet): FieldSet {
   return difference(set, identityFields);
 }
 
-/** Sets that have been validated. Revisions share sets, so each is checked only once. */
+/**
+ * Caches the field sets that have been validated. Revisions of an object share their sets, so each set is checked only
+ * once.
+ */
 const validated = new WeakSet<object>();
 
-/** Returns undefined if any entry is invalid. */
+/** Parses metadata.managedFields. Returns undefined if any entry is invalid. */
 export function readEntries(entries: readonly ManagedFieldsEntry[] | undefined): Owned[] | undefined {
   const parsedEntries: Owned[] = [];
   for (const { manager = "", operation, apiVersion = "", subresource, fieldsType, fieldsV1, time } of entries ?? []) {
@@ -77,7 +84,7 @@ export function readEntries(entries: readonly ManagedFieldsEntry[] | undefined):
   return parsedEntries;
 }
 
-/** Whether the value is a tree of objects whose keys are all valid steps. */
+/** Whether the value is valid FieldsV1: a tree of objects with keys such as ".", `f:NAME` and `k:{...}`. */
 function isFieldSet(value: unknown, depth = 0): value is FieldSet {
   if (!isRecord(value) || depth > 100) return false;
   for (const step of Object.keys(value)) {
@@ -96,7 +103,7 @@ function isJson(text: string): boolean {
   }
 }
 
-/** Sorts the entries as Kubernetes does: Apply before Update, then oldest first. */
+/** Builds metadata.managedFields, sorted as in Kubernetes: Apply before Update, then oldest first. */
 export function writeEntries(owned: readonly Owned[]): ManagedFieldsEntry[] | undefined {
   if (owned.length === 0) return undefined;
   const sorted = [...owned].sort(
@@ -123,7 +130,10 @@ function compareText(a: string, b: string): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }
 
-/** The apiVersion distinguishes Update managers, but not Apply managers. */
+/**
+ * Whether two entries belong to the same field manager. Update entries must also have the same apiVersion, but Apply
+ * entries need not.
+ */
 export function isSameManager(a: Manager, b: Manager): boolean {
   return (
     a.manager === b.manager &&
@@ -133,12 +143,15 @@ export function isSameManager(a: Manager, b: Manager): boolean {
   );
 }
 
-/** A write's changes in each apiVersion. Entries of a version that is missing from the map are dropped. */
+/**
+ * A write's changes, computed separately for each apiVersion. If a managedFields entry has an apiVersion that is not in
+ * the map, the entry is dropped.
+ */
 export type ChangesByVersion = ReadonlyMap<string, Changes>;
 
 /**
- * Computes a write's changes in each apiVersion that has an owner. `requestChanges` holds the request's version and the
- * changes that were already computed for it.
+ * Computes a write's changes in each apiVersion that appears in managedFields. `requestChanges` holds the request's
+ * apiVersion and the changes that were already computed for that version.
  */
 export async function changesByVersion(
   versions: Versions,
@@ -157,12 +170,15 @@ export async function changesByVersion(
   return changes;
 }
 
-/** Removes the fields that cannot have an owner. */
+/** Removes from the changes all fields that no field manager can own, such as the name and UID. */
 export function ownable({ changed, removed }: Changes): Changes {
   return { changed: withoutIdentity(changed), removed: withoutIdentity(removed) };
 }
 
-/** The owners after an update. The updater owns the fields that it changed, and removed fields lose their owners. */
+/**
+ * Returns the managedFields entries after an update. The updater takes ownership of the fields that it changed, and
+ * removed fields are dropped from all entries.
+ */
 export function afterUpdate(
   owned: readonly Owned[],
   changes: ChangesByVersion,

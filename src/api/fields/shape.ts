@@ -3,7 +3,10 @@ import { stringifyJson } from "../../lib/json/text.ts";
 import { isRecord } from "../../lib/record.ts";
 import { type Fields, ownField } from "../registry/object.ts";
 
-/** The granularity of ownership for a value: by struct field, map key, list item or set value, or atomic ("whole"). */
+/**
+ * Describes how server-side apply tracks field ownership within a value: per struct field ("message"), per map key
+ * ("map"), per keyed list item ("items"), per set value ("set"), or for the value as a unit ("whole").
+ */
 export type Shape =
   | { readonly how: "message"; readonly field: (name: string) => Shape | undefined; readonly schema: Message }
   | { readonly how: "map"; readonly value: () => Shape }
@@ -80,7 +83,8 @@ function keyDefaults(item: Message, keys: readonly string[]): Fields {
     const field = item.fields[key];
     if (field === undefined) continue;
     const type = fieldType(field).type;
-    // Kubernetes defaults `protocol` to TCP, but the descriptors do not record that. No other list key has a default.
+    // Kubernetes defaults `protocol` to TCP, but the generated schemas do not record that. No other list key has a
+    // default.
     const declaredDefault = field.options.default ?? (key === "protocol" ? "TCP" : undefined);
     const zero = type === "string" ? "" : type === "boolean" ? false : 0;
     const value = declaredDefault ?? (field.required ? zero : undefined);
@@ -91,12 +95,15 @@ function keyDefaults(item: Message, keys: readonly string[]): Fields {
 
 type Items = Extract<Shape, { how: "items" }>;
 
-/** A list item has no valid key. The message matches Kubernetes'. */
+/** Thrown if a list item has no valid key. The message matches Kubernetes'. */
 export class KeyError extends Error {
   override readonly name = "KeyError";
 }
 
-/** The path step of a list item, such as `k:{"name":"web"}`. Throws KeyError. */
+/**
+ * Returns a list item's key in FieldsV1 format, such as `k:{"name":"web"}`. Throws KeyError if the item has no valid
+ * key.
+ */
 export function itemStep(shape: Items, item: unknown): string {
   if (!isRecord(item)) throw new KeyError("associative list with keys may not have non-map elements");
   const keys: Fields = {};
@@ -119,7 +126,7 @@ export function fieldStep(name: string): string {
   return `f:${name}`;
 }
 
-/** Resolves an unknown shape from the actual values. */
+/** Infers the shape from the actual values if the schema does not specify it. Any other shape is returned unchanged. */
 export function resolved(shape: Shape, ...values: readonly unknown[]): Shape {
   if (shape.how !== "unknown") return shape;
   return values.every((value) => value === undefined || value === null || isRecord(value)) ? unknownMap : whole;

@@ -3,8 +3,9 @@ import { fieldType, type Message } from "../../kinds/schema.ts";
 import { deepFreeze, type Fields } from "../registry/object.ts";
 
 /**
- * Fields that are optional in the schema but are not pointers in Go. They exist even in an empty object, so the creator
- * owns their contents but not the fields themselves. Fields below a list or a pointer do not matter here.
+ * Fields that are optional in the schema but are plain structs, not pointers, in Kubernetes' Go types. They exist even
+ * in an empty object, so in managedFields the creator owns their contents but not the fields themselves. Fields inside
+ * a list or behind a pointer need not be listed, because an empty object does not contain them.
  */
 const structs: ReadonlySet<string> = new Set([
   "metadata",
@@ -21,7 +22,10 @@ const structs: ReadonlySet<string> = new Set([
   "regarding",
 ]);
 
-/** Overrides by "MESSAGE.FIELD", for names that are a struct in one message and a pointer in another. */
+/**
+ * Overrides `structs` for field names that are a struct in one Go type and a pointer in another. The key is
+ * "TYPE.FIELD", and true means a struct.
+ */
 const exceptions: Readonly<Record<string, boolean>> = {
   "PersistentVolumeClaimSpec.resources": true,
   "ReplicationControllerSpec.template": false,
@@ -29,7 +33,10 @@ const exceptions: Readonly<Record<string, boolean>> = {
 
 const cache = new WeakMap<Message, Fields>();
 
-/** The zero value of the Go struct. The creator of an object owns the fields that differ from it. */
+/**
+ * Returns the zero value of the kind's Go struct in Kubernetes. In managedFields, the creator of an object owns the
+ * fields that differ from this value.
+ */
 export function zeroObject(schema: Message): Readonly<Fields> {
   const known = cache.get(schema);
   if (known) return known;

@@ -1,7 +1,9 @@
 /**
- * A fixed number of seats with fair queuing. Each flow (usually a user) has a separate queue, and a free seat goes to
- * the flow that holds the fewest. However many requests one client sends, another client's next request waits for only
- * one seat. No flow can hold all the seats, because a client that sends its bodies slowly can hold them for a minute.
+ * Limits concurrent requests with fair queuing. As in API Priority and Fairness, each running request occupies a
+ * "seat", and requests are grouped into "flows" (usually one per user). Each flow has a separate queue, and a free seat
+ * goes to the flow that occupies the fewest seats. So even if one client sends many requests, another client's next
+ * request waits only until one seat is free. No flow may occupy all seats, because a client that uploads request bodies
+ * slowly can hold its seats for a minute.
  */
 import type { Clock } from "../../env/clock.ts";
 
@@ -14,6 +16,7 @@ export interface FairQueueLimits {
   readonly waiting: number;
 }
 
+/** "entered": the request got a seat. "full": the queue was full. "late": the wait timed out. */
 export type AdmitResult = "entered" | "full" | "late";
 
 interface Flow {

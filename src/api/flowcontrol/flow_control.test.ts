@@ -39,7 +39,7 @@ function client(clock: VirtualClock, flows: FlowControl, name: string, concurren
   return { waits, counts };
 }
 
-test("a greedy client does not starve a modest one", async () => {
+test("a client with many requests does not starve a client with few", async () => {
   const { clock, flows } = control();
   const greedy = client(clock, flows, "greedy", 2000);
   await clock.advance(1000);
@@ -52,7 +52,7 @@ test("a greedy client does not starve a modest one", async () => {
   expect(greedy.counts.rejected).toBeGreaterThan(1000);
 });
 
-test("a client that never releases its seats leaves some for other clients", async () => {
+test("a client with requests that never finish cannot take all concurrency slots", async () => {
   const { flows } = control();
   const admissions = Array.from({ length: 100 }, () => flows.admit(request("slow"), false));
   expect(admissions.filter((result) => !(result instanceof Promise)).length).toBeLessThan(40);
@@ -68,7 +68,7 @@ test("administrators and nodes are served while other users wait", async () => {
   expect(flows.admit(request("somebody"), false)).toBeInstanceOf(Promise);
 });
 
-test("streams take no seats, and are limited per client", async () => {
+test("streams do not count against the concurrency limit, but are limited per client", async () => {
   const { flows } = control({ streamsPerFlow: 2 });
   const streams = [await flows.admit(request("ann"), true), await flows.admit(request("ann"), true)];
   expect(() => flows.admit(request("ann"), true)).toThrow(/too many requests/);

@@ -1,4 +1,7 @@
-/** A simple form of API Priority and Fairness (KEP-1040): each priority level has dedicated seats and fair queues. */
+/**
+ * A simple form of API Priority and Fairness (KEP-1040). Each priority level has its own concurrency slots ("seats")
+ * and a queue for each "flow", which is usually one user's requests.
+ */
 import type { Clock } from "../../env/clock.ts";
 import { defaultFlowSchemas, defaultPriorityLevels } from "../../kinds/flowcontrol/default_objects.ts";
 import type { FlowSchema } from "../../kinds/flowcontrol/flow_schema.ts";
@@ -11,10 +14,10 @@ import { matches } from "./matching.ts";
 
 export interface FlowControlOptions {
   readonly clock: Clock;
-  /** The objects in the cluster. The defaults apply if either list is empty. */
+  /** The FlowSchemas and priority levels stored in the cluster. Built-in defaults apply if either list is empty. */
   readonly flowSchemas: () => readonly DeepReadonly<FlowSchema>[];
   readonly priorityLevels: () => readonly DeepReadonly<PriorityLevelConfiguration>[];
-  /** The total for all levels. Default: 600, as in kube-apiserver. */
+  /** The total number of seats for all levels. Default: 600, as in kube-apiserver. */
   readonly seats?: number;
   /** The maximum number of open streams (watches, logs, exec) per flow. */
   readonly streamsPerFlow?: number;
@@ -68,7 +71,10 @@ export class FlowControl {
     this.#schemas = undefined;
   }
 
-  /** Throws or rejects with StatusError 429 if the flow has too many queued requests or open streams. */
+  /**
+   * Admits a request, queuing it if necessary. Throws StatusError 429 if the flow has too many queued requests or open
+   * streams.
+   */
   admit(attributes: Attributes, isStream: boolean): Admitted | Promise<Admitted> {
     this.#schemas ??= this.#loadSchemas();
     const schema = this.#schemas.find(({ object }) => matches(object, attributes));
@@ -99,7 +105,10 @@ export class FlowControl {
     }));
   }
 
-  /** Streams are long-running, so they take no seats and have a separate limit. */
+  /**
+   * Counts an open stream and returns a function that releases it. Streams are long-running, so they take no seats and
+   * have a separate limit.
+   */
   #openStream(flow: string): () => void {
     const open = this.#streams.get(flow) ?? 0;
     if (open >= (this.#options.streamsPerFlow ?? 5000)) throw tooMany();
@@ -126,7 +135,9 @@ export class FlowControl {
       });
   }
 
-  /** Existing queues are reused, so that their requests survive a change of limits. */
+  /**
+   * Builds the priority levels by name. Existing queues are reused, so that queued requests survive a change of limits.
+   */
   #levels(objects: readonly DeepReadonly<PriorityLevelConfiguration>[]): ReadonlyMap<string, Level> {
     const shares = objects.reduce((sum, { spec }) => sum + (spec?.limited?.nominalConcurrencyShares ?? 0), 0);
     const total = this.#options.seats ?? 600;

@@ -1,6 +1,7 @@
 /**
- * Fuzzes a real core with almost valid requests, built by recombining the paths, queries, headers and bodies of
- * ordinary ones. Each must get a Kubernetes response, never "internal error". `bun run fuzz any_request` runs longer.
+ * Fuzzes the HTTP handler and the real API core with nearly valid requests, built by recombining the paths, queries,
+ * headers and bodies of ordinary requests. No request may cause an internal error. For a longer run, use `bun run fuzz
+ * any_request`.
  */
 import { expect, test } from "bun:test";
 import { readdirSync, readFileSync } from "node:fs";
@@ -20,7 +21,10 @@ const json = "application/json";
 const send = (path: string, method: string, type: string, object: unknown) =>
   server.fetch(path, { method, headers: { "content-type": type }, body: JSON.stringify(object) });
 
-/** One example of every kind, with its collection path. The examples and their dependencies are created here. */
+/**
+ * One example object of every kind, with its collection path. Building this list also creates the examples and their
+ * prerequisites in the cluster.
+ */
 const examples = await Promise.all(
   readdirSync(directory, { recursive: true, encoding: "utf8" })
     .filter((path) => path.endsWith(".yaml"))
@@ -110,7 +114,10 @@ function changed(
 }
 
 const edits = fc.array(fc.record({ at: fc.nat(), how: fc.nat(8), value: oddValues }), { maxLength: 3 });
-/** Usually yields the valid value, because a request that fails one check does not reach the later checks. */
+/**
+ * Generates the valid value most of the time, because a request that fails an early check never reaches the later
+ * checks.
+ */
 const mostly = <T>(right: T, other: fc.Arbitrary<T>) =>
   fc.oneof({ weight: 6, arbitrary: fc.constant(right) }, { weight: 1, arbitrary: other });
 const segments = fc.constantFrom(

@@ -41,7 +41,10 @@ export function subresourcesOf(kind: AnyKind): ApiSubresource[] {
   ].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-/** The core group first, then the other groups by name. Each version's kinds are sorted by plural. */
+/**
+ * Groups the kinds by API group and version. The core group comes first, then the other groups by name. Each version's
+ * kinds are sorted by plural name.
+ */
 export function groupsOf(kinds: KindRegistry): ApiGroup[] {
   const groups = new Map<string, Map<string, AnyKind[]>>();
   for (const kind of kinds.kinds) {
@@ -59,7 +62,10 @@ export function groupsOf(kinds: KindRegistry): ApiGroup[] {
     }));
 }
 
-/** Kubernetes' version priority: v2, v1, v1beta2, v1alpha1. Positive if `a` is preferred. */
+/**
+ * Compares API versions by Kubernetes' priority (v2 > v1 > v1beta2 > v1alpha1). The result is positive if `a` is
+ * preferred.
+ */
 function compareVersions(a: string, b: string): number {
   const rank = (text: string): readonly number[] => {
     const match = /^v(\d+)(?:(alpha|beta)(\d+))?$/.exec(text);

@@ -48,7 +48,7 @@ describe("verbs", () => {
     ["DELETE", pods, "deletecollection", undefined],
     ["GET", `${pods}/a/status`, "get", "status"],
     ["POST", `${pods}/a/binding`, "create", "binding"],
-  ])("%s %s is %s", async (method, path, verb, subresource) => {
+  ])("%s %s maps to the verb %s", async (method, path, verb, subresource) => {
     const server = testServer();
     const init = method === "POST" || method === "PUT" ? { method, body: "{}", headers: json } : { method };
     expect((await server.fetch(path, init)).status).toBe(200);
@@ -272,7 +272,7 @@ describe("responses", () => {
     expect((await server.fetch(`${pods}?includeObject=All`, { headers: table })).status).toBe(400);
   });
 
-  test("the table of a Scale has its own columns", async () => {
+  test("a Scale has different table columns than its parent resource", async () => {
     const server = testServer();
     const scale = { kind: "Scale", metadata: { name: "web" }, spec: { replicas: 3 }, status: { replicas: 2 } };
     server.core.respond = () => ({ code: 200, object: scale, warnings: [] });
@@ -377,7 +377,7 @@ describe("watches", () => {
     expect(rejected instanceof Response && rejected.status).toBe(400);
   });
 
-  test("a dropped client has 30 seconds to read the rest, and is not disconnected if it does", async () => {
+  test("a watcher that fell behind is disconnected unless it reads its queued events within 30 seconds", async () => {
     const clock = new VirtualClock();
     const server = testServer({ clock });
     server.core.events = (signal) => ({
@@ -420,7 +420,7 @@ describe("watches", () => {
     await until(() => ended, "the watch ends");
   });
 
-  test("a client that disconnects while waiting for an event is not logged as an error", async () => {
+  test("no error is logged if a client disconnects while waiting for an event", async () => {
     const errors: string[] = [];
     const log: Log = { ...silentLog, error: (message) => void errors.push(message), with: () => log };
     const server = testServer({ log });

@@ -27,7 +27,7 @@ import { gitVersion, versionResponse } from "./version.ts";
 import { addWherryRoutes } from "./wherry/routes.ts";
 
 export interface ApiHandler extends HttpHandler {
-  /** Serves a request from this process as if `identity` had authenticated. All later steps are the same. */
+  /** Serves an in-process request as the user `identity`. Only authentication is skipped. */
   fetchAs(identity: Identity, request: Request, peer: Peer): Promise<Response>;
 }
 
@@ -38,8 +38,8 @@ const pretty = ({ env }: Context<Bindings>, response: Response | Promise<Respons
 const streams = new Set(["exec", "attach", "portforward"]);
 
 /**
- * The API server's HTTP handler. It routes Kubernetes' paths and chooses the response format (Table, partial object,
- * YAML, aggregated discovery). The core implements everything that concerns objects.
+ * Creates the API server's HTTP handler. The handler routes Kubernetes' paths and chooses the response format (Table,
+ * partial object, YAML, aggregated discovery). All operations on objects are delegated to the ApiCore.
  */
 export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
   const options: HttpContext = { ...httpOptions, throttle: new WorkThrottle(httpOptions.clock) };
@@ -93,7 +93,10 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
       return handle(context, identity);
     };
   const get = (path: string, handle: AuthenticatedRoute) => app.get(path, authenticated(authorizedByPath(handle)));
-  /** Refreshes the kinds first, so that a client that has seen an established definition can discover its resource. */
+  /**
+   * Registers a GET route that first reloads the kinds from the stored CRDs, so that a client that has seen an
+   * established CRD can discover its resource.
+   */
   const getServed = (path: string, handle: AuthenticatedRoute) =>
     get(path, async (context, identity) => {
       await refreshKinds(options);
@@ -122,7 +125,10 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
   get("/.well-known/openid-configuration", (context) => openidConfigResponse(options, context.env.url.host));
   get("/openid/v1/jwks", () => jwksResponse(options));
   const accept = (context: Context<Bindings>) => context.req.header("accept") ?? null;
-  /** Aggregated discovery gets an ETag, because clients request it before almost every command. */
+  /**
+   * Finishes a discovery response. Aggregated discovery gets an ETag, because clients request it before almost every
+   * command.
+   */
   const discoveryResponse = (context: Context<Bindings>, response: Response | Promise<Response>) =>
     Promise.resolve(response).then((resolved) =>
       resolved.headers.get("content-type")?.includes("as=")
@@ -217,7 +223,10 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
   };
 }
 
-/** Applies impersonation. If it is forbidden, the rejection is returned with the real user, so that it is audited. */
+/**
+ * Applies impersonation. If impersonation is forbidden, returns the error together with the real user, so that the
+ * attempt can be audited.
+ */
 function effectiveUser(
   { authorizer }: HttpOptions,
   request: Request,
@@ -232,7 +241,10 @@ function effectiveUser(
 
 const refreshTimeoutMs = 1_000;
 
-/** If the store does not respond in time, the request continues with the kinds that are already known. */
+/**
+ * Reloads the kinds from the stored CRDs. If the store does not respond in time, the request continues with the kinds
+ * that are already known.
+ */
 function refreshKinds({ refreshKinds: refresh, clock, log }: HttpOptions): Promise<void> | undefined {
   if (!refresh) return undefined;
   return new Promise((resolve) => {

@@ -6,8 +6,8 @@ import type { Identity } from "../core.ts";
 export const anonymous: Identity = { name: "system:anonymous", groups: ["system:unauthenticated"] };
 
 /**
- * Returns the request's user, or undefined if it has no credentials. Throws or rejects with 401 for invalid
- * credentials. The result is a promise only for a token that is not cached.
+ * Returns the request's user, or undefined if the request has no credentials. Throws StatusError 401 for invalid
+ * credentials. The result is a promise only if the token is not cached.
  */
 export type Authenticator = (request: Request, peer: Peer) => Identity | undefined | Promise<Identity>;
 
@@ -15,7 +15,8 @@ export type Authenticator = (request: Request, peer: Peer) => Identity | undefin
 export const webSocketToken = "base64url.bearer.authorization.k8s.io.";
 
 /**
- * Authenticates by client certificate, which the transport has verified against the cluster CA, then by bearer token.
+ * Creates an authenticator that uses the client certificate if there is one, and otherwise the bearer token. The TLS
+ * layer has already verified the certificate against the cluster CA.
  */
 export function createAuthenticator(tokens: Pick<BearerTokens, "identityOf">): Authenticator {
   return (request, peer) => {

@@ -2,7 +2,10 @@ import { expect, test } from "bun:test";
 import { TestCluster, valueAt } from "../registry/cluster.test_support.ts";
 import { testServer } from "./http.test_support.ts";
 
-/** Serves a custom resource in two versions, with the older one deprecated. The test sets the controller's status. */
+/**
+ * Starts a server with the custom resource Boat in v1 and in a deprecated v1beta1. No controller runs, so this function
+ * marks the CRD as established itself.
+ */
 async function serverWithBoats(fields: Readonly<Record<string, unknown>> = {}) {
   const cluster = await TestCluster.started();
   const { core, kinds } = cluster;
@@ -91,7 +94,7 @@ test("a table has the definition's columns, and a deprecated version returns a w
   expect(old.headers.get("warning")).toBe('299 - "example.com/v1beta1 Boat is deprecated"');
 });
 
-test("OpenAPI v2, which kubectl reads for the items of a List, has the resource with its fields", async () => {
+test("OpenAPI v2 includes a custom resource and its fields", async () => {
   const { fetch, cluster } = await serverWithBoats();
   const first = await fetch("/openapi/v2");
   const { definitions } = await first.json();

@@ -6,7 +6,8 @@ const tickMs = 250;
 export class Deadlines {
   readonly #clock: Clock;
   /**
-   * Unordered. Finished deadlines stay until the next tick. Not a Set, for the reason given in `lib/in_flight_map.ts`.
+   * The deadlines, in no particular order. Expired and cancelled ones stay until the next tick. See
+   * `lib/in_flight_map.ts` for why a Set is unsuitable for entries that come and go this quickly.
    */
   #waiting: Deadline[] = [];
   #timer: Timer | undefined;
@@ -35,7 +36,10 @@ export class Deadlines {
 
 class Deadline implements Timer {
   readonly untilMs: number;
-  /** Cleared on expiry or cancellation, to release what the callback references. */
+  /**
+   * The expiry callback. It is cleared on expiry or cancellation, so that its captured variables can be
+   * garbage-collected.
+   */
   onExpired: (() => void) | undefined;
 
   constructor(untilMs: number, onExpired: () => void) {

@@ -25,7 +25,7 @@ test.each(["v2", "v2beta1"])("aggregated discovery responds in the requested ver
   });
 });
 
-test("the client's first choice wins, and plain JSON gets the legacy form", async () => {
+test("discovery uses the first supported Accept type, and plain JSON selects legacy discovery", async () => {
   const server = testServer();
   const both = await server.fetch("/api", { headers: { accept: `${aggregated("v2")},${aggregated("v2beta1")}` } });
   expect(both.headers.get("content-type")).toBe(aggregated("v2"));
@@ -47,7 +47,7 @@ test("a group with several versions prefers the newest, and lists the resources 
   }
 });
 
-test("legacy discovery of v1 lists pods/eviction as policy/v1, which drain requires", async () => {
+test("legacy discovery lists pods/eviction as policy/v1, as kubectl drain requires", async () => {
   const server = testServer();
   const { resources } = await (await server.fetch("/api/v1")).json();
   expect(resources).toContainEqual({

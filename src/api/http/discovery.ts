@@ -19,8 +19,8 @@ function aggregatedForm(accept: string | null): Aggregated | "legacy" {
 }
 
 /**
- * Serves API discovery. kubectl 1.30 requests aggregated discovery v2, and older versions request v2beta1 and cannot
- * read v2. drain, can-i and other clients still use legacy discovery.
+ * Serves API discovery in three formats. kubectl 1.30 and later request aggregated discovery v2. Older versions request
+ * v2beta1 and cannot read v2. `kubectl drain`, `kubectl auth can-i` and some other clients still use legacy discovery.
  */
 export class Discovery {
   readonly #kinds: KindRegistry;

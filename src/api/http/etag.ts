@@ -15,7 +15,9 @@ export function notModified(hash: string): Response {
   return new Response(null, { status: 304, headers: { etag: `"${hash}"`, vary: "Accept" } });
 }
 
-/** Adds an ETag to a response whose type depends on Accept, or returns 304 if the client's ETag matches. */
+/**
+ * Adds an ETag and `Vary: Accept` to a response. Returns a 304 instead if the client's If-None-Match has the same ETag.
+ */
 export async function withEtag(request: Request, response: Response): Promise<Response> {
   const bytes = new Uint8Array(await response.arrayBuffer());
   const hash = hashOf(bytes);

@@ -1,4 +1,7 @@
-/** An unauthorized request must not reveal what exists: the response is the same whatever it requests, valid or not. */
+/**
+ * Checks that a 403 does not reveal what exists. An unauthorized client must get the same response for existing and
+ * nonexistent resources, even if its request is malformed.
+ */
 import { expect, test } from "bun:test";
 import { TestCluster } from "../registry/cluster.test_support.ts";
 import { testServer } from "./http.test_support.ts";
@@ -7,7 +10,10 @@ const { core, kinds } = await TestCluster.started();
 const authenticate = () => ({ name: "nobody", groups: [] });
 const server = testServer({ core, kinds, authorizer: core.authorizer, authenticate });
 
-/** Pairs of an existing and a nonexistent path. The names in which they differ are masked in the responses. */
+/**
+ * Pairs of an existing and a nonexistent path. Before the responses are compared, `names` masks the words in which the
+ * paths differ.
+ */
 const pairs = [
   ["/api/v1/namespaces/default", "/api/v1/namespaces/absent"],
   ["/api/v1/namespaces/a/secrets", "/api/v1/namespaces/a/secretz"],

@@ -2,7 +2,8 @@ import { describeError } from "../../env/log.ts";
 import { textResponse } from "./respond.ts";
 
 /**
- * A named check of /readyz. With `live`, it is also part of /livez and /healthz, where a failure calls for a restart.
+ * A named check that /readyz runs. If `live` is true, /livez and /healthz run it too, and its failure means that the
+ * server should be restarted.
  */
 export interface HealthCheck {
   readonly name: string;
@@ -40,7 +41,10 @@ export async function healthResponse(path: HealthPath, url: URL, checks: readonl
   return textResponse(200, url.searchParams.has("verbose") ? `${text}${path} check passed\n` : "ok");
 }
 
-/** Serves /readyz/NAME to users who can `get` that path. Returns undefined if the check does not exist. */
+/**
+ * Serves a single check, such as /readyz/NAME, including the reason for a failure. The route requires the `get` verb on
+ * that path. Returns undefined if the check does not exist.
+ */
 export async function healthCheckResponse(
   path: HealthPath,
   name: string,

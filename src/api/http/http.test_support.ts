@@ -13,7 +13,7 @@ import type { HttpOptions } from "./options.ts";
 
 export const token = "a-token-for-tests-only";
 
-/** A core that records its requests and returns the responses that the test configures. */
+/** A fake ApiCore that records its requests and returns the responses that the test configures. */
 export class FakeCore implements ApiCore {
   readonly calls: CoreRequest[] = [];
   readonly watches: { readonly request: CoreWatchRequest; readonly signal: AbortSignal }[] = [];

@@ -70,7 +70,7 @@ test("an impersonated ServiceAccount gets its groups", () => {
   ]);
 });
 
-test("system:anonymous can be impersonated, and is not in system:authenticated", () => {
+test("an impersonated system:anonymous is not in system:authenticated", () => {
   expect(impersonate({ "impersonate-user": "system:anonymous" }, authorizer("*")).groups).toEqual([
     "system:unauthenticated",
   ]);

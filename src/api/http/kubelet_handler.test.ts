@@ -5,8 +5,8 @@ import { unauthorized } from "./authentication.ts";
 import { createKubeletHandler } from "./kubelet_handler.ts";
 
 /**
- * In these tests, the token is the user's name, and that name spells out the user's only permission, such as
- * "get-nodes/stats".
+ * The handler under test. The bearer token is used as the user name, and also specifies the user's only permission as
+ * VERB-RESOURCE/SUBRESOURCE, such as "get-nodes/stats".
  */
 const handler = createKubeletHandler({
   nodeName: "boat",
@@ -47,7 +47,7 @@ test("each path requires its node subresource, and anonymous requests are reject
   expect(await send("/metrics", "wrong")).toBe("401 Unauthorized");
 });
 
-test("nodes/metrics grants nothing else, and rejections use the kubelet's message", async () => {
+test("permission for nodes/metrics does not allow other paths or verbs", async () => {
   expect(await send("/stats/summary", "get-nodes/metrics")).toBe(
     "403 Forbidden (user=get-nodes/metrics, verb=get, resource=nodes, subresource(s)=[stats])",
   );

@@ -18,7 +18,10 @@ export interface KubeletHandlerOptions {
   readonly kubelet: () => KubeletLink | undefined;
 }
 
-/** The node subresources that authorize each path. Permission for any one of them is enough. */
+/**
+ * For each path, the subresources of `nodes` that grant access to it. Permission for any one of the subresources is
+ * enough.
+ */
 const subresources: readonly (readonly [path: RegExp, subresources: readonly string[]])[] = [
   [/^\/metrics(\/|$)/, ["metrics"]],
   [/^\/stats(\/|$)/, ["stats"]],

@@ -32,13 +32,16 @@ export interface AuthenticatedRoute {
 export interface HttpOptions {
   readonly core: ApiCore;
   readonly kinds: KindRegistry;
-  /** Updates `kinds` from the stored CustomResourceDefinitions. Rejects if the store is unavailable. */
+  /** Updates `kinds` from the stored CustomResourceDefinitions. Throws if the store is unavailable. */
   readonly refreshKinds?: () => Promise<void>;
   readonly authenticate: Authenticator;
-  /** Authorizes requests that bypass the core, such as pod logs and streams. */
+  /** Authorizes requests that do not go through `core`, such as pod logs and streams. */
   readonly authorizer: Authorizer;
   readonly kubelets: KubeletDirectory;
-  /** Finds the pod for logs and streams, even while this server's disk is full. Default: through `core`. */
+  /**
+   * Reads the pod for a log or stream request. It works even while this server's disk is full. By default, the pod is
+   * read through `core`.
+   */
   readonly readPod?: (namespace: string, name: string) => Promise<unknown>;
   /** If absent, requests are never queued. */
   readonly flowControl?: FlowControl;
@@ -67,7 +70,10 @@ export interface HttpOptions {
   readonly traffic?: (isVisible: (namespace: string) => boolean) => Promise<ClusterTraffic>;
   /** If absent, the statistics routes return 404. */
   readonly stats?: StatsService;
-  /** Routes of other modules. They get every authenticated request, and authorize it themselves. */
+  /**
+   * Routes that other modules add. Their handlers are called for any authenticated user, and must do their own
+   * authorization.
+   */
   readonly routes?: readonly AuthenticatedRoute[];
   /** The checks of /readyz and /livez. */
   readonly checks?: readonly HealthCheck[];
@@ -79,6 +85,6 @@ export interface HttpOptions {
 
 /** The options, and the state that all requests share. */
 export interface HttpContext extends HttpOptions {
-  /** Makes large request bodies decode one at a time. */
+  /** Ensures that only one large request body is decoded at a time. */
   readonly throttle: WorkThrottle;
 }

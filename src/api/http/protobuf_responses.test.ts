@@ -37,7 +37,7 @@ test("a client that accepts only protobuf gets objects, lists and errors as prot
   expect(await get(`${pods}/web`, Status)).toMatchObject({ kind: "Status", code: 404, reason: "NotFound" });
 });
 
-test("a protobuf watch consists of frames with a length prefix, including its final error", async () => {
+test("a protobuf watch sends each event, including a final error, as a length-prefixed frame", async () => {
   const server = testServer();
   server.core.events = async function* () {
     yield { type: "ADDED", object: pod };
@@ -59,7 +59,7 @@ test("a protobuf watch consists of frames with a length prefix, including its fi
   ]);
 });
 
-test("a custom resource has a protobuf form only for its metadata", () => {
+test("a custom resource can be sent as protobuf only as PartialObjectMetadata", () => {
   expect(negotiate(protobufType, true, true)).toBeUndefined();
   expect(negotiate(`${protobufType};as=PartialObjectMetadata;g=meta.k8s.io;v=v1`, true, true)?.format).toBe("protobuf");
 });

@@ -1,6 +1,6 @@
 import { type Check, containersOf, namesOf, plural, quoted, settersOf, unique } from "./checked_pod.ts";
 
-/** The checks of the baseline Pod Security Standard, with Kubernetes' reasons and details. */
+/** The checks of the baseline Pod Security Standard. The `reason` and `detail` texts match Kubernetes'. */
 
 export const hostNamespaces: Check = ({ spec }) => {
   const enabledFields = (["hostNetwork", "hostPID", "hostIPC"] as const).filter((field) => spec[field]);
@@ -155,7 +155,7 @@ export const procMount: Check = ({ spec }) => {
 
 const seccompAnnotations = /^(seccomp|container\.seccomp)\.security\.alpha\.kubernetes\.io\//;
 
-/** Before Kubernetes 1.19, seccomp was configured through annotations. */
+/** Checks the seccomp annotations, which configured seccomp before Kubernetes 1.19. */
 export const seccompAnnotation: Check = ({ annotations }) => {
   const bad = Object.entries(annotations)
     .filter(([key, value]) => seccompAnnotations.test(key) && !/^(runtime|docker)\/default$|^localhost\//.test(value))

@@ -16,7 +16,7 @@ function reasons(level: Level, settings: ContainerSettings, more = {}): string[]
   return violationsOf({ level, minor: "latest" }, { annotations, spec }).map(({ reason }) => reason);
 }
 
-test("restricted rejects every spelling of root, unless the spec sets the user", () => {
+test("the restricted level rejects any Compose user that means root, unless runAsUser overrides it", () => {
   for (const user of ["0", "00", "000:1000", "root", "root:staff", "", ":5"]) {
     expect([user, reasons("restricted", { user })]).toEqual([user, ["root user"]]);
     expect([...reasons("baseline", { user }), ...reasons("restricted", { user }, { runAsUser: 5 })]).toEqual([]);
@@ -24,7 +24,7 @@ test("restricted rejects every spelling of root, unless the spec sets the user",
   for (const user of ["1000", "010", "1000:0"]) expect(reasons("restricted", { user })).toEqual([]);
 });
 
-test("baseline and restricted reject raised ulimits and devices", () => {
+test("the baseline and restricted levels reject raised ulimits and device access", () => {
   for (const level of ["baseline", "restricted"] as const) {
     expect(reasons(level, { deviceCgroupRules: ["b 8:* rwm"] })).toEqual(["raised ulimits or devices"]);
     expect(reasons(level, { ulimits: [{ name: "rtprio", soft: 1, hard: 1 }] })).toEqual(["raised ulimits or devices"]);

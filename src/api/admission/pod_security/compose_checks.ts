@@ -1,4 +1,7 @@
-/** Applies the Pod Security Standards to the Compose settings annotation. The node enforces the same rules. */
+/**
+ * Applies the Pod Security Standards to the annotation that holds Docker Compose settings with no pod spec equivalent
+ * (ulimits, devices, user). The node enforces the same rules.
+ */
 import {
   composeSettingsAnnotation,
   composeSettingsOf,

@@ -105,7 +105,7 @@ describe("the restricted level", () => {
   });
 });
 
-test("a namespace's labels define its policy, and warn and audit default to the enforced level", () => {
+test("namespace labels define the policy, with warn and audit defaulting to the enforced level", () => {
   const restricted = { level: "restricted", minor: 30 } as const;
   const labels = {
     [label("enforce")]: "restricted",

@@ -74,7 +74,8 @@ export class PodSecurity implements AdmissionPlugin {
   }
 
   /**
-   * Warnings for existing pods that violate the new level. They keep running, but their replacements will be rejected.
+   * Returns warnings for existing pods that violate the new level. Those pods keep running, but their replacements will
+   * be rejected.
    */
   async #existingPodWarnings(namespace: string, enforce: Standard): Promise<string[]> {
     const { entries, count } = await this.#storage.list(collectionPrefix(podKind, namespace), {

@@ -11,7 +11,7 @@ import {
   unique,
 } from "./checked_pod.ts";
 
-/** The additional checks of the restricted Pod Security Standard, with Kubernetes' reasons and details. */
+/** The additional checks of the restricted Pod Security Standard. The `reason` and `detail` texts match Kubernetes'. */
 
 export const allowPrivilegeEscalation: Check = ({ spec }) => {
   const bad = containersOf(spec).filter(({ securityContext }) => securityContext?.allowPrivilegeEscalation !== false);

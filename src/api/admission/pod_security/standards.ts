@@ -6,7 +6,7 @@ import * as restricted from "./restricted_checks.ts";
 export const levels = ["privileged", "baseline", "restricted"] as const;
 export type Level = (typeof levels)[number];
 
-/** A level as defined in Kubernetes 1.`minor`, or in the latest version. */
+/** A Pod Security level, pinned to its definition in Kubernetes v1.<minor> or in the latest version. */
 export interface Standard {
   readonly level: Level;
   readonly minor: number | "latest";
@@ -21,7 +21,10 @@ interface Entry {
   readonly level: Level;
   /** Since this minor version, the restricted level replaces this check with a stricter one. */
   readonly replacedSince?: number;
-  /** Each check applies from its minor version until the next entry's version. */
+  /**
+   * The variants of this check, oldest first. Each variant applies from its Kubernetes minor version until the next
+   * variant's.
+   */
   readonly versions: readonly (readonly [sinceMinor: number, check: Check])[];
 }
 
@@ -44,7 +47,10 @@ const sysctls32 = [...sysctls29, "net.ipv4.tcp_rmem", "net.ipv4.tcp_wmem"];
 const sysctls37 = [...sysctls32, "net.ipv4.tcp_slow_start_after_idle", "net.ipv4.tcp_notsent_lowat"];
 const seLinuxTypes = ["container_t", "container_init_t", "container_kvm_t"];
 
-/** The published standards up to 1.37 and then the checks of Compose settings, in the order of reporting. */
+/**
+ * All checks, in the order in which violations are reported: first the Pod Security Standards up to Kubernetes 1.37,
+ * then Wherry's checks of Docker Compose settings.
+ */
 const standards: readonly Entry[] = [
   { level: "baseline", versions: [[0, baseline.appArmorProfile]] },
   { level: "baseline", replacedSince: 22, versions: [[0, baseline.capabilities]] },

@@ -13,7 +13,7 @@ import type { DeepReadonly } from "../../../kinds/schema.ts";
 import { admissionEnvironment, compileExpression, type EnvironmentOptions, type Expression } from "./expressions.ts";
 import { type CompiledVariables, compileVariables } from "./policy_variables.ts";
 
-/** A policy with compiled expressions. An expression that does not compile holds its error. */
+/** A policy with compiled expressions. If an expression fails to compile, its `Expression` contains the error. */
 interface CompiledPolicy {
   readonly conditions: readonly Expression[];
   readonly variables: CompiledVariables;
@@ -45,7 +45,10 @@ function compileSharedParts(spec: DeepReadonly<PolicySpec>, options: Environment
   return { conditions, variables, environment: admissionEnvironment({ ...options, variables: variables.type }) };
 }
 
-/** See `EnvironmentOptions` for `types`. */
+/**
+ * Compiles a ValidatingAdmissionPolicy. If `types` gives the concrete types of `object` and `params`, field accesses
+ * are type-checked.
+ */
 export function compileValidatingPolicy(
   spec: DeepReadonly<ValidatingAdmissionPolicySpec>,
   types?: EnvironmentOptions["types"],

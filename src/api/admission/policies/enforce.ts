@@ -14,12 +14,13 @@ import { allConditionsMatch, valuesFor } from "./match.ts";
 import type { Hook } from "./policy_source.ts";
 import { PolicyVariables } from "./policy_variables.ts";
 
-/** Evaluates validating policies. This module is loaded when the first policy is bound. */
+/** Evaluates ValidatingAdmissionPolicies. This module is loaded lazily, once a policy has a binding. */
 
+/** A policy together with its bindings. */
 export type ValidatingHook = Hook<ValidatingAdmissionPolicySpec, ValidatingAdmissionPolicyBindingSpec>;
 type Call = Invocation<ValidatingAdmissionPolicySpec, ValidatingAdmissionPolicyBindingSpec>;
 
-/** Compiled policies, keyed by the spec object of each revision. */
+/** Caches compiled policies by spec object. Each revision of a policy has a different spec object. */
 const compiled = new WeakMap<ValidatingAdmissionPolicySpec, CompiledValidatingPolicy>();
 
 /** A failed validation or an evaluation error. */
@@ -37,7 +38,7 @@ const codes: Readonly<Record<string, number>> = {
   Invalid: 422,
 };
 
-/** Evaluates all matching policies in name order. Rejects with a StatusError for the first denial. */
+/** Evaluates all matching policies in name order. Throws a StatusError for the first denial. */
 export async function enforce(
   hooks: readonly ValidatingHook[],
   request: AdmissionRequest,
@@ -54,7 +55,7 @@ class Enforcement {
   #values: RequestValues | undefined;
   readonly #denied: { readonly text: string; readonly reason: string }[] = [];
   readonly #audited: object[] = [];
-  /** Keyed by "POLICY/KEY". */
+  /** The values of the audit annotations, keyed by "POLICY/KEY". */
   readonly #annotations = new Map<string, Set<string>>();
 
   constructor(request: AdmissionRequest, options: PolicyOptions) {
@@ -90,7 +91,8 @@ class Enforcement {
       }
       await this.#annotate(call, program, baseScope);
     } catch (error) {
-      // A match condition error or an exceeded budget is one failure for the entire policy.
+      // If a match condition fails to evaluate or the cost budget runs out, report a single failure for the whole
+      // policy.
       if (error instanceof StatusError) throw error;
       if (!(error instanceof Error)) throw error;
       if (!failsOpen) this.#applyValidationActions(call, { message: error.message, index: 0 });

@@ -78,6 +78,7 @@ const namespaceType = objectOf("kubernetes.Namespace", {
 });
 
 export interface EnvironmentOptions {
+  /** Whether to declare the `params` variable. */
   readonly params: boolean;
   /** The type of the policy's `variables`. */
   readonly variables?: ObjectType;
@@ -111,7 +112,10 @@ export interface Expression {
   readonly problem: string;
 }
 
-/** `wanted` lists the allowed result types, as `typeText` formats them. An empty list allows any type. */
+/**
+ * Compiles an expression and checks its result type. `wanted` lists the allowed types, as `typeText` formats them. An
+ * empty list allows any type.
+ */
 export function compileExpression(environment: Environment, source: string, wanted: readonly string[]): Expression {
   const compiled: Compiled = environment.compile(source);
   if ("problems" in compiled)
@@ -201,13 +205,13 @@ export class Budget {
     return this.#decisions;
   }
 
-  /** Throws BudgetExceeded. */
+  /** Subtracts `cost` from the budget. Throws BudgetExceeded if the budget runs out. */
   spend(cost: number): void {
     this.#remainingCost -= cost;
     if (this.#remainingCost < 0) throw new BudgetExceeded();
   }
 
-  /** Rejects with BudgetExceeded. */
+  /** Evaluates an expression and charges its cost. Throws BudgetExceeded if the budget runs out. */
   async evaluate({ source, program, problem }: Expression, variables: Variables): Promise<Result> {
     if (program === undefined) return { error: `compilation error: ${problem}` };
     const outcome = await program.settle(variables, { decisions: this.#decisions });

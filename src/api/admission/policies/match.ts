@@ -17,7 +17,8 @@ import type { PolicyOptions } from "./invocations.ts";
 const maxConditionsCost = 2_500_000;
 
 /**
- * Whether all conditions are true. A false condition takes precedence over evaluation errors, which otherwise throw.
+ * Returns true if all conditions are true, and false if any condition is false. Throws if no condition is false but at
+ * least one fails to evaluate.
  */
 export async function allConditionsMatch(
   conditions: readonly Expression[],
@@ -44,7 +45,8 @@ async function namespaceOf(request: AdmissionRequest, storage: ObjectStorage): P
 }
 
 /**
- * Returns the request's values in the version of `kind`. Reuses `last`, the previous result, if it has that version.
+ * Returns the CEL variable values for the request, converted to the API version of `kind`. `last` is the previous
+ * result, which is reused if it already has that version.
  */
 export async function valuesFor(
   request: AdmissionRequest,
@@ -60,7 +62,10 @@ export async function valuesFor(
 export class MatchConditionEvaluator implements MatchConditions {
   readonly #storage: ObjectStorage;
   readonly #authorizer: Authorizer;
-  /** Keyed by the conditions array, which keeps its identity until the webhook configuration changes. */
+  /**
+   * Caches compiled conditions by the conditions array, which stays the same object until the webhook configuration
+   * changes.
+   */
   readonly #compiled = new WeakMap<readonly DeepReadonly<MatchCondition>[], readonly Expression[]>();
 
   constructor(storage: ObjectStorage, authorizer: Authorizer) {

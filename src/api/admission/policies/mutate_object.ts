@@ -21,17 +21,19 @@ import { misplacedType } from "./patch_types.ts";
 import type { Hook } from "./policy_source.ts";
 import { PolicyVariables } from "./policy_variables.ts";
 
-/** Applies mutating policies. This module is loaded when the first policy is bound. */
+/** Applies MutatingAdmissionPolicies. This module is loaded lazily, once a policy has a binding. */
 
+/** A policy together with its bindings. */
 export type MutatingHook = Hook<MutatingAdmissionPolicySpec, MutatingAdmissionPolicyBindingSpec>;
 type Call = Invocation<MutatingAdmissionPolicySpec, MutatingAdmissionPolicyBindingSpec>;
 
-/** Compiled policies, keyed by the spec object of each revision. */
+/** Caches compiled policies by spec object. Each revision of a policy has a different spec object. */
 const compiled = new WeakMap<MutatingAdmissionPolicySpec, CompiledMutatingPolicy>();
 
 /**
- * Applies the policies in order, so that each sees the earlier changes. Rejects with StatusError if a policy fails and
- * its failurePolicy is not Ignore.
+ * Applies the policies in order, so that each policy sees the changes of the previous ones. Throws StatusError if a
+ * policy fails and its failurePolicy is not Ignore. `rounds` tracks which policies must run again if admission makes a
+ * second pass.
  */
 export async function mutateObject(
   hooks: readonly MutatingHook[],
@@ -132,8 +134,8 @@ function plainJson(value: Value): unknown {
 }
 
 /**
- * The paths of atomic lists and maps in the configuration. They are rejected, because applying one would silently drop
- * its existing elements.
+ * Returns the paths of atomic lists and maps in an apply configuration. The caller rejects them, because applying an
+ * atomic value would silently drop its existing elements.
  */
 function atomicParts(kind: AnyKind, config: unknown): string[] {
   const atomicPaths: string[] = [];

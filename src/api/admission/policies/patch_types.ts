@@ -26,7 +26,10 @@ const jsonPatch: StructType = {
   },
 };
 
-/** Object fields are not type-checked at compile time, because one policy may match many kinds. */
+/**
+ * Returns the CEL struct type for `JSONPatch`, `Object` or `Object.<path>`. Object fields are not type-checked at
+ * compile time, because one policy may match many kinds.
+ */
 export function patchStruct(name: string): StructType | undefined {
   if (name === "JSONPatch") return jsonPatch;
   if (!/^Object(\.\w+)*$/.test(name)) return undefined;

@@ -19,7 +19,10 @@ export interface Hook<Policy, Binding> {
 
 type KindWith<Spec> = Kind<KubeObject & { spec?: Spec | undefined }>;
 
-/** Tracks the bound policies of one kind, sorted by name. Unbound policies and dangling bindings are ignored. */
+/**
+ * Watches the admission policies of one kind and their bindings. Policies without a binding and bindings without a
+ * policy are ignored.
+ */
 export class PolicySource<Policy extends PolicySpec, Binding extends BindingSpec> {
   readonly #policies: Specs<Policy>;
   readonly #bindings: Specs<Binding>;
@@ -31,13 +34,16 @@ export class PolicySource<Policy extends PolicySpec, Binding extends BindingSpec
     this.#bindings = new Specs(new WatchedObjects(storage, hub, bindings), bindings);
   }
 
-  /** Returns undefined if the policies and bindings are already loaded. */
+  /** Returns a promise that resolves once the policies and bindings are loaded, or undefined if they already are. */
   ready(): Promise<unknown> | undefined {
     const waiting = [this.#policies.objects.ready(), this.#bindings.objects.ready()];
     return waiting.every((each) => each === undefined) ? undefined : Promise.all(waiting);
   }
 
-  /** The result is cached until a policy or binding changes. Call `ready` first. */
+  /**
+   * Returns each policy with its bindings, sorted by name. The result is cached until a policy or binding changes. Call
+   * `ready` first.
+   */
   hooks(): readonly Hook<Policy, Binding>[] {
     const version = `${this.#policies.objects.version} ${this.#bindings.objects.version}`;
     if (version === this.#version) return this.#hooks;

@@ -44,7 +44,9 @@ export class PolicyVariables extends MapValue {
   readonly #values = new Map<string, Value>();
   #depth = 0;
 
-  /** `others` has the other values that the variables' expressions can use. */
+  /**
+   * `others` contains the remaining CEL variables (`object`, `request` and so on), which the expressions can also use.
+   */
   constructor(compiled: CompiledVariables, others: Variables, budget: Budget) {
     super();
     this.#compiled = compiled;
@@ -60,7 +62,10 @@ export class PolicyVariables extends MapValue {
     yield* this.#compiled.expressions.keys();
   }
 
-  /** Throws BudgetExceeded, or Suspended if an authorizer check is pending. */
+  /**
+   * Returns the variable's value, evaluating it on first use. Throws BudgetExceeded if the budget runs out, or
+   * Suspended if the evaluation must wait for an authorizer check.
+   */
   get(key: Value): Value | undefined {
     const expression = typeof key === "string" ? this.#compiled.expressions.get(key) : undefined;
     if (typeof key !== "string" || expression === undefined) return undefined;

@@ -20,7 +20,10 @@ import {
 import type { Expression } from "./expressions.ts";
 import { kindText } from "./invocations.ts";
 
-/** Reports compilation errors in expressions that are being stored. The kinds' validation rejects empty expressions. */
+/**
+ * Reports CEL compilation errors when a policy or webhook configuration is written. Empty expressions are skipped here,
+ * because each kind's own validation rejects them.
+ */
 
 type ExpressionAt = readonly [path: string, expression: Expression | undefined];
 

@@ -85,7 +85,7 @@ test("the fast parser yields the same value, duplicate keys and errors as the fu
   );
 });
 
-test("tabs in continued quoted scalars, and document markers, match the full parser", () => {
+test("the fast parser agrees with the full parser on document markers and on tabs in multi-line strings", () => {
   const texts = ["a: 'b\n  \tc'\n", 'a: "b\n  \tc"\n', "--- a: 1\n", "a: 1\n--- b: 2\n", "a: 1\n... b: 2\n"];
   for (const text of texts) expect(outcome(readLong, text)).toBe(outcome(parseAny, text));
 });

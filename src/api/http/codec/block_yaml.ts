@@ -20,7 +20,10 @@ interface Limits {
   readonly duplicates: number;
 }
 
-/** Returns undefined if the text needs the full parser, which also reports all errors and exceeded limits. */
+/**
+ * Parses YAML with the fast parser. Returns undefined if the text needs the full parser. That includes invalid text and
+ * text that exceeds the limits, so that only the full parser reports errors.
+ */
 export function readBlockYaml(text: string, resolve: Resolve, limits: Limits): BlockYaml | undefined {
   if (controlCharacters.test(text)) return undefined;
   const reader = new BlockReader(text, resolve, limits);
@@ -39,7 +42,10 @@ const controlCharacters = /[\0-\x08\x0b-\x1f\x7f\ufeff]/;
 const [lineEnd, space, tab, hash, colon, dash] = [0x0a, 0x20, 0x09, 0x23, 0x3a, 0x2d];
 /** YAML limits the length of implicit keys. */
 const maxKeyLength = 1000;
-/** The subset of plain scalar starts that this parser supports. A document marker is not a scalar. */
+/**
+ * Matches the start of a plain (unquoted) scalar that this parser supports. Document markers (`---`, `...`) do not
+ * match.
+ */
 const plainStart = /(?!(?:---|\.\.\.) )(?:[\w./$(+~^;\\=<\u0080-\uffff]|-[^\s])/y;
 const plainInFlow = /-{0,2}[\w./$][\w./$=+-]*(?: +[\w./$=+-]+)*/y;
 const blockHeader = /([|>])([1-9]?)([+-]?) *\n/y;
@@ -49,7 +55,9 @@ class BlockReader {
   readonly #resolve: Resolve;
   readonly #limits: Limits;
   readonly duplicates: { key: string; offset: number }[] = [];
-  /** The offset of the next character. After `#enterLine`, it is never a space, a comment or a line break. */
+  /**
+   * The offset of the next character. After `#enterLine`, that character is never a space, a comment or a line break.
+   */
   #at = 0;
   /** The column of `#at`, or -1 at the end of the text. */
   #column = 0;
@@ -184,7 +192,10 @@ class BlockReader {
     return this.#node(column, depth);
   }
 
-  /** Parses the node at `#at`. It is indented more than `parent`, unless it is a list. */
+  /**
+   * Parses the node at `#at`. `parent` is the parent node's column. The node must be indented further, unless it is a
+   * list.
+   */
   #node(parent: number, depth: number): unknown {
     if (this.#isItem()) return this.#list(this.#column, depth + 1);
     const start = this.#text[this.#at] ?? "";
@@ -267,7 +278,8 @@ class BlockReader {
   }
 
   /**
-   * The offset after the closing quote. Continuation lines are allowed only if they are indented more than `parent`.
+   * Returns the offset after the closing quote. Continuation lines must be indented beyond `parent`, the parent node's
+   * column.
    */
   #endOfQuoted(start: number, parent?: number): number {
     const quote = this.#text.charCodeAt(start);
@@ -315,7 +327,8 @@ class BlockReader {
       const token = this.#skipSpaces(at);
       const column = token - at;
       if (token >= end) {
-        // Spaces beyond the indentation of a blank line are content, or an error before the first line.
+        // Leave a blank line with extra spaces to the full parser. Those spaces are content, or an error if they
+        // precede the first text line.
         if (column > indent && (indent === 0 ? column > parent + 1 : true)) throw new UnsupportedYaml();
         lines.push("");
       } else {

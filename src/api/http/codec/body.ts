@@ -19,7 +19,7 @@ export interface DecodedBody {
   readonly problems: readonly string[];
 }
 
-/** Reads the complete body. Rejects with 413, and stops reading, as soon as the body exceeds the limit. */
+/** Reads the complete body. Stops reading and throws StatusError 413 as soon as the body exceeds the limit. */
 export async function readBody(request: Request, maxBytes = maxBodyBytes): Promise<Uint8Array> {
   const tooLarge = () =>
     new StatusError(413, "RequestEntityTooLarge", `Request entity too large: limit is ${maxBytes}`, {});
@@ -30,7 +30,8 @@ export async function readBody(request: Request, maxBytes = maxBodyBytes): Promi
     throw tooLarge();
   }
   if (!request.body) return new Uint8Array(0);
-  // Copy into one buffer, because retaining one-byte chunks would take a hundred times the body's size.
+  // Copy the chunks into one buffer. If the client sent one-byte chunks, retaining them would take a hundred times the
+  // body's size.
   let body: Uint8Array = new Uint8Array(0);
   let size = 0;
   const reader = request.body.getReader();

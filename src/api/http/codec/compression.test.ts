@@ -27,7 +27,7 @@ test("a response is not compressed if it is short or the client does not accept 
   }
 });
 
-test("the console also gets short lists compressed", () => {
+test("short responses are compressed for the web console, but not for other clients", () => {
   const request = new Request("http://x/", { headers: { "accept-encoding": "gzip", "x-wherry-console": "1" } });
   const encoding = (from: Request) =>
     compressed(from, jsonResponse(200, { text: "abc ".repeat(500) })).headers.get("content-encoding");

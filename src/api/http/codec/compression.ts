@@ -1,8 +1,14 @@
 import { parseAccept } from "./negotiate.ts";
 
-/** As in kube-apiserver, shorter responses are not compressed, because most clients are on a fast network. */
+/**
+ * The minimum response size to compress, as in kube-apiserver. Compressing less is not worthwhile, because most clients
+ * are on a fast network.
+ */
 const minBytes = 128 * 1024;
-/** The console has a lower threshold, because it may be on a slow mobile network. */
+/**
+ * The minimum response size to compress for Wherry's web console. It is lower, because the browser may be on a slow
+ * mobile network.
+ */
 const minBytesForConsole = 1024;
 
 /** Compresses the response if the client accepts gzip, and the response is long or its length is unknown. */

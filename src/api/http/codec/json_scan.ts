@@ -16,7 +16,7 @@ export interface RepeatedKey {
   readonly offset: number;
 }
 
-/** Deeper nesting is rejected to prevent stack overflows. Go has a similar limit. */
+/** The maximum nesting depth, which prevents stack overflows. Go's JSON parser has a similar limit. */
 const maxDepth = 1000;
 const maxDuplicates = 100;
 /**

@@ -1,4 +1,4 @@
-/** Accessors for the few fields that the HTTP layer reads from the core's untyped objects. */
+/** Type-safe accessors for the few fields that the HTTP layer reads from untyped API objects. */
 import { isRecord } from "../../../lib/record.ts";
 
 export function recordAt(value: unknown, key: string): Readonly<Record<string, unknown>> {

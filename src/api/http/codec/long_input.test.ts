@@ -1,6 +1,7 @@
 /**
- * A 3 MB request from one client must not block the others. Each input here fits in a body or a URL, but is long where
- * a naive parser would take quadratic time or worse. Add a case for every new parser of untrusted input.
+ * Checks that parsing one client's 3 MB request does not block other clients. Each input fits in a request body or URL,
+ * but is designed to make a naive parser take quadratic time or worse. Add a case for every new parser of untrusted
+ * input.
  */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { parseDouble } from "../../../cel/numbers.ts";
@@ -81,7 +82,7 @@ const inputs: Readonly<Record<string, () => unknown>> = {
   "a field selector of many terms": () => parseFieldSelector(arrayOf(100_000, (at) => `metadata.name!=a${at}`).join()),
 };
 
-test.each(Object.keys(inputs))("%s is parsed or rejected in about a second at most", (what) => {
+test.each(Object.keys(inputs))("parses or rejects quickly: %s", (what) => {
   const start = process.cpuUsage();
   try {
     inputs[what]?.();
@@ -103,7 +104,7 @@ test("3 MB of YAML is accepted, like 3 MB of JSON", () => {
   expect(process.cpuUsage(start).user / 1000).toBeLessThan(2000);
 });
 
-test("a body with very many invalid items gets 1,000 errors, and no error repeats a long value", async () => {
+test("the response to a body with very many invalid items is limited to 1,000 short errors", async () => {
   const cluster = await TestCluster.started();
   const owner = { apiVersion: "v1", kind: "Pod", name: "a", uid: "u", controller: true };
   for (const metadata of [
@@ -124,7 +125,8 @@ test("a body with many empty objects is rejected before defaulting", () => {
   expect(decode(`{"spec":{"containers":[${items}]}}`, "application/json")).toThrow(
     "more than 100000 objects and lists",
   );
-  // Field 2 is the pod in the envelope, the spec in the pod, and a container in the spec.
+  // Wraps bytes in protobuf field 2. That number happens to be used for the pod in the envelope, the spec in the pod,
+  // and each container in the spec.
   const field = (bytes: Uint8Array): Uint8Array => {
     const size: number[] = [];
     for (let left = bytes.length; left > 0 || size.length === 0; left = Math.floor(left / 128))

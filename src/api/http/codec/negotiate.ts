@@ -10,7 +10,10 @@ export interface MediaRange {
   readonly quality: number;
 }
 
-/** Sorted by descending quality, then in header order. An absent header accepts everything. */
+/**
+ * Parses an Accept header. The ranges are sorted by descending quality, then in header order. An absent header accepts
+ * everything.
+ */
 export function parseAccept(header: string | null): MediaRange[] {
   if (header === null || header.trim() === "") return [{ type: "*/*", parameters: {}, quality: 1 }];
   return header
@@ -41,7 +44,9 @@ export interface Representation {
 }
 
 /**
- * Returns undefined, which means 406, if no accepted type is supported. `hasTable` is whether the resource has columns.
+ * Chooses the response format from the Accept header. Returns undefined if no accepted type is supported, which should
+ * result in a 406. `hasTable` is whether the resource has table columns, and `isCustom` is whether it is a custom
+ * resource.
  */
 export function negotiate(accept: string | null, hasTable = true, isCustom = false): Representation | undefined {
   const ranges = parseAccept(accept);
@@ -51,7 +56,7 @@ export function negotiate(accept: string | null, hasTable = true, isCustom = fal
   if (text !== undefined) return text;
   for (const range of ranges) {
     const form = range.type === protobufType ? firstOf([{ ...range, type: "application/json" }], false) : undefined;
-    // As in Kubernetes, Tables have no protobuf form, and custom resources have one only for their metadata.
+    // As in Kubernetes, Tables cannot be sent as protobuf, and custom resources can be only as PartialObjectMetadata.
     if (form !== undefined && (!isCustom || form.as === "partial")) return { ...form, format: "protobuf" };
   }
   return undefined;

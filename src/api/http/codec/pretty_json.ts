@@ -1,6 +1,6 @@
 /**
- * Indents JSON for `?pretty=true`. Kubernetes also indents for the user agents of curl, wget and browsers. Wherry does
- * not, because that would break scripts that search a single line of curl's output.
+ * Indents JSON for `?pretty=true`. Kubernetes also indents if the User-Agent is curl, wget or a browser. Wherry does
+ * not, because that would break scripts that expect curl's output on a single line.
  */
 const truthy = /^(1|t|true)$/i;
 
@@ -41,7 +41,8 @@ export class JsonIndenter {
   #isEscaped = false;
 
   indent(piece: Uint8Array): Uint8Array<ArrayBuffer> {
-    // Each input byte produces at most two output bytes, apart from line breaks, which grow the buffer.
+    // Each input byte produces at most two output bytes, not counting inserted line breaks. `startNewLine` grows the
+    // buffer for those.
     let output = new Uint8Array(piece.length * 3);
     let outputOffset = 0;
     let inputOffset = 0;

@@ -1,5 +1,5 @@
 /**
- * Decodes Kubernetes protobuf request bodies into the equivalent JSON, with field numbers from the kinds' descriptors.
+ * Decodes Kubernetes protobuf request bodies into the equivalent JSON. The field numbers come from each kind's schema.
  */
 
 import { isZero, omitsZero } from "../../../kinds/machinery/omitted_zeroes.ts";
@@ -13,7 +13,8 @@ import { alternativeOf, wireFields } from "./protobuf_alternatives.ts";
 const magic = [0x6b, 0x38, 0x73, 0x00];
 const maxDepth = 100;
 /**
- * The maximum number of values in a body. Objects and lists are also subject to JSON's lower limit, `maxJsonObjects`.
+ * The maximum number of values in a body. The number of objects and lists has a lower limit, `maxJsonObjects`, which is
+ * shared with JSON.
  */
 const maxValues = 500_000;
 
@@ -54,7 +55,8 @@ export function decodeMessage(schema: Message, raw: Uint8Array): Record<string, 
 }
 
 /**
- * A message's fields by number. Where Go inlines a struct, the nested message's fields land in the same JSON object.
+ * A decoding table for one message type, which maps field numbers to fields. If Go inlines a struct, the nested
+ * message's fields are decoded into the parent's JSON object.
  */
 interface Plan {
   readonly schema: string;
@@ -237,7 +239,9 @@ function stringField(bytes: Uint8Array, wanted: number): string {
   return value;
 }
 
-/** An empty message is Go's zero time. JSON encodes it as null, so it is treated as absent. */
+/**
+ * Decodes a timestamp to RFC 3339. Returns undefined for an empty message, which is Go's zero time and is null in JSON.
+ */
 function timestamp(bytes: Uint8Array, micro: boolean): string | undefined {
   if (bytes.length === 0) return undefined;
   const seconds = numberField(bytes, 1);

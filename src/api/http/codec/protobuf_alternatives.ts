@@ -3,8 +3,8 @@ import { boolean, type FieldMap, list, type Message, map, message, optional, str
 import { isRecord } from "../../../lib/record.ts";
 
 /**
- * Some fields of JSONSchemaProps hold either a schema or another type. JSON has the value directly, whereas protobuf
- * wraps it in a message with one field per alternative.
+ * Handles union fields. Some fields of JSONSchemaProps hold either a schema or a value of another type. JSON contains
+ * the value directly, whereas protobuf wraps it in a message with one field per alternative.
  */
 const orSchemas = message("JSONSchemaPropsOrArray", {
   schema: optional(1, JsonSchemaProps),

@@ -1,4 +1,4 @@
-/** Encodes API objects as Kubernetes protobuf, with field numbers from the kinds' descriptors. */
+/** Encodes API objects as Kubernetes protobuf. The field numbers come from each kind's schema. */
 import { ListMeta, ObjectMeta } from "../../../kinds/meta/meta.ts";
 import { durationMs } from "../../../kinds/meta/timestamp.ts";
 import type { KindRegistry } from "../../../kinds/registry.ts";
@@ -45,7 +45,8 @@ export function encodeMessage(schema: Message, value: unknown): Uint8Array {
     const descriptor = Object.hasOwn(fields, name) ? fields[name] : undefined;
     const number = descriptor?.number.at(-1);
     if (descriptor === undefined || number === undefined || member === undefined || member === null) continue;
-    // Where Go inlines a struct, each field gets its own enclosing message, and decoders merge those.
+    // A struct that Go inlines in JSON is a nested message in protobuf. Wrap each of its fields in a separate copy of
+    // that message, because protobuf decoders merge repeated messages.
     const enclosing = descriptor.number.slice(0, -1);
     const encoded = encodeField(number, fieldType(descriptor), member);
     parts.push(enclosing.reduceRight((inner, outer) => field(outer, inner), encoded));
@@ -99,12 +100,15 @@ function encodeField(number: number, type: Type, value: unknown): Uint8Array {
   }
 }
 
-/** A list inside a list or a map has an enclosing message. */
+/** Encodes a list item or a map value. If that element is itself a list, it is wrapped in a message. */
 function encodeElement(number: number, type: Type, value: unknown): Uint8Array {
   return type.type === "list" ? field(number, encodeField(1, type, value)) : encodeField(number, type, value);
 }
 
-/** Empty for Go's zero time. */
+/**
+ * Encodes an RFC 3339 time as a protobuf Timestamp. An unparsable time becomes an empty message, which is Go's zero
+ * time.
+ */
 function timestamp(text: string): Uint8Array {
   const ms = Date.parse(text);
   if (Number.isNaN(ms)) return new Uint8Array(0);

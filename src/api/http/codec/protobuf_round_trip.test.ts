@@ -78,7 +78,8 @@ function encodeMessage(message: Message, value: unknown): Uint8Array {
     const [first, ...inner] = descriptor?.number ?? [];
     if (descriptor === undefined || first === undefined) return [];
     const last = inner.pop();
-    // A field of a struct that Go inlines is wrapped in a message, which may occur several times.
+    // A struct that Go inlines in JSON is a nested message in protobuf. Wrap each of its fields separately, because
+    // decoders merge repeated messages.
     const bytes = encodeField(last ?? first, fieldType(descriptor), member);
     return [[...(last === undefined ? [] : [first, ...inner])].reduceRight((body, at) => field(at, body), bytes)];
   });

@@ -10,7 +10,7 @@ export function field(number: number, value: string | Uint8Array): Uint8Array {
   return concatBytes([varint((number << 3) | bytesWire), varint(bytes.length), bytes]);
 }
 
-/** `value` must be a non-negative integer below 2^31. */
+/** Encodes a varint. `value` must be a non-negative integer below 2^31. */
 function varint(value: number): Uint8Array {
   const bytes: number[] = [];
   let rest = value;

@@ -15,7 +15,7 @@ export interface TableOptions {
   readonly includeObject: IncludeObject;
   readonly metaVersion: string;
   readonly nowMs: number;
-  /** A watch describes its columns only in its first event. */
+  /** Whether to include the column definitions. A watch includes them only in its first event. */
   readonly columnDefinitions: boolean;
 }
 
@@ -52,7 +52,8 @@ function row(
   columns: readonly Column<KubeObject>[],
   options: TableOptions,
 ): unknown {
-  // Safe cast: the core returns schema-checked objects of the columns' kind. Bookmarks are not passed to the columns.
+  // Safe cast: the API core returns only schema-checked objects of the kind that the columns belong to. Watch bookmarks
+  // have no name, so they are not passed to `column.cell`.
   const object = item as Observed<KubeObject>;
   const rows = items as readonly Observed<KubeObject>[];
   const hasName = stringAt(recordAt(item, "metadata"), "name") !== "";

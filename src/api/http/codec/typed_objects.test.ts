@@ -10,7 +10,10 @@ import { encodeObject } from "./protobuf_encoder.ts";
 import packed from "./testdata/typed_objects.json" with { type: "json" };
 import { schemaOf } from "./wire_kinds.ts";
 
-/** Each kind appears twice: with every field set, and with every struct present but empty. */
+/**
+ * Request bodies from Go's typed clients, each in protobuf and JSON. Each kind appears twice: with every field set, and
+ * with every struct present but empty.
+ */
 const objects: unknown = JSON.parse(
   new TextDecoder().decode(brotliDecompressSync(Uint8Array.fromBase64(packed.brotli))),
 );

@@ -36,7 +36,10 @@ interface ParsedYaml {
   readonly problems: readonly string[];
 }
 
-/** At this length, the full parser blocks the event loop for about 15 ms. */
+/**
+ * The text length above which the fast parser is tried first. At this length, the full parser blocks the event loop for
+ * about 15 ms.
+ */
 const longTextLength = 16 * 1024;
 
 /**
@@ -117,7 +120,8 @@ const options: ParseOptions & DocumentOptions & SchemaOptions = {
 };
 
 /**
- * The full YAML parser, which also reports errors. It is slow, so it is only the fallback and the reference in tests.
+ * Parses with the full YAML parser, which also reports errors. It is slow, so for long texts it is only a fallback.
+ * Tests compare the fast parser against it.
  */
 export function parseAny(text: string): ParsedYaml {
   const lines = new LineCounter();
@@ -147,9 +151,15 @@ export function parseAny(text: string): ParsedYaml {
   }
 }
 
-/** About 400 kB of input. Each lexeme blocks the event loop for a few microseconds. */
+/**
+ * The maximum number of lexemes for the full parser, about 400 kB of input. Each lexeme blocks the event loop for a few
+ * microseconds.
+ */
 const maxLexemes = 200_000;
-/** The limit for aliases times lexemes, because each alias searches the entire document and may expand to all of it. */
+/**
+ * The maximum product of the alias count and the lexeme count. Resolving one alias searches the entire document, and
+ * may expand to all of it.
+ */
 const maxAliasWork = 10_000_000;
 
 function* tokensOf(text: string, lines: LineCounter) {
@@ -180,7 +190,7 @@ function firstLineWithoutPosition(message: string): string {
 /** Checks a document for duplicate keys, exceeded limits and keys that JSON cannot represent. */
 class DocumentChecker {
   readonly #onDuplicate: (pair: Pair, key: unknown) => void;
-  /** Maps each anchor's name to whether it is a scalar and can therefore be a key. */
+  /** For each anchor name, whether the anchored node is a scalar. Only an alias of a scalar can be a map key. */
   readonly #anchors = new Map<string, boolean>();
   #objects = 0;
 
@@ -208,7 +218,10 @@ class DocumentChecker {
     if (isNode(node) && !isAlias(node) && node.anchor !== undefined) this.#anchors.set(node.anchor, isScalar(node));
   }
 
-  /** Rejects collections as keys, because each would be serialized to a string again at every nesting level. */
+  /**
+   * Returns the value of a map key. Throws if the key is a list or a map, because such a key would be serialized to a
+   * string again at every nesting level.
+   */
   #keyOf(key: unknown): unknown {
     this.#recordAnchor(key);
     if (isScalar(key)) return key.value;

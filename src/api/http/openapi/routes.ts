@@ -15,7 +15,8 @@ import { openApiDocument } from "./v3.ts";
 const encoder = new TextEncoder();
 const json = "application/json";
 /**
- * The Accept value that clients use for protobuf. It is not a valid media type, so the response uses a different one.
+ * The Accept value that clients use to request protobuf. It is not a valid media type, so the response has a different
+ * Content-Type.
  */
 const protobufAccept = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf";
 
@@ -34,7 +35,10 @@ export class OpenApiRoutes {
   readonly #kinds: KindRegistry;
   readonly #discovery: Discovery;
   readonly #version: string;
-  /** Keyed by the document's path. A hash stays valid while the document's kinds are unchanged. */
+  /**
+   * The hash of each v3 document, keyed by the document's path. A hash stays valid while the document's kinds are
+   * unchanged.
+   */
   readonly #hashes = new Map<string, { readonly kinds: readonly AnyKind[]; readonly hash: string }>();
   readonly #v2: OpenApiV2Documents;
 
@@ -54,7 +58,7 @@ export class OpenApiRoutes {
     return jsonResponse(200, { paths });
   }
 
-  /** `path` is a group version path, such as "api/v1" or "apis/apps/v1". */
+  /** Serves the v3 document of one group version. `path` is, for example, "api/v1" or "apis/apps/v1". */
   async document(path: string, request: Request): Promise<Response> {
     const requested = this.#groupVersions().find((one) => one.path === path);
     if (!requested) return pathNotFound();
@@ -103,8 +107,8 @@ export class OpenApiRoutes {
   }
 
   /**
-   * Generates a document and caches its hash. The hash leaves out the descriptions, which change only between releases,
-   * because the index needs the hashes of all documents at once.
+   * Generates a document without descriptions and caches its hash. Omitting the descriptions keeps the index cheap,
+   * which needs the hashes of all documents at once. It is safe, because descriptions change only between releases.
    */
   #generate({ group, version, kinds, path }: GroupVersion) {
     const document = openApiDocument(this.#kinds, group, version, kinds, this.#version);

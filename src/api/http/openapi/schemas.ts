@@ -12,13 +12,17 @@ export interface GroupVersionKind {
 }
 
 const apimachinery = "io.k8s.apimachinery.pkg";
-/** The definition whose descriptions of apiVersion, kind and metadata are reused for custom resources. */
+/**
+ * The definition from which custom resources copy the descriptions of apiVersion, kind and metadata. Any built-in kind
+ * would do.
+ */
 export const anyKind = "io.k8s.api.core.v1.ConfigMap";
 
 /** How an OpenAPI version refers to definitions and describes scalars that have several types. */
 export interface OpenApiDialect {
+  /** The prefix of a `$ref`. */
   readonly references: string;
-  /** Version 3 ignores siblings of $ref, so a reference with other keywords must be wrapped in allOf. */
+  /** Whether a `$ref` with sibling keywords must be wrapped in allOf. OpenAPI v3 ignores the siblings of `$ref`. */
   readonly wrapsReferences: boolean;
   readonly quantity: JsonSchema;
   readonly intOrString: JsonSchema;
@@ -27,7 +31,7 @@ export interface OpenApiDialect {
   custom(resource: CustomResource, objectFields: JsonSchema): JsonSchema;
 }
 
-/** Version 3. */
+/** The dialect of OpenAPI v3. */
 export const openApiDialect: OpenApiDialect = {
   references: "#/components/schemas/",
   wrapsReferences: true,
@@ -37,7 +41,10 @@ export const openApiDialect: OpenApiDialect = {
   custom: (resource, objectFields) => resource.openApi(objectFields, 3),
 };
 
-/** Version 2 has no oneOf. Its clients accept a number for a string, and any value for a schema without a type. */
+/**
+ * The dialect of OpenAPI v2, which has no oneOf. Its clients accept a number where a string is declared, and any value
+ * if the schema has no type.
+ */
 export const swaggerDialect: OpenApiDialect = {
   references: "#/definitions/",
   wrapsReferences: false,
@@ -74,12 +81,12 @@ const plainScalars: Readonly<Record<string, JsonSchema>> = {
 const valuesOf: Readonly<Record<string, Readonly<Record<string, readonly string[]>> | undefined>> = published.values;
 
 /**
- * The fields that Kubernetes publishes as required, by definition. They differ from a descriptor's `required`, which
- * only means that Go always writes the field.
+ * The fields that Kubernetes' OpenAPI marks as required, by definition name. This differs from the `required` flag in
+ * Wherry's own schemas, which only means that Go always serializes the field.
  */
 const requiredOf: Readonly<Record<string, readonly string[] | undefined>> = published.required;
 
-/** Adds an enum. For a list or a map, it applies to the elements. */
+/** Adds an `enum` keyword to a schema. For a list or a map, the keyword is added to the element schema. */
 function withValues(schema: JsonSchema, values: readonly string[]): JsonSchema {
   for (const inner of ["items", "additionalProperties"]) {
     // Safe cast: both keywords hold schemas that `SchemaCollection` built.
@@ -94,13 +101,19 @@ function requiredFromDescriptors({ name, fields }: Message): string[] {
   return Object.entries(fields).flatMap(([field, { required }]) => (required ? [field] : []));
 }
 
-/** A custom resource's definition is named after its reversed group, such as "com.example.v1.Widget". */
+/**
+ * Returns the kind's OpenAPI definition name. For a custom resource, the name starts with the reversed group, as in
+ * "com.example.v1.Widget".
+ */
 function definitionName({ custom, schema, group, version, kind }: AnyKind): string {
   if (custom === undefined) return schema.name;
   return [...group.split(".").reverse(), version, kind].join(".");
 }
 
-/** The definitions of one document. Adding a message also adds the messages that it refers to. */
+/**
+ * Collects the definitions of one OpenAPI document. Adding a "message" (a struct type's schema) also adds the messages
+ * that it refers to.
+ */
 export class SchemaCollection {
   readonly #schemas: Record<string, JsonSchema> = {};
   readonly #dialect: OpenApiDialect;
@@ -122,7 +135,7 @@ export class SchemaCollection {
     return Object.fromEntries(Object.entries(this.#schemas).sort(([a], [b]) => (a < b ? -1 : 1)));
   }
 
-  /** Adds a message and returns a reference to it. `identity` lists the kinds that it describes. */
+  /** Adds a message and returns a `$ref` to it. `identity` becomes its x-kubernetes-group-version-kind. */
   add(message: Message, identity: readonly GroupVersionKind[] = []): JsonSchema {
     if (!(message.name in this.#schemas)) {
       // Register the name before visiting the fields, because a type may refer to itself.

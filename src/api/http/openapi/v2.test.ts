@@ -62,7 +62,7 @@ test("the protobuf document matches the JSON document for every kind and list", 
   const { definitions, ...rest } = decodeMessage(Document, new Uint8Array(await response.arrayBuffer()));
   expect(rest).toEqual({ swagger: "2.0", info: asJson.info });
   const decoded = toJsonSchemas(definitions);
-  // Protobuf omits empty properties, because clients would then reject every field.
+  // The protobuf document omits an empty `properties`, because clients would read it as allowing no fields.
   for (const schema of Object.values<Record<string, unknown>>(asJson.definitions))
     if (isRecord(schema.properties) && Object.keys(schema.properties).length === 0) delete schema.properties;
   expect(decoded).toEqual(asJson.definitions);

@@ -8,8 +8,9 @@ import type { Descriptions } from "./descriptions.ts";
 import { type JsonSchema, SchemaCollection, swaggerDialect } from "./schemas.ts";
 
 /**
- * OpenAPI v2 has the definitions of all kinds, but no paths. Current clients use it for two things: kubectl validates
- * the items of a `kind: List`, which has no path in v3, and `explain --output plaintext-openapiv2` prints it.
+ * The definitions of an OpenAPI v2 document. Wherry's v2 document defines all kinds, but has no paths. kubectl still
+ * uses v2 for two things: to validate the items of a `kind: List`, which has no path in v3, and for `kubectl explain
+ * --output plaintext-openapiv2`.
  */
 export type Definitions = Readonly<Record<string, JsonSchema>>;
 
@@ -22,7 +23,10 @@ export function definitionsOf(kinds: readonly AnyKind[], descriptions: Descripti
   return schemas.sorted();
 }
 
-/** JSON or protobuf. The document is assembled from sets of definitions that were encoded separately. */
+/**
+ * Encodes the document as JSON or protobuf. `write` encodes one set of definitions, and `document` assembles the full
+ * document from such encoded sets.
+ */
 export interface DocumentEncoding {
   readonly contentType: string;
   write(definitions: Definitions): Uint8Array;
@@ -44,7 +48,10 @@ export const jsonEncoding: DocumentEncoding = {
   },
 };
 
-/** The message openapi.v2.Document (github.com/google/gnostic-models), which kubectl requests. */
+/**
+ * Encodes the document as the protobuf message openapi.v2.Document (github.com/google/gnostic-models), which kubectl
+ * requests.
+ */
 export const protobufEncoding: DocumentEncoding = {
   contentType: "application/com.github.proto-openapi.spec.v2.v1.0+protobuf",
   write: namedSchemas,
@@ -104,7 +111,10 @@ function encodeKeyword(keyword: string, value: unknown): Uint8Array[] {
   }
 }
 
-/** Validation keywords of custom resources. Protobuf omits them, because its clients check only names and types. */
+/**
+ * Validation keywords in the schemas of custom resources. The protobuf encoding omits them, because its clients check
+ * only field names and types.
+ */
 const validationKeywords: ReadonlySet<string> = new Set(
   "maximum exclusiveMaximum minimum exclusiveMinimum maxLength minLength pattern maxItems minItems uniqueItems multipleOf maxProperties minProperties externalDocs example".split(
     " ",

@@ -14,7 +14,8 @@ const maxDepth = 100;
 export type AggregatedDefinitions = Readonly<Record<string, unknown>>;
 
 /**
- * Only the definitions that one group version's paths refer to, so that a server describes only the API that it serves.
+ * Returns the definitions that one group version's paths refer to, directly or indirectly. The others are dropped, so
+ * that an extension server can describe only the API that it serves.
  */
 export function definitionsOfVersion(document: unknown, group: string, version: string): AggregatedDefinitions {
   const all = recordAt(document, "definitions");

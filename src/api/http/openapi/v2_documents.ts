@@ -17,9 +17,9 @@ interface BuiltIn {
 const cacheTtlMs = 60_000;
 
 /**
- * The OpenAPI v2 document in JSON and protobuf. Most of it is the built-in kinds, which never change and take 100 ms to
- * encode. Clients that install CustomResourceDefinitions fetch the document after each one, so the built-in part is
- * cached for a minute after each request.
+ * Builds the OpenAPI v2 document in JSON and protobuf. Most of the document describes the built-in kinds, which never
+ * change and take 100 ms to encode. Clients that install CRDs fetch the document after each CRD, so the built-in part
+ * is cached until a minute after the last request.
  */
 export class OpenApiV2Documents {
   readonly #kinds: KindRegistry;
@@ -43,7 +43,7 @@ export class OpenApiV2Documents {
     return this.#hashes.get(form);
   }
 
-  /** `others` has the definitions of each extension server. */
+  /** Builds the document and its hash. `others` has the definitions of each extension server. */
   async document(
     form: DocumentEncoding,
     others: readonly AggregatedDefinitions[] = [],

@@ -18,7 +18,7 @@ test("every group version has a document, and all its references resolve", async
   }
 });
 
-test("a patch operation declares what kubectl checks: its kind, fieldValidation, dryRun and strategic merge", async () => {
+test("a patch operation declares its kind, fieldValidation, dryRun and strategic merge support", async () => {
   const server = testServer();
   const { paths, components } = await (await document(server, "apis/apps/v1")).json();
   const { patch } = paths["/apis/apps/v1/namespaces/{namespace}/deployments/{name}"];
@@ -46,7 +46,7 @@ test("a delete operation declares whether it returns the object or a Status", as
   expect(responseType("services")).toEndWith("meta.v1.Status");
 });
 
-test("a document is immutable under its hash, and a matching ETag gets 304", async () => {
+test("a document is cacheable as immutable if its URL has the current hash, and a matching ETag gets 304", async () => {
   const server = testServer();
   const response = await document(server, "api/v1");
   const etag = response.headers.get("etag") ?? "";

@@ -34,7 +34,10 @@ const listParameters = [
   parameter("timeoutSeconds", "integer"),
   parameter("watch", "boolean"),
 ];
-/** kubectl checks the patch operation to see whether the server supports dryRun and fieldValidation. */
+/**
+ * The query parameters of write operations. kubectl looks for dryRun and fieldValidation on the patch operation to
+ * detect whether the server supports them.
+ */
 const writeParameters = [parameter("dryRun"), parameter("fieldManager"), parameter("fieldValidation")];
 const deleteParameters = [
   parameter("dryRun"),
@@ -115,7 +118,7 @@ function operation({ verb, kind, schemas, schema }: OperationOptions): JsonSchem
   }
 }
 
-/** The OpenAPI v3 document of one group version, generated from the kinds' descriptors. */
+/** Generates the OpenAPI v3 document of one group version from the schemas of its kinds (`members`). */
 export function openApiDocument(
   kinds: KindRegistry,
   group: string,
@@ -163,7 +166,8 @@ export function openApiDocument(
         paths[`${path}/{path}`] = { ...operations, parameters: [...objectParameters, pathParameter("path")] };
     }
   }
-  // A kind of another group may be embedded in one of this group, as a PersistentVolumeClaim is in a StatefulSet.
+  // A schema in this document may embed a kind from another group, as StatefulSet embeds PersistentVolumeClaim. Add the
+  // x-kubernetes-group-version-kind of those kinds too.
   for (const kind of allKinds) if (schemas.has(kind.schema)) schemas.addKind(kind);
   return {
     openapi: "3.0.0",
