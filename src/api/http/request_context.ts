@@ -8,9 +8,9 @@ export interface RequestContext {
   readonly url: URL;
   /** The ID in the Audit-ID response header, the audit log and the server log. */
   readonly id: string;
-  /** Milliseconds, monotonic. */
+  /** When the request was received, in monotonic milliseconds. */
   readonly receivedMs: number;
-  /** Set for a request from this process, which has no credentials. */
+  /** The user of an in-process request, which has no credentials and skips authentication. */
   authenticated?: Identity;
   /** When authentication finished. */
   authenticatedMs?: number;
@@ -22,12 +22,12 @@ export interface RequestContext {
   identity?: Identity;
   /** The parsed path, if it has the form of a resource path. */
   readonly parsedPath: ResourcePath | undefined;
-  /** The same path, set once the resource is known to exist. */
+  /** The same value as `parsedPath`, but set only once the resource type is known to be served. */
   path?: ResourcePath;
   /** True for a long-running request, such as a watch, a log or a proxied request. It has no timeout. */
   readonly isStream: boolean;
   /** True if a 504 has been sent. The handler's eventual response is discarded. */
   isTimedOut?: boolean;
-  /** Replaces the server's core, to record the request and response objects for the audit log. */
+  /** If the request is audited, a wrapper around the server's ApiCore that records the request and response objects. */
   core?: ApiCore;
 }

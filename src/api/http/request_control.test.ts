@@ -12,7 +12,7 @@ import { FakeCore, pod, testServer, token } from "./http.test_support.ts";
 const pods = "/api/v1/namespaces/default/pods";
 const json = { "content-type": "application/json" };
 
-test("every response has an Audit-ID, which is the client's if it sent a valid one", async () => {
+test("every response has an Audit-ID, and a valid one from the client is reused", async () => {
   const { fetch } = testServer();
   expect((await fetch(pods)).headers.get("audit-id")).toMatch(/^[0-9a-f-]{36}$/);
   expect((await fetch(pods, { headers: { "audit-id": "mine-1" } })).headers.get("audit-id")).toBe("mine-1");
@@ -21,7 +21,7 @@ test("every response has an Audit-ID, which is the client's if it sent a valid o
   );
 });
 
-test("a slow request gets 504, after the client's timeout if that is shorter", async () => {
+test("a slow request gets 504 after 60 seconds, or after the client's shorter timeout", async () => {
   const clock = new VirtualClock();
   const { fetch, core } = testServer({ clock });
   core.call = () => new Promise(() => undefined);
@@ -158,7 +158,7 @@ test("a forbidden impersonation is audited under the real user's name", async ()
   expect(events()).toMatchObject([{ user: { username: "ann" }, responseStatus: { code: 403 } }]);
 });
 
-test("no policy writes Secrets or tokens to the audit log", async () => {
+test("Secrets and tokens are never written to the audit log, whatever the policy", async () => {
   const { fetch, events } = audited({ rules: [{ level: "RequestResponse" }] }, { word: "c2VzYW1l" });
   const body = JSON.stringify({ word: "c2VzYW1l" });
   for (const path of [

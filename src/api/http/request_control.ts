@@ -37,7 +37,8 @@ export class RequestControl {
   }
 
   /**
-   * A UUID that ends in a counter, because generating a random UUID would cost more than authenticating the request.
+   * Returns a request ID in UUID format: a fixed random prefix followed by a counter. Generating a fully random UUID
+   * would cost more than authenticating the request.
    */
   #nextId(): string {
     this.#ids++;
@@ -111,7 +112,7 @@ export class RequestControl {
     return this.#serveControlled(ctx, request, identity, handle, caller, isExempt ? undefined : flowControl);
   }
 
-  /** The slow path, for requests that need flow control or auditing. */
+  /** Runs the handler with flow control and auditing. Requests that need neither skip this slower path. */
   async #serveControlled(
     ctx: RequestContext,
     request: Request,

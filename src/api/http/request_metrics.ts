@@ -1,7 +1,8 @@
 import type { ResourcePath } from "./request_info.ts";
 
 /**
- * HTTP/2 lets any client send arbitrary methods. Unknown methods share one label, which bounds the number of series.
+ * The HTTP methods that get their own metric label. HTTP/2 lets a client send arbitrary methods, so all others share
+ * one label, which bounds the number of series.
  */
 const methods: ReadonlySet<string> = new Set(["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"]);
 
@@ -28,7 +29,10 @@ export class RequestMetrics {
     this.#inFlight++;
   }
 
-  /** Pass `path` only if the resource exists. Otherwise, any client could create arbitrary labels. */
+  /**
+   * Records a finished request. Pass `path` only if the resource type exists, because otherwise any client could create
+   * arbitrary label values.
+   */
   finished(method: string, path: ResourcePath | undefined, isStream: boolean, code: number, tookMs: number): void {
     this.#inFlight--;
     const labels = labelsOf(methods.has(method) ? method : "other", path, isStream);
@@ -46,7 +50,7 @@ export class RequestMetrics {
     series.sum += seconds;
   }
 
-  /** Prometheus' text format. */
+  /** Returns the metrics in Prometheus' text format. */
   text(gitVersion: string): string {
     const lines = [
       "# HELP kubernetes_build_info A metric with a constant '1' value labelled by the version.",

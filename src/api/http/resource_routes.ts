@@ -44,7 +44,7 @@ export function kindOfPath(options: HttpOptions, path: ResourcePath): AnyKind | 
   return kind;
 }
 
-/** Serves all verbs that the core implements: reads the body, calls the core, and encodes the response. */
+/** Serves a request for a resource: reads the body, calls the ApiCore, and encodes the response. */
 export async function serveResource(options: HttpContext, resource: ResourceRequest): Promise<Response> {
   const { request, url, path, kind, identity } = resource;
   const query = queryOf(url);
@@ -63,7 +63,8 @@ export async function serveResource(options: HttpContext, resource: ResourceRequ
 
   const verb = verbOf(request.method, path);
   const isServed = verb !== undefined && allowed.includes(verb);
-  // The core also authorizes. This check runs before the body is read, and before a 405 reveals the supported verbs.
+  // The ApiCore authorizes every call anyway. Checking here too rejects an unauthorized client before its body is read,
+  // and before a 405 could reveal the supported verbs.
   if (!isServed || (verb !== "get" && verb !== "list")) checkAccess();
   if (!isServed) throw methodNotAllowed();
 
@@ -108,8 +109,8 @@ export async function serveResource(options: HttpContext, resource: ResourceRequ
 }
 
 /**
- * Larger bodies are decoded one at a time, because parsing this much takes milliseconds as JSON, and tens of
- * milliseconds as YAML.
+ * The body size above which requests are decoded one at a time. Parsing this much takes milliseconds as JSON, and tens
+ * of milliseconds as YAML.
  */
 const throttledBodyBytes = 64 * 1024;
 
@@ -139,7 +140,7 @@ async function bodyOf(
   return { body: value, decodeProblems: problems };
 }
 
-/** A DELETE without a body may have its options in the query. */
+/** Reads DeleteOptions from the query, for a DELETE without a body. */
 function deleteOptionsOf(query: Readonly<Record<string, string>>): unknown {
   const options: Record<string, unknown> = {};
   if (query.gracePeriodSeconds !== undefined && query.gracePeriodSeconds !== "")
@@ -269,7 +270,7 @@ function verbOf(method: string, { name, subresource }: ResourcePath): CoreReques
   }
 }
 
-/** If a parameter is repeated, the first value wins, as in Kubernetes. */
+/** Returns the URL's query parameters. If a parameter is repeated, the first value is used, as in Kubernetes. */
 export function queryOf(url: URL): Record<string, string> {
   const query: Record<string, string> = {};
   // Most requests have no query, and creating `searchParams` adds about 5% to a GET.

@@ -26,7 +26,9 @@ export function buildResponse({ code, contentType, bytes, headers, warnings = []
   return new Response(bytes, { status: code, headers: all });
 }
 
-/** The JSON ends with a newline, as Go's encoder writes it, because some clients compare the text. */
+/**
+ * Builds a JSON response. The body ends with a newline, as in Kubernetes, because some clients compare the exact text.
+ */
 export function jsonResponse(code: number, object: unknown, contentType = "application/json"): Response {
   return buildResponse({ code, contentType, bytes: encoder.encode(`${stringifyJson(object)}\n`) });
 }
@@ -58,7 +60,8 @@ export function objectResponse(
 }
 
 /**
- * Kubernetes' limits. If the warnings exceed the total length, each is truncated and any that do not fit are dropped.
+ * Kubernetes' length limits for Warning headers. If all warnings together exceed `maxWarningsLength`, each warning is
+ * truncated to `truncatedWarningLength`, and any that still do not fit are dropped.
  */
 const maxWarningsLength = 4096;
 const truncatedWarningLength = 256;
@@ -77,7 +80,10 @@ function warningHeaders(warnings: readonly string[]): string[] {
   return headers;
 }
 
-/** Uses warning code 299 and no agent, as Kubernetes does. Control characters would break the header. */
+/**
+ * Formats a Warning header with code 299 and no agent, as Kubernetes does. Non-printable characters are replaced,
+ * because they would break the header.
+ */
 function warningHeader(text: string): string {
   const printable = [...text].map((char) => (char < " " || char > "~" ? " " : char)).join("");
   return `299 - "${printable.replace(/[\\"]/g, "\\$&")}"`;
@@ -92,7 +98,10 @@ export function protobufResponse(
   return buildResponse({ code, contentType: protobufType, bytes: encodeObject(kinds, object), warnings });
 }
 
-/** With `protobufKinds`, the Status is encoded as protobuf. */
+/**
+ * Builds the Status response for an error. It is encoded as protobuf if `protobufKinds` is given, and as JSON
+ * otherwise.
+ */
 export function errorResponse(error: StatusError, protobufKinds?: KindRegistry): Response {
   const retry = error.details?.retryAfterSeconds;
   return buildResponse({

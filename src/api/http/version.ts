@@ -10,14 +10,14 @@ export interface BuildInfo {
   readonly buildDate?: string;
   /** The JavaScript runtime, such as "bun 1.4.5". */
   readonly runtime?: string;
-  /** Default: that of this process, such as "linux/arm64". */
+  /** The OS and architecture, such as "linux/arm64". Default: the current process's. */
   readonly platform?: string;
 }
 
 /** The minor version of the Kubernetes API that Wherry implements. */
 export const kubernetesMinor = 37;
 
-/** For example, "v1.37.0+wherry.0.2.0.g1a2b3c4d". */
+/** Returns the Kubernetes version with Wherry's version as build metadata, such as "v1.37.0+wherry.0.2.0.g1a2b3c4d". */
 export function gitVersion(build: BuildInfo): string {
   return `v1.${kubernetesMinor}.0+${versionMetadata(build.version)}`;
 }

@@ -1,7 +1,9 @@
 /**
- * The default roles of Kubernetes' controllers, each bound to the ServiceAccount of the same name in kube-system.
- * Wherry's controllers do not use them, but charts and audits expect them, and a controller that runs as a pod needs
- * them.
+ * The default ClusterRoles of Kubernetes' controllers, each bound to the ServiceAccount of the same name in
+ * kube-system. Wherry's own controllers do not use these roles. They exist because Helm charts and security audits
+ * expect them, and because a controller that runs as a pod needs its role.
+ *
+ * Each rule is written as `on(verbs, apiGroups, resources)`, with space-separated lists.
  */
 import { rbacGroup } from "../../kinds/rbac/subject.ts";
 import { eventsRule, on, onNamed, type RuleSpec, read } from "./rule_builders.ts";

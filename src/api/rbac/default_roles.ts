@@ -1,6 +1,7 @@
 /**
- * The default roles and bindings of Kubernetes, and Wherry's own, whose names start with "wherry:".
- * scripts/kubernetes_api/default_roles.test.ts compares them with the pinned Kubernetes release.
+ * Kubernetes' default roles and bindings, plus Wherry's own, which have the name prefix "wherry:". Each rule is written
+ * as `on(verbs, apiGroups, resources)`, with space-separated lists. scripts/kubernetes_api/default_roles.test.ts
+ * compares the roles with the pinned Kubernetes release.
  */
 import { gatewayGroup } from "../../kinds/gateway/gateway_kind.ts";
 import type { ClusterRole } from "../../kinds/rbac/cluster_role.ts";
@@ -177,13 +178,16 @@ const clusterRules: Readonly<Record<string, readonly RuleSpec[]>> = {
     on("list watch", "discovery.k8s.io", "endpointslices"),
   ],
   "system:kube-scheduler": schedulerRules,
-  /** Not in Kubernetes. Lets a server of an earlier release call the server on a pod's node. */
+  /**
+   * Wherry-specific. Lets a server that runs an older release forward log and exec requests to the server on a pod's
+   * node.
+   */
   "wherry:servers": [
     on("get create", "", "pods/log pods/exec pods/attach pods/portforward"),
     on(allVerbs, "", "nodes/proxy"),
     on("list", "", "events"),
   ],
-  /** Not in Kubernetes. Lets a node create and delete the volumes on its own disk. */
+  /** Wherry-specific. Lets a node create and delete the volumes on its own disk. */
   "wherry:local-path": [
     on(readWrite, "", "persistentvolumes"),
     on(`${read} update`, "", "persistentvolumeclaims"),
@@ -192,7 +196,10 @@ const clusterRules: Readonly<Record<string, readonly RuleSpec[]>> = {
     on(readWrite, "storage.k8s.io", "csistoragecapacities"),
     eventsRule,
   ],
-  /** Not in Kubernetes, where each controller has a separate identity. This role omits impersonate and bind. */
+  /**
+   * Wherry-specific. All of Wherry's controllers share this role, whereas Kubernetes has one role per controller. It
+   * does not include the verbs impersonate and bind.
+   */
   "wherry:controllers": [
     on(readWrite, "*", "*"),
     on("escalate", rbacGroup, "clusterroles"),
@@ -201,7 +208,10 @@ const clusterRules: Readonly<Record<string, readonly RuleSpec[]>> = {
   ],
 };
 
-/** Aggregated roles, which collect the rules of labelled roles. Extensions add their rules that way. */
+/**
+ * The aggregated ClusterRoles, which collect the rules of all roles with a matching label. `into` names the role that
+ * in turn aggregates this one.
+ */
 const aggregatedRoles: readonly {
   readonly name: string;
   readonly into?: string;
@@ -232,7 +242,10 @@ function metadataOf(name: string, labels: Record<string, string> = {}, namespace
 const gatewayRoutes = "httproutes grpcroutes tlsroutes tcproutes udproutes backendtlspolicies";
 const gatewayParents = "gateways listenersets referencegrants";
 
-/** Not in Kubernetes. Only `admin` can open a port, or let other namespaces refer to Services and Secrets. */
+/**
+ * Wherry-specific Gateway API rules for the aggregated roles. Only `admin` can write Gateways and ListenerSets, which
+ * open ports, and ReferenceGrants, which let other namespaces refer to Services and Secrets.
+ */
 const gatewayRules: Readonly<Record<string, RuleSpec>> = {
   view: on(read, gatewayGroup, `${gatewayRoutes} ${gatewayParents}`),
   edit: on(write, gatewayGroup, gatewayRoutes),
@@ -257,8 +270,8 @@ export function defaultClusterRoles(): ClusterRole[] {
         rules: rules.map((rule) => rule()),
       },
     ]),
-    // Usually installed by metrics-server. This role has a different name, so that it does not conflict with that
-    // chart.
+    // metrics-server usually installs an equivalent role. Wherry uses a different name, to avoid a conflict with the
+    // metrics-server chart.
     {
       metadata: metadataOf("wherry:metrics-reader", { [label("view")]: "true" }),
       rules: [on(read, "metrics.k8s.io", "pods nodes")()],

@@ -23,8 +23,8 @@ interface RbacObject extends KubeObject {
 
 /**
  * Reconciles the default roles and bindings at startup, as Kubernetes does. Missing rules and subjects are added, and
- * additions by users are kept. Objects whose annotation rbac.authorization.kubernetes.io/autoupdate is "false" are
- * skipped. Several servers can run this concurrently.
+ * additions by users are kept. An object is skipped if its annotation rbac.authorization.kubernetes.io/autoupdate is
+ * "false". Several servers can run this concurrently.
  */
 export async function ensureDefaultRoles(api: ApiCore): Promise<void> {
   await Promise.all([
@@ -49,7 +49,7 @@ async function ensureAll(api: ApiCore, plural: string, wanted: readonly RbacObje
 
 const keyOf = ({ metadata }: KubeObject) => `${metadata?.namespace ?? ""}/${metadata?.name}`;
 
-/** The result shares data with the stored object and must not be modified. */
+/** Parses a listed role or binding. The result shares data with the stored object and must not be modified. */
 function parseRbacObject(item: unknown): RbacObject {
   const schema = isRecord(item) && item.roleRef !== undefined ? ClusterRoleBinding : ClusterRole;
   return checkMessage(schema, item).object;

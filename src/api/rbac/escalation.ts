@@ -41,7 +41,7 @@ export class RoleEscalation implements AdmissionPlugin {
     if (kind.group !== rbacGroup || operation === "DELETE" || object === undefined) return;
     // The garbage collector's changes to owner references and finalizers grant no permissions.
     if (old !== undefined && equalJson(withoutOwners(object), withoutOwners(old))) return;
-    // Safe cast: the object is one of this group's four kinds, and its types were checked.
+    // Safe cast: the object is a role or a binding, and was already checked against its schema.
     const { rules = [], roleRef, aggregationRule } = object as RbacObject;
     if (roleRef !== undefined) this.#checkBinding(request, roleRef);
     else

@@ -74,7 +74,7 @@ describe("a node", () => {
     expect(await code(token("mine", "theirs"))).toBe(403);
   });
 
-  test("can write its own Node and Lease, but not taints, owners or restricted labels", async () => {
+  test("can write its own Node and Lease, but not taints, ownerReferences or restricted labels", async () => {
     const where = { ...asNode, ...clusterScope };
     const labels = { "kubernetes.io/hostname": "boat", tier: "a" };
     expect(await code(cluster.create("nodes", { metadata: { name: "ship" } }, where))).toBe(403);
@@ -138,7 +138,7 @@ describe("a node", () => {
   });
 });
 
-test("a node gets the Secrets and tokens that CSI drivers need for its own pods' volumes", async () => {
+test("a node can read the Secrets and request the tokens that its pods' CSI volumes need", async () => {
   const cluster = await TestCluster.started();
   const driver = "boats.example.com";
   const tokenRequests = [{ audience: "harbour" }];

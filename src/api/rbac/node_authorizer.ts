@@ -18,7 +18,7 @@ export function nodeNameOf({ name, groups }: Identity): string | undefined {
   return name.startsWith(prefix) && groups.includes("system:nodes") ? name.slice(prefix.length) : undefined;
 }
 
-/** The group of worker nodes. Their additional permissions are defined in server/agent_hub/. */
+/** The group of Wherry agents (worker nodes). Their additional permissions are defined in server/agent_hub/. */
 export const agentsGroup = "system:wherry:agents";
 
 /** The identity's node name, or undefined if the identity is not an agent. */
@@ -44,7 +44,10 @@ export class NodeAuthorizer implements Authorizer {
     return "path" in attributes ? allowed : this.#restrictToOwnObjects(node, attributes);
   }
 
-  /** Narrows a request that the node rules allow to the objects that are related to this node. */
+  /**
+   * Decides a request that `nodeRules` allows in general, by checking that the requested object is related to this
+   * node.
+   */
   #restrictToOwnObjects(node: string, attributes: ResourceAttributes): Decision {
     const { group, resource, verb, name = "", subresource = "" } = attributes;
     const isRead = verb === "get" || verb === "list" || verb === "watch";
@@ -82,10 +85,10 @@ export class NodeAuthorizer implements Authorizer {
           ? allowed
           : deny("can only access CSINode with the same name as the requesting node");
       case "storage.k8s.io/volumeattachments":
-        // Also allow an attachment that does not exist yet, because the kubelet polls for it and expects 404.
+        // Also allow a VolumeAttachment that does not exist yet, because the kubelet polls for it and expects 404.
         return (this.#index.nodeOfAttachment(name) ?? node) === node ? allowed : unrelated(node);
       case "certificates.k8s.io/podcertificaterequests":
-        // PodCertificateRestriction checks a new request.
+        // The PodCertificateRestriction admission plugin checks the contents of a new request.
         if (verb === "create") return allowed;
         if (verb === "get")
           return this.#index.nodeOfCertificateRequest(attributes.namespace ?? "", name) === node

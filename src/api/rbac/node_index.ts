@@ -13,7 +13,10 @@ interface KnownPod {
   readonly namespace: string;
   readonly node: string;
   readonly references: PodReferences;
-  /** Empty for a mirror pod, as is `composeService`, because the node itself writes mirror pods. */
+  /**
+   * The pod's images. A node may fetch the images of its pods, and writes mirror pods itself, so this is empty for a
+   * mirror pod. For the same reason, a mirror pod has no `composeService`.
+   */
   readonly images: readonly string[];
   readonly composeService: string | undefined;
 }
@@ -25,7 +28,7 @@ const text = (fields: unknown, key: string): string => {
 
 /** The parts of a PersistentVolume that determine a node's access. */
 interface KnownVolume {
-  /** The namespace and name of the bound claim. */
+  /** The namespace and name of the bound PVC. */
   readonly namespace: string;
   readonly claim: string;
   /** The CSI driver, or "". */
@@ -51,7 +54,10 @@ function volumeOf(spec: unknown): KnownVolume {
   };
 }
 
-/** Indexes pods by node, together with the objects that they refer to. */
+/**
+ * Indexes pods by node, together with the objects that the pods refer to. The node authorizer uses it to decide what a
+ * node may read.
+ */
 export class NodeIndex implements Follower {
   /** Keyed by "NAMESPACE/NAME". */
   readonly #pods = new Map<string, KnownPod>();
@@ -87,7 +93,7 @@ export class NodeIndex implements Follower {
       return;
     }
     const known = this.#pods.get(key);
-    // Skip status updates, which are almost all changes.
+    // Skip status-only updates, which are by far the most common change.
     if (known?.uid === uid && known.generation === generation && known.node === node) return;
     this.#forget(key);
     const pod = node === "" ? undefined : checkMessage(Pod, object).object.spec;
@@ -142,7 +148,10 @@ export class NodeIndex implements Follower {
     return this.#attachments.get(name);
   }
 
-  /** Whether one of the pod's volumes, or the CSI driver of one, requests a token for `audience`. */
+  /**
+   * Whether the pod needs a token for `audience`, either for a projected volume or for the CSI driver of one of its
+   * volumes.
+   */
   hasToken(namespace: string, pod: string, audience: string): boolean {
     const references = this.#pods.get(`${namespace}/${pod}`)?.references;
     if (references === undefined) return false;
@@ -155,7 +164,7 @@ export class NodeIndex implements Follower {
     return false;
   }
 
-  /** Whether `uses` is true for any pod of the node in this namespace. */
+  /** Whether any of the node's pods in this namespace satisfies the predicate `uses`. */
   needs(node: string, namespace: string, uses: (references: PodReferences) => boolean): boolean {
     for (const pod of this.#byNode.get(node) ?? [])
       if (pod.namespace === namespace && uses(pod.references)) return true;
@@ -177,7 +186,7 @@ export class NodeIndex implements Follower {
     return volume !== undefined && this.needs(node, volume.namespace, ({ claims }) => claims.has(volume.claim));
   }
 
-  /** Whether a pod of the node, or one of its volumes, refers to the Secret. */
+  /** Whether the Secret is referenced by one of the node's pods, or by a PersistentVolume that such a pod uses. */
   needsSecret(node: string, namespace: string, name: string): boolean {
     if (this.needs(node, namespace, ({ secrets }) => secrets.has(name))) return true;
     for (const [volume, { secrets }] of this.#volumes)

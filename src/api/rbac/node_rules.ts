@@ -1,6 +1,9 @@
 import { eventsRule, on, type RuleSpec, read } from "./rule_builders.ts";
 
-/** The permissions of a kubelet. node_authorizer.ts and NodeRestriction narrow them to the node's own objects. */
+/**
+ * The permissions of a kubelet, each written as `on(verbs, apiGroups, resources)`. The node authorizer and the
+ * NodeRestriction plugin further limit them to the node's own objects.
+ */
 export const nodeRules: readonly RuleSpec[] = [
   on("create", "authentication.k8s.io", "tokenreviews"),
   on("create", "authorization.k8s.io", "subjectaccessreviews localsubjectaccessreviews"),

@@ -56,7 +56,7 @@ describe("a permission", () => {
     expect((await rejection(list({ namespace: "shop" }))).code).toBe(403);
   });
 
-  test("does not let apply create an object if it only covers patch", async () => {
+  test("to patch does not allow creating an object through server-side apply", async () => {
     const cluster = await started();
     const where = { namespace: "shop" };
     const grant = (...verbs: string[]) =>
@@ -110,7 +110,7 @@ describe("a permission", () => {
     expect((await rejection(cluster.list("configmaps", {}, { identity: stranger, namespace: "shop" }))).code).toBe(403);
   });
 
-  test("covers a list that selects one name if it is limited to that name", async () => {
+  test("with resourceNames allows a list that selects that name by field selector", async () => {
     const cluster = await started();
     const rule = { verbs: ["get", "list", "watch"], apiGroups: [""], resources: ["configmaps"], resourceNames: ["a"] };
     await cluster.create("roles", role("one", rule));
@@ -122,7 +122,7 @@ describe("a permission", () => {
     expect((await rejection(list({}))).code).toBe(403);
   });
 
-  test("is denied with an error that names the role if that role is missing", async () => {
+  test("is denied if the bound role is missing, and the error names that role", async () => {
     const cluster = await started();
     await cluster.create("clusterrolebindings", binding("lost", "ClusterRole", "lost", user("jane")), everywhere);
     expect((await rejection(cluster.get("pods", "web", { identity: jane }))).message).toBe(
@@ -165,7 +165,7 @@ describe("a user who grants permissions", () => {
     );
   });
 
-  test("may bind a role whose rules they hold, or that they may bind", async () => {
+  test("may bind a role if they hold its rules or have the bind verb on it", async () => {
     await cluster.create("rolebindings", binding("b1", "Role", "chief", user("bob")), asClerk);
     const admin = binding("b2", "ClusterRole", "cluster-admin", user("clerk"));
     expect((await rejection(cluster.create("rolebindings", admin, asClerk))).message).toContain("not currently held");
@@ -238,7 +238,7 @@ test("a rule matches as in Kubernetes", () => {
   expect(allows({ resources: ["deployments/*"] }, "deployments", "scale")).toBeFalse();
 });
 
-test("missing permissions are computed one at a time", () => {
+test("missingGrants returns only the permissions that the held rules do not cover", () => {
   const held = [
     { verbs: ["get"], apiGroups: [""], resources: ["*"] },
     { verbs: ["*"], nonResourceURLs: ["/healthz/*"] },

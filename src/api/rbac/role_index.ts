@@ -40,7 +40,7 @@ export class RoleIndex implements Authorizer {
     this.#roles.set(`${metadata?.namespace ?? ""}/${metadata?.name}`, rules ?? noRules);
   }
 
-  /** `namespace` is empty for a ClusterRole. */
+  /** Removes a role. `namespace` is empty for a ClusterRole. */
   removeRole(namespace: string, name: string): void {
     this.#roles.delete(`${namespace}/${name}`);
   }
@@ -60,7 +60,7 @@ export class RoleIndex implements Authorizer {
     }
   }
 
-  /** `namespace` is empty for a ClusterRoleBinding. */
+  /** Removes a binding and its grants. `namespace` is empty for a ClusterRoleBinding. */
   removeBinding(namespace: string, name: string): void {
     const key = `${namespace}/${name}`;
     const bindingGrants = new Set(this.#bindings.get(key));
@@ -108,7 +108,7 @@ export class RoleIndex implements Authorizer {
     return { rules, problems: [...problems] };
   }
 
-  /** `namespace` is the binding's namespace. Returns undefined if the role does not exist. */
+  /** Returns the rules of the role that a binding in `namespace` refers to, or undefined if the role does not exist. */
   rulesOfRole({ kind, name }: DeepReadonly<RoleRef>, namespace: string): readonly Rule[] | undefined {
     return this.#roles.get(kind === "Role" ? `${namespace}/${name}` : `/${name}`);
   }
@@ -132,7 +132,7 @@ export function missingRole({ kind, name }: DeepReadonly<RoleRef>): string {
   return `${kind.toLowerCase()}.${rbacGroup} ${JSON.stringify(name)} not found`;
 }
 
-/** Builds the reason lazily, because it is rarely used. */
+/** An "allowed" decision. Its reason text is built lazily, because it is rarely used. */
 class Allowed implements Decision {
   readonly allowed = true;
   readonly #grant: Grant;

@@ -1,7 +1,7 @@
 /** Shorthand for writing RBAC rules. Lists are space-separated strings, and rules are built on demand. */
 import type { PolicyRule } from "../../kinds/rbac/policy_rule.ts";
 
-/** Builds a new rule on each call, so that the caller can modify it. */
+/** A function that builds an RBAC rule. Each call returns a new object, which the caller may modify. */
 export type RuleSpec = () => PolicyRule;
 
 export const allVerbs = "*";
@@ -11,7 +11,7 @@ export const readWrite = `${read} ${write}`;
 
 const sorted = (text: string) => text.split(" ").sort();
 
-/** `group` is "" for the core group, and may list several groups. */
+/** Builds a rule that allows `verbs` on `resources`. `group` is "" for the core group, and may list several groups. */
 export function on(verbs: string, group: string, resources: string): RuleSpec {
   return () => ({ verbs: sorted(verbs), apiGroups: sorted(group), resources: sorted(resources) });
 }

@@ -66,13 +66,13 @@ export interface ApiCoreOptions {
   readonly serviceCidr: string;
   /** An inclusive range. */
   readonly nodePortRange: { readonly first: number; readonly last: number };
-  /** The default not-ready and unreachable tolerations of new pods. Default: 300 each. */
+  /** The tolerationSeconds of the not-ready and unreachable tolerations that new pods get. Default: 300 each. */
   readonly tolerationSeconds?: TolerationSeconds | undefined;
   /** Whether the named node is a server that is currently connected to this server. */
   readonly isServerReachable?: (nodeName: string) => boolean | undefined;
-  /** Additional plugins. They run after the built-in plugins and before the webhooks. */
+  /** Additional admission plugins. They run after the built-in plugins and before the webhooks. */
   readonly admission?: readonly AdmissionPlugin[];
-  /** Additional authorization and admission rules that depend on each node's pods. */
+  /** Creates an additional authorizer and admission plugin for nodes, given the index of each node's pods. */
   readonly nodeRules?: (index: NodeIndex) => { readonly authorizer: Authorizer; readonly admission: AdmissionPlugin };
   /** By default, only tokens that the API server issues are accepted. */
   readonly authentication?: AuthenticationOptions;
@@ -84,17 +84,18 @@ export interface ApiCoreOptions {
   readonly cipher?: ValueCipher;
   /** CustomResourceDefinitions that are served unless the store has a definition with the same name. */
   readonly builtInDefinitions?: DefinitionsOptions["builtIn"];
+  /** Called after each update that is stored. */
   readonly changed?: Registry["changed"];
 }
 
 export interface RunningApiCore extends ApiCore {
   /** The authorizer that `call` and `watch` use. It evaluates the roles in the store. */
   readonly authorizer: Authorizer;
-  /** See `ObjectStorage.reencrypt`. */
+  /** Re-encrypts stored values with the newest key, and returns how many were rewritten. */
   reencrypt(): Promise<number>;
   /**
-   * Resolves when `kinds` has every custom resource whose definition was established at the time of the call. Rejects
-   * with StoreError if the store is unavailable.
+   * Resolves when `kinds` includes every custom resource whose CRD was established at the time of the call. Throws
+   * StoreError if the store is unavailable.
    */
   refreshKinds(): Promise<void>;
   readonly authentication: Authentication;
@@ -191,7 +192,7 @@ class Core implements RunningApiCore {
       // Authorize first, so that an unauthorized client cannot even learn which resources exist.
       authorize(authorizer, attributesOf(request, request.verb));
       const { group, version, plural } = request.resource;
-      // The definition may have been created through another server and not have reached this server yet.
+      // The CRD may have been created through another server, and this server may not have seen it yet.
       if (registry.kinds.ownResource(group, version, plural) === undefined) await registry.definitions.refresh();
       const kind = kindOf(registry, request);
       const { namespace, identity, auditAnnotations } = request;
@@ -210,7 +211,10 @@ class Core implements RunningApiCore {
     }
   }
 
-  /** Throws synchronously if the error can be detected immediately. Later errors are thrown by the iterator. */
+  /**
+   * Starts a watch. Throws synchronously if the request is invalid or forbidden and that can be detected immediately.
+   * Later errors are thrown by the iterator.
+   */
   watch(request: CoreWatchRequest, signal: AbortSignal): AsyncIterable<CoreEvent> {
     const registry = this.#registry;
     try {
@@ -322,7 +326,7 @@ function attributesOf(
 /** Wraps a watch and converts its errors to StatusError. */
 class GuardedWatch implements AsyncIterableIterator<CoreEvent> {
   readonly #statusOf: (error: unknown) => StatusError;
-  /** A promise until the RBAC roles are loaded. */
+  /** The wrapped watch. It is a promise until the RBAC roles are loaded. */
   #watch: ObjectWatch | Promise<ObjectWatch>;
 
   constructor(watch: ObjectWatch | Promise<ObjectWatch>, statusOf: (error: unknown) => StatusError) {
@@ -337,8 +341,8 @@ class GuardedWatch implements AsyncIterableIterator<CoreEvent> {
   }
 
   /**
-   * A running watch rejects only with StatusError, so its promise is returned as is. Wrapping it would allocate another
-   * promise for each event and client.
+   * Returns the next event. Once the watch is running, it throws only StatusError, so its promise is returned
+   * unwrapped. Wrapping would allocate another promise for each event and client.
    */
   next(): Promise<IteratorResult<CoreEvent, undefined>> {
     const watch = this.#watch;

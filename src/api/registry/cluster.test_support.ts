@@ -173,7 +173,7 @@ export interface TestResponse {
   readonly warnings: readonly string[];
 }
 
-/** A watch read event by event. */
+/** Lets a test read a watch one event at a time. */
 export class WatchedEvents {
   readonly #iterator: AsyncIterator<CoreEvent>;
   readonly #abort: AbortController;
@@ -183,7 +183,7 @@ export class WatchedEvents {
     this.#abort = abort;
   }
 
-  /** Returns undefined when the watch has ended. */
+  /** Returns the next event, or undefined if the watch has ended. */
   async next(): Promise<{ type: string; object: Fields } | undefined> {
     const { value, done } = await this.#iterator.next();
     if (done) return undefined;
@@ -215,7 +215,7 @@ export function valueAt(object: unknown, path: string): unknown {
   return value;
 }
 
-/** The StatusError that a promise is rejected with. */
+/** Awaits a promise that is expected to fail, and returns its StatusError. */
 export async function rejectionOf(promise: Promise<unknown>): Promise<StatusError> {
   try {
     await promise;

@@ -6,9 +6,9 @@ import type { Registry, Subject } from "./registry.ts";
 import { keyBytes } from "./storage/keys.ts";
 
 /**
- * Reports the control plane components under their Kubernetes names. They have no separate ports to probe. The store is
- * healthy if it has quorum. The scheduler and the controller manager run on the leader, so they are healthy if there is
- * a leader.
+ * Reports the health of the control plane components under their Kubernetes names. In Wherry they all run in one
+ * process, so there are no ports to probe. The store ("etcd-0") is healthy if it has quorum. The scheduler and the
+ * controller manager run on the leader, so they are healthy if there is a leader.
  */
 async function componentStatuses({ storage }: Registry): Promise<ComponentStatus[]> {
   const { store } = storage;
@@ -38,7 +38,10 @@ function componentStatus(name: string, error: string | undefined): ComponentStat
   };
 }
 
-/** Gets one ComponentStatus, or lists all if `name` is undefined. They are not stored. Rejects with NotFound. */
+/**
+ * Gets one ComponentStatus, or lists all of them if `name` is undefined. The objects are computed, not stored. Throws
+ * NotFound for an unknown name.
+ */
 export async function readComponentStatus(registry: Registry, { kind }: Subject, name?: string): Promise<unknown> {
   const items = await componentStatuses(registry);
   if (name === undefined)

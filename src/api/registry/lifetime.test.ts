@@ -39,7 +39,7 @@ describe("a node's lease", () => {
     expect(cluster.store.writes).toBe(writes);
   });
 
-  test("is written every ten minutes", async () => {
+  test("is persisted every ten minutes", async () => {
     const cluster = await withLease();
     const { writes } = cluster.store;
     for (let second = 10; second <= 1200; second += 10) {
@@ -49,7 +49,7 @@ describe("a node's lease", () => {
     expect(cluster.store.writes - writes).toBe(2);
   });
 
-  test("is written when its holder changes, and by a server that has not seen it before", async () => {
+  test("is persisted if its holder changes, or on the first renewal that a server receives", async () => {
     const cluster = await withLease();
     const { writes } = cluster.store;
     await cluster.update("leases", "n1", lease(1), nodeLeases);
@@ -63,7 +63,7 @@ describe("a node's lease", () => {
     expect(cluster.store.writes).toBe(writes + 2);
   });
 
-  test("is always written outside kube-node-lease, where it may be a lock", async () => {
+  test("is always persisted outside kube-node-lease, because it may be a lock there", async () => {
     const cluster = await withLease();
     await cluster.create("leases", lease(0));
     const { writes } = cluster.store;
@@ -80,7 +80,7 @@ describe("events", () => {
     type: "Normal",
   });
 
-  test("share a store lease within one time bucket, and expire with the lease", async () => {
+  test("share a store lease if they are created within five minutes, and expire with that lease", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("events", event("a"));
     await cluster.create("events", event("b"));
@@ -92,7 +92,7 @@ describe("events", () => {
     expect((await cluster.list("events")).map((item) => valueAt(item, "metadata.name"))).toEqual(["c"]);
   });
 
-  test("are written even if their bucket's lease was revoked", async () => {
+  test("are written even if their shared store lease was revoked", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("events", event("a"));
     await cluster.store.leaseRevoke(1n);

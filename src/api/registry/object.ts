@@ -23,7 +23,10 @@ export interface ApiObject extends KubeObject {
 /** A stored object at one revision. It is shared and immutable. */
 export type StoredObject = Observed<KubeObject> & { readonly [field: string]: unknown };
 
-/** Returns a mutable copy of a stored object. metadata.managedFields stays shared: replace it, but do not modify it. */
+/**
+ * Returns a mutable copy of a stored object. metadata.managedFields is not copied, so the caller may replace that field
+ * but must not modify its contents.
+ */
 export function draftOf(object: StoredObject): ApiObject {
   const { managedFields, ...metadata } = object.metadata;
   // Safe cast: a stored object has all required fields of an ApiObject, and the copy is not shared.

@@ -14,7 +14,7 @@ import type { ObjectChange, ObjectStorage, Outcome } from "./storage/object_stor
 import { encodeStored } from "./storage/stored_value.ts";
 import type { WatchedObjects } from "./watch/watched_objects.ts";
 
-/** A write, together with the previous object. */
+/** A write that is charged against quotas, together with the previous object. */
 export interface Charge extends ObjectChange {
   readonly old: StoredObject | undefined;
 }
@@ -36,8 +36,8 @@ export class QuotaLedger {
   readonly #quotas: WatchedObjects;
   readonly #clock: Clock;
   /**
-   * The last pending write in each namespace that has quotas. Writes are serialized because most concurrent writes
-   * would conflict on the quota.
+   * Per-namespace locks, as the promise of the last queued write. Writes in a namespace with quotas are serialized,
+   * because most concurrent writes would otherwise conflict on the quota object.
    */
   readonly #locks = new Map<string, Promise<unknown>>();
 
@@ -48,9 +48,9 @@ export class QuotaLedger {
   }
 
   /**
-   * Performs the write by calling `commit`, with the quota updates added. Rejects with Forbidden if a quota does not
-   * allow the write. Returns the outcome of `commit`: `done: false` means that the object or another compared key has
-   * changed.
+   * Performs the write by calling `commit` with the quota updates added to the transaction. Throws Forbidden if a quota
+   * does not allow the write. Returns the outcome of `commit`, where `done: false` means that the object or another
+   * compared key has changed.
    */
   async commit(kind: AnyKind, charge: Charge, commit: (change: ObjectChange) => Promise<Outcome>): Promise<Outcome> {
     const namespace = (charge.put ?? charge.old)?.metadata.namespace;
@@ -62,7 +62,7 @@ export class QuotaLedger {
     return known.length === 0 ? work() : this.#withLock(namespace, work);
   }
 
-  /** For dry runs. Rejects with Forbidden if a quota does not allow the write. */
+  /** Checks the quotas for a dry run. Throws Forbidden if a quota does not allow the write. */
   async check(kind: AnyKind, charge: Pick<Charge, "key" | "put" | "old">): Promise<void> {
     const namespace = charge.put?.metadata.namespace;
     if (namespace !== undefined && isCounted(kind, charge)) this.#plan(kind, await this.#read(namespace), charge);
@@ -75,8 +75,9 @@ export class QuotaLedger {
     charge: Charge,
     commit: (change: ObjectChange) => Promise<Outcome>,
   ): Promise<Outcome> {
-    // If the cache has no quota, skip the read: the comparison below detects a new quota. Otherwise read the quotas, so
-    // that a write is never rejected because of stale usage.
+    // If the cache has no quota for the namespace, skip the read, because the transaction's comparison detects a newly
+    // created quota. Otherwise read the quotas from the store, so that a write is never rejected because of stale
+    // usage.
     let quotas = known.length === 0 ? known : await this.#read(namespace);
     for (let attempt = 1; ; attempt++) {
       const puts = this.#plan(kind, quotas, charge);
@@ -99,10 +100,13 @@ export class QuotaLedger {
     return entries.map(({ object }) => object);
   }
 
-  /** Returns the operations that update the quotas for this write. Throws Forbidden. */
+  /**
+   * Returns the store operations that update the quotas' usage for this write. Throws Forbidden if a quota does not
+   * allow the write.
+   */
   #plan(kind: AnyKind, quotas: Quotas, { key, put, old }: Pick<Charge, "key" | "put" | "old">): Operation[] {
-    // Do not charge for a pod that is past its deletion time. The quota controller decides when to stop counting it,
-    // and recounts when it is deleted.
+    // Do not change the usage for a pod that is past its deletionTimestamp. The quota controller decides when to stop
+    // counting such a pod, and recounts when the pod is deleted.
     if (old && isOverdue(kind, old, this.#clock.now())) return [];
     const operations: Operation[] = [];
     for (const stored of quotas) {
@@ -116,7 +120,8 @@ export class QuotaLedger {
       if (put) this.#checkLimits(kind, quota, put, delta);
       const draft = draftOf(stored);
       const after = Object.entries(used).map(([name, text]) => [name, sum(text, delta.get(name))] as const);
-      // Write the quota even if its usage is not known yet, so that a recount in progress conflicts and restarts.
+      // Write the quota even if its usage is not known yet. If the quota controller is counting right now, its status
+      // update then conflicts and it counts again.
       draft.status = { ...quota.status, ...(after.length > 0 ? { used: Object.fromEntries(after) } : {}) };
       operations.push({ type: "put", key: keyBytes(quotaKey), value: encodeStored(draft) });
     }

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { rejectionOf, TestCluster, valueAt } from "./cluster.test_support.ts";
 import type { Fields } from "./object.ts";
 
-/** A cluster with a quota whose status the quota controller has initialized with zero usage. */
+/** Starts a cluster with a quota, and initializes the quota's status to zero usage, as the quota controller would. */
 async function withQuota(hard: Record<string, string>, spec: object = {}): Promise<TestCluster> {
   const cluster = await TestCluster.started();
   await cluster.create("resourcequotas", { metadata: { name: "q" }, spec: { hard, ...spec } });
@@ -47,7 +47,7 @@ describe("a quota", () => {
     expect(await used(cluster)).toEqual({ pods: "0", "requests.cpu": "0" });
   });
 
-  test("rejects pods that omit a constrained request or limit, and ignores objects outside its scope", async () => {
+  test("rejects a pod in its scope that omits a constrained request or limit", async () => {
     for (const limited of ["cpu", "memory", "requests.cpu", "requests.memory", "limits.cpu", "limits.memory"]) {
       const cluster = await withQuota({ [limited]: "1" });
       expect((await rejectionOf(cluster.create("pods", pod("p")))).message).toBe(
@@ -79,7 +79,7 @@ describe("a quota", () => {
     await rejectionOf(cluster.create("pods", pod("c")));
   });
 
-  test("releases a pod exactly once when the pod terminates", async () => {
+  test("releases a pod's usage exactly once when the pod terminates", async () => {
     const cluster = await withQuota({ pods: "1", "count/pods": "9" });
     const created = await cluster.create("pods", pod("a"));
     await cluster.update("pods", "a", { ...created, status: { phase: "Succeeded" } }, { subresource: "status" });
@@ -88,7 +88,7 @@ describe("a quota", () => {
     expect(await used(cluster)).toEqual({ pods: "0", "count/pods": "0" });
   });
 
-  test("counts the maximum number of devices that a claim can be allocated, by class", async () => {
+  test("charges a ResourceClaim for the most devices that it could get from each class", async () => {
     const devices = (name: string) => `${name}.deviceclass.resource.k8s.io/devices`;
     const cluster = await withQuota({ [devices("gpu")]: "40", [devices("disk")]: "9" });
     const claim = (name: string, ...requests: object[]) =>
@@ -134,7 +134,7 @@ describe("a quota", () => {
     expect(await used(cluster)).toEqual({ "requests.memory": "500Mi" });
   });
 
-  test("is written with each object before its first count, so that a count in progress restarts", async () => {
+  test("makes the controller's first count conflict if an object is created during that count", async () => {
     const cluster = await TestCluster.started();
     const quota = await cluster.create("resourcequotas", { metadata: { name: "q" }, spec: { hard: { pods: "1" } } });
     await cluster.create("pods", pod("a"));

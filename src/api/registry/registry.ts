@@ -18,7 +18,7 @@ import type { TtlLeases } from "./storage/ttl_leases.ts";
 import type { WatchHub } from "./watch/hub.ts";
 import type { WatchFilters } from "./watch/watch_filter.ts";
 
-/** The dependencies that all verbs share. */
+/** The dependencies that the handlers of all API verbs (get, create, update and so on) share. */
 export interface Registry {
   readonly storage: ObjectStorage;
   readonly kinds: KindRegistry;
@@ -36,9 +36,12 @@ export interface Registry {
   readonly quotas: QuotaLedger;
   /** Used to query nodes for resource metrics. */
   readonly kubelets: KubeletDirectory;
-  /** Keyed by "PLURAL.GROUP", such as "services." in the core group. */
+  /**
+   * The allocators of exclusive values such as ClusterIPs, keyed by "PLURAL.GROUP" (for example "services." in the core
+   * group).
+   */
   readonly claims: ReadonlyMap<string, Claims>;
-  /** Requests whose objects are never stored: reviews and ServiceAccount token requests. */
+  /** The handlers for requests that store nothing: reviews and ServiceAccount token requests. */
   readonly procedures: Procedures;
   readonly changed: ChangeListener | undefined;
 }
@@ -46,7 +49,9 @@ export interface Registry {
 /** Called after each update that is stored. `subject` identifies the user. Must not throw. */
 export type ChangeListener = (subject: Subject, old: StoredObject, now: StoredObject) => void;
 
-/** Allocates values that an object owns exclusively, such as a ClusterIP. Each value is a separate store key. */
+/**
+ * Allocates values that only one object can hold, such as a ClusterIP. Each allocated value is a separate store key.
+ */
 export interface Claims {
   /**
    * Fills in the values that `object` leaves unset, and returns the comparisons and writes to add to its transaction.
@@ -55,6 +60,7 @@ export interface Claims {
   plan(object: ApiObject | undefined, old: StoredObject | undefined): Promise<ClaimPlan>;
 }
 
+/** The comparisons (`compare`) and writes (`also`) that an allocation adds to an object's transaction. */
 export interface ClaimPlan {
   readonly compare: readonly Compare[];
   readonly also: readonly Operation[];

@@ -27,7 +27,10 @@ const fakeKubelet = (report: UsageReport | undefined): KubeletLink => {
   return { logs: unexpected, exec: unexpected, attach: unexpected, portForward: unexpected, serve };
 };
 
-/** Creates two nodes with one pod each. The returned `read` function queries metrics.k8s.io. */
+/**
+ * Creates the nodes "near" and "far" with one pod each. `far` is the usage report of the node "far", or undefined if
+ * that node is unreachable. The returned `read` function queries metrics.k8s.io.
+ */
 async function clusterWith(far: UsageReport | undefined) {
   const kinds = new KindRegistry([...allKinds, ...fallbackKinds]);
   const kubelets = (nodeName: string) => fakeKubelet(nodeName === "near" ? report("web-near") : far);
@@ -81,7 +84,7 @@ test("an unresponsive node does not affect the metrics of other nodes", async ()
   expect((await rejectionOf(read("pods", {}, "nobody"))).message).toBe('pods "nobody" not found');
 });
 
-test("if an aggregated server replaces the group, the built-in metrics remain available only to in-process clients", async () => {
+test("the built-in metrics stay available in-process if an aggregated API replaces metrics.k8s.io", async () => {
   const { kinds, read } = await clusterWith(report("web-far"));
   expect(kinds.byResource("metrics.k8s.io", "v1beta1", "pods")).toBeDefined();
   kinds.setReplaced(new Set(["metrics.k8s.io/v1beta1"]));

@@ -1,6 +1,6 @@
 /**
- * Serves metrics.k8s.io by querying each node's server on demand. Nodes that do not respond in time are omitted, as are
- * pods that have not been sampled yet.
+ * Serves metrics.k8s.io by querying each node's kubelet on demand. Nodes that do not respond in time are omitted, as
+ * are pods that have not been sampled yet.
  */
 
 import { UsageReport, usageReportPath } from "../../additions/wherry_api/metrics/usage_report.ts";
@@ -22,7 +22,7 @@ export function isResourceUsage({ group }: AnyKind): boolean {
   return group === "metrics.k8s.io";
 }
 
-/** Rejects with NotFound if the object does not exist or has no metrics. */
+/** Gets or lists PodMetrics or NodeMetrics. Throws NotFound if the named object does not exist or has no metrics. */
 export async function readResourceUsage(registry: Registry, subject: Subject, request: CoreRequest): Promise<object> {
   const { kind, namespace } = subject;
   const { name, query } = request;

@@ -1,4 +1,7 @@
-/** Defaults, validation and columns of Kubernetes 1.36 and 1.37. The expected values are from Kubernetes' source. */
+/**
+ * Tests the defaults, validation and table columns that Kubernetes 1.36 and 1.37 introduced. The expected values are
+ * from Kubernetes' source.
+ */
 import { expect, test } from "bun:test";
 import { toTable } from "../http/codec/table.ts";
 import { rejectionOf, TestCluster, valueAt } from "./cluster.test_support.ts";
@@ -45,7 +48,7 @@ test("an init container can be resized", async () => {
   expect(valueAt(resized, "spec.initContainers.0.resources.requests.cpu")).toBe("2");
 });
 
-test("pod-level resources are completed from the containers, and survive an update that omits them", async () => {
+test("missing pod-level resources are computed from the containers, on create and on update", async () => {
   const cluster = await TestCluster.started();
   const containers = [
     { ...main, resources: { limits: { cpu: "1", memory: "1Gi" } } },
@@ -76,7 +79,7 @@ test("a pod's negative grace period becomes one second", async () => {
   expect(valueAt(pod, "spec.terminationGracePeriodSeconds")).toBe(1);
 });
 
-test("an autoscaler counts generations in both versions, and needs an external metric to scale to zero", async () => {
+test("an HPA tracks its generation in v1 and v2, and needs an Object or External metric to scale to zero", async () => {
   const cluster = await TestCluster.started();
   const plural = "horizontalpodautoscalers";
   const spec = { maxReplicas: 2, scaleTargetRef: { apiVersion: "apps/v1", kind: "Deployment", name: "a" } };
@@ -94,7 +97,7 @@ test("an autoscaler counts generations in both versions, and needs an external m
   expect(await generationAfter("v1", { spec: { maxReplicas: 4 } })).toBe(3);
 });
 
-test("a binding needs a valid node name and valid labels, and the message of a device's health is limited", async () => {
+test("validates a Binding's node name and labels, and the length of a device health message", async () => {
   const cluster = await TestCluster.started();
   await cluster.create("pods", { metadata, spec: { containers: [main] } });
   const binding = { metadata: { ...metadata, labels: { "a b": "c" } }, target: { name: "No Node" } };
@@ -108,7 +111,7 @@ test("a binding needs a valid node name and valid labels, and the message of a d
   );
 });
 
-test("tables mark the default IngressClass, and only the StorageClass that is used as the default", () => {
+test("tables mark every default IngressClass, but only the effective default StorageClass", () => {
   const names = (plural: string, annotation: string) => {
     const items = ["2026-01-02", "2026-01-01", "2026-01-02"].map((day, index) => ({
       metadata: { name: `c${index}`, creationTimestamp: `${day}T00:00:00Z`, annotations: { [annotation]: "true" } },

@@ -57,7 +57,7 @@ test("the ServiceCIDR shows the Service range, and each IPAddress refers to its 
   });
 });
 
-test("an address that an older version allocated gets its IPAddress at startup", async () => {
+test("an IPAddress object is created at startup for a ClusterIP that has none", async () => {
   const cluster = new TestCluster();
   await ensureSystemObjects(cluster.core, options);
   const key = new TextEncoder().encode("/registry/networking.k8s.io/ipaddresses/10.43.0.1");

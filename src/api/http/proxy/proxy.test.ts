@@ -80,7 +80,7 @@ test.each([
   for (const name of ["authorization", "x-hop", "connection"]) expect(headers[name]).toBeUndefined();
 });
 
-test("GET and HEAD without a path redirect to a trailing slash, and other methods are forwarded", async () => {
+test("a GET or HEAD for the bare proxy path redirects to add a trailing slash", async () => {
   const { fetch, sent } = proxyServer();
   for (const method of ["GET", "HEAD"]) {
     const response = await fetch(`${namespace}/pods/web/proxy?a=b`, { method });
@@ -166,7 +166,7 @@ test("nodes/proxy forwards to the node's kubelet", async () => {
   expect(await (await server.fetch("/api/v1/nodes/n1/proxy/pods?a=b")).text()).toBe("GET /pods?a=b");
 });
 
-test("a GET with a body is rejected, because the upstream would wait for the body", async () => {
+test("a GET with a body is rejected", async () => {
   const { fetch, sent } = proxyServer();
   for (const headers of [{ "content-length": "5" }, { "transfer-encoding": "chunked" }]) {
     const response = await fetch(`${namespace}/pods/web/proxy/x`, { headers });

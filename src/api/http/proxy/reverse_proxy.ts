@@ -10,7 +10,7 @@ export interface UpstreamRequest {
   readonly tls?: RelayedRequest["tls"];
   /** The client's address. */
   readonly clientAddress: string;
-  /** These replace client headers with the same names. */
+  /** Headers to add. They replace the client's headers with the same names. */
   readonly headers?: readonly (readonly [string, string])[];
   /**
    * The X-Remote-* identity headers for an upstream that trusts them. The client's own X-Remote-* headers are dropped.
@@ -21,7 +21,8 @@ export interface UpstreamRequest {
 }
 
 /**
- * Returns the upstream's response. Throws StatusError 503, with Kubernetes' message, if the upstream is unreachable.
+ * Forwards the request and returns the upstream's response. Throws StatusError 503, with Kubernetes' message, if the
+ * upstream is unreachable.
  */
 export async function reverseProxy(
   relays: HttpRelay,

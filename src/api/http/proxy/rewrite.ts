@@ -1,6 +1,6 @@
 /**
- * Proxied pages assume that they are at the root of their host. As in Kubernetes, the proxy's path is prepended to
- * redirect locations and to HTML links that start with "/".
+ * Rewrites links in proxied responses. A proxied page assumes that it is served at the root of its host. So, as in
+ * Kubernetes, the proxy path is prepended to redirect locations and to HTML links that start with "/".
  */
 import { pipeline, Readable } from "node:stream";
 import { bodyChunks, type RelayedResponse } from "../../../env/http.ts";
@@ -95,7 +95,10 @@ async function rewriteHtml(
   });
 }
 
-/** Latin-1 maps each byte to one character, so the page's bytes are preserved in any encoding. */
+/**
+ * Decodes the body as Latin-1. It maps each byte to one character, so the page's bytes are preserved whatever its real
+ * encoding is.
+ */
 async function* asLatin1(body: ReadableStream<Uint8Array>): AsyncGenerator<string> {
   for await (const chunk of bodyChunks(body)) yield Buffer.from(chunk).toString("latin1");
 }

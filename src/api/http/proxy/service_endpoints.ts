@@ -1,4 +1,6 @@
-/** Looks up a Service's endpoints as the server, so the client needs no permission to read them. */
+/**
+ * Looks up a Service's endpoints with the API server's own identity, so the client needs no permission to read them.
+ */
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { ApiCore } from "../../core.ts";
 import { arrayAt, recordAt, stringAt } from "../codec/json_value.ts";
@@ -46,8 +48,8 @@ export interface ServiceEndpoint {
 }
 
 /**
- * The ready endpoints of a Service port, starting at a random one to spread the load. `port` is a number, a name or "".
- * Throws StatusError 503 if the Service has no port with that number.
+ * Returns the ready endpoints of a Service port. To spread the load, the list is rotated by `fraction`, a random number
+ * from 0 to 1. `port` is a number, a name or "". Throws StatusError 503 if the Service has no port with that number.
  */
 export async function serviceEndpoints(
   reader: ObjectReader,

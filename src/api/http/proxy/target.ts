@@ -22,10 +22,16 @@ export function parseProxyName(text: string): ProxyName | undefined {
   return { scheme: scheme === "https" ? "https" : "http", name, port };
 }
 
-/** An origin such as "http://10.42.0.7:8080", or the name of a node whose kubelet API is the target. */
+/**
+ * The destination of a proxied request: either an origin such as "http://10.42.0.7:8080", or the kubelet API of the
+ * named node.
+ */
 export type ProxyTarget = { readonly origin: string } | { readonly kubeletOf: string };
 
-/** Throws StatusError with Kubernetes' messages. */
+/**
+ * Resolves a proxy URL to its destination. `fraction` is a random number from 0 to 1 that selects among a Service's
+ * endpoints. Throws StatusError with Kubernetes' messages.
+ */
 export async function proxyTarget(
   options: HttpOptions,
   { path }: Pick<ResourceRequest, "path">,
@@ -44,7 +50,7 @@ export async function proxyTarget(
   return { origin: originOf(requested.scheme, stringAt(internal, "address"), requested.port) };
 }
 
-/** The port defaults to the first container port, and then to the scheme's default port. */
+/** Returns the pod's origin. The port defaults to the first container port, and then to the scheme's default port. */
 function podOrigin(pod: unknown, { scheme, port }: ProxyName): ProxyTarget {
   const ports = arrayAt(recordAt(pod, "spec"), "containers").flatMap((container) => arrayAt(container, "ports"));
   const first = recordAt({ port: ports[0] }, "port").containerPort;
@@ -74,8 +80,8 @@ async function serviceOrigin(
 const forbiddenAddresses = /^(127\.|169\.254\.|0\.|22[4-9]\.|23\d\.|255\.|::1?$|fe[89ab]|ff)/;
 
 /**
- * Normalizes the address first, because "0:0:0:0:0:0:0:1" and "::ffff:127.0.0.1" are also loopback. Hostnames are
- * rejected, because they could resolve to any address.
+ * Whether the proxy may connect to this address. The address is normalized first, because "0:0:0:0:0:0:0:1" and
+ * "::ffff:127.0.0.1" are also loopback. Hostnames are rejected, because they could resolve to any address.
  */
 function isAllowedAddress(address: string): boolean {
   const ip = parseIp(address);

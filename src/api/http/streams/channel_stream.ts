@@ -1,7 +1,9 @@
 /**
- * Kubernetes' remote command protocol over WebSocket, in which the first byte of a frame is its channel. The oldest
- * version, also used if the client requests no subprotocol, sends an error message on the error channel and nothing on
- * success. v4 sends a JSON Status there. v5 adds [255, channel], the half-close that lets `cat` see end of file.
+ * Kubernetes' remote command protocol over WebSocket. The first byte of each frame is its channel number. The versions
+ * differ as follows:
+ * - channel.k8s.io (also the default without a subprotocol) sends plain text on the error channel, only on failure.
+ * - v4 sends a JSON Status on the error channel.
+ * - v5 adds the frame [255, channel], which half-closes a channel so that, for example, `cat` sees end of file.
  */
 
 import type { ContainerStream } from "../../../additions/wherry_api/node/kubelet_link.ts";

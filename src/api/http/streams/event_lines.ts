@@ -10,14 +10,16 @@ const heads = {
   BOOKMARK: encoder.encode('{"type":"BOOKMARK","object":'),
 };
 
-/** Watchers receive an event at about the same time, so a small cache of recent lines serves all of them. */
+/**
+ * How many encoded events to cache. All watchers receive an event at about the same time, so a small cache is enough.
+ */
 const maxCachedLines = 64;
 
 interface Line extends CoreEvent {
   readonly bytes: Uint8Array;
 }
 
-/** Recent lines, oldest first. */
+/** The recently encoded lines for each serializer, oldest first. */
 const linesOf = new WeakMap<JsonBytes, Line[]>();
 
 /** Encodes a watch event as a JSON line. The bytes are shared by all watchers and must not be modified. */

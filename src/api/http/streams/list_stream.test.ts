@@ -9,7 +9,7 @@ const listOf = (length: number) => ({
   items: Array.from({ length }, (_, at) => ({ metadata: { name: `c-${at}` }, data: { text: "ü".repeat(100) } })),
 });
 
-test("a long list is the same JSON as a short one, in chunks", async () => {
+test("a long list is streamed in chunks that form valid JSON", async () => {
   const list = listOf(1000);
   const chunks: Uint8Array[] = [];
   for await (const chunk of listStream(list, createJsonBytes(), { includesKinds: true })) chunks.push(chunk);
@@ -31,7 +31,7 @@ test("items of a built-in kind omit kind and apiVersion", async () => {
   expect(Buffer.concat(chunks)).toEqual(Buffer.from(short));
 });
 
-test("kind prefixes of different lengths are stripped exactly, in every chunk", async () => {
+test("kind and apiVersion are stripped from items in every chunk, even if the items have different kinds", async () => {
   const { items, ...rest } = listOf(1000);
   const kinds = ["ConfigMap", "ConfigMap", "Pod", undefined];
   const named = items.map((item, at) => (kinds[at % 4] ? { ...item, kind: kinds[at % 4], apiVersion: "v1" } : item));
@@ -39,7 +39,7 @@ test("kind prefixes of different lengths are stripped exactly, in every chunk", 
   expect(await new Response(stream).json()).toEqual({ ...rest, items });
 });
 
-test("later pages, including an empty one, continue the list", async () => {
+test("additional pages are appended to the list, even after an empty page", async () => {
   const { items, ...rest } = listOf(700);
   const more = async function* () {
     yield [];
@@ -52,7 +52,7 @@ test("later pages, including an empty one, continue the list", async () => {
   expect(JSON.parse(Buffer.concat(chunks).toString())).toEqual({ ...rest, items });
 });
 
-test("an object that resembles a list keeps its 64-bit integers, buffered or streamed", async () => {
+test("a list-like object keeps its 64-bit integers, whether buffered or streamed", async () => {
   const objectOf = (length: number) => ({
     kind: "AllowList",
     spec: { id: 9007199254740993n },

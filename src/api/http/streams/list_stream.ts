@@ -20,7 +20,10 @@ export function isItemList(object: unknown): object is ItemList {
   return isRecord(object) && isList(object) && Array.isArray(object.items);
 }
 
-/** `hasMore` is true if more pages follow the items in `object`. */
+/**
+ * Whether the object is a list that is long enough to be streamed. `hasMore` is true if more pages follow the items in
+ * `object`.
+ */
 export function isLongList(object: unknown, hasMore = false): object is ItemList {
   return isItemList(object) && (hasMore || object.items.length >= minStreamedItems);
 }
@@ -41,10 +44,13 @@ export function encodeList(
   return writer.take(end);
 }
 
-/** Copies the items' shared bytes into chunks. It avoids allocating per item, which would dominate the cost. */
+/**
+ * Assembles a JSON list in chunks from the cached serialized bytes of its items. It does not allocate per item, because
+ * that would dominate the cost.
+ */
 class ListWriter {
   readonly #form: ListForm;
-  /** The start of the list, until the first chunk is taken. */
+  /** The JSON up to and including `"items":[`. It is emptied once the first chunk is taken. */
   #head: Uint8Array;
   #items: Uint8Array[] = [];
   #itemBytes = 0;
@@ -57,7 +63,7 @@ class ListWriter {
     this.#head = encoder.encode(`${stringifyJson(withoutItems).slice(0, -1)},"items":[`);
   }
 
-  /** A chunk always has room for its first item. */
+  /** Whether the item fits into the current chunk. An empty chunk accepts an item of any size. */
   hasRoom(item: Uint8Array): boolean {
     return this.#items.length === 0 || this.#head.length + this.#itemBytes + item.length + 1 <= chunkBytes;
   }
@@ -108,8 +114,8 @@ const maxPrefixBytes = 200;
 const kindAtStart = /^\{"kind":"[\w.-]*","apiVersion":"[\w./-]*",/;
 
 /**
- * Streams a list as JSON, assembled from its items' shared bytes as the client reads it. Only one chunk is in memory at
- * a time, and other requests can run between chunks. `more` yields the remaining pages.
+ * Streams a list as JSON. Each chunk is assembled from the items' cached bytes when the client is ready for it. So only
+ * one chunk is in memory at a time, and other requests can run between chunks. `more` yields the remaining pages.
  */
 export function listStream(
   list: ItemList,

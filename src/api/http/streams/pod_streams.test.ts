@@ -35,7 +35,7 @@ function connectionOf(protocol: string, frames: readonly Uint8Array[], hangUp = 
 }
 
 describe("channels", () => {
-  test("copies stdin until its half-close, sends each output on its channel, and sends the exit code as a Status", async () => {
+  test("relays stdin, stdout, stderr and resizes, then sends the exit code as a Status", async () => {
     const process = new EchoProcess(3);
     const frames = [framed(0, "a"), framed(4, '{"Width":80,"Height":24}\n'), framed(0, "b"), new Uint8Array([255, 0])];
     const { connection, sent, closed } = connectionOf("v5.channel.k8s.io", frames);
@@ -57,7 +57,7 @@ describe("channels", () => {
   test.each([
     [0, undefined],
     [3, "command terminated with non-zero exit code: exit status 3"],
-  ])("for exit code %d, the oldest protocol's error channel has %p", async (code, values) => {
+  ])("channel.k8s.io reports exit code %d on the error channel as %p", async (code, values) => {
     const { connection, sent, closed } = connectionOf("channel.k8s.io", [framed(0, "x")], true);
     await serveChannels(connection, new EchoProcess(code), { stdin: true, stdout: true, stderr: false });
     const failure = sent.find((frame) => frame[0] === 3);
@@ -138,7 +138,7 @@ describe("exec and attach", () => {
     expect((await result.json()).message).toContain(message);
   });
 
-  test("a kubelet error is sent on the error channel, because kubectl does not print a rejected handshake", async () => {
+  test("a kubelet error is sent on the error channel instead of failing the handshake", async () => {
     const rejecting = podServer({ exec: () => Promise.reject(badRequest('container "main" is not running')) });
     const result = await rejecting.upgrade(`${path}/exec?command=ls&stdout=1`);
     if (!("protocol" in result)) throw new Error("the upgrade was rejected");
@@ -269,7 +269,7 @@ describe("logs", () => {
     ["?tailLines=-1", {}, 422, "tailLines: Invalid value: -1: must be greater than or equal to 0"],
     ["?sinceSeconds=1&sinceTime=2026-01-01T00:00:00Z", {}, 422, "at most one of `sinceTime` or `sinceSeconds`"],
     ["?sinceTime=yesterday", {}, 400, "not an RFC 3339 time"],
-  ])("log%s of %p is rejected with %d: %s", async (query, extra, code, message) => {
+  ])("rejects the log query '%s' for pod fields %p with %d: %s", async (query, extra, code, message) => {
     const response = await podServer({}, extra).fetch(`${path}/log${query}`);
     expect(response.status).toBe(code);
     expect((await response.json()).message).toContain(message);
@@ -291,7 +291,7 @@ describe("logs", () => {
     expect(await message({}, "?previous=true")).toBe('previous terminated container "main" in pod "web" not found');
   });
 
-  test("an unscheduled pod has an empty log, an unreachable node is 503, and kubelet errors are passed on", async () => {
+  test("returns an empty log for an unscheduled pod, and an error if the kubelet is unreachable or fails", async () => {
     const unscheduled = podServer({}, { spec: { containers: [{ name: "main" }] } });
     expect(await (await unscheduled.fetch(`${path}/log`)).text()).toBe("");
     const unreachable = podServer({}, { spec: { nodeName: "n2", containers: [{ name: "main" }] } });

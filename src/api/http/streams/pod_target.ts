@@ -33,7 +33,10 @@ export async function podTarget(options: HttpOptions, resource: ResourceRequest,
   return { pod, ref: { namespace, name, uid }, nodeName: stringAt(recordAt(pod, "spec"), "nodeName") };
 }
 
-/** Reads as the server, because permission for pods/log does not require permission to read the pod. */
+/**
+ * Reads the pod with the API server's own identity, because a user with permission for pods/log may not be allowed to
+ * read the pod itself.
+ */
 async function readPod(options: HttpOptions, namespace: string, name: string, allowsStale: boolean): Promise<unknown> {
   if (!allowsStale && options.readPod !== undefined) return options.readPod(namespace, name);
   const { object } = await options.core.call({

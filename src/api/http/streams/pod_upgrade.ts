@@ -20,8 +20,8 @@ import { isSpdy, serveSpdyStreams, switchToSpdy } from "./spdy_streams.ts";
 import { acceptChannels, bodyFrames, bodyProtocols, withBase64Forms } from "./websocket_text.ts";
 
 /**
- * Upgrades exec, attach, port-forward and WebSocket log requests. The protocol is checked last, because a client whose
- * WebSocket is rejected falls back to SPDY and prints only the error of that second attempt.
+ * Upgrades exec, attach, port-forward and WebSocket log requests. The subprotocol is checked after everything else. If
+ * a WebSocket handshake is rejected, kubectl falls back to SPDY and prints only the error of that second attempt.
  */
 export async function upgradePod(
   options: HttpOptions,
@@ -95,7 +95,7 @@ export async function upgradeWatch(
   const response = await serveResource(options, resource);
   if (!response.ok) return response;
   const isProtobuf = response.headers.get("content-type")?.startsWith(protobufType);
-  // A WebSocket message has its own length, so the four bytes of each event's prefix are left out.
+  // Strip the four-byte length prefix from each protobuf event, because a WebSocket message already has a length.
   return isProtobuf ? bodyFrames(response, protocol, "bytes", 4) : bodyFrames(response, protocol, "text");
 }
 
@@ -129,8 +129,8 @@ function upgradePortForward(
 }
 
 /**
- * The client's subprotocols without its bearer token, or [""] if there are none. Throws 400 unless it requests
- * WebSocket.
+ * Returns the WebSocket subprotocols that the client offers, or [""] if there are none. A subprotocol that carries a
+ * bearer token is omitted. Throws 400 if the request is not a WebSocket upgrade.
  */
 function offeredProtocols(request: Request): readonly string[] {
   if (!/^websocket$/i.test(request.headers.get("upgrade") ?? ""))

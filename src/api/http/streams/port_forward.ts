@@ -18,13 +18,16 @@ export const portChannelProtocol = "v4.channel.k8s.io";
  */
 export const halfClosingPortProtocol = "v5.channel.k8s.io";
 
-/** Connects to a port of the pod. The error message is shown to the user. */
+/** Connects to a port of the pod. If it throws, the error's message is shown to the user. */
 export type Dial = (port: number) => Promise<ByteStream>;
 
 const encoder = new TextEncoder();
 const maxQueuedBytes = 1 << 20;
 
-/** Serves until the client disconnects. `connection` is a WebSocket or a plain SPDY connection. */
+/**
+ * Serves port forwarding over SPDY until the client disconnects. `connection` is a WebSocket tunnel or a plain SPDY
+ * connection.
+ */
 export async function serveTunnel(
   connection: Pick<WebSocketConnection, "send" | "messages" | "close">,
   dial: Dial,
@@ -69,7 +72,7 @@ async function forward(data: SpdyStream, errors: SpdyStream | undefined, port: n
       .then(() => {
         queuedBytes -= bytes.length;
       });
-    // Apply backpressure to the session, and so to its other connections, only if too much is queued.
+    // Apply backpressure only if too much data is queued, because it also stalls the session's other connections.
     return queuedBytes > maxQueuedBytes ? writing.then(() => undefined) : undefined;
   };
   data.onEnd = (reset) => {
@@ -92,8 +95,8 @@ async function forward(data: SpdyStream, errors: SpdyStream | undefined, port: n
 }
 
 /**
- * Channel 2i has the data of port i, and channel 2i+1 has its errors. Each starts with the port as a little-endian
- * uint16.
+ * Serves port forwarding over WebSocket channels. For `ports[i]`, channel 2i carries the data and channel 2i+1 carries
+ * errors. The first message on each channel is the port number as a little-endian uint16.
  */
 export async function servePortChannels(
   connection: WebSocketConnection,

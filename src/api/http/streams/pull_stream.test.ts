@@ -12,7 +12,7 @@ const Address = z.object({ port: z.int(), ca: z.string() });
 const State = z.object({ produced: z.int(), released: z.int(), isWritten: z.boolean() }).partial();
 type State = z.infer<typeof State>;
 
-test("the source is read once for each read of the stream, also if reads overlap", async () => {
+test("each read of the stream reads the source exactly once, even if reads overlap", async () => {
   let produced = 0;
   const source = { next: async () => ({ value: produced++ }) };
   const reader = pullStream({ source, encode: (number) => Uint8Array.of(number), release: () => {} }).getReader();
@@ -69,7 +69,7 @@ describe.each([
     stateWhen(name, ({ isWritten, released }) => isWritten === true && released !== 0);
 
   describe.each(["direct", "piped"])("a %s body", (path) => {
-    test("stops while the client does not read, and then arrives complete and in order", async () => {
+    test("pauses while the client does not read, and then arrives complete and in order", async () => {
       const [name, count] = [`slow-${path}`, 10_000];
       const response = get(`/lines/${name}?${path}&count=${count}&after=end`);
       expect((await waitUntilStalled(name)).produced).toBeLessThan(count / 4);
@@ -81,7 +81,7 @@ describe.each([
     test.each([
       ["an idle source", 1],
       ["a slow client", 10_000],
-    ])("is released after a reset, a disconnect or an abort while waiting for %s", async (_, count) => {
+    ])("releases its source if the response is cancelled while waiting for %s", async (_, count) => {
       for (const ending of ["reset", "disconnect", "abort"]) {
         const name = `${ending}-${path}-${count}`;
         const session = openSession();

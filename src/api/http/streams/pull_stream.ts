@@ -10,8 +10,8 @@ export interface PullStream<T> {
 }
 
 /**
- * A response body that reads from its source only on demand. A watch or a followed log normally ends with the client
- * disconnecting during a pending read. The result of that read is discarded.
+ * Creates a response body that reads from its source only on demand. A watch or a followed log usually ends when the
+ * client disconnects while a read is pending. The result of that read is discarded.
  */
 export function pullStream<T>({ source, encode, encodeError, release }: PullStream<T>): ReadableStream<Uint8Array> {
   let isOver = false;

@@ -83,7 +83,7 @@ test("zlib inflates the empty header blocks to zero headers", async () => {
   expect(await read(writer.block())).toEqual([0, 0, 0, 0]);
 });
 
-test("a header whose length exceeds the block is rejected", async () => {
+test("a header is rejected if its length exceeds the block", async () => {
   const compress = compressor(9);
   const reader = new HeaderReader();
   expect(reader.read(await compress(headerBlock({ Port: "80" })))).toEqual(new Map([["port", "80"]]));
@@ -185,7 +185,7 @@ function upperCaseEcho(): ByteStream & { closed: boolean } {
   return stream;
 }
 
-test("a tunnelled connection is copied both ways and both of its streams are closed at the end", async () => {
+test("a tunnelled connection forwards data in both directions, then closes its data and error streams", async () => {
   const compress = compressor(6);
   const client = clientOf("SPDY/3.1+portforward.k8s.io");
   const dialled: number[] = [];
@@ -215,7 +215,7 @@ test("a tunnelled connection is copied both ways and both of its streams are clo
   await serving;
 });
 
-test("a client that requests a TTY but opens a stderr stream still receives the output", async () => {
+test("a client receives the output even if it opens a stderr stream for a TTY session", async () => {
   const compress = compressor(6);
   const process = new EchoProcess(0);
   const client = clientOf("");

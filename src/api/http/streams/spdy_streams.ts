@@ -1,6 +1,6 @@
 /**
- * exec, attach and port-forward over SPDY/3.1, for kubectl 1.30 and earlier and client-go of the same age. The client
- * opens one SPDY stream for each standard stream, and identifies it in a header.
+ * exec, attach and port-forward over SPDY/3.1, for kubectl 1.30 and earlier and the matching client-go versions. The
+ * client opens a separate SPDY stream for stdin, stdout and so on, and names each in the `streamtype` header.
  */
 
 import type { ContainerStream } from "../../../additions/wherry_api/node/kubelet_link.ts";
@@ -42,8 +42,8 @@ export interface ContainerStreamOptions extends ChannelOptions {
 const streamTypes: readonly string[] = ["error", "stdin", "stdout", "stderr", "resize"];
 
 /**
- * Copies data in both directions until the process exits or the client disconnects. If `open` rejects, the error is
- * sent to the client.
+ * Copies data in both directions until the process exits or the client disconnects. If opening the container stream
+ * (`open`) fails, the error is sent to the client.
  */
 export async function serveSpdyStreams(
   connection: RawConnection,

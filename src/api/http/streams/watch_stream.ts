@@ -12,7 +12,8 @@ const earlyErrorMs = 5;
 /** The maximum duration of a watch, so that clients are periodically rebalanced across servers. */
 const maxWatchMs = 60 * 60_000;
 /**
- * How long a client may take to read the rest of a finished watch. A stalled client would hold its connection forever.
+ * How long a client may take to read the remaining events after its watch has ended. Without this limit, a stalled
+ * client would hold its connection forever.
  */
 const drainTimeoutMs = 30_000;
 
@@ -24,18 +25,18 @@ export interface WatchStreamOptions {
   /** Aborted when the client disconnects. */
   readonly disconnected: AbortSignal;
   readonly warnings?: readonly string[];
-  /** `dropped` is called when the client is too slow. */
+  /** Starts the watch. The watch calls `dropped` if it ends because the client is too slow. */
   start(signal: AbortSignal, dropped: () => void): AsyncIterable<CoreEvent>;
   /** Encodes one event, including its newline or length prefix. */
   encode(event: CoreEvent): Uint8Array;
-  /** `contentType` and `encodeError` are absent for JSON. */
+  /** The content type for protobuf. For JSON, omit both `contentType` and `encodeError`. */
   readonly contentType?: string;
   encodeError?(status: unknown): Uint8Array;
 }
 
 /**
- * Streams a watch as JSON lines or protobuf frames. The next event is read from the core only after the client has
- * consumed the previous one, so that the core's limits for slow watchers apply.
+ * Streams a watch as JSON lines or protobuf frames. The next event is read only after the client has consumed the
+ * previous one. A slow client's backlog therefore stays in the ApiCore's queue, which has a size limit.
  */
 export async function watchResponse(options: WatchStreamOptions): Promise<Response> {
   const { clock, log, disconnected } = options;

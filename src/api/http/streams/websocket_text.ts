@@ -1,6 +1,7 @@
 /**
- * Kubernetes' WebSocket text frames for browsers: watches, and the base64 variants of the pod stream protocols. In
- * those variants a frame starts with the channel number as a digit, and the rest is base64.
+ * Kubernetes' WebSocket text frames for browsers. They are used for watches and for the base64 variants of the pod
+ * stream protocols. In the base64 variants, a frame is the channel number as an ASCII digit followed by the base64
+ * payload.
  */
 import {
   notifyWritten,
@@ -64,7 +65,10 @@ export function withBase64Forms(served: readonly string[]): readonly string[] {
   return [...served, ...forms];
 }
 
-/** `serve` always sees binary frames, even if a base64 protocol was negotiated. */
+/**
+ * Accepts a WebSocket with a channel protocol. If the protocol is a base64 variant, frames are converted, so that
+ * `serve` always sees binary frames.
+ */
 export function acceptChannels(
   protocol: string,
   serve: (connection: WebSocketConnection) => Promise<void>,

@@ -16,7 +16,9 @@ export function caCertResponse({ cluster }: HttpOptions): Response {
   return response;
 }
 
-/** Admits a joining server. Its join token is valid only for this route. */
+/**
+ * Adds a joining server to the cluster. The request is authenticated with a join token, which no other route accepts.
+ */
 export async function serveJoin({ cluster }: HttpOptions, request: Request): Promise<Response> {
   if (cluster === undefined) return pathNotFound();
   const [, token] = /^Bearer +(\S+) *$/i.exec(request.headers.get("authorization") ?? "") ?? [];
@@ -32,7 +34,10 @@ export async function serveTokens(options: HttpOptions, identity: Identity, requ
   return jsonResponse(201, await cluster.createToken(await readJson(request, JoinTokenRequest)));
 }
 
-/** For administrators. POST rotates the key. Servers of earlier releases distribute their keys with PUT. */
+/**
+ * Manages the keys for encryption at rest. For administrators. POST rotates the key. PUT installs keys, which is how
+ * servers that run older releases distribute a rotated key.
+ */
 export async function serveEncryptionKeys(
   options: HttpOptions,
   identity: Identity,
@@ -77,7 +82,10 @@ export async function serveBackup(
   return new Response(body, { headers: { "content-type": "application/x-tar" } });
 }
 
-/** Any authenticated user gets the traffic of the namespaces in which they can list pods. */
+/**
+ * Serves traffic statistics. Any authenticated user can call this, and gets the data for the namespaces in which they
+ * can list pods.
+ */
 export async function serveTraffic({ traffic, authorizer }: HttpOptions, identity: Identity): Promise<Response> {
   if (traffic === undefined) return pathNotFound();
   const visibleByNamespace = new Map<string, boolean>();
@@ -91,7 +99,7 @@ export async function serveTraffic({ traffic, authorizer }: HttpOptions, identit
   return jsonResponse(200, await traffic(isVisible));
 }
 
-/** Lists the agents. Requires the permission to list members. */
+/** Lists the agents (worker nodes). Requires the permission to list cluster members. */
 export function serveAgents({ cluster, authorizer }: HttpOptions, identity: Identity): Response {
   if (cluster?.agents === undefined) return pathNotFound();
   authorize(authorizer, { identity, verb: "list", group: "wherry", resource: "members" });

@@ -5,7 +5,10 @@ import type { Identity } from "../../core.ts";
 import type { HttpOptions } from "../options.ts";
 import { jsonResponse, pathNotFound } from "../respond.ts";
 
-/** Serves past Events to users who can list Events. Containers' last log lines require permission for pods/log. */
+/**
+ * Serves past Events to users who can list Events. The last log lines of containers are included only if the user can
+ * also get pods/log.
+ */
 export async function serveHistory(options: HttpOptions, identity: Identity, url: URL): Promise<Response> {
   const { history, authorizer } = options;
   if (history === undefined) return pathNotFound();

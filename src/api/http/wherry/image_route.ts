@@ -6,8 +6,9 @@ import type { HttpOptions } from "../options.ts";
 import { jsonResponse, pathNotFound } from "../respond.ts";
 
 /**
- * Serves this node's images to the other servers, and to an agent if one of its pods uses the image. No role grants
- * access to other users, because an image may contain data that is not visible in its pods.
+ * Serves this node's container images to the other servers, and to an agent (worker node) if one of its pods uses the
+ * image. RBAC cannot grant access to anyone else, because an image may contain data that is not visible from its
+ * running pods.
  */
 export async function serveImage(options: HttpOptions, identity: Identity, request: Request): Promise<Response> {
   const query = new URL(request.url).searchParams;

@@ -5,7 +5,7 @@ import { readBody } from "../codec/body.ts";
 
 type Issues = readonly z.core.$ZodIssue[];
 
-/** A route's size limit, and the form of its errors. */
+/** A route's body size limit, and how it reports an invalid body. */
 export interface JsonBodyOptions {
   readonly maxBytes: number;
   /** The details of the Status for a body that is not JSON. */
@@ -14,7 +14,7 @@ export interface JsonBodyOptions {
   invalid(issues: Issues): Error;
 }
 
-/** `rootName` labels the issues of the body as a whole. */
+/** Formats validation errors as "path: message". `rootName` is used as the path for errors about the whole body. */
 export const describeIssues = (issues: Issues, rootName = "body"): string =>
   issues.map(({ path, message }) => `${path.join(".") || rootName}: ${message}`).join("; ");
 

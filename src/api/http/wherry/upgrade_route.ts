@@ -11,7 +11,10 @@ const bodyOptions: JsonBodyOptions = {
   invalid: (issues) => badRequest(`The request body is invalid: ${describeIssues(issues)}`),
 };
 
-/** An upgrade runs code as root on every host, so no narrower role than cluster-admin can start one. */
+/**
+ * Serves the routes for upgrading Wherry: GET shows the status, PUT uploads a release archive, and POST starts an
+ * upgrade. PUT and POST require cluster-admin, because an upgrade runs code as root on every host.
+ */
 export async function serveUpgrade(
   { upgrades, authorizer }: HttpOptions,
   identity: Identity,

@@ -11,7 +11,10 @@ import { pullStream } from "../streams/pull_stream.ts";
 /** The same size limit as for an API object. */
 const maxBodyBytes = 3 * 1024 * 1024;
 
-/** Operations read and replace the data of every namespace as root, so only administrators and servers may run them. */
+/**
+ * Runs an operation on a node's volumes. Only administrators and servers may call this, because the operations run as
+ * root and can read and replace the data of every namespace.
+ */
 export async function serveVolumeOperation(
   { volumes, authorizer }: HttpOptions,
   identity: Identity,

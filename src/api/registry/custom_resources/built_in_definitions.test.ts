@@ -11,7 +11,7 @@ async function started(): Promise<TestCluster> {
   return cluster;
 }
 
-test("a built-in definition is served without being stored, with its defaults, patterns and rules", async () => {
+test("a built-in CRD is served with its defaults and validation, although it is not stored", async () => {
   const cluster = await started();
   const { items } = await cluster.get("customresourcedefinitions", "").catch(() => ({ items: [] }));
   expect(items).toEqual([]);
@@ -25,7 +25,7 @@ test("a built-in definition is served without being stored, with its defaults, p
   expect((await rejectionOf(cluster.create("gatewayclasses", classOf("x", "no path")))).code).toBe(422);
 });
 
-test("a stored definition replaces the built-in definition of the same name and serves the existing objects", async () => {
+test("a stored CRD replaces the built-in CRD of the same name and serves the existing objects", async () => {
   const cluster = await started();
   await cluster.create("gatewayclasses", classOf("mine", "example.com/x"));
   const published = (await loadGatewayDefinitions()).find(({ spec }) => spec.names.kind === "GatewayClass");

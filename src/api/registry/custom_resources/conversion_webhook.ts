@@ -11,16 +11,17 @@ import type { Fields } from "../object.ts";
 
 const timeoutSeconds = 30;
 /**
- * Maximum characters of JSON per request. A webhook's response may be larger than the request, and its size is limited.
+ * The maximum number of JSON characters per request. It is well below the size limit for responses, because a webhook's
+ * response may be larger than the request.
  */
 const batchSize = 1 << 20;
 
 type Shared = DeepReadonly<KubeObject>;
 
 /**
- * Returns a converter that calls the definition's webhook (ConversionReview, apiextensions.k8s.io/v1 or v1beta1), or
- * undefined if the strategy is None. The webhook's changes to metadata are ignored, except for labels and annotations.
- * The converter rejects with StatusError 500.
+ * Returns a converter that calls the CRD's conversion webhook (ConversionReview, apiextensions.k8s.io/v1 or v1beta1),
+ * or undefined if the strategy is None. The webhook's changes to metadata are ignored, except for labels and
+ * annotations. The converter throws StatusError 500 on failure.
  */
 export function conversionWebhook(
   { spec }: Observed<CustomResourceDefinition>,
@@ -77,7 +78,7 @@ function* batches(objects: readonly Shared[]): Generator<readonly Shared[]> {
   if (batch.length > 0) yield batch;
 }
 
-/** `expected` has the values that a v1 response must echo. */
+/** Extracts the converted objects from a webhook's response. `expected` has the values that a v1 response must echo. */
 function convertedObjects(body: unknown, expected: { readonly apiVersion: string; readonly uid: string } | undefined) {
   const review: Fields = isRecord(body) ? body : {};
   const { response } = review;

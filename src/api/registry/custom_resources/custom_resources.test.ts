@@ -29,7 +29,7 @@ const boats = (version: Fields = {}): Fields => ({
   },
 });
 
-/** Sets the status that the controller writes if a definition's names have no conflict. */
+/** Marks a CRD's names as accepted, as the CRD controller does if they do not conflict. */
 async function establish(cluster: TestCluster, name: string): Promise<void> {
   const definition = await cluster.get("customresourcedefinitions", name);
   const names = valueAt(definition, "spec.names");
@@ -155,7 +155,7 @@ describe("a custom resource", () => {
   });
 });
 
-test("another server on the same store serves a definition that was not created through it", async () => {
+test("a CRD created through one server is also served by another server", async () => {
   const cluster = await withBoats();
   const other = new TestCluster({ store: cluster.store });
   const list = { ...cluster.request("list", "boats") };

@@ -51,7 +51,7 @@ describe("a custom resource in two versions", () => {
     { name: "v2", served: true, storage: false, schema: schema({ name: text, sail: { ...text, default: "none" } }) },
   ];
 
-  test("is one object, pruned by the schema of the requested version", async () => {
+  test("is pruned by the schema of the version that the client requests", async () => {
     const cluster = await clusterWith(definition(versions));
     const created = await callVersion(cluster, "v1", "create", {
       metadata: { name: "ark" },
@@ -62,7 +62,7 @@ describe("a custom resource in two versions", () => {
     expect(other.spec).not.toHaveProperty("oars");
   });
 
-  test("gets defaults that were added to the storage version after it was written", async () => {
+  test("gets defaults that were added to the CRD after the object was written", async () => {
     const [v1, v2] = versions;
     const cluster = await clusterWith(definition([{ ...v1, schema: schema({ name: text }) }, v2 ?? {}]));
     await callVersion(cluster, "v1", "create", { metadata: { name: "ark" }, spec: { name: "Ark" } });
@@ -74,7 +74,7 @@ describe("a custom resource in two versions", () => {
   });
 });
 
-test("a watch delivers its queued events and ends when the definition's spec changes, but not its conditions", async () => {
+test("a watch survives a change to the CRD's conditions, but ends when the CRD's spec changes", async () => {
   const versions = (properties: Fields) => [{ name: "v1", served: true, storage: true, schema: schema(properties) }];
   const cluster = await clusterWith(definition(versions({ name: text })));
   const merge = "application/merge-patch+json";

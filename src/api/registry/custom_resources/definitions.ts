@@ -22,7 +22,7 @@ const retryMs = 1_000;
 interface TrackedDefinition {
   readonly revision: number;
   readonly definition: Observed<CustomResourceDefinition>;
-  /** Created when the definition is first published. */
+  /** The kinds that the CRD defines. They are created when the CRD is first added to the kind registry. */
   kinds?: readonly AnyKind[];
 }
 
@@ -49,7 +49,7 @@ export class Definitions {
   #revision = 0;
   #published: readonly AnyKind[] = [];
   #compiler: SchemaCompiler | undefined;
-  /** The kinds of the built-in definitions, by the store key that each definition would have. */
+  /** The kinds of each built-in CRD, indexed by the store key that the CRD would have if it were stored. */
   #builtIn: ReadonlyMap<string, readonly AnyKind[]> | undefined;
   #subscription: Subscription | undefined;
   #closed = false;
@@ -61,8 +61,8 @@ export class Definitions {
   }
 
   /**
-   * Resolves when the kinds reflect the store at the time of the call, or later. Calls that arrive during a read share
-   * the next read. Rejects with StoreError if the store is unavailable.
+   * Reloads the CRDs. Resolves when the kinds are at least as new as the store was at the time of the call. Calls that
+   * arrive during a read share the next read. Throws StoreError if the store is unavailable.
    */
   refresh(): Promise<void> {
     if (this.#reading === undefined) return this.#read();
@@ -184,7 +184,8 @@ function knownOf(object: StoredObject, revision: number, before: TrackedDefiniti
   // Safe cast: objects under this prefix were checked against the CustomResourceDefinition schema when they were
   // written.
   const definition = object as unknown as Observed<CustomResourceDefinition>;
-  // Publishing new kinds ends their watches, so reuse the kinds if the change does not affect what is served.
+  // Replacing a kind in the registry ends all watches on it. So reuse the existing kinds if the change to the CRD does
+  // not affect what is served.
   const kinds = before && servesSame(before.definition, definition) ? before.kinds : undefined;
   return { revision, definition, ...(kinds ? { kinds } : {}) };
 }

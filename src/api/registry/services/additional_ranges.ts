@@ -1,4 +1,4 @@
-/** A range that a ServiceCIDR object adds to --service-cidr. */
+/** The address ranges that ServiceCIDR objects add to --service-cidr. */
 import { checkMessage } from "../../../kinds/machinery/check.ts";
 import { ServiceCIDR, serviceCidrKind } from "../../../kinds/networking/service_cidr.ts";
 import { parseIpv4 } from "../../../lib/ipv4.ts";
@@ -10,7 +10,10 @@ import type { NumberRange } from "./address_range.ts";
 export interface AdditionalRange {
   readonly cidr: string;
   readonly addresses: NumberRange;
-  /** Fails if the ServiceCIDR has changed, so that no address is allocated from a range that is being deleted. */
+  /**
+   * A transaction comparison that fails if the ServiceCIDR has changed. It prevents allocating from a range that is
+   * being deleted.
+   */
   readonly unchanged: Compare;
 }
 

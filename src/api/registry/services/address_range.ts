@@ -21,8 +21,9 @@ export function serviceAddresses(cidr: string): NumberRange {
 }
 
 /**
- * The upper part of a range, used for automatic allocation. The lower part is left for values that users choose, unless
- * the upper part is full. The lower part is 1/`divisor` of the range, at least 16 values and at most `max`.
+ * Returns the upper part of a range, which is used for automatic allocation. The lower part is reserved for values that
+ * users choose, and is allocated automatically only if the upper part is full. The size of the lower part is
+ * 1/`divisor` of the range, but at least 16 and at most `max`.
  */
 export function dynamicBand(range: NumberRange, divisor: number, max: number): NumberRange {
   const size = range.last - range.first + 1;

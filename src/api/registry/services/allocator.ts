@@ -18,10 +18,17 @@ import { encodeStored } from "../storage/stored_value.ts";
 import { additionalRanges } from "./additional_ranges.ts";
 import { dynamicBand, type NumberRange, serviceAddresses } from "./address_range.ts";
 
-/** An address is claimed by its IPAddress object, so Services and other users of the address compete for one key. */
+/**
+ * The key prefix for allocated addresses. In this file, a "claim" is the store key that reserves one address or node
+ * port. An address's claim is its IPAddress object, so Services and any other users of the address compete for the same
+ * key.
+ */
 const addressPrefix = collectionPrefix({ group: ipAddressKind.group, plural: ipAddressKind.plural });
 const portPrefix = "/claims/nodeports/";
-/** Version 1 of a node port claim contains the Service's namespace and name, to help with debugging. */
+/**
+ * The format version of a node port claim's value. In version 1, the value is the Service's namespace and name, to help
+ * with debugging.
+ */
 const claimVersion = 1;
 const randomAttempts = 16;
 
@@ -37,8 +44,8 @@ export function addressOf(service: { readonly namespace: string; readonly name: 
 type Spec = DeepReadonly<ServiceSpec>;
 
 /**
- * Validates IP families, because the Service network supports only IPv4. Values that are already stored are accepted,
- * as are headless Services without a selector.
+ * Returns errors for IP families other than IPv4, which is the only family of the Service network. Values that are
+ * already stored are accepted, as are headless Services without a selector.
  */
 function unservedFamilies(spec: Spec, old: Spec | undefined): FieldError[] {
   const { type, clusterIP, clusterIPs = [], ipFamilies = [], ipFamilyPolicy, selector = {} } = spec;
@@ -57,8 +64,9 @@ function unservedFamilies(spec: Spec, old: Spec | undefined): FieldError[] {
 }
 
 /**
- * Allocates the ClusterIPs and node ports of Services (see DESIGN.md). `plan` picks unset values and checks that
- * requested values are free. The transaction's comparisons detect races, in which case the caller plans again.
+ * Allocates the ClusterIPs and node ports of Services (see DESIGN.md). `plan` picks values for unset fields and checks
+ * that requested values are free. If a concurrent write takes a value first, the transaction fails and the caller calls
+ * `plan` again.
  */
 export class ServiceAllocator implements Claims {
   readonly #store: Store;
@@ -220,7 +228,10 @@ export class ServiceAllocator implements Claims {
     return Number(claim.slice(portPrefix.length));
   }
 
-  /** Finds a free claim. Tries a few random values in `band`, then scans `band`, then scans the entire range. */
+  /**
+   * Finds a free value and returns its claim key. Tries a few random values in `band`, the preferred part of the range.
+   * Then scans `band`, and finally the entire range.
+   */
   async #pickFree(
     prefix: string,
     range: NumberRange,
@@ -262,7 +273,10 @@ function needsAddress(spec: Spec): boolean {
   return spec.type !== "ExternalName" && spec.clusterIP !== "None";
 }
 
-/** Service ports with the same number and different protocols, as DNS uses, share one node port. */
+/**
+ * Returns the node port of another Service port with the same number but a different protocol. Such ports (for example,
+ * DNS over TCP and UDP) share one node port.
+ */
 function sharedNodePort(spec: Spec, wanted: DeepReadonly<ServicePort>): number | undefined {
   return spec.ports?.find(
     ({ port, protocol, nodePort }) => nodePort && port === wanted.port && protocol !== wanted.protocol,

@@ -9,8 +9,9 @@ import type { ObjectStorage } from "../storage/object_storage.ts";
 const emptyPlan: ClaimPlan = { compare: [], also: [] };
 
 /**
- * Prevents the deletion of an IPAddress while a Service uses the address, because the IPAddress is the claim (see
- * DESIGN.md). Kubernetes would re-create the object, but another Service could take the address in the meantime.
+ * Prevents the deletion of an IPAddress while a Service uses the address, because that object is what reserves the
+ * address (see DESIGN.md). Kubernetes allows the deletion and re-creates the object, but another Service could take the
+ * address in the meantime.
  */
 export class IpAddressGuard implements Claims {
   readonly #storage: ObjectStorage;

@@ -54,7 +54,7 @@ describe("a ClusterIP", () => {
     await cluster.create("services", service("two", { clusterIP: "None", ipFamilies: ["IPv6"], selector: undefined }));
   });
 
-  test("is an IPAddress object for as long as the Service has it", async () => {
+  test("has an IPAddress object for as long as its Service exists", async () => {
     const cluster = await TestCluster.started();
     const watch = cluster.watch("ipaddresses");
     await cluster.create("services", service("web", { clusterIP: "10.43.0.10" }));
@@ -92,7 +92,7 @@ describe("a ClusterIP", () => {
     );
   });
 
-  test("is not allocated to headless or ExternalName Services, and follows a change of type", async () => {
+  test("is not allocated to headless or ExternalName Services, and is allocated or freed when the type changes", async () => {
     const cluster = await TestCluster.started();
     const headless = await cluster.create("services", service("web", { clusterIP: "None" }));
     expect(valueAt(headless, "spec.clusterIP")).toBe("None");
@@ -134,7 +134,7 @@ describe("a ClusterIP", () => {
     expect(await cluster.list("ipaddresses")).toHaveLength(2);
   });
 
-  test("fails to allocate with a clear error, only after the last address is used", async () => {
+  test("allocation fails with a clear error once every address is in use", async () => {
     const cluster = await TestCluster.started({ serviceCidr: "10.43.0.0/29" });
     const allocated = new Set<unknown>();
     for (let at = 0; at < 6; at++)
@@ -220,7 +220,7 @@ test("addresses come from an additional ServiceCIDR when the default range is fu
   expect((await rejectionOf(allocate("d"))).message).toContain("range is full");
 });
 
-test("a terminating ServiceCIDR gives no new addresses, and its Services can still be updated", async () => {
+test("no new addresses are allocated from a terminating ServiceCIDR, but its Services can be updated", async () => {
   const cluster = await TestCluster.started();
   const metadata = { name: "more", finalizers: ["example.com/hold"] };
   await cluster.create("servicecidrs", { metadata, spec: { cidrs: ["10.99.0.0/24"] } });

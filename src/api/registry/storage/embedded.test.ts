@@ -19,7 +19,7 @@ const open = () =>
   });
 const system = { serviceCidr: "10.43.0.0/16", addresses: ["192.0.2.1"], port: 6443 };
 
-test("writes, watches from history and claims work on the embedded store, also after a restart", async () => {
+test("writes, watch history and ClusterIP allocations survive a restart of the embedded store", async () => {
   let store = await open();
   let cluster = new TestCluster({ store });
   await ensureSystemObjects(cluster.core, system);

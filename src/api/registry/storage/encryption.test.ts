@@ -7,7 +7,7 @@ const prefix = "/registry/core/secrets/";
 const [one, two] = [derivedKey("one"), derivedKey("two")];
 const bytes = (text: string) => new TextEncoder().encode(text);
 
-test("another server decrypts a value only under the same store key and only if no byte has changed", () => {
+test("another server can decrypt a value, unless it was modified or moved to another store key", () => {
   const value = new ValueCipher(new CountingRandom(), [one], [prefix]).encrypt(`${prefix}a`, bytes("word"));
   const other = new ValueCipher(new CountingRandom(), [two, one], [prefix]);
   expect(other.decrypt(`${prefix}a`, value)).toEqual(bytes("word"));
@@ -41,7 +41,7 @@ test("reencrypt encrypts plaintext Secrets once, and leaves other kinds unchange
   expect(valueAt(await later.get("secrets", "old"), "data.word")).toBe(btoa("sesame"));
 });
 
-test("an empty patch, as a StorageVersionMigration sends it, rewrites a Secret only if its key is outdated", async () => {
+test("an empty patch rewrites a Secret only if it is encrypted with an outdated key", async () => {
   const cipher = new ValueCipher(new CountingRandom(), [one], [prefix]);
   const cluster = await TestCluster.started({ cipher });
   const created = await cluster.create("secrets", { metadata: { name: "a" }, stringData: { word: "sesame" } });

@@ -1,10 +1,11 @@
 /**
- * Envelope encryption of stored values. Each process generates a data key, wraps it with the cluster key, and stores it
- * in front of each value that it encrypts. The cluster key therefore decrypts every value, and the servers need no
- * other shared state.
+ * Envelope encryption of stored values. Each server process generates a data key and encrypts ("wraps") it with the
+ * cluster key. The wrapped data key is stored in front of every value that it encrypts. The cluster key is therefore
+ * enough to decrypt any value, and the servers need no other shared state.
  *
- * Format: version (2), cluster key ID (4 bytes), wrapped data key (60 bytes), value (AES-256-GCM). The object's store
- * key is authenticated with the value, so a value cannot be moved to another key.
+ * Format: version byte (2), cluster key ID (4 bytes), wrapped data key (60 bytes), value (AES-256-GCM). The object's
+ * path in the store (its "store key") is authenticated along with the value, so a value cannot be moved to another
+ * path.
  */
 import { createCipheriv, createDecipheriv, createHash, hkdfSync } from "node:crypto";
 import type { Random } from "../../../env/random.ts";
@@ -17,11 +18,11 @@ const nameBytes = 4;
 const wrappedBytes = nonceBytes + keyBytes + tagBytes;
 const headerBytes = 1 + nameBytes;
 /**
- * Random 96-bit nonces are safe for about 2^32 values per key (NIST SP 800-38D, 8.3). The data key is replaced much
- * earlier.
+ * How many values are encrypted with one data key before it is replaced. This is well below 2^32, the safe limit for
+ * random 96-bit nonces (NIST SP 800-38D, 8.3).
  */
 const valuesPerKey = 2 ** 28;
-/** The maximum number of cached unwrapped data keys. Each server start that writes a value adds one. */
+/** The maximum number of unwrapped data keys to cache. There is roughly one data key per server restart. */
 const maxCachedKeys = 1000;
 
 const keyWrapContext = new TextEncoder().encode("wherry data key");
@@ -49,7 +50,7 @@ export class ValueCipher {
   #valuesUnderDataKey = 0;
   readonly #unwrapped = new Map<string, Uint8Array>();
 
-  /** The first key in `keys` encrypts. All keys can decrypt. */
+  /** New values are encrypted with the first key in `keys`. Any of the keys can be used to decrypt. */
   constructor(random: Random, keys: readonly Uint8Array[], prefixes: readonly string[]) {
     this.#random = random;
     this.prefixes = prefixes;
@@ -95,7 +96,8 @@ export class ValueCipher {
   }
 
   /**
-   * Throws EncryptionError if the cluster key is missing, or if the value is corrupt or belongs to another store key.
+   * Decrypts a value. Throws EncryptionError if the cluster key is missing, or if the value is corrupt or belongs to
+   * another store key.
    */
   decrypt(storeKey: string, value: Uint8Array): Uint8Array {
     const name = hex(value.subarray(1, headerBytes));

@@ -10,7 +10,7 @@ const event = (name: string, uid: string) => ({
   reason: "Started",
 });
 
-test("a large scan creates an index, which serves later lists and reflects every change", async () => {
+test("listing a large collection by field creates an index that stays up to date", async () => {
   const cluster = await TestCluster.started();
   await cluster.create("events", event("e0", "u0"));
   const [first] = (await cluster.store.range({ key: keyBytes("/registry/core/events/default/e0") })).kvs;

@@ -5,8 +5,8 @@ import { collectionPrefix, keyBytes } from "./keys.ts";
 import type { Entry, ObjectStorage, Page } from "./object_storage.ts";
 
 /**
- * The fields that node agents and `kubectl describe` query frequently, by "PLURAL.GROUP". The first field that a
- * selector requires is used.
+ * The fields that can be indexed, by "PLURAL.GROUP". Nodes and `kubectl describe` select by them frequently. If a
+ * selector constrains several of them, the first listed field is used.
  */
 const indexedFields: Readonly<Record<string, readonly string[]>> = {
   "pods.": ["spec.nodeName"],
@@ -30,9 +30,10 @@ export function indexedTermOf(
 }
 
 /**
- * Indexes large collections by a field, so that a node's pods and an object's events can be listed without a scan. An
- * index is created after a large scan, is updated from the hub, and is dropped when the hub's watch ends. It shares its
- * objects with the cache, and its results are as fresh as a read from the store.
+ * Indexes large collections by a field, so that a node's pods or an object's events can be listed without a scan. An
+ * index is created after a list has scanned many objects. It is updated from the WatchHub's events, and dropped when
+ * that subscription ends. It shares its objects with the storage cache, and its results are as fresh as a read from the
+ * store.
  */
 export class FieldIndexes {
   readonly #storage: ObjectStorage;
@@ -44,7 +45,7 @@ export class FieldIndexes {
     this.#hub = hub;
   }
 
-  /** Returns all objects with the value in key order, or undefined if there is no index. */
+  /** Returns all objects that have the field value, sorted by store key. Returns undefined if there is no index. */
   async find(kind: AnyKind, { field, value }: IndexedTerm): Promise<Pick<Page, "entries" | "revision"> | undefined> {
     const prefix = collectionPrefix(kind);
     if (!this.#indexes.has(prefix + field)) return undefined;

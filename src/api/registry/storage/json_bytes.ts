@@ -23,7 +23,10 @@ export function createJsonBytes(): JsonBytes {
   return bytesOf;
 }
 
-/** Puts kind and apiVersion first, as Kubernetes does. Lists strip that prefix (http/streams/list_stream.ts). */
+/**
+ * Puts kind and apiVersion first, as Kubernetes does. The list encoder (http/streams/list_stream.ts) relies on this
+ * order to strip both fields from each item.
+ */
 function withKindFirst(object: object): object {
   if (!isRecord(object) || typeof object.kind !== "string" || typeof object.apiVersion !== "string") return object;
   return { kind: object.kind, apiVersion: object.apiVersion, ...object };

@@ -15,7 +15,10 @@ export function keyText(key: Uint8Array): string {
   return decoder.decode(key);
 }
 
-/** Converts a key to the store's string form, which has one character per byte. Only non-ASCII keys differ. */
+/**
+ * Converts a key to the string form that the store uses internally (its "name"), which has one character per UTF-8
+ * byte. An ASCII key is unchanged.
+ */
 export function storeName(key: string): string {
   return isAscii(key) ? key : nameText(keyBytes(key));
 }
@@ -30,7 +33,7 @@ export function keyOfName(name: string): string {
 
 const isAscii = (text: string) => /^[\0-\x7f]*$/.test(text);
 
-/** The key prefix of a resource's objects, optionally in one namespace. It is the same for all versions. */
+/** The key prefix of a resource's objects, optionally in one namespace. The prefix is the same for all API versions. */
 export function collectionPrefix(resource: ResourceName, namespace?: string): string {
   const { group, plural } = resource.versions ?? resource;
   const prefix = `/registry/${group === "" ? "core" : group}/${plural}/`;
@@ -41,7 +44,7 @@ export function objectKey(resource: ResourceName, namespace: string | undefined,
   return collectionPrefix(resource, namespace) + name;
 }
 
-/** The first key after all that begin with `prefix`, which is ASCII and not empty. */
+/** Returns the exclusive end of the range of keys that start with `prefix`. The prefix must be non-empty ASCII. */
 export function prefixEnd(prefix: string): Uint8Array {
   const end = keyBytes(prefix);
   const last = end.length - 1;

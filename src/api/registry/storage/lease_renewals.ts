@@ -10,16 +10,20 @@ const leases = "/registry/coordination.k8s.io/leases/";
 const prefix = `${leases}${nodeLeaseNamespace}/`;
 
 interface Renewal {
-  /** The stored revision that this renewal is based on. The renewal is discarded if the revision changes. */
+  /**
+   * The revision of the stored Lease that this renewal is based on. The renewal is discarded if the stored Lease
+   * changes.
+   */
   readonly modRevision: number;
   readonly persistedAt: number;
   entry: Entry;
 }
 
 /**
- * Keeps node Lease renewals in memory (see DESIGN.md for the consequences). A renewal is the stored Lease with a newer
- * spec.renewTime and the same resourceVersion. Renewals that another server receives are not visible here, so a live
- * connection to that server counts as a renewal.
+ * Keeps node Lease renewals in memory instead of writing each one to the store (see DESIGN.md for the consequences). An
+ * in-memory renewal is the stored Lease with a newer spec.renewTime and the same resourceVersion. This server cannot
+ * see the renewals in another server's memory. So, while it is connected to another server, it reports that server's
+ * own Lease as just renewed.
  */
 export class LeaseRenewals {
   readonly #clock: Clock;
@@ -33,7 +37,7 @@ export class LeaseRenewals {
     this.#isReachable = isReachable;
   }
 
-  /** The entry with its newest renewal. */
+  /** Returns the Lease entry with its newest in-memory renewal applied. Other entries are returned unchanged. */
   current(entry: Entry): Entry {
     if (!entry.key.startsWith(prefix)) return entry;
     const renewal = this.#renewals.get(entry.key);
@@ -49,7 +53,10 @@ export class LeaseRenewals {
     return entries[0]?.key.startsWith(leases) ? entries.map((entry) => this.current(entry)) : entries;
   }
 
-  /** Keeps `desired` in memory if it only renews `stored`. Returns undefined if it must be persisted. */
+  /**
+   * Keeps `desired` in memory and returns its entry if it differs from `stored` only in renewTime. Returns undefined if
+   * it must be written to the store instead.
+   */
   take(stored: Entry, desired: StoredObject): Entry | undefined {
     if (!stored.key.startsWith(prefix)) return undefined;
     if (!equalJson(withoutRenewTime(stored.object), withoutRenewTime(desired))) return undefined;
@@ -77,7 +84,9 @@ export class LeaseRenewals {
   }
 }
 
-/** Also removes managedFields, whose timestamps change with each renewal. */
+/**
+ * Returns the Lease without spec.renewTime and without managedFields, whose timestamps also change with each renewal.
+ */
 function withoutRenewTime(object: StoredObject): Fields {
   const { spec } = object;
   const metadata = { ...object.metadata, managedFields: undefined };

@@ -18,7 +18,7 @@ import {
 
 interface Version {
   readonly revision: number;
-  /** Undefined for a deletion. */
+  /** The key-value pair, or undefined if the key was deleted at this revision. */
   readonly kv: KeyValue | undefined;
 }
 

@@ -1,14 +1,15 @@
 /**
- * Defaults of fields that earlier releases do not know. They are omitted from the store and added when an object is
- * read. If they were stored, an older server would reject `kubectl apply` of the object because of an unknown field,
- * during a rolling upgrade and after a rollback. Objects that an earlier release wrote get the defaults the same way.
+ * Handles the default values of fields that older Wherry releases do not have. These defaults are omitted when an
+ * object is stored, and added when it is read. If they were stored, an older server would reject `kubectl apply` of the
+ * object because of an unknown field, during a rolling upgrade or after a rollback. Objects that an older release wrote
+ * also get the defaults on read.
  */
 import { isZero } from "../../../kinds/machinery/omitted_zeroes.ts";
 import { isRecord } from "../../../lib/record.ts";
 
 type Fields = Record<string, unknown>;
 
-/** `object` itself, or a shallow copy without the defaults. */
+/** Returns a shallow copy of the object without these defaults, or the object itself if it has none. */
 export function withoutNewerDefaults(object: Fields): Fields {
   const { apiVersion, kind, spec, status } = object;
   if (apiVersion !== "storage.k8s.io/v1") return object;

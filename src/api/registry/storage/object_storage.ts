@@ -22,7 +22,10 @@ export interface Entry {
   readonly modRevision: number;
   /** Bytes of the stored value. */
   readonly size: number;
-  /** True if the object is not stored in the current storage version. The next update then writes it, even a no-op. */
+  /**
+   * True if the object is not stored in the current storage version. The next update then rewrites the object, even if
+   * it changes nothing.
+   */
   readonly outdated?: boolean;
 }
 
@@ -39,7 +42,10 @@ export interface Page {
 export interface Scan {
   readonly revision: number;
   readonly count: number;
-  /** Can be iterated once. Objects are decoded lazily, and decoding yields to the event loop between pages. */
+  /**
+   * The objects, one page at a time. Can be iterated only once. Objects are decoded lazily, and decoding yields to the
+   * event loop between pages.
+   */
   readonly pages: AsyncIterable<readonly Entry[]>;
 }
 
@@ -69,13 +75,13 @@ export type Outcome =
 /** The size of the decoded-object cache. It holds all objects of a small cluster and bounds memory in a large one. */
 const maxCachedObjects = 20_000;
 /**
- * How many objects are evicted at once. To find its first key, a Map steps over all previously deleted keys, and
- * evicting in batches amortizes that cost.
+ * How many objects are evicted at once. Finding a Map's oldest key means skipping over all previously deleted slots,
+ * and evicting in batches amortizes that cost.
  */
 const evictionBatchSize = 200;
 /** Objects per page. Decoding an uncached object takes 20 to 30 µs. */
 const pageObjects = 250;
-/** After decoding for this long, a list yields to the event loop and queues behind other long lists. */
+/** How long a list may spend decoding before it yields to the event loop and waits behind other long lists. */
 const timeSliceMs = 5;
 
 /**
@@ -131,8 +137,9 @@ export class ObjectStorage {
   }
 
   /**
-   * Lists the keys under `prefix`, starting at `from`, at `revision` (0 for the newest). Rejects with StoredValueError
-   * if a value cannot be decoded. If `unreadable` is given, it is called instead, and the value is skipped.
+   * Lists the objects under `prefix`, starting at the key `from`, at `revision` (0 for the newest). Throws
+   * StoredValueError if a value cannot be decoded, unless the callback `unreadable` is given. In that case, the
+   * callback is called and the value is skipped.
    */
   async list(
     prefix: string,
@@ -162,8 +169,8 @@ export class ObjectStorage {
   }
 
   /**
-   * Decodes `kvs` one page at a time. Holding them meanwhile is cheap, because they reference the store's immutable
-   * values.
+   * Decodes `kvs` one page at a time. Keeping the undecoded pairs in memory is cheap, because they only reference the
+   * store's immutable values.
    */
   async *#decoded(
     kvs: readonly KeyValue[],
@@ -248,14 +255,16 @@ export class ObjectStorage {
     return entry;
   }
 
-  /** Whether the value should be encrypted, but is stored in plain text or under an earlier key. */
+  /** Whether the value needs re-encryption, because it is stored in plain text or encrypted with an older key. */
   async needsNewKey(key: string): Promise<boolean> {
     if (!this.#cipher?.covers(key)) return false;
     const [kv] = (await this.store.range({ key: keyBytes(key), serializable: true })).kvs;
     return kv !== undefined && !this.#cipher.isCurrent(kv.value);
   }
 
-  /** Re-encrypts values that are in plain text or under an earlier key. Resolves to the number of rewritten values. */
+  /**
+   * Re-encrypts values that are in plain text or encrypted with an older key. Returns the number of rewritten values.
+   */
   async reencrypt(): Promise<number> {
     let changed = 0;
     for (const prefix of this.#cipher?.prefixes ?? []) {
@@ -324,7 +333,7 @@ export class ObjectStorage {
     }
   }
 
-  /** Called when a watch sees the deletion. */
+  /** Removes a deleted object from the cache. Called when a watch sees the deletion. */
   forget(deleted: KeyValue): void {
     const name = storeNameOf(deleted);
     const cached = this.#cache.get(name);
@@ -337,8 +346,8 @@ export function isStoreError(error: unknown, code: StoreError["code"]): boolean 
 }
 
 /**
- * The 503 for an unavailable store. It omits Retry-After, which would make kubectl and other clients silently retry up
- * to ten times, even a write that may already have been applied.
+ * Builds the 503 for an unavailable store. It omits Retry-After, because that header makes kubectl and other clients
+ * silently retry up to ten times, even for a write that may already have been applied.
  */
 export function storeUnavailable(error: StoreError): StatusError {
   return new StatusError(503, "ServiceUnavailable", error.message, undefined, error);

@@ -22,7 +22,7 @@ export function encodeStored(object: ApiObject): Uint8Array {
   return encoder.encode(String.fromCharCode(formatVersion) + stringifyJson(withoutNewerDefaults(stored)));
 }
 
-/** Throws StoredValueError if the value is corrupt or has a newer format. */
+/** Decodes a stored value. Throws StoredValueError if the value is corrupt or has a newer format. */
 export function decodeStored(key: string, value: Uint8Array, modRevision: number): StoredObject {
   if (value[0] !== formatVersion)
     throw new StoredValueError(
@@ -31,8 +31,8 @@ export function decodeStored(key: string, value: Uint8Array, modRevision: number
     );
   let object: unknown;
   try {
-    // Strip the version byte after decoding. `subarray` would allocate an ArrayBuffer that lives as long as the stored
-    // value.
+    // Strip the version byte from the decoded text, not from the bytes. Calling `subarray` on the bytes would allocate
+    // an ArrayBuffer that lives as long as the stored value.
     object = parseJson(decoder.decode(value).slice(1));
   } catch (error) {
     throw new StoredValueError(`Cannot read ${key}: the stored value is not JSON`, { cause: error });

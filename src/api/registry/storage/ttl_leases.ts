@@ -10,8 +10,8 @@ interface Bucket {
 }
 
 /**
- * Store leases for objects that expire. Objects written in the same time bucket share one lease. The lease's TTL is one
- * bucket longer than the objects' TTL, so that no object expires early.
+ * Provides store leases (like etcd leases) for objects that expire, such as Events. Objects written in the same time
+ * bucket share one lease. The lease's TTL is one bucket longer than the objects' TTL, so that no object expires early.
  */
 export class TtlLeases {
   readonly #store: Store;

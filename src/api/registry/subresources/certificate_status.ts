@@ -2,6 +2,10 @@ import { approvalTypes } from "../../../kinds/certificates/certificate_signing_r
 import { isRecord } from "../../../lib/record.ts";
 import { type ApiObject, draftOf, type Fields, type StoredObject } from "../object.ts";
 
+/**
+ * Builds the object to store from the stored object and the one that the client sent, keeping only the permitted
+ * changes.
+ */
 type Limit = (old: StoredObject, desired: ApiObject) => ApiObject;
 
 const conditionsOf = ({ status }: Readonly<Fields>): Fields[] => {

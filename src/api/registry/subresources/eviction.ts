@@ -26,12 +26,12 @@ const maxAttempts = 20;
 const maxDisruptedPods = 2000;
 
 /**
- * Handles POST pods/NAME/eviction: a deletion that the pod's PodDisruptionBudget must allow. It guarantees:
- * - The budget's status is decremented with a compare-and-swap before the pod is deleted, so concurrent evictions
- *   cannot exceed the budget. After a crash between the two steps, the budget recovers in two minutes.
+ * Handles POST pods/NAME/eviction, which deletes the pod if its PodDisruptionBudget allows it. Guarantees:
+ * - The budget's disruptionsAllowed is decremented with a compare-and-swap before the pod is deleted, so concurrent
+ * evictions cannot exceed the budget. After a crash between the two steps, the budget recovers within two minutes.
  * - The pod gets the DisruptionTarget condition before it is deleted.
  *
- * Rejects with 429 TooManyRequests if the client should retry later.
+ * Throws 429 TooManyRequests if the client should retry later.
  */
 export async function evictPod(registry: Registry, subject: Subject, request: CoreRequest): Promise<CoreResponse> {
   const { body, query } = request;
@@ -47,7 +47,8 @@ export async function evictPod(registry: Registry, subject: Subject, request: Co
   for (let attempt = 1; ; attempt++) {
     const pod = await getObject(registry, subject, name, {});
     const spent = !ignoresBudgets(pod) && (await spendDisruption(registry, subject, pod, removal));
-    // If the budget was not decremented, delete only this revision, because the pod could become ready.
+    // If the budget was not decremented, delete the pod only if it is unchanged. Otherwise it could become ready in the
+    // meantime and then be evicted without counting against the budget.
     const { resourceVersion = spent ? undefined : pod.metadata.resourceVersion } = removal;
     try {
       await disrupt(registry, subject, name, { ...removal, resourceVersion });
@@ -68,8 +69,8 @@ function ignoresBudgets(pod: StoredObject): boolean {
 }
 
 /**
- * Resolves to true if the budget was decremented, or to false if the eviction does not count against a budget. Rejects
- * if the eviction is not allowed.
+ * Decrements the pod's budget. Returns true if it was decremented, and false if the eviction does not count against a
+ * budget. Throws if the eviction is not allowed.
  */
 async function spendDisruption(
   registry: Registry,

@@ -70,7 +70,10 @@ function bindToNode(
   return draft;
 }
 
-/** Builds the pod for an update of pods/NAME/ephemeralcontainers: only that list is copied. The kind validates it. */
+/**
+ * Builds the pod for an update of pods/NAME/ephemeralcontainers. Only spec.ephemeralContainers is copied from
+ * `desired`. The Pod kind's validation checks it later.
+ */
 export function withEphemeralContainers(old: StoredObject, desired: ApiObject): ApiObject {
   const draft = draftOf(old);
   const ephemeralContainers = parsePod(desired).spec?.ephemeralContainers ?? [];
@@ -98,7 +101,10 @@ export function withResources(old: StoredObject, desired: ApiObject): ApiObject 
   return draft;
 }
 
-/** If the containers or their order differ, returns `desired` so that validation rejects the update. */
+/**
+ * Returns the containers with the resources and resize policies from `desired`. If the names or their order differ,
+ * returns `desired` unchanged, so that validation rejects the update.
+ */
 function resized(containers: readonly Container[], desired: Container[]): Container[] {
   const same = containers.length === desired.length && containers.every(({ name }, at) => desired[at]?.name === name);
   if (!same) return desired;

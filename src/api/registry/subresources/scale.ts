@@ -8,7 +8,10 @@ import { type AdmissionView, copyPreconditions } from "../verbs/update.ts";
 
 type ScaleAccess = NonNullable<AnyKind["scale"]>;
 
-/** The metadata of an applied Scale that is checked. The rest is ignored. */
+/**
+ * The metadata fields that are kept from a Scale in a server-side apply, because they identify the object or are
+ * validated. All other metadata is ignored.
+ */
 const checkedMetadata: ReadonlySet<string> = new Set(["name", "namespace", "uid", "resourceVersion", "managedFields"]);
 
 /** The object's autoscaling/v1 Scale. */
@@ -30,7 +33,8 @@ export function scaleConfiguration(kind: AnyKind, access: ScaleAccess, body: unk
     throw badRequest(
       `Incorrect version specified in apply patch. Specified patch version: ${String(apiVersion)}, expected: autoscaling/v1`,
     );
-  // Otherwise the applier would conflict with the managers of the parent's metadata, or take their fields.
+  // Drop labels, annotations and similar fields. Otherwise the applier would conflict with the field managers of the
+  // parent's metadata, or take over their fields.
   const given = Object.entries(isRecord(metadata) ? metadata : {}).filter(([field]) => checkedMetadata.has(field));
   const config: ApiObject = { apiVersion: kind.apiVersion, kind: kind.kind, metadata: Object.fromEntries(given) };
   const replicas = isRecord(spec) ? spec.replicas : undefined;
@@ -51,7 +55,7 @@ export function withStoredMetadata(old: StoredObject, applied: ApiObject): ApiOb
   return desired;
 }
 
-/** `old` with the replicas of a Scale that a client sent. Throws StatusError 400 or 422. */
+/** Returns a copy of `old` with the replicas from the Scale in `body`. Throws StatusError 400 or 422. */
 export function scaled(access: ScaleAccess, old: StoredObject, body: unknown): ApiObject {
   let scale: Scale;
   try {
@@ -79,7 +83,10 @@ export function scaled(access: ScaleAccess, old: StoredObject, body: unknown): A
   return draft;
 }
 
-/** Admission sees the Scale, and its mutations of the replicas are applied to the parent object. */
+/**
+ * Presents the parent object to admission plugins as a Scale (`show`), and copies their change of the replicas back to
+ * the parent (`take`).
+ */
 export function scaleView(access: ScaleAccess): AdmissionView {
   return {
     kind: { group: "autoscaling", version: "v1", kind: "Scale" },

@@ -18,8 +18,9 @@ const definition = (plural: string, kind: string) => ({
 });
 
 /**
- * The behavior of Kubernetes 1.34. The letters are the initials of labels, annotations, finalizers and ownerReferences:
- * `stored` lists the fields that are stored, and `owned` lists the fields that the writer then owns.
+ * How Kubernetes 1.34 treats metadata in a write to /status. The letters stand for labels (l), annotations (a),
+ * finalizers (f) and ownerReferences (o). `stored` lists the fields that the write changes. `owned` lists the fields
+ * that the writer then owns in managedFields.
  */
 const cases: readonly (readonly [plural: string, stored: string, owned: string, spec: Fields, name?: string])[] = [
   ["pods", "laf", "laf", { containers }],
@@ -88,7 +89,7 @@ async function defineBoats(cluster: TestCluster): Promise<void> {
 }
 
 for (const verb of ["update", "patch", "apply"] as const)
-  test(`${verb} of /status changes and owns the metadata that it does in Kubernetes`, async () => {
+  test(`${verb} of /status changes metadata and managedFields as Kubernetes does`, async () => {
     for (const [plural, stored, owned, spec, name = "one"] of cases) {
       const cluster = await TestCluster.started();
       await cluster.create("serviceaccounts", { metadata: { name: "default" } });

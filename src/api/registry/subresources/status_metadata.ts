@@ -1,5 +1,6 @@
 /**
- * Which metadata a write to a status subresource changes. Kubernetes decides this per kind; 1.34 was probed for each.
+ * Defines which metadata fields a write to a status subresource can change. In Kubernetes this differs by kind. The
+ * rules here were determined by testing each kind against Kubernetes 1.34.
  */
 import type { AnyKind } from "../../../kinds/kind.ts";
 import { type ApiObject, copyJson, type StoredObject, setField } from "../object.ts";
@@ -10,7 +11,7 @@ type MetadataField = (typeof writableMetadata)[number];
 interface StatusMetadataRule {
   /** Fields that keep their stored value regardless of the request. */
   readonly reset: readonly MetadataField[];
-  /** Fields that the writer does not come to own in managedFields. For a few kinds this differs from `reset`. */
+  /** Fields that are not attributed to the writer in managedFields. For a few kinds this differs from `reset`. */
   readonly unowned: readonly MetadataField[];
 }
 
@@ -18,7 +19,10 @@ const changesAll: StatusMetadataRule = { reset: [], unowned: [] };
 const changesNone: StatusMetadataRule = { reset: writableMetadata, unowned: writableMetadata };
 const changesNoneButOwns: StatusMetadataRule = { reset: writableMetadata, unowned: [] };
 
-/** By "PLURAL.GROUP". Every other built-in kind changes all four fields. */
+/**
+ * The kinds with special rules, by "PLURAL.GROUP". For every other built-in kind, a status write can change all four
+ * fields.
+ */
 const exceptions: ReadonlyMap<string, StatusMetadataRule> = new Map([
   ["pods.", { reset: ["ownerReferences"], unowned: ["ownerReferences"] }],
   ["deployments.apps", { reset: ["labels"], unowned: ["labels"] }],
@@ -37,7 +41,7 @@ export function statusMetadataRule(kind: AnyKind): StatusMetadataRule {
   return kind.custom ? changesNoneButOwns : (exceptions.get(`${kind.plural}.${kind.group}`) ?? changesAll);
 }
 
-/** Gives `target` the values that `source` has for these fields. */
+/** Copies the given metadata fields from `source` to `target`. A field that `source` lacks is deleted from `target`. */
 export function copyMetadata(
   target: ApiObject,
   source: ApiObject | StoredObject,

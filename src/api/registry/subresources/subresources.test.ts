@@ -62,7 +62,7 @@ describe("a patch", () => {
     expect((await rejectionOf(cluster.patch("deployments", "web", merge, stale))).reason).toBe("Conflict");
   });
 
-  test("that changes nothing writes nothing", async () => {
+  test("is not written to the store if it changes nothing", async () => {
     const cluster = await withDeployment();
     const { writes } = cluster.store;
     await cluster.patch("deployments", "web", merge, { spec: { replicas: 1 } });
@@ -119,7 +119,7 @@ describe("status", () => {
     expect(patched.status).toMatchObject({ replicas: 2, readyReplicas: 1 });
   });
 
-  test("of a kind without one is 404", async () => {
+  test("returns 404 for a kind without a status subresource", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("configmaps", { metadata: { name: "web" } });
     expect((await rejectionOf(cluster.get("configmaps", "web", { subresource: "status" }))).code).toBe(404);
@@ -205,7 +205,7 @@ describe("pods", () => {
     ]);
   });
 
-  test("on a node terminate gracefully, until a delete with a grace period of 0", async () => {
+  test("on a node stay Terminating until they are deleted with a grace period of 0", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("pods", pod);
     await cluster.create("pods", bind("n1"), { name: "web", subresource: "binding" });
@@ -227,7 +227,7 @@ describe("pods", () => {
     expect((await rejectionOf(cluster.get("pods", "web"))).code).toBe(404);
   });
 
-  test("of a StatefulSet wait for their node even with a grace period of 0, unless the deletion is forced", async () => {
+  test("of a StatefulSet are deleted gracefully even if terminationGracePeriodSeconds is 0", async () => {
     const cluster = await TestCluster.started();
     const owner = { apiVersion: "apps/v1", kind: "StatefulSet", name: "db", uid: "1", controller: true };
     const spec = { ...pod.spec, terminationGracePeriodSeconds: 0 };
@@ -315,7 +315,7 @@ describe("pods", () => {
     );
   });
 
-  test("can be resized, which changes only CPU and memory and validates them", async () => {
+  test("can be resized, but only in CPU and memory and only to valid values", async () => {
     const cluster = await TestCluster.started();
     const where = { subresource: "resize" };
     const resources = { requests: { cpu: "100m", memory: "64Mi" }, limits: { memory: "64Mi" } };

@@ -12,7 +12,7 @@ import type { Registry, Subject } from "../registry.ts";
 
 /**
  * Runs admission for a subresource body that has a separate kind, such as a Binding, an Eviction or PodExecOptions.
- * Resolves to the mutated body and appends to `warnings`. Rejects with StatusError.
+ * Returns the mutated body and appends to `warnings`. Throws StatusError if the request is denied.
  */
 export async function admitSubresource(
   registry: Registry,

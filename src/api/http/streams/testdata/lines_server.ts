@@ -1,8 +1,9 @@
 /**
- * Run by pull_stream.test.ts on each runtime. Prints its port and CA, and serves numbered lines of 1 KiB.
- * - `/lines/NAME?count=N` sends N lines. It then waits forever, unless `after` is "end" or "fail". With `piped`, the
- *   lines pass through another stream, so the server has to read them from the ReadableStream.
- * - `/state/NAME` reports the state of that response, and `/abort/NAME` aborts it.
+ * A test server that pull_stream.test.ts runs on Bun and on Deno. It prints its port and CA, and serves numbered lines
+ * of 1 KiB.
+ * - `/lines/NAME?count=N` sends N lines and then waits forever. Add `after=end` to finish, or `after=fail` to throw.
+ * - The `piped` parameter adds a TransformStream, which forces the HTTP server to use the ordinary ReadableStream API.
+ * - `/state/NAME` reports the state of the response with that name, and `/abort/NAME` aborts the response.
  */
 
 import { abortResponse, type HttpHandler, whenWritten } from "../../../../env/http.ts";
