@@ -1,18 +1,25 @@
 /** The interface through which the API serves this node's images to other servers (node/images/DESIGN.md). */
 export interface ImageService {
-  /** Returns undefined if the image is not on this node or cannot be shared. */
+  /**
+   * Describes this node's copy of an image, so that another node can decide whether to download it. Returns undefined
+   * if the image is not on this node or must not be shared.
+   */
   offer(image: string): Promise<OfferedImage | undefined>;
-  /** The image in `docker save` format. Returns undefined if the name no longer refers to that ID. */
+  /** Streams the image in `docker save` format. Returns undefined if the name `image` no longer refers to `id`. */
   archive(image: string, id: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array> | undefined>;
 }
 
 export interface OfferedImage {
   readonly id: string;
+  /** True if the image was pulled without credentials. */
   readonly isPublic: boolean;
   readonly architecture?: string | undefined;
   readonly content?: string | undefined;
   readonly digest?: string | undefined;
 }
 
-/** The parameter `name` requests the offer. `name` and `id` together request the archive. */
+/**
+ * The route for sharing images. With the query parameter `name`, it returns the result of `offer`. With `name` and
+ * `id`, it returns the result of `archive`.
+ */
 export const imagePath = "/wherry/v1/image";

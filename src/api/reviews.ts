@@ -18,7 +18,10 @@ import type { Attributes, Authorizer } from "./authorization.ts";
 import type { Identity } from "./core.ts";
 import type { Procedure, Procedures } from "./registry/registry.ts";
 
-/** The review handlers, keyed by "PLURAL.GROUP". Without `tokens`, no TokenReview authenticates. */
+/**
+ * Returns the review handlers, keyed by "PLURAL.GROUP". If `tokens` is undefined, every TokenReview reports its token
+ * as unauthenticated.
+ */
 export function reviews(tokens: BearerTokens | undefined): Procedures {
   const all: readonly [AnyKind, Procedure][] = [
     [selfSubjectReviewKind, reviewSelf],

@@ -3,7 +3,8 @@ import type { SchemaCompiler } from "../kinds/custom/compiler.ts";
 let loading: Promise<SchemaCompiler> | undefined;
 
 /**
- * Loads the compiler for the patterns and CEL rules of custom resources. It takes 14 MB, so it is loaded on first use.
+ * Loads the compiler for the regular expressions and CEL rules in CRD schemas. It takes 14 MB of memory, so it is
+ * loaded on first use.
  */
 export function loadSchemaCompiler(): Promise<SchemaCompiler> {
   loading ??= load();

@@ -13,7 +13,10 @@ export class ServiceResolver {
     this.#storage = storage;
   }
 
-  /** Returns the ClusterIP and port, such as "10.43.17.4:443". Rejects with an Error that has Kubernetes' message. */
+  /**
+   * Returns the ClusterIP and port, such as "10.43.17.4:443". Throws an Error with Kubernetes' message if the Service
+   * cannot be used.
+   */
   async addressOf(namespace: string, name: string, port: number): Promise<string> {
     const entry = await this.#storage.get(objectKey(services, namespace, name));
     if (entry === undefined) throw new Error(`service "${name}" not found`);

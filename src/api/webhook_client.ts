@@ -26,8 +26,8 @@ export class WebhookClient {
   }
 
   /**
-   * Sends `body` as JSON and resolves to the parsed response. Rejects with an Error whose message matches Go's client:
-   * `Post "https://hook.default.svc:443/pods?timeout=10s": context deadline exceeded`.
+   * Sends `body` as JSON and returns the parsed response. Throws an Error with the same message as Go's HTTP client,
+   * such as `Post "https://hook.default.svc:443/pods?timeout=10s": context deadline exceeded`.
    */
   async post(config: DeepReadonly<WebhookClientConfig>, body: unknown, timeoutSeconds: number): Promise<unknown> {
     const { httpClient, clock } = this.#options;

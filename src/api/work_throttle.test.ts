@@ -4,7 +4,7 @@ import { VirtualClock } from "../sim/clock.ts";
 import { testServer } from "./http/http.test_support.ts";
 import { WorkThrottle } from "./work_throttle.ts";
 
-test("a short request is served between long bodies, not after all of them", async () => {
+test("a small request does not wait for all queued large request bodies", async () => {
   const { fetch, core } = testServer();
   const done: string[] = [];
   core.respond = ({ verb }) => {

@@ -12,14 +12,17 @@ export class WorkThrottle {
   #isRunning = false;
 
   /**
-   * `pause` is the idle time after a task, as a multiple of its duration. With 0, it yields for only one timer tick.
+   * `pause` is how long to stay idle after each task, as a multiple of the task's duration. With 0, the throttle yields
+   * for only one timer tick.
    */
   constructor(clock: Clock, pause = 1) {
     this.#clock = clock;
     this.#pause = pause;
   }
 
-  /** Resolves when the caller may run. The task consists of the synchronous work up to the caller's next `await`. */
+  /**
+   * Resolves when it is the caller's turn. The caller's task is the synchronous work from then until its next `await`.
+   */
   next(user: string): Promise<void> {
     return new Promise((begin) => {
       const userQueue = this.#waiting.get(user);

@@ -1,5 +1,6 @@
 /**
- * Tests that stored objects stay usable across Kubernetes versions: disabled fields, newer rules and newer defaults.
+ * Tests that stored objects stay usable across Kubernetes versions. It covers fields behind a disabled feature gate,
+ * and validation rules and defaults that are newer than an object.
  */
 import { describe, expect, test } from "bun:test";
 import { rejectionOf, TestCluster, valueAt } from "./cluster.test_support.ts";
@@ -14,7 +15,7 @@ const strict = { query: { fieldValidation: "Strict" } };
 const restored = { query: { restored: "true" } };
 const messageOf = async (request: Promise<unknown>) => (await rejectionOf(request)).message;
 
-describe("a field whose feature gate is off", () => {
+describe("a field behind a disabled feature gate", () => {
   const volumes = [{ name: "v", emptyDir: { mode: 0o700 } }];
   const spec = { containers, volumes, automountServiceAccountToken: false };
   const pod = { apiVersion: "v1", kind: "Pod", metadata, spec };
@@ -42,7 +43,7 @@ describe("a field whose feature gate is off", () => {
   });
 });
 
-describe("a rule that is newer than stored objects", () => {
+describe("a validation rule that is newer than stored objects", () => {
   const policy = (...cidrs: string[]) => ({
     metadata,
     spec: { podSelector: {}, ingress: [{ from: cidrs.map((cidr) => ({ ipBlock: { cidr } })) }] },
@@ -67,15 +68,18 @@ describe("a rule that is newer than stored objects", () => {
     ["pods", projecting({ clusterTrustBundle: { path: "ca" } }), "either name or signerName"],
   ] as const;
 
-  test.each(cases)("rejects new %s, but not a restore or an unrelated update (%#)", async (plural, spec, message) => {
-    const cluster = await TestCluster.started();
-    expect(await messageOf(cluster.create(plural, { metadata, spec }))).toContain(message);
-    await cluster.create(plural, { metadata, spec }, restored);
-    const patched = await cluster.patch(plural, "a", merge, { metadata: { labels: { a: "b" } } });
-    expect(valueAt(patched, "metadata.labels.a")).toBe("b");
-  });
+  test.each(cases)(
+    "rejects new %s, but allows a restore or an unrelated update (case %#)",
+    async (plural, spec, message) => {
+      const cluster = await TestCluster.started();
+      expect(await messageOf(cluster.create(plural, { metadata, spec }))).toContain(message);
+      await cluster.create(plural, { metadata, spec }, restored);
+      const patched = await cluster.patch(plural, "a", merge, { metadata: { labels: { a: "b" } } });
+      expect(valueAt(patched, "metadata.labels.a")).toBe("b");
+    },
+  );
 
-  test("lets a stored violation move, and rejects another one", async () => {
+  test("allows an existing invalid value to move within a list, but rejects a new one", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("networkpolicies", policy("10.0.0.1/8"), restored);
     await cluster.update("networkpolicies", "a", policy("192.0.2.0/24", "10.0.0.1/8"));
@@ -83,13 +87,13 @@ describe("a rule that is newer than stored objects", () => {
     expect([message.includes("10.0.0.1/8"), message.includes("10.0.0.2/8")]).toEqual([false, true]);
   });
 
-  test("rejects a file path outside a volume also in a restore", async () => {
+  test("rejects a file path outside its volume, even in a restore", async () => {
     const cluster = await TestCluster.started();
     const spec = projecting({ clusterTrustBundle: { name: "a", path: "../ca" } });
     expect(await messageOf(cluster.create("pods", { metadata, spec }, restored))).toContain("must not contain '..'");
   });
 
-  test("lets a controller create pods from a stored template, and older rules still apply", async () => {
+  test("does not apply to pods that a controller creates, and a restore must still pass older rules", async () => {
     const cluster = await TestCluster.started();
     const ownerReferences = [{ apiVersion: "apps/v1", kind: "ReplicaSet", name: "a", uid: "u", controller: true }];
     await cluster.create("pods", { metadata: { ...metadata, ownerReferences }, spec: cases[3][1] });
@@ -104,7 +108,7 @@ describe("fields that an earlier release does not know", () => {
   };
   const storage = { apiVersion: "storage.k8s.io/v1", metadata };
 
-  test("are not stored if they have their default, and are read with it", () => {
+  test("are omitted from the store if they have their default value, and are defaulted on read", () => {
     const driver = roundTrip({ ...storage, kind: "CSIDriver", spec: { preventPodSchedulingIfMissing: false } });
     expect(driver.text).not.toContain("prevent");
     expect(driver.read.spec).toEqual({ preventPodSchedulingIfMissing: false });
@@ -119,7 +123,7 @@ describe("fields that an earlier release does not know", () => {
   });
 });
 
-test("a strict patch drops a field that a newer release has stored, and rejects the client's own unknown field", () => {
+test("a strict patch rejects the client's unknown fields, but not those that a newer release stored", () => {
   const kind = new TestCluster().kinds.byKind("v1", "ConfigMap");
   if (kind === undefined) throw new Error("ConfigMaps are not served");
   const old = decodeStored("key", encodeStored({ apiVersion: "v1", kind: "ConfigMap", metadata, future: 1 }), 1);

@@ -71,7 +71,7 @@ describe("an Event served by two groups", () => {
     for (const watch of watches) watch.abort();
   });
 
-  test("is validated by the rules of the group that it is written through", async () => {
+  test("is validated by the rules of the API group that the client uses", async () => {
     const cluster = await versioned();
     const plain = { metadata: { name: "old" }, involvedObject: { kind: "Pod", namespace: "default" } };
     await cluster.create("events", plain, core);
@@ -216,7 +216,7 @@ const at = (version: string) => ({
 });
 
 describe("a kind with asynchronous conversion", () => {
-  test("delivers watch events in order, and no bookmark before them", async () => {
+  test("delivers watch events in order, and never lets a bookmark overtake them", async () => {
     const waiting: (() => void)[] = [];
     let slow = false;
     const kinds = boats("example.com/v2", () =>
@@ -278,7 +278,7 @@ describe("a kind with asynchronous conversion", () => {
   });
 });
 
-test("a mutating policy that is written as v1 is stored as v1beta1, which earlier releases read", async () => {
+test("a MutatingAdmissionPolicy created as v1 is stored as v1beta1 for older releases", async () => {
   const cluster = await TestCluster.started();
   const [group, plural] = ["admissionregistration.k8s.io", "mutatingadmissionpolicies"];
   const create = (expression: string) => {

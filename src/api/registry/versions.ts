@@ -6,7 +6,7 @@ import type { HubEvent } from "./watch/hub.ts";
 /** A result that is synchronous unless it requires a webhook call. */
 export type MaybePromise<T> = T | Promise<T>;
 
-/** Cached conversions, by kind. A changed definition creates new kinds, which invalidates the cache. */
+/** Cached conversions, by kind. A changed CRD creates new kind objects, so its old conversions are no longer found. */
 const conversions = new WeakMap<AnyKind, WeakMap<StoredObject, MaybePromise<StoredObject>>>();
 
 /**
@@ -131,7 +131,10 @@ export class ConvertedEvents {
     return this.#waiting.length;
   }
 
-  /** The revision up to which all events have been forwarded, given that they were received up to `delivered`. */
+  /**
+   * Returns the revision up to which all events have been converted and forwarded. `delivered` is the revision up to
+   * which events have been received.
+   */
   revision(delivered: number): number {
     const first = this.#waiting[0];
     return first === undefined ? delivered : Math.min(delivered, first.revision - 1);

@@ -6,7 +6,10 @@ import { serveClosedRoutes, serveForecast, serveTimeSeries } from "./stats_route
 
 const identity = { name: "ada", groups: [] };
 
-/** `permissions` lists what can be listed, such as "nodes/" or "secrets/shop". */
+/**
+ * Builds handler options for a user who can list only what `permissions` names. Each entry is RESOURCE/NAMESPACE, such
+ * as "secrets/shop", or "nodes/" for cluster-wide.
+ */
 function options(...permissions: readonly string[]): HttpOptions {
   const authorizer: Pick<Authorizer, "decide"> = {
     decide: (attributes) => ({
@@ -27,13 +30,13 @@ function options(...permissions: readonly string[]): HttpOptions {
   return { authorizer, stats } as unknown as HttpOptions;
 }
 
-test("the forecast requires listing nodes, and a Secret's certificate requires listing its namespace's Secrets", async () => {
+test("the forecast requires permission to list nodes, and includes certificates only from listable Secrets", async () => {
   await expect(serveForecast(options("secrets/shop"), identity)).rejects.toMatchObject({ code: 403 });
   expect(await (await serveForecast(options("nodes/"), identity)).json()).toEqual([]);
   expect(await (await serveForecast(options("nodes/", "secrets/shop"), identity)).json()).toEqual(["shop"]);
 });
 
-test("a namespace's time series requires listing its pods", async () => {
+test("a namespace's time series requires permission to list its pods", async () => {
   const get = (query: string) => serveTimeSeries(options("pods/shop"), identity, new URL(`https://n1/?${query}`));
   expect(await (await get("namespace=shop&steps=288")).json()).toEqual({
     namespace: "shop",
@@ -45,7 +48,7 @@ test("a namespace's time series requires listing its pods", async () => {
     await expect(get(wrong)).rejects.toMatchObject({ code: 400 });
 });
 
-test("closed routes are read with the caller's permissions", async () => {
+test("the list of blocked Ingresses requires permission to list Ingresses in all namespaces", async () => {
   await expect(serveClosedRoutes(options("ingresses/shop"), identity)).rejects.toMatchObject({ code: 403 });
   expect(await (await serveClosedRoutes(options("ingresses/"), identity)).json()).toEqual({ items: [] });
 });

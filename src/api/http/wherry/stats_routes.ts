@@ -5,7 +5,10 @@ import type { Identity } from "../../core.ts";
 import type { HttpOptions } from "../options.ts";
 import { jsonResponse, pathNotFound } from "../respond.ts";
 
-/** Requires the permission to list nodes. A Secret's certificate also requires listing Secrets in its namespace. */
+/**
+ * Serves data for predicting problems, such as certificate expiry. Requires the permission to list nodes. A certificate
+ * in a Secret is included only if the user can list Secrets in that namespace.
+ */
 export async function serveForecast({ stats, authorizer }: HttpOptions, identity: Identity): Promise<Response> {
   if (stats === undefined) return pathNotFound();
   const listing = { identity, verb: "list", group: "" };
@@ -14,13 +17,16 @@ export async function serveForecast({ stats, authorizer }: HttpOptions, identity
   return jsonResponse(200, await stats.forecast(isVisible));
 }
 
-/** Requires the permission for every object that the routes depend on, as `wherry doctor` does. */
+/**
+ * Lists the Ingresses that respond with 503 because their access control cannot be enforced. The user must be allowed
+ * to read every object that the result depends on, as for `wherry doctor`.
+ */
 export async function serveClosedRoutes({ stats, authorizer }: HttpOptions, identity: Identity): Promise<Response> {
   if (stats === undefined) return pathNotFound();
   return jsonResponse(200, { items: await stats.closedRoutes((read) => authorize(authorizer, { identity, ...read })) });
 }
 
-/** Requires the permission to list the namespace's pods. */
+/** Serves a namespace's recent statistics as a time series. Requires the permission to list the namespace's pods. */
 export async function serveTimeSeries(
   { stats, authorizer }: HttpOptions,
   identity: Identity,

@@ -171,7 +171,7 @@ test.each([
   ["pods", "web", "ephemeralcontainers"],
   ["pods", "web", "status"],
   ["namespaces", "default", "finalize"],
-])("an update of %s/%s/%s is rejected if it was meant for another object", async (resource, name, subresource) => {
+])("an update of %s/%s/%s is rejected if the body has another UID or name", async (resource, name, subresource) => {
   const cluster = await TestCluster.started();
   await cluster.create("pods", pod);
   const stored = await cluster.get(resource, name);

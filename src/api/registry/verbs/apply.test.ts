@@ -34,7 +34,7 @@ function apply(
 }
 
 describe("apply", () => {
-  test("of an unchanged configuration writes nothing and does not warn, even with 64-bit integers", async () => {
+  test("of an unchanged configuration with 64-bit integers is a no-op and repeats no warnings", async () => {
     const cluster = await TestCluster.started();
     const schema = { type: "object", properties: { size: { type: "integer", maximum: 9223372036854775807n } } };
     const definition = {
@@ -62,7 +62,7 @@ describe("apply", () => {
     }
   });
 
-  test("creates a missing object, returns 201 and records the owner", async () => {
+  test("creates a missing object, returns 201 and records the field manager", async () => {
     const cluster = await TestCluster.started();
     const { code, object } = await apply(cluster, "deployments", deployment());
     expect(code).toBe(201);
@@ -154,7 +154,7 @@ describe("apply", () => {
     expect(valueAt(without.object, "spec.replicas")).toBe(2);
   });
 
-  test("shares a field between appliers with the same value, until the last applier omits it", async () => {
+  test("keeps a field that two appliers set to the same value until both omit it", async () => {
     const cluster = await TestCluster.started();
     await apply(cluster, "configmaps", configMap({ a: "1" }), "one");
     await apply(cluster, "configmaps", configMap({ a: "1" }), "two");
@@ -162,7 +162,7 @@ describe("apply", () => {
     expect((await apply(cluster, "configmaps", configMap({}), "two")).object.data).toBeUndefined();
   });
 
-  test("supports dryRun, and rejects a missing manager, managedFields, another name and invalid fields", async () => {
+  test("supports dryRun and rejects invalid requests", async () => {
     const cluster = await TestCluster.started();
     const { writes } = cluster.store;
     const shown = await apply(cluster, "configmaps", configMap({ a: "1" }), "kubectl", { dryRun: "All" });
@@ -218,7 +218,7 @@ describe("apply", () => {
     });
   });
 
-  test("does not remove a field that an update also owns", async () => {
+  test("does not remove a field that another manager set with a create or update", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("configmaps", configMap({ a: "1", b: "1" }), { userAgent: "one" });
     await apply(cluster, "configmaps", configMap({ a: "1", c: "1" }));

@@ -85,7 +85,7 @@ export async function applyConfiguration(
     } catch (error) {
       if (!isNotFound(error) || subresource !== undefined) throw error;
     }
-    // So far the client has been authorized only to patch.
+    // The apply will create the object, but so far the client has been authorized only to patch.
     const { identity, namespace } = subject;
     const { group, plural: resource } = kind;
     authorize(registry.authorizer, { identity, verb: "create", group, resource, namespace, name });
@@ -109,7 +109,10 @@ export async function applyConfiguration(
   }
 }
 
-/** The managedFields of `applied`, without the applier's claim to values that are not in `desired`. */
+/**
+ * Returns the managedFields of `applied`, minus the applier's ownership of any change that the subresource discarded.
+ * `desired` is the object after those changes were discarded.
+ */
 function withoutDiscarded(kind: AnyKind, applier: Manager, applied: ApiObject, desired: ApiObject) {
   const { changed, removed } = changesOf(kind.schema, applied, desired);
   const owned = (readEntries(applied.metadata.managedFields) ?? []).map((entry) =>
@@ -171,7 +174,10 @@ function typedPatchError(
   return new StatusError(500, "", `failed to create typed patch object (${what}): ${list}`);
 }
 
-/** Restores the nulls that the type check drops. An applied null takes ownership of a field and removes its value. */
+/**
+ * Copies null values from the request body into `checked`, because the type check drops them. In server-side apply,
+ * null takes ownership of a field and removes its value.
+ */
 function keepNulls(checked: unknown, body: unknown): void {
   if (Array.isArray(checked) && Array.isArray(body))
     for (const [at, item] of checked.entries()) keepNulls(item, body[at]);
@@ -181,7 +187,10 @@ function keepNulls(checked: unknown, body: unknown): void {
     else if (Object.hasOwn(checked, field)) keepNulls(checked[field], value);
 }
 
-/** The fields that this request cannot change. The applier does not own them, even if the configuration has them. */
+/**
+ * Returns the fields that this request cannot change. The applier does not own them, even if its configuration sets
+ * them.
+ */
 function ignoredFields(kind: AnyKind, part: "main" | "status"): FieldSet {
   if (part === "main") return kind.status ? statusField : emptySet;
   const ignored: Record<string, FieldSet> = {};
@@ -229,7 +238,7 @@ async function apply(kind: AnyKind, application: ObjectApplyRequest, live: Reado
   }
 }
 
-/** A 409 with one cause per field and Kubernetes' message. */
+/** Builds the 409 for apply conflicts, with Kubernetes' message and one cause per field. */
 function conflictStatus(conflicts: readonly Owned[]): StatusError {
   const conflictsByOwner = conflicts.map((entry) => ({ owner: describe(entry), paths: pathsOf(entry.set) }));
   conflictsByOwner.sort((a, b) => (a.owner < b.owner ? -1 : 1));

@@ -25,7 +25,7 @@ class Model {
   data: Record<string, string> = {};
   readonly owners = new Map<string, Set<string>>();
 
-  /** Returns false, and changes nothing, if there is a conflict. */
+  /** Applies a write to the model. Returns false, and changes nothing, if there is a conflict. */
   write({ how, manager, data }: Write): boolean {
     const me = `${manager} ${how === "update" ? "Update" : "Apply"}`;
     const ownersOf = (key: string) => this.owners.get(key) ?? new Set<string>();
@@ -58,12 +58,13 @@ function ownersIn(object: unknown): Map<string, Set<string>> {
   return owners;
 }
 
-test("values and owners match the model after any sequence of applies and updates, and a repeated write is a no-op", async () => {
+test("values and field managers match the model after any sequence of applies and updates", async () => {
   await fc.assert(
     fc.asyncProperty(writes, async (sequence) => {
       const cluster = await TestCluster.started();
       const model = new Model();
-      // The "base" manager always owns a label, because an object without managers is not tracked.
+      // Let the "base" manager own a label throughout, because the server stops tracking fields once an object has no
+      // managers.
       const base = { apiVersion: "v1", kind: "ConfigMap", metadata: { name: "web", labels: { kept: "1" } } };
       const query = { fieldManager: "base", force: "true" };
       const type = { name: "web", patchType: "application/apply-patch+yaml" };
@@ -71,7 +72,8 @@ test("values and owners match the model after any sequence of applies and update
       for (const write of sequence) {
         const { how, manager, data } = write;
         const body = { ...base, data: { ...data } };
-        // Omit an empty map, because applying it would own the map itself, which the model does not cover.
+        // Omit `data` if it is empty. Applying an empty map takes ownership of the map itself, which the model does not
+        // cover.
         const applied = Object.keys(data).length === 0 ? {} : { data: { ...data } };
         const config = { apiVersion: "v1", kind: "ConfigMap", ...applied };
         const where = { ...type, query: { fieldManager: manager, force: String(how === "force") } };

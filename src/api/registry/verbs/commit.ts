@@ -4,13 +4,13 @@ import type { Registry } from "../registry.ts";
 import { type Entry, isStoreError, type ObjectChange, type Outcome } from "../storage/object_storage.ts";
 import { convertedEntry, storedForm } from "../versions.ts";
 
-/** The object under `key`, in the version of `kind`. */
+/** Reads the object stored under `key`, converted to the API version of `kind`. */
 export async function findObject(registry: Registry, kind: AnyKind, key: string): Promise<Entry | undefined> {
   const entry = await registry.storage.get(key);
   return entry && convertedEntry(kind, entry);
 }
 
-/** Writes an object and updates quota usage. Rejects with Forbidden if a quota does not allow the write. */
+/** Writes an object and updates quota usage. Throws Forbidden if a quota does not allow the write. */
 export function commitObject(registry: Registry, kind: AnyKind, change: Charge): Promise<Outcome> {
   return registry.quotas.commit(kind, change, (complete) => commitVersion(registry, kind, complete));
 }

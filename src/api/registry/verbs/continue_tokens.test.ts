@@ -17,7 +17,7 @@ async function withFiveObjects() {
   return { cluster, page };
 }
 
-test("a token expires five minutes after the first page on an idle store, and the list can be finished", async () => {
+test("a continue token expires after five minutes, and the 410 has a token for the rest of the list", async () => {
   const { cluster, page } = await withFiveObjects();
   const first = await page();
   cluster.clock.advance(290_000);
@@ -37,7 +37,7 @@ test("a token expires five minutes after the first page on an idle store, and th
   expect(await page(rest.token)).toEqual({ names: ["e"], token: "", version: rest.version });
 });
 
-test("a token without an age, as older servers issue it, is accepted", async () => {
+test("a continue token without an issue time, as older servers create it, is accepted", async () => {
   const { cluster, page } = await withFiveObjects();
   const { version } = await page();
   cluster.clock.advance(600_000);

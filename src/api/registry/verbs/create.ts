@@ -15,10 +15,13 @@ import { admissionOptions, type WriteOptions } from "./query.ts";
 /** The maximum length of a generated name, including the random suffix, as in Kubernetes. */
 const generatedNameLength = 63;
 const attempts = 20;
-/** A kubelet registers its Node with a status. For all other kinds, the status is cleared on creation. */
+/**
+ * The resources that keep the client's status on creation, because a kubelet registers its Node with a status. For all
+ * other resources, the status is cleared.
+ */
 const keepsStatus: readonly string[] = ["nodes"];
 
-/** Stores a new object. Rejects with AlreadyExists, Invalid, Forbidden, or an admission error. */
+/** Stores a new object. Throws AlreadyExists, Invalid, Forbidden, or an admission error. */
 export async function createObject(
   registry: Registry,
   subject: Subject,
@@ -53,7 +56,8 @@ export async function createObject(
 
   const claims = claimsOf(registry, kind);
   for (let attempt = 1; ; attempt++) {
-    // Allocate on a copy, so that a retry after a lost race picks new values for the unset fields.
+    // If values such as a ClusterIP must be allocated, work on a copy of the body. If a concurrent request takes the
+    // same value, the retry then starts from the unset fields again and picks new values.
     const object = claims ? copyJson(body) : body;
     const admission = admissionRequest(subject, {
       kind,

@@ -34,7 +34,7 @@ describe("create", () => {
     expect(error.message).toBe('configmaps "web" already exists');
   });
 
-  test("fails without Retry-After if the store is unavailable, because the write may have been applied", async () => {
+  test("fails without Retry-After if the store is unavailable", async () => {
     const cluster = await TestCluster.started();
     cluster.store.beforeTxn = () => Promise.reject(new StoreError("Unavailable", "There is no leader"));
     const error = await rejectionOf(cluster.create("configmaps", configMap("web")));
@@ -62,7 +62,7 @@ describe("create", () => {
     expect(await cluster.list("configmaps")).toHaveLength(3);
   });
 
-  test("ignores status and identity that a client sends", async () => {
+  test("ignores the status, UID and creationTimestamp that a client sends", async () => {
     const cluster = await TestCluster.started();
     const object = await cluster.create("services", {
       metadata: { name: "web", uid: "mine", creationTimestamp: "2000-01-01T00:00:00Z", generation: 7 },
@@ -271,7 +271,7 @@ describe("update", () => {
     );
   });
 
-  test("that changes nothing writes nothing", async () => {
+  test("is not written to the store if it changes nothing", async () => {
     const cluster = await TestCluster.started();
     const old = await cluster.create("configmaps", configMap("web", { a: "1" }));
     const { writes } = cluster.store;
@@ -325,7 +325,7 @@ describe("delete", () => {
     expect((await rejectionOf(cluster.get("configmaps", "web"))).message).toBe('configmaps "web" not found');
   });
 
-  test("returns the object for the kinds where Kubernetes does", async () => {
+  test("returns the deleted object for the same kinds as Kubernetes", async () => {
     const cluster = await TestCluster.started();
     const spec = { containers: [{ name: "web", image: "web:1" }] };
     const created = [
@@ -441,7 +441,7 @@ describe("list", () => {
     expect(valueAt(last.object, "items.0.metadata.name")).toBe("e");
   });
 
-  test("continued after compaction is 410 Expired, with a token for the remainder at the current revision", async () => {
+  test("returns 410 Expired with a new continue token if the revision was compacted between pages", async () => {
     const cluster = await TestCluster.started();
     for (const name of ["a", "b", "c"]) await cluster.create("configmaps", configMap(name));
     const first = await cluster.send("list", "configmaps", { query: { limit: "1" } });

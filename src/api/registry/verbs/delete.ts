@@ -33,20 +33,23 @@ export interface DeleteRequest {
 
 export interface DeleteResult {
   /**
-   * If `gone`, the last state at the deletion's revision. Otherwise the current state of the object, which is waiting
-   * for its grace period or finalizers.
+   * If `gone` is true, the object's last state, with the resourceVersion of the deletion. Otherwise the object's
+   * current state, as it waits for its grace period or finalizers.
    */
   readonly object: StoredObject;
   readonly gone: boolean;
 }
 
 const maxAttempts = 50;
-/** The grace period is capped at 100 years, because a time in the far future cannot be formatted as RFC 3339. */
+/**
+ * The maximum grace period, 100 years. A deletionTimestamp much further in the future could not be formatted as RFC
+ * 3339.
+ */
 const maxGraceSeconds = 100 * 365 * 86_400;
 const orphan = "orphan";
 const foreground = "foregroundDeletion";
 
-/** Reads DeleteOptions leniently, from the body (with or without kind) and from the query. Throws 400 and 422. */
+/** Reads DeleteOptions from the body, where `kind` is optional, and from the query. Throws StatusError 400 or 422. */
 export function parseDeleteOptions(body: unknown, query: Query): DeleteRequest {
   const options = bodyOptions(body);
   const dryRun = options.dryRun?.[0] ?? query.dryRun ?? "";
@@ -98,9 +101,9 @@ function numberOf(text: string | undefined): number | undefined {
 }
 
 /**
- * Deletes the object, or marks it for deletion if it has a grace period or finalizers. Rejects with NotFound, Conflict
- * (preconditions) or Forbidden. `admitted` skips admission if the enclosing request, an eviction, has already passed
- * it.
+ * Deletes the object, or marks it for deletion if it has a grace period or finalizers. Throws NotFound, Forbidden, or
+ * Conflict if a precondition fails. Set `admitted` to skip admission if the deletion is part of an eviction that was
+ * already admitted.
  */
 export async function deleteObject(
   registry: Registry,
@@ -233,8 +236,8 @@ function markForDeletion(
 }
 
 /**
- * Sets the garbage collector's finalizers from the request's propagation policy. Without a policy, the object's
- * existing finalizers or the kind's default apply.
+ * Sets the garbage collector's finalizers from the request's propagation policy. If the request has no policy, existing
+ * garbage collector finalizers are kept. If there are none either, the kind's default policy applies.
  */
 function setPropagationFinalizers(
   metadata: ApiObject["metadata"],

@@ -22,7 +22,7 @@ import { getObject, listByPages, listObjects } from "./read.ts";
 import { success } from "./success.ts";
 import { type Change, copyPreconditions, updateObject } from "./update.ts";
 
-/** Executes an authorized request. Rejects with StatusError or StoreError. */
+/** Executes an authorized request. Throws StatusError or StoreError. */
 export function dispatch(registry: Registry, subject: Subject, request: CoreRequest): Promise<CoreResponse> {
   const { kind } = subject;
   if (request.verb === "create") {
@@ -119,7 +119,10 @@ function onSubresource(call: Call, subresource: string): Promise<CoreResponse> {
   throw unknownResource();
 }
 
-/** Handles a subresource that returns the full object but can change only a part of it. */
+/**
+ * Handles a subresource that returns the full object but can change only a part of it. `limit` discards the changes
+ * that the subresource does not allow.
+ */
 async function onPart(
   call: Call,
   part: Change["part"],
@@ -228,7 +231,7 @@ async function removeCollection(call: Call): Promise<unknown> {
 }
 
 function respond(call: Call, object: unknown, code = 200): CoreResponse {
-  // A patch that is retried after a conflict would otherwise repeat its warnings.
+  // Deduplicate the warnings, because a patch that is retried after a conflict adds them again.
   return { code, object, warnings: [...new Set(call.warnings)] };
 }
 

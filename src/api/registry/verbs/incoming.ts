@@ -24,7 +24,7 @@ export function checkedBody(
 }
 
 function withMetadata(kind: AnyKind, object: KubeObject): ApiObject {
-  // A shallow copy is enough: metadata is copied, and the caller has handed over the rest of the body.
+  // A shallow copy is enough, because metadata is copied separately and the caller does not use the body afterwards.
   return {
     ...object,
     apiVersion: kind.apiVersion,
@@ -33,7 +33,10 @@ function withMetadata(kind: AnyKind, object: KubeObject): ApiObject {
   };
 }
 
-/** Kubernetes serializes spec and status even if they are empty, and clients rely on that. */
+/**
+ * Adds an empty spec and status to a built-in object that lacks them. Kubernetes serializes both even if they are
+ * empty, and clients rely on that.
+ */
 export function ensureSpecAndStatus(kind: AnyKind, object: ApiObject): void {
   if (kind.custom) return;
   for (const part of ["spec", "status"])
@@ -41,8 +44,8 @@ export function ensureSpecAndStatus(kind: AnyKind, object: ApiObject): void {
 }
 
 /**
- * Sets the namespace from the URL, and rejects a body with a different one. A cluster-scoped object's namespace, which
- * Helm charts often set, is dropped.
+ * Sets the object's namespace from the URL, and rejects a body with a different namespace. For a cluster-scoped object,
+ * the namespace is dropped instead, because Helm charts often set one.
  */
 export function resolveNamespace(kind: AnyKind, object: ApiObject, namespace: string | undefined): void {
   const { metadata } = object;

@@ -8,8 +8,9 @@ import type { Owned } from "../../fields/managers.ts";
 import { type ApiObject, copyJson, type Fields } from "../object.ts";
 
 /**
- * Supports migrating from `kubectl apply` to `kubectl apply --server-side`. Client-side apply records its configuration
- * in this annotation. Fields that still match it belong to kubectl and do not conflict, regardless of their manager.
+ * The annotation in which client-side `kubectl apply` records its configuration. To support migrating to `kubectl apply
+ * --server-side`, fields that still have the recorded value are treated as kubectl's. They cause no conflict, whichever
+ * manager owns them.
  */
 export const lastApplied = "kubectl.kubernetes.io/last-applied-configuration";
 /** The maximum total size of an object's annotations, in bytes. */

@@ -12,7 +12,7 @@ import { integerOf, revisionOf } from "./query.ts";
 
 /** The start key and revision of a list. */
 export interface ListCursor {
-  /** 0 means the newest revision. */
+  /** The exact revision to list at. 0 means the newest revision. */
   readonly revision: number;
   /** The first key, without the collection's prefix. */
   readonly start: string;
@@ -20,14 +20,20 @@ export interface ListCursor {
   readonly atLeast: number;
   /** True if a stale read is acceptable (resourceVersion=0). */
   readonly any: boolean;
-  /** When the first page was served, in seconds since the epoch. Only in a continue token that pins a revision. */
+  /**
+   * When the first page was served, in seconds since the epoch. Set only for a continue token that refers to a fixed
+   * revision.
+   */
   readonly issuedAt?: number;
 }
 
-/** Kubernetes' tokens expire with etcd's compaction, after five to ten minutes. */
+/** How long a continue token is valid. In Kubernetes, tokens expire when etcd compacts, after five to ten minutes. */
 const tokenLifetimeSeconds = 300;
 
-/** A token carries its age, because an idle store does not compact: that would be a write. */
+/**
+ * Whether the continue token has expired. The token records its issue time, because compaction cannot be relied on to
+ * expire it: an idle store never compacts, to avoid writes.
+ */
 export function isTokenExpired({ issuedAt }: ListCursor, nowMs: number): boolean {
   return issuedAt !== undefined && Math.floor(nowMs / 1000) - issuedAt > tokenLifetimeSeconds;
 }
@@ -84,7 +90,7 @@ export function checkWatchOptions({
   throwIfInvalid(errors);
 }
 
-/** The revision in a token that continues an expired list at the newest revision. */
+/** The placeholder revision in a token that continues an expired list. It means "use the newest revision". */
 const newest = -1;
 
 export function continueToken(revision: number, start: string, issuedAt?: number): string {
@@ -108,7 +114,10 @@ function readToken(token: string): Pick<ListCursor, "revision" | "start" | "issu
   return { revision: rv, start, ...(typeof issuedAt === "number" ? { issuedAt } : {}) };
 }
 
-/** 410 for a compacted revision or an expired token. A continued list gets a token for an inconsistent remainder. */
+/**
+ * Builds the 410 for a compacted revision or an expired continue token. For a paginated list, it includes a new token
+ * that fetches the remaining items at the newest revision.
+ */
 export function resourceVersionTooOld(cursor: ListCursor, cause?: unknown): StatusError {
   if (cursor.start === "")
     return new StatusError(410, "Expired", "The resourceVersion for the provided list is too old.", undefined, cause);
@@ -120,7 +129,10 @@ export function resourceVersionTooOld(cursor: ListCursor, cause?: unknown): Stat
   return new StatusError(410, "Expired", text, undefined, cause, { continue: continueToken(newest, cursor.start) });
 }
 
-/** The error for a future resourceVersion. Clients take it to mean that the server is lagging, and retry. */
+/**
+ * Builds the error for a resourceVersion that the server has not reached yet. Clients conclude that the server is
+ * lagging, and retry.
+ */
 export function resourceVersionTooLarge(wanted: number, present: number): StatusError {
   return new StatusError(504, "Timeout", `Too large resource version: ${wanted}, current: ${present}`, {
     causes: [{ reason: "ResourceVersionTooLarge", message: "Too large resource version" }],

@@ -9,7 +9,7 @@ import { ManualClock, silentLog, TestCluster, valueAt } from "../cluster.test_su
 import { keyBytes, objectKey } from "../storage/keys.ts";
 import { encodeStored } from "../storage/stored_value.ts";
 
-/** More objects than the decoded-object cache holds. */
+/** The number of stored objects. It exceeds the size of the decoded-object cache. */
 const count = 20_100;
 const nameOf = (number: number) => `c-${String(number).padStart(5, "0")}`;
 let store: Store;
@@ -96,7 +96,7 @@ test("a very long list yields to the event loop and does not evict cached object
   expect(await cluster.get("configmaps", nameOf(7))).toBe(cached);
 });
 
-test("concurrent long lists resume one at a time, so that other requests wait for at most one", async () => {
+test("concurrent long lists resume one at a time after yielding", async () => {
   const clock = new BusyClock();
   const cluster = new TestCluster({ store, clock });
   await Promise.all(Array.from({ length: 5 }, () => cluster.list("configmaps")));

@@ -76,7 +76,7 @@ describe("metadata.managedFields", () => {
     ]);
   });
 
-  test("include a struct itself if it is a pointer in Go, and otherwise only its fields", async () => {
+  test("list a struct field itself only if it is a pointer in Kubernetes' Go types", async () => {
     const cluster = await TestCluster.started();
     const pod = { metadata: { labels: { app: "web" } }, spec: { containers: [{ name: "nginx", image: "nginx" }] } };
     const controller = { metadata: { name: "web" }, spec: { selector: { app: "web" }, template: pod } };
@@ -123,7 +123,7 @@ describe("metadata.managedFields", () => {
     expect(valueAt(found["kubectl-create Update"], "f:spec.f:replicas")).toBeUndefined();
   });
 
-  test("drop removed fields, and managers that own nothing", async () => {
+  test("drop removed fields and empty entries", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("configmaps", configMap({ a: "1" }), { userAgent: "one" });
     await cluster.update("configmaps", "web", configMap({ a: "1", b: "1" }), { userAgent: "two" });
@@ -132,7 +132,7 @@ describe("metadata.managedFields", () => {
     });
   });
 
-  test("keep their time on a no-op, and reuse the field set when only values change", async () => {
+  test("keep their timestamp on a no-op, and reuse the field set if only values change", async () => {
     const cluster = await TestCluster.started();
     const before = await cluster.create("configmaps", configMap({ a: "1" }), { userAgent: "one" });
     cluster.clock.advance(60_000);
@@ -177,7 +177,7 @@ describe("metadata.managedFields", () => {
     },
   );
 
-  test("can be edited by a client, and are preserved if the client omits them or sends invalid entries", async () => {
+  test("can be edited by a client, but omitted or invalid entries leave them unchanged", async () => {
     const cluster = await TestCluster.started();
     const created = await cluster.create("configmaps", configMap({ a: "1" }), { userAgent: "one" });
     expect(owners(await cluster.update("configmaps", "web", configMap({ a: "1" })))).toEqual(owners(created));
@@ -189,7 +189,7 @@ describe("metadata.managedFields", () => {
     expect(owners(await cluster.patch("configmaps", "web", merge, { metadata: garbled }))).toEqual(owners(object));
   });
 
-  test("cannot be forced by a patch other than apply", async () => {
+  test("cannot be overridden with force=true in a non-apply patch", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("configmaps", configMap({ a: "1" }));
     const patch = cluster.patch("configmaps", "web", merge, { data: { a: "2" } }, { query: { force: "true" } });

@@ -59,8 +59,9 @@ export function ownedByCreator(
 }
 
 /**
- * The managedFields of an updated object. `requested` has the entries that the client sent. Valid entries replace the
- * stored ones, and `[]` or `[{}]` clears them. An object without managedFields is not tracked until it is applied.
+ * Returns the managedFields of an updated object. `requested` has the entries that the client sent. Valid entries
+ * replace the stored ones, and `[]` or `[{}]` clears them. If an object has no managedFields, its fields are not
+ * tracked until the next server-side apply.
  *
  * Unchanged entries and field sets are reused, so a repeated update such as a heartbeat costs only a comparison and a
  * new timestamp.
@@ -97,7 +98,7 @@ function isReset(entries: readonly ManagedFieldsEntry[]): boolean {
 }
 
 export function entriesOf(object: StoredObject): Entries {
-  // The entries are shared with the stored object and must not be modified, which the draft's type cannot express.
+  // The cast drops `readonly`. The entries are still shared with the stored object and must not be modified.
   return object.metadata.managedFields as Entries;
 }
 

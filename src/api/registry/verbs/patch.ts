@@ -21,7 +21,8 @@ export interface Patch {
 /** Applies the patch to `old` and checks the result's types. Throws StatusError 400, 415 or 422. */
 export function patchedObject(kind: AnyKind, old: StoredObject, patch: Patch, warnings: string[]): ApiObject {
   if (kind.custom && patch.type === "application/strategic-merge-patch+json") throw unknownPatchType(false);
-  // Only a JSON patch mutates nested values in place. The other types can share managedFields, which is large.
+  // Only a JSON patch mutates nested values in place, so only it needs a full copy. The other patch types can share
+  // managedFields, which is large, with the stored object.
   const present = patch.type === "application/json-patch+json" ? copyJson<unknown>(old) : draftOf(old);
   const result = applyPatch(kind.schema, present, patch);
   let object: ApiObject;
@@ -29,19 +30,21 @@ export function patchedObject(kind: AnyKind, old: StoredObject, patch: Patch, wa
     object = checkedBody(kind, result, patch.fieldValidation, patch.decodeProblems, warnings);
   } catch (error) {
     if (!(error instanceof StatusError)) throw error;
-    // A newer release may have stored fields that this one does not know. They are not the client's fault.
+    // A newer release may have stored fields that this release does not recognize. The client is not at fault, so retry
+    // on the stored object without those fields.
     const stored = kind.custom ? undefined : checkObject(kind, old);
     // Safe cast: the check removes only unknown fields.
     if (stored?.problems.length) return patchedObject(kind, stored.object as StoredObject, patch, warnings);
     throw invalid(kind, old.metadata.name, [invalidValue("patch", patch.body, error.message)]);
   }
-  // A patch without a resourceVersion applies to any revision, so drop the inherited one. This is also safe if the
-  // patch specifies the current version: after a concurrent write, the patch is reapplied and then conflicts.
+  // A patch without a resourceVersion applies to any revision, so drop the resourceVersion that was inherited from the
+  // stored object. This is also safe if the patch itself specifies the current resourceVersion: after a concurrent
+  // write, the patch is applied again, and its resourceVersion then causes a conflict.
   if (object.metadata.resourceVersion === old.metadata.resourceVersion) delete object.metadata.resourceVersion;
   return object;
 }
 
-/** May mutate `present`. */
+/** Applies a JSON, merge or strategic merge patch to `present`, which may be mutated. */
 export function applyPatch(schema: Message, present: unknown, { type, body }: Patch): unknown {
   if (!isRecord(present)) throw badRequest("only an object can be patched");
   try {
@@ -73,7 +76,10 @@ function objectPatch(body: unknown): Fields {
   return body;
 }
 
-/** `strategic` is whether to list strategic merge patch. Custom resources have no merge keys and do not support it. */
+/**
+ * Builds the 415 for an unsupported patch type. `strategic` is whether to list strategic merge patch as accepted, which
+ * it is not for custom resources.
+ */
 export function unknownPatchType(strategic = true): StatusError {
   const merges = ["application/merge-patch+json", ...(strategic ? ["application/strategic-merge-patch+json"] : [])];
   return new StatusError(

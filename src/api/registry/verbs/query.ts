@@ -24,11 +24,17 @@ export interface WriteOptions {
   readonly dryRun: boolean;
   readonly fieldValidation: "Strict" | "Warn" | "Ignore";
   readonly fieldManager: string;
-  /** `restored=true`: the object is from a backup, so it may break rules that are newer than the backup. */
+  /**
+   * Set by the query parameter `restored=true`. The object comes from a backup, so it may violate validation rules that
+   * are newer than the backup.
+   */
   readonly isRestored?: boolean;
 }
 
-/** `optionsKind` is CreateOptions, UpdateOptions or PatchOptions. It appears in error messages, as in Kubernetes. */
+/**
+ * Parses the query of a write request. `optionsKind` is CreateOptions, UpdateOptions or PatchOptions. It appears in
+ * error messages, as in Kubernetes.
+ */
 export function writeOptions(query: Query, optionsKind: string, userAgent: string | undefined): WriteOptions {
   const errors: FieldError[] = [];
   const dryRun = query.dryRun ?? "";
@@ -72,6 +78,7 @@ function managerOf(userAgent: string): string {
 export interface Selection {
   /** Set if the field selector requires an exact name. */
   readonly name: string | undefined;
+  /** True if there are no selectors, so that every object matches. */
   readonly everything: boolean;
   /** Set if the field selector requires a value of an indexable field. */
   readonly indexedTerm: IndexedTerm | undefined;

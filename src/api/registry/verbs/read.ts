@@ -50,7 +50,10 @@ export async function listObjects(registry: Registry, subject: Subject, query: Q
   return (await listByPages(registry, subject, query, Number.POSITIVE_INFINITY)).list;
 }
 
-/** A list up to this length is read completely before the response starts, so that errors can still be reported. */
+/**
+ * A list with up to this many items is read completely before the response starts, so that an error can still be
+ * returned as an HTTP status.
+ */
 const maxBufferedItems = 5000;
 
 interface PagedList {
@@ -59,7 +62,11 @@ interface PagedList {
   readonly rest?: AsyncIterable<readonly StoredObject[]>;
 }
 
-/** Returns `rest` only if more than `maxBuffered` objects must be scanned and no conversion can fail midway. */
+/**
+ * Lists objects. If more than `maxBuffered` objects must be scanned, only the first page is in `list`, and the others
+ * are streamed through `rest`. Kinds with several API versions are never streamed, because a conversion could fail
+ * midway.
+ */
 export async function listByPages(
   registry: Registry,
   subject: Subject,
@@ -84,8 +91,9 @@ export async function listByPages(
 const expiredListKey = keyBytes("/wherry/expired-list");
 
 /**
- * In Kubernetes the remainder of an expired list always has a newer resourceVersion, because compaction is itself a
- * write. If nothing was written since the first page, one empty write does the same here.
+ * Advances the store's revision with an empty write, if it is still `revision`. In Kubernetes, the rest of an expired
+ * list always has a newer resourceVersion, because compaction is itself a write. This function gives clients the same
+ * behavior on an idle store.
  */
 async function advancePast({ storage: { store }, log }: Registry, revision: number): Promise<void> {
   if (store.status().revision !== revision) return;

@@ -20,7 +20,7 @@ import { ensureSpecAndStatus, resolveNamespace } from "./incoming.ts";
 import { entriesOf, type FieldManager, isUnchanged, ownersAfter } from "./managed_fields.ts";
 import { admissionOptions, type WriteOptions } from "./query.ts";
 
-/** The maximum number of attempts for an unconditional update that conflicts with concurrent writes. */
+/** The maximum number of attempts for an update without a resourceVersion, which is retried after concurrent writes. */
 const maxAttempts = 50;
 export const modified = "the object has been modified; please apply your changes to the latest version and try again";
 
@@ -39,12 +39,12 @@ export interface Change {
    * The part of the object that the request can change:
    * - "main": everything except status.
    * - "status": status, and the metadata that status_metadata.ts allows.
-   * - "exact": a change to metadata or spec that the registry builds itself. It skips the kind's validation.
+   * - "exact": whatever `desiredFrom` returns. For changes that the server builds itself. Validation is skipped.
    */
   readonly part: "main" | "status" | "exact";
   /**
-   * The manager that owns the changed fields. "precomputed" keeps the desired object's managedFields (apply). If
-   * absent, no manager is recorded (a binding).
+   * The field manager that will own the changed fields. "precomputed" keeps the managedFields of the desired object, as
+   * server-side apply requires. If absent, no manager is recorded, as for a pod binding.
    */
   readonly manager?: FieldManager | "precomputed";
   readonly view?: AdmissionView;
@@ -56,6 +56,7 @@ export interface Change {
 /** The object that admission sees if the subresource has a separate kind, such as Scale. */
 export interface AdmissionView {
   readonly kind: GroupVersionKind;
+  /** Builds the view, such as a Scale, from the real object. */
   show(object: StoredObject): StoredObject;
   /** Copies admission's mutations from the view to the real object. */
   take(object: ApiObject, shown: ApiObject): void;
@@ -67,7 +68,10 @@ export interface Changed {
   readonly removed: boolean;
 }
 
-/** Performs every update of an existing object. Rejects with NotFound, Conflict, Invalid, or an admission error. */
+/**
+ * Updates an existing object. All updates and patches go through this function. Throws NotFound, Conflict, Invalid, or
+ * an admission error.
+ */
 export async function updateObject(registry: Registry, subject: Subject, change: Change): Promise<Changed> {
   const { kind, namespace } = subject;
   const key = objectKey(kind, namespace, change.name);
@@ -127,13 +131,16 @@ function settled(registry: Registry, key: string, entry: Entry | undefined, last
   return { object: deepFreeze(last), removed: true };
 }
 
-/** Copies the fields with which a request identifies the object that it means to change. */
+/** Copies the name, UID and resourceVersion, which identify the object and revision that a request is meant for. */
 export function copyPreconditions(target: ApiObject, { metadata }: ApiObject): void {
   const { name, uid, resourceVersion } = metadata;
   Object.assign(target.metadata, { name, uid, resourceVersion });
 }
 
-/** Returns true if `object` specifies a resourceVersion, which makes the update conditional. */
+/**
+ * Throws Conflict if the UID or resourceVersion in `object` does not match `old`. Returns true if `object` specifies a
+ * resourceVersion, which makes the update conditional.
+ */
 function checkPreconditions(kind: AnyKind, name: string, object: ApiObject, old: StoredObject): boolean {
   const { uid = "", resourceVersion = "" } = object.metadata;
   if (uid !== "" && uid !== old.metadata.uid)
@@ -147,7 +154,10 @@ function checkPreconditions(kind: AnyKind, name: string, object: ApiObject, old:
   return true;
 }
 
-/** Prepares `desired` for storage: restores metadata, then runs defaulting, admission, the strategy and validation. */
+/**
+ * Prepares `desired` for storage. Restores immutable metadata, then runs defaulting, admission, the kind's update hooks
+ * and validation.
+ */
 async function prepare(
   registry: Registry,
   subject: Subject,
@@ -204,6 +214,7 @@ async function prepare(
     const warnings = metadataWarnings(desired.metadata);
     // Do not repeat the warnings for a no-op update.
     if (warnings.length > 0 && !isUnchanged(desired, old)) change.warnings.push(...warnings);
+    // Some kinds return their warnings only if the update changes the generation, that is, the spec.
     if (!kind.warnsOfNewGenerationsOnly || desired.metadata.generation !== old.metadata.generation)
       change.warnings.push(...(kind.warnings?.(desired, old) ?? []));
   }

@@ -9,16 +9,22 @@ import type { HubEvent, WatchHub } from "./hub.ts";
 import { type PacedListener, PacedSubscription } from "./paced_subscription.ts";
 import type { WatchFilter } from "./watch_filter.ts";
 
-/** The maximum number of events that wait for conversion, which may call a webhook for each. */
+/**
+ * The maximum number of events that can wait for conversion to the client's API version. Each conversion may call a
+ * webhook.
+ */
 const maxPendingConversions = 100;
 
-/** Fills one client's queue with the changes after a revision, converted to the client's version and filtered. */
+/**
+ * Fills one watch client's queue with the changes after a revision, converted to the client's API version and filtered
+ * by its selectors.
+ */
 export class ChangeFeed implements PacedListener {
   readonly #queue: WatchEventQueue;
   readonly #filter: WatchFilter;
   readonly #from: number;
   readonly #conversion: ConvertedEvents | undefined;
-  /** Undefined while the constructor delivers the hub's retained events. */
+  /** Undefined during the constructor, in which the WatchHub may already deliver its retained events. */
   readonly #subscription: PacedSubscription | undefined;
 
   /** The feed releases `filter` when it is cancelled. */
@@ -34,7 +40,7 @@ export class ChangeFeed implements PacedListener {
     this.#subscription = new PacedSubscription(hub, collectionPrefix(kind), from, this);
   }
 
-  /** Every change up to this revision has been queued or filtered out. */
+  /** Returns the revision up to which every change has been queued or filtered out. */
   revision(): number {
     const delivered = this.#subscription?.revision() ?? this.#from;
     return this.#conversion?.revision(delivered) ?? delivered;
@@ -65,7 +71,8 @@ export class ChangeFeed implements PacedListener {
 
   #converted(event: HubEvent): void {
     this.#enqueue(event);
-    // If the last converted event was filtered out, the client's queue stays empty and would not trigger a resume.
+    // Resume the subscription after the last pending conversion. Normally the client does that by emptying its queue,
+    // but the queue stays empty if the converted events were filtered out.
     if (this.#conversion?.waiting === 1) this.resume();
   }
 

@@ -2,7 +2,9 @@ import type { Clock, Timer } from "../../../env/clock.ts";
 import type { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { CoreEvent } from "../../core.ts";
 
-/** The queue limits per client. The events of one revision may exceed them. */
+/**
+ * The size limits of one client's queue. They can be exceeded, because all events of one revision are queued together.
+ */
 const maxQueuedEvents = 500;
 const maxQueuedBytes = 4 << 20;
 /** A client with a full queue is dropped if it reads nothing for this long. */
@@ -17,12 +19,16 @@ export interface WatchEventQueueOptions {
   emptied(): void;
   /** Called once, when the queue is closed. */
   release(): void;
-  /** Called when the client has stalled. It receives only the events that are already queued. */
+  /**
+   * Called if the client has stopped reading and is dropped. The client then receives only the events that are already
+   * queued.
+   */
   dropped(): void;
 }
 
 /**
- * The events queued for one client, until an abort, a timeout or an error. `push` accepts events even if it is full.
+ * The queue of watch events for one client. It stays open until the watch is aborted, times out or fails. `push`
+ * accepts events even if the queue is full, so the producer must check `isFull`.
  */
 export class WatchEventQueue {
   #events: { readonly event: CoreEvent; readonly size: number }[] = [];
@@ -89,8 +95,8 @@ export class WatchEventQueue {
   }
 
   /**
-   * Queued events are delivered before an error. This is not an async function, because each additional promise per
-   * event and client is measurable with many watchers.
+   * Returns the next event. Queued events are delivered before an error. This is not an async function, because the
+   * extra promise per event and client is measurably slower with many watchers.
    */
   next(): Promise<IteratorResult<CoreEvent, undefined>> {
     this.#stallTimer?.cancel();
@@ -117,7 +123,7 @@ export class WatchEventQueue {
     }
   }
 
-  /** The oldest event, or else a bookmark that is due. */
+  /** Takes the oldest event from the queue. If the queue is empty, returns a bookmark if one was requested. */
   #take(): CoreEvent | undefined {
     const first = this.#events.shift();
     if (first) {

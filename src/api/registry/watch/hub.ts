@@ -23,7 +23,7 @@ export interface HubListener {
 
 /** A listener's registration with the hub. */
 export interface Subscription {
-  /** Every change up to here has been delivered. */
+  /** Returns the revision up to which every change has been delivered. */
   revision(): number;
   cancel(): void;
 }
@@ -31,22 +31,29 @@ export interface Subscription {
 const root = "/registry/";
 const maxRetainedEvents = 1_000;
 const maxRetainedBytes = 8 << 20;
-/** Events are retained for one to two of these periods. kube-apiserver's watch cache aims for the same time. */
+/**
+ * Events are retained for at least this long, and at most twice as long. kube-apiserver's watch cache uses the same
+ * duration.
+ */
 const retentionMs = 75_000;
 
+/** The recent events and the listeners of one resource. */
 interface Feed {
-  /** Events after this revision are kept. */
+  /** All events after this revision are in `events`. */
   floor: number;
   readonly events: HubEvent[];
   bytes: number;
-  /** A listener may start ahead of the hub, so it receives only the events after its `fromRevision`. */
+  /**
+   * The listeners. A listener may start at a revision that the hub has not reached yet, so each receives only the
+   * events after its `fromRevision`.
+   */
   readonly listeners: Set<{ readonly listener: HubListener; readonly fromRevision: number }>;
 }
 
 /**
- * Feeds all client watches from one store watch, which starts with the first client. Objects are decoded once, and only
- * for resources that have been watched. The recent events of those resources are retained for clients that start at a
- * recent revision. Clients that start earlier are served from the store's history.
+ * Serves all client watches from a single store watch, which starts with the first client. Each changed object is
+ * decoded once, and only if its resource has been watched. Recent events of those resources are retained in memory for
+ * clients that start at a recent revision. Clients that start at an older revision are served from the store's history.
  */
 export class WatchHub {
   readonly #storage: ObjectStorage;
@@ -153,7 +160,8 @@ export class WatchHub {
     for (const stored of events) {
       const feed = this.#feeds.get(resourceOf(storeNameOf(stored.kv)));
       if (feed === undefined) {
-        // An Event that expires is deleted by the store, and would otherwise stay in the cache of decoded objects.
+        // The store deletes expired Kubernetes Events by itself. Without this, they would stay in the cache of decoded
+        // objects.
         if (stored.type === "delete") this.#storage.forget(stored.kv);
         continue;
       }
@@ -172,7 +180,10 @@ export class WatchHub {
     }
   }
 
-  /** Without this, a burst of changes would stay in memory, decoded, until the next burst replaced it. */
+  /**
+   * Schedules the removal of the currently retained events. Otherwise, a burst of changes would stay in memory until
+   * the next burst replaced it.
+   */
   #expireLater(): void {
     if (this.#expiry !== undefined) return;
     const revision = this.#revision;
@@ -232,7 +243,7 @@ function resourceOf(key: string): string {
   return key;
 }
 
-/** The same object under another resourceVersion. */
+/** Returns a copy of the object with `revision` as its resourceVersion. */
 export function atRevision(object: StoredObject, revision: number): StoredObject {
   return deepFreeze({ ...object, metadata: { ...object.metadata, resourceVersion: String(revision) } });
 }

@@ -7,11 +7,14 @@ import type { Subscription, WatchHub } from "./hub.ts";
 
 const retryMs = 500;
 
-/** An in-memory view of objects. Its methods are called synchronously for every change. */
+/** An in-memory view of objects, such as the RBAC index. Its methods are called synchronously for every change. */
 export interface Follower {
-  /** May throw for an unusable object, which is then treated as absent. One bad object must not stop the API server. */
+  /**
+   * Adds or updates an object. May throw for an unusable object, which is then treated as absent, so that one bad
+   * object cannot stop the API server.
+   */
   set(object: StoredObject): void;
-  /** Must not throw. */
+  /** Removes an object. Must not throw. */
   remove(object: StoredObject): void;
 }
 
@@ -23,9 +26,10 @@ export interface FollowOptions {
 }
 
 /**
- * Keeps a follower in sync with some resources in this server's store, for decisions that cannot wait for a read. The
- * store notifies watchers before it acknowledges a write, so a granted or revoked permission takes effect on this
- * server immediately. A lagging server decides from its local state.
+ * Keeps an in-memory view (a `Follower`) in sync with some resources in this server's store, like an informer. It is
+ * used for access decisions, which cannot wait for a read. The store notifies watchers before it acknowledges a write,
+ * so a granted or revoked permission takes effect on this server immediately. If this server lags behind the leader, it
+ * decides from its local state.
  */
 export class ObjectFollower {
   /** Resolves when the initial list is complete. */
@@ -53,7 +57,10 @@ export class ObjectFollower {
     this.#subscriptions.clear();
   }
 
-  /** `known` has the last state of each object that was passed to the follower. Never rejects. */
+  /**
+   * Lists the objects under `prefix` and then watches them. Retries instead of throwing. `known` has the last state of
+   * each object that was passed to the follower.
+   */
   async #begin(prefix: string, known: Map<string, StoredObject>): Promise<void> {
     const { storage, hub, clock, log } = this.#options;
     while (!this.#stopped)

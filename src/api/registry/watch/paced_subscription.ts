@@ -1,14 +1,17 @@
 import type { HubEvent, HubListener, Subscription, WatchHub } from "./hub.ts";
 
 export interface PacedListener extends HubListener {
-  /** Whether to pause delivery until `resume`. Further events of the current revision are still delivered. */
+  /**
+   * If true, delivery pauses until `resume` is called. The remaining events of the current revision are still delivered
+   * first.
+   */
   isFull(): boolean;
 }
 
 /**
- * A hub subscription with backpressure. Delivery pauses while the listener is full. On `resume`, it continues from the
- * hub's retained events or the store's history. A slow client therefore receives every change, and undelivered changes
- * use no memory. The subscription fails only if the history has been compacted.
+ * A WatchHub subscription with backpressure. Delivery pauses while the listener is full. On `resume`, it continues from
+ * the hub's retained events or from the store's history. A slow client therefore receives every change, and undelivered
+ * changes use no extra memory. The subscription fails only if the history has been compacted.
  */
 export class PacedSubscription implements Subscription {
   readonly #hub: WatchHub;

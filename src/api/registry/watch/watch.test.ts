@@ -39,7 +39,7 @@ describe("a watch", () => {
     expect(await recent.names(1)).toEqual(["ADDED d"]);
   });
 
-  test("shares the object that get returns, and reports a deletion at the deletion's revision", async () => {
+  test("returns the same object instance as get, and reports a deletion at the deletion's revision", async () => {
     const cluster = await TestCluster.started();
     const watch = cluster.watch("configmaps");
     const pending = watch.next();
@@ -52,7 +52,7 @@ describe("a watch", () => {
     expect(valueAt(deleted?.object, "metadata.labels.app")).toBe("x");
   });
 
-  test("with a selector turns entering into ADDED and leaving into DELETED", async () => {
+  test("with a selector sends ADDED when an object starts to match, and DELETED when it stops", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("configmaps", labelled("a", "x"));
     const watch = cluster.watch("configmaps", { labelSelector: "app=x" });
@@ -101,7 +101,7 @@ describe("a watch", () => {
     expect(await pending).toEqual(["ADDED b"]);
   });
 
-  test("sends a bookmark every minute with the hub's current revision", async () => {
+  test("sends a bookmark every minute with the current revision", async () => {
     const cluster = await TestCluster.started();
     const watch = cluster.watch("configmaps", { allowWatchBookmarks: "true", resourceVersion: "2" });
     const pending = watch.next();
@@ -125,7 +125,7 @@ describe("a watch", () => {
     expect(await pending).toBeUndefined();
   });
 
-  test("cannot resume from memory after a few minutes, because changes are not retained for longer", async () => {
+  test("can resume from a compacted revision only while its changes are retained in memory", async () => {
     const cluster = await TestCluster.started();
     const first = await cluster.create("configmaps", labelled("a", "x"));
     const resourceVersion = String(valueAt(first, "metadata.resourceVersion"));
@@ -151,7 +151,7 @@ describe("a watch", () => {
     for (let at = 0; at < times; at++) await cluster.update("configmaps", "a", labelled("a", "x", { at: String(at) }));
   };
 
-  test("that is thousands of changes behind receives all of them in order", async () => {
+  test("receives all changes in order even if it is thousands of changes behind", async () => {
     const cluster = await TestCluster.started();
     const first = await cluster.create("configmaps", labelled("a", "x"));
     const quick = cluster.watch("configmaps");
@@ -181,7 +181,7 @@ describe("a watch", () => {
     expect([error.code, error.reason]).toEqual([410, "Expired"]);
   });
 
-  test("that is not read is dropped after 30 seconds, without affecting other watches", async () => {
+  test("is dropped after 30 seconds without reads, and other watches are not affected", async () => {
     const cluster = await TestCluster.started();
     let drops = 0;
     const slow = cluster.watch("configmaps", { resourceVersion: "2" }, { dropped: () => drops++ });

@@ -21,6 +21,7 @@ export interface WatchPlan {
   readonly initial: boolean;
   /** Whether to send a bookmark after the initial events. */
   readonly marksEnd: boolean;
+  /** The minimum revision of the initial list. */
   readonly atLeast: number;
   readonly bookmarks: boolean;
   /** 0 means no timeout. */
@@ -82,7 +83,7 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
     return this;
   }
 
-  /** True once the initial events have been taken, so that all further events come from the queue. */
+  /** True once all initial events have been returned, so that further events come from the queue. */
   get isLive(): boolean {
     return this.#live && this.#initial.length === 0;
   }
@@ -141,7 +142,7 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
     this.#bookmarkTimer = clock.schedule(bookmarkEveryMs, requestBookmark);
   }
 
-  /** Ends the watch if the definition changes, so that the client reconnects and gets objects with the new schema. */
+  /** Ends the watch if the CRD changes, so that the client reconnects and gets objects with the new schema. */
   #endOnKindChange(kind: AnyKind): void {
     const { kinds } = this.#registry;
     const checkKind = () => {

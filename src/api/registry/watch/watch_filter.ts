@@ -39,11 +39,14 @@ export class WatchFilter {
 }
 
 /**
- * Shares one filter among the watches of the same objects. With many watchers, delivering an event is limited by CPU
- * cache misses, and a compiled selector consists of a dozen objects.
+ * Shares one WatchFilter among all watches with the same kind, namespace and selectors. With many watchers, event
+ * delivery is limited by CPU cache misses, and each separate filter would add about a dozen objects to touch.
  */
 export class WatchFilters {
-  /** By kind, because a new version of a definition can have other selectable fields. */
+  /**
+   * The filters and their reference counts. They are grouped by kind object, because a changed CRD can have different
+   * selectable fields.
+   */
   readonly #byKind = new WeakMap<AnyKind, Map<string, { readonly filter: WatchFilter; users: number }>>();
 
   acquire(scope: WatchScope, selectors: Query): WatchFilter {

@@ -8,9 +8,9 @@ type Objects = Map<string, StoredObject>;
 const none: ReadonlyMap<string, StoredObject> = new Map();
 
 /**
- * An in-memory cache of a resource that every write consults, such as webhooks, quotas or limit ranges. It is loaded on
- * first use and then updated by a watch. It can briefly lag behind another server's writes, so a decision that requires
- * fresh state must add a comparison to its transaction.
+ * An in-memory cache of one resource that admission needs for every write, such as webhook configurations, quotas or
+ * LimitRanges. It is loaded on first use and then updated by a watch. It can briefly lag behind another server's
+ * writes, so a caller that requires fresh state must add a comparison to its store transaction.
  */
 export class WatchedObjects {
   readonly #storage: ObjectStorage;
