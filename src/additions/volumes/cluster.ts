@@ -13,7 +13,7 @@ export interface VolumeCluster {
   readonly clock: Clock;
 }
 
-/** A view of the cluster with the permissions of `api`. */
+/** Returns a `VolumeCluster` that sends all requests through `api`, and so has its permissions. */
 export function connectedCluster(api: RestClient, clock: Clock): VolumeCluster {
   const caller = nodeCaller(
     ({ nodeName, operation, body, signal }) =>

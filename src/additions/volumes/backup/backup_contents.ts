@@ -1,4 +1,7 @@
-/** The state of each item in one backup, according to the backup's snapshots and manifest. */
+/**
+ * Determines the state of each item in a backup, from the backup's restic snapshots and its manifest. An "item" is a
+ * volume, a host path, a database dump or an image. The "inventory" is the cluster's list of items, with stable IDs.
+ */
 import { claimItemId } from "../../inventory/item.ts";
 import type { DataManifest, ManifestItem } from "./manifest.ts";
 import { isConsistent, type LabelledSnapshot, type SnapshotLabel } from "./tags.ts";
@@ -21,8 +24,8 @@ export interface BackupEntry {
 export type Identify = (label: SnapshotLabel) => string;
 
 /**
- * Returns the function that gives each snapshot its inventory ID. A snapshot of an earlier release has no `item` tag.
- * It takes the ID that a later backup gave to the same PersistentVolume or workload.
+ * Returns a function that maps a snapshot to its item's ID. Snapshots from older Wherry releases have no `item` tag, so
+ * they get the ID that a later backup used for the same PersistentVolume or workload.
  */
 export function identifier(snapshots: readonly LabelledSnapshot[], manifests: readonly DataManifest[] = []): Identify {
   const labels = snapshots.map(({ label }) => label);
@@ -43,7 +46,7 @@ export function identifier(snapshots: readonly LabelledSnapshot[], manifests: re
 }
 
 /**
- * The inventory IDs that the dump of the pod "NAMESPACE/NAME" may have. The pod's workload is guessed from its name,
+ * Returns the possible item IDs for a dump of the pod "NAMESPACE/NAME". The pod's workload is guessed from its name,
  * because controllers name a pod by appending one or two suffixes to the workload's name.
  */
 function dumpIds(pod: string): [string, ...string[]] {
@@ -58,8 +61,8 @@ function dumpIds(pod: string): [string, ...string[]] {
 }
 
 /**
- * `snapshots` are those of one backup. Its manifest decides which of them are good. A snapshot that the manifest names,
- * but the repository lacks, has failed.
+ * Returns the state of each item, given the snapshots of one backup. If there is a manifest, it determines which
+ * snapshots are good. An item counts as failed if the manifest lists a snapshot that the repository lacks.
  */
 export function entriesOf(
   snapshots: readonly LabelledSnapshot[],

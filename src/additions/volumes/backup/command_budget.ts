@@ -1,4 +1,7 @@
-/** The time that the backup commands of one namespace may take on a node. The commands run one after another. */
+/**
+ * Limits the total time that one namespace's backup hooks (the pre, post and dump commands in pod annotations) may run
+ * on a node. The commands run one after another.
+ */
 import type { Clock, Timer } from "../../../env/clock.ts";
 import { type PodSettings, podAnnotations } from "./pod_settings.ts";
 
@@ -22,14 +25,14 @@ export class CommandBudget {
     this.#limitMs = limitMs;
   }
 
-  /** Why no command can start, or undefined if one can. */
+  /** Returns an error phrase if the budget is used up, or undefined if another command may start. */
   whySpent(): string | undefined {
     return this.#usedMs < this.#limitMs ? undefined : `was not run, because ${this.#describeLimit()}`;
   }
 
   /**
-   * Charges time to the budget until the returned function is called. If the command runs out of time, `onTimeout`
-   * receives a reason that completes the sentence "the command ...".
+   * Starts charging time to the budget, until the returned function is called. If the command runs out of time,
+   * `onTimeout` receives a phrase to append to "the command".
    */
   start({ timeoutMs }: PodSettings, onTimeout: (reason: string) => void): () => void {
     const isOwnTimeout = this.#usedMs + timeoutMs < this.#limitMs;
@@ -47,7 +50,7 @@ export class CommandBudget {
     };
   }
 
-  /** Awaits `waiting` without charging the budget, for time that a command spends waiting for Wherry. */
+  /** Awaits the promise without charging the budget. Use it for time that a command spends blocked by Wherry. */
   async excluding(waiting: Promise<void>): Promise<void> {
     this.#pause();
     try {

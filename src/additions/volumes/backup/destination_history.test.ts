@@ -18,7 +18,7 @@ import { repositoryName } from "./repository.ts";
 
 const archiveOf = (day: number, cluster = "ours") => backupName(day * 86_400_000, ownerOf(cluster, "1", "nightly"));
 
-describe.each(["/backups", "s3://harbour"])("%s", (to) => {
+describe.each(["/backups", "s3://harbour"])("the check for lost backups at the destination %s", (to) => {
   async function setUp() {
     const random = new SeededRandom(1);
     const client = new Client(new FakeApi(new VirtualClock(), random));
@@ -33,7 +33,7 @@ describe.each(["/backups", "s3://harbour"])("%s", (to) => {
     return { client, destination, put, check, config: `${repository}/config` };
   }
 
-  test("passes the check only with its repository and the cluster's last scheduled archive or a later one", async () => {
+  test("fails if the restic repository or the last scheduled archive is missing", async () => {
     const { client, destination, put, check, config } = await setUp();
     await check();
     for (const name of [archiveOf(1), archiveOf(2), archiveOf(3, "another"), config]) await put(name);
@@ -48,7 +48,7 @@ describe.each(["/backups", "s3://harbour"])("%s", (to) => {
     await expect(check()).rejects.toThrow("Missing: the volume data");
   });
 
-  test("is checked against the backup status that an earlier release recorded, until the loss is accepted", async () => {
+  test("detects lost backups from the status that an older Wherry release recorded", async () => {
     const { client, check } = await setUp();
     const [backup, time] = [archiveOf(1), "1970-01-02T00:00:00Z"];
     await client.create(configMapKind, { metadata: scheduleObject, data: { to, file: backup } });

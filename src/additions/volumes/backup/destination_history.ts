@@ -1,6 +1,7 @@
 /**
- * The cluster's record of each backup destination. The record outlives the schedule, so that backups which
- * have vanished are noticed, and so that a schedule which is turned on again continues with its retention policy.
+ * Stores a record for each backup destination (a directory or an S3 bucket) in a ConfigMap. The record outlives the
+ * backup schedule, so that lost backups are detected, and so that a re-enabled schedule keeps its retention policy. A
+ * destination holds "archives" of the API objects and a restic "repository" of volume data.
  */
 import { z } from "zod";
 import type { Client } from "../../../client/client.ts";
@@ -24,28 +25,35 @@ import { repositoryName } from "./repository.ts";
 
 export const historyObject = { namespace: "kube-system", name: "wherry-backup-destinations" };
 const historyKey = "destinations.json";
-/** Limits the history, because a script may back up to a new directory each day. */
+/** The maximum number of records. A limit is needed, because a script may back up to a new directory each day. */
 const maxRecords = 100;
 
-/** Where the read-back check continues, and why it failed. */
+/**
+ * The state of the daily integrity check, which reads one part of the repository at a time: the last part checked, and
+ * the failure, if any.
+ */
 const CheckProgress = BackupState.pick({ checkedPart: true, checkProblem: true });
 type CheckProgress = z.infer<typeof CheckProgress>;
 
 const DestinationRecord = z.object({
+  /** The destination's path or URL. */
   to: z.string(),
-  /** The last scheduled archive. Null once its loss is accepted. Manual archives may be moved, so they do not count. */
+  /**
+   * The name of the last scheduled archive, or null after the user has accepted its loss. Manual archives are not
+   * tracked, because users may move them.
+   */
   archive: z.string().nullish(),
-  /** The name of the restic repository, once it has existed. */
+  /** The name of the restic repository. Set once the repository has been created. */
   repository: z.string().optional(),
   /**
    * True from `backup schedule --accept-missing` until the server's next check. The CLI cannot update the record
    * itself, because it may not see the destination directory.
    */
   acceptsMissing: z.boolean().optional(),
-  /** The settings of the last schedule that wrote here. */
+  /** The retention and volume settings of the last schedule that wrote to this destination. */
   retention: BackupSchedule.shape.retention,
   volumes: VolumeSettings.optional(),
-  /** The progress of the read-back check when the schedule was last changed. */
+  /** The state of the integrity check when the schedule was last changed. */
   check: CheckProgress.optional(),
 });
 export type DestinationRecord = z.infer<typeof DestinationRecord>;
@@ -89,8 +97,8 @@ export async function updateRecord(client: Client, to: string, change: Omit<Dest
 }
 
 /**
- * The name of the last scheduled archive in `to`. Falls back to the schedule's state, because earlier releases record
- * it only there.
+ * Returns the name of the last scheduled archive at the destination `to`. Falls back to the schedule's state, because
+ * older Wherry releases record it only there.
  */
 export async function lastArchive(client: Client, to: string): Promise<string | undefined> {
   const archive = (await findRecord(client, to))?.archive;
@@ -100,8 +108,8 @@ export async function lastArchive(client: Client, to: string): Promise<string | 
 }
 
 /**
- * The last read-back check of the destination `to`. Falls back to the destination's record, so that changing the
- * schedule does not hide damage that was found.
+ * Returns the state of the last integrity check of the destination `to`. Falls back to the destination's record, so
+ * that changing the schedule does not hide detected corruption.
  */
 export async function lastCheck(client: Client, to: string): Promise<CheckProgress> {
   const state = (await findConfigMap(client, scheduleObject))?.data;
@@ -126,13 +134,13 @@ export async function recordBackup(client: Client, destination: Destination, bac
 }
 
 export interface CheckOptions {
-  /** The user has removed the backups on purpose, so the cluster forgets them. */
+  /** True if the user removed the backups on purpose. The cluster then stops expecting them. */
   readonly acceptMissing?: boolean | undefined;
 }
 
 /**
- * Call this before a backup writes anything. Rejects with BackupError if the destination has lost the last scheduled
- * archive or the repository. An unmounted disk leaves an empty mount point, which would otherwise fill the root disk.
+ * Throws BackupError if the destination has lost the last scheduled archive or the repository. Call this before a
+ * backup writes anything: if a disk is not mounted, writing to its empty mount point would fill the root disk.
  */
 export async function checkDestination(
   client: Client,
@@ -185,8 +193,8 @@ function describeLoss(to: string, inspection: Awaited<ReturnType<typeof inspect>
 }
 
 /**
- * Whether `name` is `archive` or a later archive of the same cluster. A later one is accepted because a restored
- * cluster may have recorded an archive that retention has since deleted.
+ * Whether `name` is `archive` or a later archive of the same cluster. A later archive is accepted because a restored
+ * cluster may remember an archive that retention has since deleted.
  */
 function isSameOrSuccessor(name: string, archive: string): boolean {
   const [found, expected] = [parseBackupName(name), parseBackupName(archive)];
@@ -195,8 +203,8 @@ function isSameOrSuccessor(name: string, archive: string): boolean {
 }
 
 /**
- * The repository's name, if any item's last good backup is in `to`. This covers earlier releases, which keep no
- * destination record.
+ * Returns the repository's name if any volume's last good backup is at `to`. This is a fallback for older Wherry
+ * releases, which kept no destination record.
  */
 async function repositoryOfLastGood(client: Client, to: string): Promise<string | undefined> {
   const password = await findPassword(client);

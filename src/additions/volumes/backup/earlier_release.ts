@@ -1,6 +1,7 @@
 /**
- * The operation "backup" of earlier releases, for a cluster that is being upgraded. Its request names no groups, paths
- * or dumps: the node groups the volumes itself, and dumps all of its pods.
+ * Compatibility with the node RPC "backup" of older Wherry releases, used while a cluster is being upgraded. The old
+ * request lists only volumes and images: the node itself decides which volumes to capture together, and runs the dump
+ * commands of all its pods.
  */
 import { z } from "zod";
 import { describeError } from "../../../env/log.ts";
@@ -31,7 +32,7 @@ const EarlierRequest = z.object({
 export type EarlierRequest = z.infer<typeof EarlierRequest>;
 
 const EarlierResult = z.object({
-  /** "command" is a pod's post command. */
+  /** "command" is the result of a pod's post-backup command. */
   kind: z.enum(["volume", "dump", "image", "command", "node"]),
   /** The PersistentVolume's name, the pod's "NAMESPACE/NAME" or the image's tag. */
   name: z.string(),
@@ -55,7 +56,7 @@ export const earlierBackupOperation: Operation<EarlierRequest, EarlierResult[], 
 
 const volumesOf = ({ groups }: Jobs) => groups.flatMap(({ members }) => members.filter((job) => job.kind === "volume"));
 
-/** The name that an earlier release uses for each job, by item. */
+/** Maps each job's item ID to the kind and name that an older release uses for it. */
 export function earlierNames(jobs: Jobs): Map<string, Pick<EarlierResult, "kind" | "name" | "claim">> {
   return new Map<string, Pick<EarlierResult, "kind" | "name" | "claim">>([
     ...volumesOf(jobs).map(({ item, volume, claim }) => [item, { kind: "volume", name: volume, claim }] as const),
@@ -64,7 +65,10 @@ export function earlierNames(jobs: Jobs): Map<string, Pick<EarlierResult, "kind"
   ]);
 }
 
-/** The jobs for the request of an earlier coordinator. Their IDs are not the inventory's. */
+/**
+ * Converts a request from an older release into backup jobs. The jobs get ad hoc item IDs, because the old request has
+ * none.
+ */
 export function jobsOfEarlierRequest({ volumes, images }: EarlierRequest, pods: readonly Observed<Pod>[]): Jobs {
   let groups = volumes.map((job): VolumeJob[] => [
     { ...job, kind: "volume", item: `volume/${job.volume}`, title: `volume ${job.claim ?? job.volume}` },
@@ -84,7 +88,7 @@ export function jobsOfEarlierRequest({ volumes, images }: EarlierRequest, pods: 
   };
 }
 
-/** Runs the jobs on a node of an earlier release. Every job gets a result. */
+/** Runs the jobs on a node that has an older release, and returns a result for every job. */
 export async function saveOnEarlierNode(
   caller: NodeCaller,
   node: string,

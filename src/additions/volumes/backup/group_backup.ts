@@ -1,4 +1,9 @@
-/** Saves the volumes and paths of one group as they were at one instant. DESIGN.md describes the methods. */
+/**
+ * Backs up one group with restic. A group is a set of volumes and host paths that the same pods use, so its members
+ * must be captured at the same instant. Volumes that are in use are read twice: a "live pass" while the pods run, and a
+ * short "frozen pass" while they are paused. Replicated volumes are instead read from a snapshot in the node's btrfs
+ * storage "pool". See DESIGN.md.
+ */
 
 import type { Client } from "../../../client/client.ts";
 import { abortAfter, type Clock } from "../../../env/clock.ts";
@@ -38,7 +43,7 @@ export interface GroupEffects extends PathEffects {
 /** The name of the temporary pool snapshot. It never changes, because restic detects unchanged files by path. */
 const poolSnapshot = `${snapshotPrefixes.backup}data`;
 
-/** Limits the inspection of a path, which may be on a network file system that has hung. */
+/** The timeout for inspecting a path, which may be on a hung network file system. */
 const inspectTimeoutMs = 60_000;
 
 interface Member {
@@ -48,7 +53,7 @@ interface Member {
   readonly poolVolume?: string | undefined;
   /** The exclude patterns that the node adds to those of the job. */
   readonly excludes?: readonly string[];
-  /** The snapshot that is to be kept. */
+  /** The restic snapshot that is kept for this member. */
   saved?: BackupSummary & { readonly consistency: Consistency };
   problem?: string;
 }
@@ -58,7 +63,7 @@ export class GroupBackup {
   readonly #run: JobRun;
   readonly #group: GroupJob;
   readonly #results: JobResult[] = [];
-  /** Every snapshot that was created, by ID. Those that no member keeps are forgotten. */
+  /** Every restic snapshot that was created, by ID. Snapshots that no member keeps are removed with `restic forget`. */
   readonly #created = new Map<string, Consistency>();
   #members: Member[] = [];
   #frozenMs: number | undefined;
@@ -69,7 +74,7 @@ export class GroupBackup {
     this.#group = group;
   }
 
-  /** Returns a result for every member. */
+  /** Backs up the group, and returns a result for every member. */
   async save(): Promise<JobResult[]> {
     const { slot, superseded } = this.#run;
     await slot.acquire();
@@ -102,7 +107,7 @@ export class GroupBackup {
     this.#results.push({ item, problem: describeError(error) });
   }
 
-  /** A member for which `work` rejects has failed, and leaves the group. */
+  /** Runs `work` for each member. If it throws, that member is marked as failed and removed from the group. */
   async #forEachOrFail(members: readonly Member[], work: (member: Member) => Promise<void>): Promise<void> {
     for (const member of members)
       await work(member).catch((error: unknown) => {
@@ -164,7 +169,7 @@ export class GroupBackup {
       const obstacle = await this.#captureInUse().then(() => undefined, describeError);
       if (obstacle === undefined) return;
       for (const member of this.#members) member.problem = obstacle;
-      // An inconsistent copy is better than none.
+      // Fall back to a live pass, because an inconsistent copy is better than no copy.
       const unsaved = this.#members.filter(({ saved }) => saved === undefined);
       await this.#forEachOrFail(unsaved, (member) => this.#livePass(member));
     } finally {
@@ -172,7 +177,10 @@ export class GroupBackup {
     }
   }
 
-  /** Saves the volumes if no container uses them. Returns false if one does, or if one started during the read. */
+  /**
+   * Backs up the volumes without freezing, if no container uses them. Returns false if a container is running, or if a
+   * container started during the read.
+   */
   async #captureUnused(): Promise<boolean> {
     const before = await this.#containers();
     if (before.running.length > 0) return false;
@@ -189,7 +197,7 @@ export class GroupBackup {
     return true;
   }
 
-  /** Rejects with the reason if the volumes cannot be captured at one instant. */
+  /** Backs up volumes that running pods use. Throws with the reason if they cannot be captured at one instant. */
   async #captureInUse(): Promise<void> {
     const pods = (await this.#containers()).runningPods.map(podSettings);
     const poolVolume = this.#members[0]?.poolVolume;
@@ -214,7 +222,7 @@ export class GroupBackup {
 
   async #frozenPass(limitMs: number): Promise<Map<Member, BackupSummary>> {
     const { clock, freezer, pool } = this.#effects;
-    // Acquire restic before freezing, so that frozen pods never wait for another job.
+    // Acquire the node's restic slot before freezing, so that frozen pods never wait for another job.
     await this.#run.slot.acquire();
     const before = await this.#containers();
     const summaries = new Map<Member, BackupSummary>();
@@ -283,8 +291,8 @@ export class GroupBackup {
   }
 
   /**
-   * Records `summaries` as the members' results. A member without a summary is now saved from its pool snapshot, which
-   * was taken at the same instant.
+   * Records `summaries` as the members' results. A member without a summary is first backed up from its pool snapshot,
+   * which was taken at the same instant.
    */
   #recordSaved(summaries: ReadonlyMap<Member, BackupSummary>, consistency: Consistency): Promise<void> {
     return this.#forEachOrFail(this.#members, async (member) => {
@@ -337,7 +345,7 @@ export class GroupBackup {
       : { kind: "volume", ...common, volume: job.volume, claim: job.claim, consistency };
   }
 
-  /** The containers of the pods that use the group's volumes and paths. */
+  /** Lists the containers of the pods that use the group's volumes and paths. */
   async #containers() {
     const all = (await this.#effects.runtime.list()).containers;
     const pods = this.#effects.pods().filter((pod) => this.#group.members.some((job) => usesStorage(pod, job)));
@@ -345,7 +353,7 @@ export class GroupBackup {
     const running = containers.filter(({ state }) => state === "running");
     return {
       running: running.map(({ id }) => id),
-      /** Includes those that have exited. */
+      /** The IDs of all containers that have started, including exited containers. */
       started: containers.filter(({ state }) => state !== "created").map(({ id }) => id),
       runningPods: pods.filter(({ metadata }) => running.some(({ pod }) => pod.uid === metadata.uid)),
     };

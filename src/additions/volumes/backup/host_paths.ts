@@ -1,4 +1,7 @@
-/** Decides what a node may save of a bind mount or host path. Only the node knows where its symbolic links lead. */
+/**
+ * Decides which parts of a bind mount or hostPath volume may be backed up. This runs on the node, because only the node
+ * can resolve the path's symbolic links.
+ */
 
 import type { ContainerRuntime } from "../../../node/container/runtime.ts";
 import type { PodFiles } from "../../../node/host.ts";
@@ -13,16 +16,19 @@ export interface PathEffects {
   readonly files: Pick<PodFiles, "resolve" | "kindOf" | "list" | "readFile">;
 }
 
-/** A restore of a path keeps its staged and its replaced data in a directory with this name. */
+/** The name of the directory in which a restore keeps the staged data and the data that it replaced. */
 const restoreDirectory = ".wherry-restore";
 
 export type InspectedPath =
-  /** `excludes` are the patterns for what must not be saved inside it. */
+  /** The resolved path to back up, with the patterns to exclude inside it. */
   | { readonly path: string; readonly excludes: readonly string[] }
-  /** Completes "It is left out because ...". */
+  /** Why the path is not backed up, worded to follow "It is left out because". */
   | { readonly skipped: string };
 
-/** `to` is the backup's destination. Rejects with BackupError if the data is missing. */
+/**
+ * Resolves the job's path and decides whether to back it up. `to` is the backup's destination. Throws BackupError if
+ * the data is missing.
+ */
 export async function inspectHostPath(
   effects: PathEffects,
   job: Extract<StorageJob, { kind: "path" }>,
@@ -51,7 +57,7 @@ export async function inspectHostPath(
 /** The exclude patterns for every bind mount and host path. They match only Wherry's own files. */
 export const standardExcludes = [restoreDirectory];
 
-/** Rejects with BackupError if `path` is missing, or is empty although it `mustHaveFiles`. */
+/** Throws BackupError if `path` is missing, or if it is empty and `mustHaveFiles` is set. */
 export async function requireData({ files, nodeName }: PathEffects, path: string, mustHaveFiles: boolean) {
   const kind = await files.kindOf(path);
   if (kind === undefined)

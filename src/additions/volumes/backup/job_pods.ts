@@ -1,5 +1,6 @@
 /**
- * Finds the pods that can write to a job's data. A node does this itself, because pods are replaced during a backup.
+ * Finds the pods that can write to the volume or host path of a backup job. The node does this itself, because pods can
+ * be replaced during a backup.
  */
 
 import type { Pod } from "../../../kinds/core/pod.ts";

@@ -1,6 +1,6 @@
 /**
- * Reads and clears the recorded last good backup of each item. Reports show these records, so they must not name a
- * backup that no longer exists.
+ * Reads and clears the `lastGood` backup that is recorded for each volume, host path, dump and image. Status reports
+ * show these records, so they must not refer to a backup that no longer exists.
  */
 
 import type { Client } from "../../../client/client.ts";
@@ -24,14 +24,14 @@ function ignoreNotFound(error: unknown): undefined {
 const backupIn = (to: string, status: VolumeBackupStatus | undefined): string | undefined =>
   status?.lastGood !== undefined && isSameDestination(status.lastGood.to, to) ? status.lastGood.backup : undefined;
 
-/** The archives in `to` that are recorded as the last good backup of an item. */
+/** Returns the names of the backups at the destination `to` that are recorded as a last good backup. */
 export async function lastGoodBackups(client: Client, to: string): Promise<string[]> {
   const { items: volumes } = await client.listAll(persistentVolumeKind);
   const others = parseItemStatuses((await client.get(configMapKind, itemStatusObject).catch(ignoreNotFound))?.data);
   return [...volumes.map(backupStatusOf), ...Object.values(others)].flatMap((status) => backupIn(to, status) ?? []);
 }
 
-/** Clears each `lastGood` that names a backup in `to` for which `isGone` returns true. */
+/** Clears each `lastGood` that refers to a backup at the destination `to` for which `isGone` returns true. */
 export async function dropLastGood(client: Client, to: string, isGone: (backup: string) => boolean): Promise<void> {
   const isStale = (status: VolumeBackupStatus | undefined) => {
     const backup = backupIn(to, status);

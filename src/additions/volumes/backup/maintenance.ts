@@ -1,4 +1,7 @@
-/** Runs after each scheduled backup: reads part of the repository back, then deletes the expired backups. */
+/**
+ * Runs after each scheduled backup: verifies part of the restic repository that holds the volume data, then deletes the
+ * expired backups. An "archive" is the file with a backup's API objects.
+ */
 
 import { abortAfter, rfc3339 } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
@@ -22,9 +25,15 @@ import type { Snapshot } from "./restic.ts";
 import { expiredSnapshots, keptBeyondPolicy } from "./retention.ts";
 import { labelSnapshots } from "./tags.ts";
 
-/** One part is read each day, so a daily schedule reads all data once a week. */
+/**
+ * The number of parts that the repository is split into for verification. One part is read each day, so all data is
+ * read once a week.
+ */
 const checkParts = 7;
-/** Less than a day, so that a daily backup that finishes early does not skip its check. */
+/**
+ * The minimum time between verifications. It is less than a day, so that a daily backup that finishes early does not
+ * skip its verification.
+ */
 const checkIntervalMs = 20 * 3_600_000;
 const surveyTimeoutMs = 60_000;
 
@@ -34,7 +43,10 @@ export interface Maintenance {
   readonly destination: Destination;
   readonly target: Omit<Repository, "password">;
   readonly retention: Omit<Retention, "needed">;
-  /** The state after the previous backup. Absent if the schedule saves no volumes and no check has failed. */
+  /**
+   * The verification state after the previous backup. Absent if the schedule saves no volumes and no verification has
+   * failed.
+   */
   readonly before: CheckState | undefined;
 }
 
@@ -44,7 +56,7 @@ export interface MaintenanceResult {
   readonly kept: readonly KeptBackup[];
 }
 
-/** The repository, on a node that can open it. */
+/** The repository and its snapshots, with a node that can open it. */
 interface OpenedRepository {
   readonly node: string;
   readonly repository: Repository;
@@ -84,12 +96,12 @@ export async function maintainDestination(
     unadopted = pruned.unadopted;
     if (pruned.problem !== undefined) problems.push(pruned.problem);
     const remainingFiles = new Set((await destination.list()).map(({ name }) => name));
-    // A listing without the new archive is wrong, and must not expire anything.
+    // If the listing lacks the archive that was just written, it is unreliable, so expire nothing.
     if (remainingFiles.has(retention.latest)) {
       await dropLastGood(cluster.client, target.to, (backup) => !remainingFiles.has(backup));
       const isExpired = (backup: string) => !remainingFiles.has(backup) && isManaged(backup, retention);
-      // `restic prune` rewrites data, so it runs only after the daily check. A schedule without that check prunes
-      // whenever a snapshot is forgotten.
+      // `restic prune` rewrites data, so it runs only after the daily verification. For a schedule without
+      // verification, it runs whenever a snapshot is forgotten.
       const compacts = shouldCheck ? "always" : before === undefined ? "if-changed" : "never";
       const { released = [] } = retention.schedule;
       if (intact !== undefined)
@@ -154,7 +166,7 @@ async function readBack(
   }
 }
 
-/** Wraps the destination with a cached file list, so that pruning sees exactly the files that the plan saw. */
+/** Wraps the destination with a cached file list, so that pruning and the retention plan see the same files. */
 async function withFixedListing(destination: Destination): Promise<Destination> {
   const files = await destination.list();
   return { ...destination, list: async () => files };
@@ -180,13 +192,17 @@ async function readContents(
 }
 
 interface ForgetOptions {
-  /** Whether the schedule owns the archive with this name, and the archive is gone. */
+  /** Whether the archive with this name belongs to the schedule and has been deleted. */
   isExpired(backup: string): boolean;
+  /** Backups that the user allowed to be deleted, even if they hold the last copy of some data. */
   readonly released: readonly string[];
   readonly compacts: "always" | "if-changed" | "never";
 }
 
-/** Forgets the snapshots of expired backups. Returns the expired backups of which a snapshot had to be kept. */
+/**
+ * Runs `restic forget` on the snapshots of expired backups. Returns the expired backups that still have a snapshot,
+ * because it is the last copy of its data.
+ */
 async function forget(
   { caller }: VolumeCluster,
   { node, repository, snapshots }: OpenedRepository,

@@ -1,7 +1,7 @@
 /**
- * A backup's manifest lists what the backup should contain, and what it does contain. It is written last, beside the
- * archive. It is encrypted with the repository's password, which both the cluster and the owner of the backup's key
- * have.
+ * A backup's manifest lists the items (volumes, host paths, dumps and images) that the backup should contain, and which
+ * of them it does contain. It is written last, next to the archive of API objects. It is encrypted with the restic
+ * repository's password, which is available to both the cluster and the holder of the backup's key.
  */
 import { createCipheriv, createDecipheriv, createHmac } from "node:crypto";
 import { z } from "zod";
@@ -13,7 +13,7 @@ import { writeSmallFile } from "./repository.ts";
 import { Consistency } from "./tags.ts";
 
 const ManifestItem = z.object({
-  /** These five fields are those of the inventory's `Item`. */
+  /** The item's ID. This and the next four fields are copied from the inventory's `Item`. */
   id: z.string(),
   kind: z.enum(itemKinds),
   title: z.string(),
@@ -28,7 +28,7 @@ const ManifestItem = z.object({
   /** The path on the node. */
   path: z.string().optional(),
   excludes: z.array(z.string()),
-  /** The ID may be abbreviated. */
+  /** The item's restic snapshot. Its ID may be abbreviated. */
   snapshot: z.object({ id: z.string(), bytes: z.number(), consistency: Consistency.optional() }).optional(),
   /** Why the item has no snapshot, or no consistent one. Every cause except "failed" is intentional. */
   gap: z
@@ -52,7 +52,9 @@ export const DataManifest = z.object({
 });
 export type DataManifest = z.infer<typeof DataManifest>;
 
-/** The file is this line, a nonce, the JSON encrypted with AES-256-GCM, and the authentication tag. */
+/**
+ * The file's first line. It is followed by a nonce, the JSON encrypted with AES-256-GCM, and the authentication tag.
+ */
 const header = Buffer.from("wherry-manifest-1\n");
 const nonceBytes = 12;
 const tagBytes = 16;
@@ -60,7 +62,7 @@ const maxManifestBytes = 64 * 1024 * 1024;
 
 const derive = (password: string, purpose: string | Uint8Array): Buffer =>
   createHmac("sha256", password).update(purpose).digest();
-/** The archive's name is part of the key, so a manifest is valid only for its own backup. */
+/** Derives the encryption key. It depends on the archive's name, so a manifest is valid only for its own backup. */
 const keyOf = (password: string, backup: string): Buffer => derive(password, `manifest key of ${backup}`);
 
 export async function writeManifest(destination: Destination, manifest: DataManifest, password: string): Promise<void> {
@@ -72,7 +74,10 @@ export async function writeManifest(destination: Destination, manifest: DataMani
   await writeSmallFile(destination, manifestFileName(manifest.backup), file);
 }
 
-/** Undefined if the backup has no manifest: it has no volume data, was interrupted, or is from an earlier release. */
+/**
+ * Reads a backup's manifest. Returns undefined if there is none, because the backup has no volume data, was
+ * interrupted, or is from an older Wherry release.
+ */
 export async function readManifest(
   destination: Destination,
   backup: string,

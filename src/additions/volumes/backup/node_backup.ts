@@ -1,4 +1,7 @@
-/** A node's side of a backup: saves its groups, images and dumps, and maintains the repository on request. */
+/**
+ * The node's part of a backup: saves its volumes, local images and database dumps with restic, and maintains the
+ * repository on request. A "group" is a set of volumes that must be captured at the same instant.
+ */
 
 import type { Disk } from "../../../env/disk.ts";
 import { describeError } from "../../../env/log.ts";
@@ -45,10 +48,13 @@ export interface NodeBackupEffects extends GroupEffects {
 
 export class NodeBackup {
   readonly #effects: NodeBackupEffects;
-  /** Each of these two locks allows one restic process, which limits restic's memory use on the node. */
+  /**
+   * Each of these two locks admits one restic process, which limits restic's memory use on the node. A long-running
+   * dump moves to the second lock, so that it does not block other jobs.
+   */
   readonly #resticLock = new Mutex();
   readonly #slowDumpLock = new Mutex();
-  /** Two backups must not capture a namespace's groups, and run its commands, at the same time. */
+  /** One lock per namespace, so that two backups never freeze its pods or run its backup commands at the same time. */
   readonly #namespaceLocks = new Map<string, Mutex>();
 
   constructor(effects: NodeBackupEffects) {
@@ -72,7 +78,10 @@ export class NodeBackup {
     return { resticProblem, localImages, imageProblems, hasFile: file !== undefined && (await disk.exists(file)) };
   }
 
-  /** Undefined if this node does not have the image, or if it can be pulled again under this name. */
+  /**
+   * Returns the image if it must be backed up. Undefined if this node does not have the image, or if it can be pulled
+   * again under this name.
+   */
   async #imageToSave(name: string): Promise<LocalImage | undefined> {
     const { runtime, imageOrigins } = this.#effects;
     const found = imageNameProblem(name) === undefined ? await runtime.imageStatus(name) : undefined;
@@ -107,7 +116,7 @@ export class NodeBackup {
     return { results, problems: run.problems, superseded: run.superseded };
   }
 
-  /** Serves a CLI or a leader of an earlier release. */
+  /** Handles a backup request from a CLI or a leader that runs an older Wherry release. */
   async saveForEarlierRelease(request: EarlierRequest, { signal, report }: OperationContext<EarlierProgress>) {
     const { repository, backup } = request;
     const jobs = jobsOfEarlierRequest(request, this.#effects.pods());
@@ -126,7 +135,8 @@ export class NodeBackup {
       (label) => tagsOf(label).filter((tag) => !/^(item|group)=/.test(tag)),
     );
     await this.forget({ repository, snapshots: superseded }, signal).catch(() => {
-      // Readers prefer the consistent snapshot, and retention removes the other one.
+      // Ignore the failure: a restore prefers the consistent snapshot, and retention later removes the inconsistent
+      // snapshot.
     });
     return [
       ...results.flatMap(convert),
@@ -159,7 +169,7 @@ export class NodeBackup {
   /** Finds the parent snapshot for each volume, path, dump and image. Creates the repository if there is none. */
   async #findParents(repository: ResticRepository, { backup, repository: { to } }: SaveRequest) {
     const { disk, nodeName } = this.#effects;
-    // The disk may have been unmounted since the survey.
+    // Check for the archive again, because the disk may have been unmounted since the pre-backup check.
     if (to.startsWith("/") && !(await disk.exists(`${to}/${backup}`)))
       throw new BackupError(describeUnshared(nodeName, to));
     // Detect a missing repository from this command's error. A separate check would take half a second, because each
@@ -169,16 +179,16 @@ export class NodeBackup {
       await repository.init();
       return [];
     });
-    // The newest consistent snapshot wins, because another backup may be about to forget an inconsistent one.
+    // Prefer the newest consistent snapshot as the parent, because another backup may be about to forget an
+    // inconsistent snapshot.
     const earlier = labelSnapshots(found).sort((a, b) => Number(isConsistent(a)) - Number(isConsistent(b)));
     return new Map(earlier.map(({ id, label }) => [subjectOf(label), id]));
   }
 
   /**
-   * Runs the jobs of each namespace in sequence. The namespaces share restic through a queue. Streams (dumps and
-   * images) run after the groups, because a dump occupies restic for as long as its command runs, and because a stream
-   * that ran first would need an extra `restic unlock`. Streams do not wait for the groups of another namespace whose
-   * commands are slow.
+   * Runs the jobs of each namespace in sequence, with all namespaces taking turns to run restic. Dumps and images are
+   * streamed after the groups: a dump occupies restic for as long as its command runs, and a stream that ran first
+   * would need an extra `restic unlock`. Streams do not wait for another namespace whose commands are slow.
    */
   async #saveAll(request: SaveRequest, run: NodeRun, finish: (results: JobResult[]) => void): Promise<void> {
     const effects = this.#effects;
@@ -233,7 +243,7 @@ export class NodeBackup {
   }
 }
 
-/** Like Promise.all, but waits for every promise before it rejects, so that all post commands have run. */
+/** Like Promise.all, but waits for every promise before it throws, so that all post-backup commands have run. */
 async function allFinished(work: readonly Promise<void>[]): Promise<void> {
   await Promise.allSettled(work);
   await Promise.all(work);

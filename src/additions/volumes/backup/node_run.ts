@@ -1,4 +1,7 @@
-/** The state that the jobs of one backup share on a node. */
+/**
+ * The state that all jobs of one backup share on a node. A job saves a set of volumes, a database dump or an image with
+ * restic.
+ */
 import type { CommandBudget } from "./command_budget.ts";
 import type { Transfer } from "./operations.ts";
 import type { ResticRepository } from "./restic.ts";
@@ -7,31 +10,35 @@ import type { SnapshotLabel } from "./tags.ts";
 
 export interface NodeRun {
   readonly repository: ResticRepository;
-  /** The directory or bucket with the archive, and the archive's name. */
+  /** The backup's destination: a directory or an S3 bucket. */
   readonly to: string;
+  /** The name of the backup's archive file. */
   readonly backup: string;
   readonly signal: AbortSignal;
-  /** The snapshot to compare with, by `subjectOf`. */
+  /** The ID of the restic parent snapshot for each volume, dump or image, keyed by `subjectOf`. */
   readonly parents: ReadonlyMap<string, string>;
-  /** Snapshots that are to be forgotten when the backup has finished. */
+  /** The IDs of the snapshots to remove with `restic forget` after the backup has finished. */
   readonly superseded: string[];
-  /** Failures that belong to no item. */
+  /** Failures that do not belong to a specific volume, dump or image. */
   readonly problems: string[];
   tagsOf(label: SnapshotLabel): string[];
   report(progress: Transfer): void;
 }
 
-/** The context of one group or dump. */
+/** The context of one job. */
 export interface JobRun extends NodeRun {
   readonly slot: ResticSlot;
-  /** For pre and dump commands. */
+  /** The time budget for the pods' pre-backup and dump commands. */
   readonly budget: CommandBudget;
-  /** Post commands release locks, so they must be able to run after the others have used up their time. */
+  /**
+   * A separate time budget for post-backup commands. They release locks, so they must run even if `budget` is used up.
+   */
   readonly postBudget: CommandBudget;
 }
 
 /**
- * Forgets snapshots whose tags overstate their consistency. This cannot wait, because the backup may be interrupted.
+ * Immediately forgets snapshots that are tagged as consistent but turned out not to be. This cannot wait until the end,
+ * because the backup may be interrupted.
  */
 export async function discard({ repository, superseded }: NodeRun, ids: readonly string[]): Promise<void> {
   await repository.forget(ids).catch(() => superseded.push(...ids));

@@ -1,4 +1,8 @@
-/** The requests that the coordinator of a backup sends to nodes. */
+/**
+ * The RPCs that a backup's coordinator (the CLI or the leader) sends to nodes. A "survey" checks a node before the
+ * backup starts. An "item" is a volume, host path, database dump or image, and a "group" is a set of volumes and paths
+ * that must be captured at the same instant.
+ */
 import { z } from "zod";
 import type { Operation } from "../../rpc/operation.ts";
 import { Repository } from "./repository.ts";
@@ -9,15 +13,15 @@ export type LocalImage = z.infer<typeof LocalImage>;
 
 const SurveyRequest = z.object({
   images: z.array(z.string()),
-  /** A path on the node whose existence is to be reported. */
+  /** A path that the node should check for existence. The result is `hasFile`. */
   file: z.string().optional(),
 });
 const Survey = z.object({
   /** Why the node cannot run restic. */
   resticProblem: z.string().optional(),
-  /** Those of the requested images that the node has, and that came from no registry. */
+  /** The requested images that exist on the node but did not come from a registry. */
   localImages: z.array(LocalImage),
-  /** The requested images that Docker gave an error for. */
+  /** The requested images for which Docker returned an error. */
   imageProblems: z.array(z.object({ image: z.string(), problem: z.string(), isInvalidName: z.boolean() })).optional(),
   hasFile: z.boolean(),
 });
@@ -30,7 +34,7 @@ export const surveyOperation: Operation<z.infer<typeof SurveyRequest>, Survey> =
   result: Survey,
 };
 
-/** The item's ID and title in the inventory. */
+/** The item's ID and display name. */
 const itemFields = { item: z.string(), title: z.string() };
 
 const storageFields = {
@@ -44,11 +48,14 @@ export const VolumeJob = z.object({
   ...storageFields,
   kind: z.literal("volume"),
   volume: z.string(),
-  /** "NAMESPACE/NAME". */
+  /** The PVC, as "NAMESPACE/NAME". */
   claim: z.string().optional(),
-  /** Absent for a replicated volume. */
+  /** The volume's directory on the node. Absent for a replicated volume. */
   path: z.string().optional(),
-  /** Set for the image volumes of a Compose service, which its pods do not list. */
+  /**
+   * The Compose service that uses the volume. Set only for volumes created for an image's VOLUME instruction, because
+   * pod specs do not list those.
+   */
   service: z.object({ namespace: z.string(), project: z.string(), service: z.string() }).optional(),
 });
 export type VolumeJob = z.infer<typeof VolumeJob>;
@@ -66,7 +73,10 @@ export type StorageJob = z.infer<typeof StorageJob>;
 const GroupJob = z.object({ id: z.string(), namespace: z.string(), members: z.array(StorageJob) });
 export type GroupJob = z.infer<typeof GroupJob>;
 
-/** `pod` is "NAMESPACE/NAME". If it is gone, another pod of `workload` is dumped. */
+/**
+ * A job that saves the output of a pod's dump command. `pod` is "NAMESPACE/NAME". If that pod is gone, another pod of
+ * `workload` is used.
+ */
 const DumpJob = z.object({ ...itemFields, namespace: z.string(), workload: z.string(), pod: z.string() });
 export type DumpJob = z.infer<typeof DumpJob>;
 
@@ -91,7 +101,7 @@ const JobResult = z.object({
   saved: z
     .object({ snapshotId: z.string(), bytes: z.number(), addedBytes: z.number(), consistency: Consistency.optional() })
     .optional(),
-  /** Why it failed, or is inconsistent. */
+  /** Why the item failed or is inconsistent. */
   problem: z.string().optional(),
   /** Why the node must not save this path. */
   skipped: z.string().optional(),
@@ -103,9 +113,9 @@ export type JobResult = z.infer<typeof JobResult>;
 
 const SaveResult = z.object({
   results: z.array(JobResult),
-  /** The post commands that failed. */
+  /** The errors of failed post-backup commands. */
   problems: z.array(z.string()),
-  /** Snapshots that the caller is to forget when all nodes have finished. */
+  /** The snapshots that the caller must remove with `restic forget` after all nodes have finished. */
   superseded: z.array(z.string()),
 });
 export type SaveResult = z.infer<typeof SaveResult>;
@@ -119,7 +129,7 @@ export const Transfer = z.object({
 });
 export type Transfer = z.infer<typeof Transfer>;
 
-/** The first report has no results, and comes when the repository exists. */
+/** A progress message. The first message has no results, and signals that the repository exists. */
 const SaveProgress = z.union([z.object({ finished: z.array(JobResult) }), Transfer]);
 export type SaveProgress = z.infer<typeof SaveProgress>;
 
@@ -143,11 +153,11 @@ export const forgetOperation: Operation<ForgetRequest, null> = {
 
 const MaintenanceRequest = z.object({
   repository: Repository,
-  /** Checks the repository first, and reads back this part of its data. */
+  /** If set, verifies the repository first, reading this part of its data. */
   check: z.object({ part: z.int().min(1), parts: z.int().min(1).max(256) }).optional(),
-  /** Forgets the snapshots of these archives, except for the last good one of each volume, path and dump. */
+  /** The backups whose snapshots are forgotten. The last good snapshot of each volume, path and dump is kept. */
   forget: z.array(z.string()),
-  /** The archives in `forget` whose snapshots are forgotten even if they are the last good ones. */
+  /** The backups in `forget` for which even a last good snapshot is forgotten. */
   released: z.array(z.string()).optional(),
   prune: z.boolean(),
 });
@@ -160,7 +170,7 @@ export const maintenanceOperation: Operation<MaintenanceRequest, { forgotten: nu
   result: z.object({ forgotten: z.number() }),
 };
 
-/** Lists the archives that snapshots in the repository belong to. Only leaders of earlier releases call it. */
+/** Lists the backups that have snapshots in the repository. Only leaders that run older Wherry releases call it. */
 export const backupNamesOperation: Operation<{ repository: Repository }, string[]> = {
   name: "backup-names",
   allowed: "admins",

@@ -1,11 +1,15 @@
-/** The outcome of each item in a backup. A group counts as saved only if all of its members are. */
+/**
+ * The outcome of each item (volume, host path, dump or image) in a backup. Items that must be restored together form a
+ * group, which counts as saved only if all of its members are.
+ */
 import type { Item } from "../../inventory/item.ts";
 import type { ManifestItem } from "./manifest.ts";
 import type { JobResult } from "./operations.ts";
 
+/** Why an item has no snapshot, or no consistent snapshot. */
 export type Gap = NonNullable<ManifestItem["gap"]>;
 
-/** The item has a good backup if it was saved and has no gap. */
+/** An item's result. The item has a good backup if `saved` is set and `gap` is not. */
 export interface Outcome extends Pick<JobResult, "saved" | "frozenMs"> {
   readonly item: Item;
   readonly gap?: Gap | undefined;
@@ -27,8 +31,8 @@ export function outcomeOf(item: Item, { saved, problem, skipped, frozenMs, exclu
 }
 
 /**
- * Marks all members of a group as failed if one has failed, because they are useless apart, like a database's files
- * without its log.
+ * Marks all members of a group as failed if any member failed, because a partial group is useless, like a database's
+ * files without its log.
  */
 export function judgeGroup(members: readonly Outcome[]): Outcome[] {
   const failed = members.find(hasFailed);

@@ -6,7 +6,7 @@ import { isAlreadyExists, isNotFound } from "../../../kinds/meta/status_error.ts
 
 export const passwordSecret = { namespace: "kube-system", name: "wherry-backup-repository" };
 
-/** Undefined if no volume was ever backed up. */
+/** Returns the password, or undefined if no volume was ever backed up. */
 export async function findPassword(client: Client): Promise<string | undefined> {
   try {
     const { data } = await client.get(secretKind, passwordSecret);

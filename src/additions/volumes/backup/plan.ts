@@ -1,4 +1,7 @@
-/** Turns the inventory into the jobs of each node, and the gaps that are known beforehand. */
+/**
+ * Turns the items to back up (volumes, host paths, dumps and images) into jobs for each node, and determines in advance
+ * which items are left out.
+ */
 
 import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
 import { backupStatusOfItem, type ItemStatuses } from "../../inventory/backup_status.ts";
@@ -9,13 +12,16 @@ import type { Gap } from "./outcome.ts";
 
 /** The administrator's options, from `backup now` or from the schedule. */
 export interface BackupSettings {
-  /** Whether to save bind mounts. Absent in a schedule of an earlier release; they are then not saved. */
+  /**
+   * Whether to back up bind mounts. Absent in a schedule from an older Wherry release, in which case they are not
+   * backed up.
+   */
   readonly bindMounts?: boolean | undefined;
   readonly commandLimitMs?: number | undefined;
   readonly dumpLimitBytes?: number | undefined;
 }
 
-/** Why the backup will not contain the item, or undefined if a node is to save it. */
+/** Returns why the backup will not contain the item, or undefined if a node should save it. */
 export function plannedGap({ kind, coverage }: Item, { bindMounts }: BackupSettings): Gap | undefined {
   if (coverage.action !== "save" && coverage.action !== "invalid")
     return { cause: coverage.action, reason: coverage.reason };
@@ -28,7 +34,7 @@ export function plannedGap({ kind, coverage }: Item, { bindMounts }: BackupSetti
   return coverage.action === "invalid" ? { cause: "failed", reason: coverage.reason } : undefined;
 }
 
-/** The jobs for `items`, which are all on one node. */
+/** Builds the jobs for `items`, which must all be on one node. */
 export function jobsOf(items: readonly Item[], statuses: ItemStatuses): Jobs {
   const storage = items.filter(({ kind }) => kind !== "dump" && kind !== "image");
   return {

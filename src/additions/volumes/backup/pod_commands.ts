@@ -1,4 +1,4 @@
-/** Runs a pod's pre, post or dump command in its container. */
+/** Runs a backup hook in a pod's container: the pre-backup, post-backup or dump command from the pod's annotations. */
 
 import type { ContainerRuntime } from "../../../node/container/runtime.ts";
 import { BackupError } from "../../backup/backup_error.ts";

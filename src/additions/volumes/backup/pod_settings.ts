@@ -1,4 +1,7 @@
-/** The annotations with which a pod takes part in its backup. */
+/**
+ * Parses the pod annotations that control how the pod's volumes are backed up, including the commands to run before and
+ * after the backup, and a command that prints a database dump.
+ */
 import { z } from "zod";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
@@ -22,18 +25,18 @@ export type CommandName = "pre" | "post" | "dump";
 
 export interface PodSettings {
   readonly uid: string;
-  /** "NAMESPACE/NAME". */
+  /** The pod's name, as "NAMESPACE/NAME". */
   readonly name: string;
   readonly container: string;
   readonly commands: Readonly<Record<CommandName, readonly string[] | undefined>>;
   readonly timeoutMs: number;
-  /** 0 means that the pod is never frozen. */
+  /** How long the pod may be paused for a backup. 0 means that it is never paused. */
   readonly freezeLimitMs: number;
 }
 
 export const podName = ({ metadata }: Observed<Pod>): string => `${metadata.namespace}/${metadata.name}`;
 
-/** Throws BackupError if an annotation is invalid. */
+/** Parses the pod's backup annotations. Throws BackupError if an annotation is invalid. */
 export function podSettings(pod: Observed<Pod>): PodSettings {
   const { uid, annotations = {} } = pod.metadata;
   const invalid = (key: string, advice: string) =>
@@ -44,7 +47,7 @@ export function podSettings(pod: Observed<Pod>): PodSettings {
     if (value !== undefined && value >= minMs && value <= 24 * 3_600_000) return value;
     throw invalid(key, `use a duration of up to 24h, such as "30s", not ${JSON.stringify(text)}`);
   };
-  // The value is not repeated in an error, because a command may contain a password.
+  // Errors do not include the annotation's value, because a command may contain a password.
   const command = (key: string) => {
     const text = annotations[key]?.trim();
     if (text === undefined) return undefined;
@@ -73,7 +76,7 @@ export function podSettings(pod: Observed<Pod>): PodSettings {
   };
 }
 
-/** A pod that has finished, or is being deleted, is not dumped. */
+/** Whether the pod has a dump command to run. Always false for a pod that is not running or is being deleted. */
 export function hasDumpCommand({ metadata, status }: Observed<Pod>): boolean {
   if (status.phase !== "Running" || metadata.deletionTimestamp !== undefined) return false;
   return metadata.annotations?.[podAnnotations.dump] !== undefined;

@@ -1,5 +1,6 @@
 /**
- * Finds out what a backup should contain, and which nodes can save it. The CLI, the console and the schedule use it.
+ * Determines which items (volumes, host paths, dumps and images) a backup should contain, and which nodes can save
+ * them. Used by the CLI, the web console and scheduled backups. The "archive" is the backup's file of API objects.
  */
 
 import { nodeKind } from "../../../kinds/core/node.ts";
@@ -30,11 +31,17 @@ export interface VolumeBackupOptions extends SurveyOptions {
 export interface PreparedBackup {
   /** If true, `save` writes a key file and a manifest beside the archive. The archive records this flag. */
   readonly hasVolumeData: boolean;
-  /** Call this with the archive's name when it is stored. A failure of a node or an item is reported, not thrown. */
+  /**
+   * Saves the volume data. Call it with the archive's name after the archive is stored. Node and item failures are
+   * reported, not thrown.
+   */
   save(backup: string): Promise<VolumeBackupReport>;
 }
 
-/** Call this before the archive is taken, so that the archive contains the repository's password. */
+/**
+ * Prepares the volume backup. Call this before creating the archive, so that the archive contains the restic
+ * repository's password.
+ */
 export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise<PreparedBackup> {
   const { client, random, destination, settings } = options;
   const input = await readInventoryInput(client);
@@ -46,7 +53,8 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
   const obstacles = new Map(nodes.flatMap(({ name, obstacle }) => (obstacle ? [[name, obstacle]] : [])));
   const canSave = toSave(items).some(({ node = "" }) => !obstacles.has(node));
   const password = canSave ? await ensurePassword(client, random) : await findPassword(client);
-  // A backup that saves nothing still gets a manifest if the destination has earlier data, so that its gaps are known.
+  // If the destination has data from earlier backups, write a manifest even if nothing can be saved, to record what is
+  // missing.
   const hasVolumeData =
     password !== undefined && (canSave || (await hasRepository(destination, repositoryName(password))));
   const isSetUp = nodes.length === 0 || nodes.some(({ obstacle }) => obstacle?.needsSetup !== true);
@@ -82,7 +90,10 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
   return { hasVolumeData, save: (backup) => new VolumeBackup(options, plan, backup).run() };
 }
 
-/** Includes the images of workloads that have no pod at the moment, and of templates that are being rolled out. */
+/**
+ * Returns the images that the cluster's pods and workload templates use, including workloads that have no pod right
+ * now.
+ */
 function imagesInUse({
   pods = [],
   deployments = [],
@@ -118,8 +129,8 @@ function localImagesOf(nodes: readonly SurveyedNode[], inUse: readonly string[],
     .flatMap(({ name: node, found }) => (found?.localImages ?? []).map((image) => ({ ...image, node })));
   const down = nodes.find(({ found, obstacle }) => found === undefined && obstacle?.needsSetup === false);
   if (down === undefined) return found;
-  // A node is down. Assign to it each local image of an earlier backup that no other node has, so that the image is
-  // reported as failed.
+  // A node is down. Images that were backed up before and that no other node has are attributed to that node, so that
+  // they are reported as failed.
   const missing = new Set(inUse.flatMap((image) => normalizedTag(image) ?? []));
   for (const { image } of found) missing.delete(normalizedTag(image) ?? "");
   const known = Object.keys(statuses).flatMap((id) => /^image\/([^#]+)$/.exec(id)?.[1] ?? []);

@@ -1,4 +1,4 @@
-/** Reads the objects that only the backup findings need. */
+/** Reads the additional objects that `wherry doctor` and alerts need in order to report data that is not backed up. */
 import type { Client } from "../../../client/client.ts";
 import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
@@ -9,7 +9,7 @@ import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import type { Kind, KubeObject } from "../../../kinds/kind.ts";
 import { type BackupObjects, itemStatusObject, parseItemStatuses } from "../../inventory/backup_status.ts";
 
-/** Lists only the kinds that `known` lacks. Omits what the user may not read. */
+/** Lists the kinds that are not already in `known`. A kind that the user may not read is left undefined. */
 export async function readBackupObjects(client: Client, known: BackupObjects = {}): Promise<BackupObjects> {
   const omit = () => undefined;
   const list = <T extends KubeObject>(kind: Kind<T>) => client.list(kind).then(({ items }) => items, omit);

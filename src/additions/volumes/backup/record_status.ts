@@ -1,4 +1,7 @@
-/** Records each item's result in the cluster, where `status`, `doctor`, alerts and the console read it. */
+/**
+ * Records the backup result of each item (volume, host path, dump or image) in the cluster, where `status`, `doctor`,
+ * alerts and the web console read it.
+ */
 import type { Client } from "../../../client/client.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
@@ -20,7 +23,9 @@ import type { Outcome } from "./outcome.ts";
 /** The backup that the results belong to. */
 export type Attempt = Omit<NonNullable<VolumeBackupStatus["lastGood"]>, "bytes">;
 
-/** Error messages are truncated, because the results of all items share one ConfigMap, whose size is limited. */
+/**
+ * The maximum length of a stored error message. The results of all items share one ConfigMap, whose size is limited.
+ */
 const maxProblemChars = 600;
 
 function ignoreNotFound(error: unknown): undefined {
@@ -32,7 +37,7 @@ export async function readItemStatuses(client: Client): Promise<ItemStatuses> {
   return parseItemStatuses((await client.get(configMapKind, itemStatusObject).catch(ignoreNotFound))?.data);
 }
 
-/** Undefined if the backup has no result for the item, for example because of --no-bind-mounts. */
+/** Returns the result to record, or undefined if there is none, for example because of --no-bind-mounts. */
 function resultOf({ item, saved, gap }: Outcome): VolumeBackupStatus["lastAttempt"]["result"] | undefined {
   if (gap === undefined) return "good";
   if (gap.cause === "failed") return saved === undefined ? "failed" : "inconsistent";
@@ -40,7 +45,7 @@ function resultOf({ item, saved, gap }: Outcome): VolumeBackupStatus["lastAttemp
   return isSkippedByNode || item.coverage.action === "excluded" ? "excluded" : undefined;
 }
 
-/** Undefined if the status stays as it is. */
+/** Returns the item's new status, or undefined if the status does not change. */
 function nextStatus(before: VolumeBackupStatus | undefined, outcome: Outcome, attempt: Attempt) {
   const { saved, gap } = outcome;
   const result = resultOf(outcome);

@@ -8,15 +8,18 @@ import type { Transfer } from "./operations.ts";
 import { hasFailed, manifestItemOf, type Outcome } from "./outcome.ts";
 
 export interface VolumeBackupReport {
-  /** One for each item of the inventory. */
+  /** The outcome of each volume, host path, dump and image. */
   readonly items: readonly Outcome[];
-  /** Failures that belong to no item, such as a post command's. */
+  /** Failures that do not belong to a specific item, such as a failed post-backup command. */
   readonly problems: readonly string[];
   /** Possible problems that do not fail the backup. */
   readonly warnings: readonly string[];
 }
 
-/** "unavailable": nothing failed, except on nodes that lack restic or do not see the destination. */
+/**
+ * The overall result. "unavailable" means that the only failures are on nodes that lack restic or cannot access the
+ * destination.
+ */
 export type Verdict = "saved" | "unavailable" | "failed";
 
 export function verdictOf({ items, problems }: VolumeBackupReport): Verdict {
@@ -25,7 +28,7 @@ export function verdictOf({ items, problems }: VolumeBackupReport): Verdict {
   return failed.length > 0 ? "unavailable" : "saved";
 }
 
-/** For example, "volume shop/data: 120 MB of 1.2 GB, 40 MB/s, 27s left". */
+/** Formats progress, such as "volume shop/data: 120 MB of 1.2 GB, 40 MB/s, 27s left". */
 export function describeProgress(progress: Transfer): string {
   const { subject, doneBytes, totalBytes, elapsedSeconds } = progress;
   const parts = [`${formatBytes(doneBytes)}${totalBytes ? ` of ${formatBytes(totalBytes)}` : ""}`];
@@ -35,7 +38,7 @@ export function describeProgress(progress: Transfer): string {
   return `${subject}: ${parts.join(", ")}`;
 }
 
-/** One line about an item that was saved, or should have been. */
+/** Formats one line about an item that the backup saved or failed to save. */
 export function describeOutcome({ item, saved, gap, excludes, frozenMs = 0 }: Outcome): string {
   if (saved === undefined) return `${item.title}: NOT SAVED: ${gap?.reason}`;
   const size = `${item.title}: ${formatBytes(saved.bytes)} (${formatBytes(saved.addedBytes)} new)`;
@@ -58,8 +61,8 @@ export interface ReportLine {
 }
 
 /**
- * The lines about items that were left out without a failure. A line is a warning unless the user excluded or deleted
- * the item.
+ * Formats lines about the items that were skipped without a failure. A line is a warning unless the user excluded or
+ * deleted the item.
  */
 export function describeLeftOut(items: readonly ManifestItem[]): ReportLine[] {
   // Many pods mount the same system paths, so those share one line.
@@ -77,7 +80,7 @@ export function describeLeftOut(items: readonly ManifestItem[]): ReportLine[] {
     : [...lines, { severity: "note", text: `system paths and sockets are left out: ${paths}` }];
 }
 
-/** Everything that the backup lacks. The failures come last. */
+/** Formats lines about everything that is missing from the backup, with failures last. */
 export function describeGaps(report: VolumeBackupReport): ReportLine[] {
   return [
     ...describeLeftOut(report.items.map(manifestItemOf)),
@@ -86,13 +89,16 @@ export function describeGaps(report: VolumeBackupReport): ReportLine[] {
   ];
 }
 
-/** The first failure and the number of others, or undefined if there is none. */
+/** Returns the first failure and a count of the remaining failures, or undefined if nothing failed. */
 export function summariseProblems(report: VolumeBackupReport): string | undefined {
   const [first, ...others] = failuresOf(report);
   return first && `${first}${others.length === 0 ? "" : ` (and ${others.length} more)`}`;
 }
 
-/** Items that were not saved are listed first, because their failure is why the rest of their group failed. */
+/**
+ * Lists the failures. Items that were not saved at all come first, because they cause related volumes to be marked as
+ * failed.
+ */
 function failuresOf({ items, problems }: VolumeBackupReport): string[] {
   const failed = items.filter(hasFailed).sort((a, b) => Number(a.saved !== undefined) - Number(b.saved !== undefined));
   return [...failed.map(describeOutcome), ...problems];

@@ -16,28 +16,31 @@ import { BackupSchedule } from "../../backup/schedule.ts";
 
 /** Everything that a node needs to open a repository. It contains secrets, so it must never be logged. */
 export const Repository = z.object({
-  /** The directory or s3://BUCKET/PREFIX that contains the archives. A directory is a path on the node. */
+  /** The backup destination: a directory on the node, or s3://BUCKET/PREFIX. */
   to: z.string().regex(/^(\/|s3:\/\/)/),
   s3: BackupSchedule.shape.s3,
   password: z.string().min(1),
-  /** restic is stopped if it uses more memory (default: `defaultMemoryLimitBytes`). */
+  /** The memory limit above which restic is stopped (default: `defaultMemoryLimitBytes`). */
   memoryLimitBytes: z.int().positive().optional(),
 });
 export type Repository = z.infer<typeof Repository>;
 
 export const defaultMemoryLimitBytes = 512 * 1024 * 1024;
 
-/** The name is derived from the random password, so a cluster that lost its password starts a new repository. */
+/**
+ * Returns the repository's directory name. It is derived from the random password, so a cluster that lost its password
+ * starts a new repository.
+ */
 export function repositoryName(password: string): string {
   return `wherry-volumes-${createHash("sha256").update(password).digest("hex").slice(0, 8)}`;
 }
 
-/** "/mnt/backups/wherry-volumes-3f9a1c2e" or "s3://bucket/prefix/wherry-volumes-3f9a1c2e". */
+/** Returns the repository's path or URL, such as "/mnt/backups/wherry-volumes-3f9a1c2e". */
 export function repositoryLocation({ to, password }: Pick<Repository, "to" | "password">): string {
   return `${to.replace(/\/+$/, "")}/${repositoryName(password)}`;
 }
 
-/** Stores the password beside the archive named `backup`, and reads the file back. */
+/** Stores the encrypted password next to the archive named `backup`, and verifies it by reading it back. */
 export async function writeKeyFile(
   destination: Destination,
   backup: string,
@@ -48,7 +51,7 @@ export async function writeKeyFile(
   await writeSmallFile(destination, keyFileName(backup), encrypted);
 }
 
-/** Stores the file, and reads it back. */
+/** Stores the file, and verifies it by reading it back. */
 export async function writeSmallFile(destination: Destination, name: string, bytes: Buffer): Promise<void> {
   await destination.write(name, once(bytes), async (content) => {
     if (!bytes.equals(Buffer.concat(await Array.fromAsync(content))))
@@ -58,7 +61,7 @@ export async function writeSmallFile(destination: Destination, name: string, byt
   });
 }
 
-/** The repository's password, or undefined if the archive named `backup` was saved without volume data. */
+/** Reads the repository's password. Returns undefined if the archive named `backup` was saved without volume data. */
 export async function readKeyFile(
   destination: Destination,
   backup: string,

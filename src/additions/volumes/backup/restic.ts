@@ -1,34 +1,43 @@
-/** The restic program on this host. `real/restic.ts` runs it. */
+/** The interface to the restic backup tool on this host. `real/restic.ts` implements it. */
 import { BackupError } from "../../backup/backup_error.ts";
 import type { Repository } from "./repository.ts";
 
-/** The first release with compressed repositories. Debian 12 has it. */
+/** The oldest supported restic version. It is the first with compressed repositories, and Debian 12 ships it. */
 export const oldestResticVersion = "0.14.0";
 
 export interface Restic {
   /**
-   * The version, such as "0.14.0". Like every other call, it rejects with the code "NotInstalled" if restic is missing
-   * or too old.
+   * Returns the version, such as "0.14.0". Like every other method, it throws the code "NotInstalled" if restic is
+   * missing or too old.
    */
   version(): Promise<string>;
-  /** Does no I/O. Aborting `signal` stops the command in progress, which then rejects. */
+  /**
+   * Returns a handle for the repository, without doing any I/O. Aborting `signal` stops the running command, which then
+   * throws.
+   */
   open(repository: Repository, signal: AbortSignal): ResticRepository;
 }
 
-/** All calls reject with ResticError. Reading takes no lock, so it works on a read-only or full destination. */
+/**
+ * A restic repository. All methods throw ResticError on failure. Reads take no lock, so they work on a read-only or
+ * full destination.
+ */
 export interface ResticRepository {
   /** The snapshots that have all of `tags`, oldest first. */
   snapshots(tags?: readonly string[]): Promise<Snapshot[]>;
   /**
-   * Writes a snapshot below the directory `target`, with owners, modes, times and holes, and verifies the files. The
-   * volume's root directory becomes `target/snapshot.root`. `path` restores only that file or directory, relative to
-   * the volume's root; it is not a pattern, and the code is "NotFound" if the snapshot does not contain it. Does not
-   * sync.
+   * Restores a snapshot below the directory `target`, with owners, modes, times and holes, and verifies the files. The
+   * volume's root directory becomes `target/snapshot.root`. The `path` option restores only that file or directory,
+   * relative to the volume's root. It is not a pattern, and a missing path throws the code "NotFound". The files are
+   * not fsynced.
    */
   restore(snapshot: Snapshot, target: string, options?: RestoreOptions): Promise<void>;
   /** The entry at `path`, relative to the volume's root ("" is the root), followed by its direct children. */
   ls(snapshot: Snapshot, path: string): Promise<SnapshotEntry[]>;
-  /** The content of an image or dump snapshot, or of the file `path` in a volume. Throws if it is incomplete. */
+  /**
+   * Streams the content of an image or database dump snapshot, or of the file `path` in a volume snapshot. Throws if
+   * the content is incomplete.
+   */
   dump(snapshot: Snapshot, path?: string): AsyncIterable<Uint8Array>;
   /** The space that `restore` needs for a snapshot's files. The holes of sparse files do not count. */
   sizeBytes(snapshot: Snapshot): Promise<number>;
@@ -37,14 +46,14 @@ export interface ResticRepository {
   init(): Promise<void>;
   /** Removes the locks of processes that no longer run. */
   unlock(): Promise<void>;
-  /** `directory` may also be a single file. Rejects with the code "NotFound" if it does not exist. */
+  /** Backs up a directory or a single file. Throws the code "NotFound" if it does not exist. */
   backUpDirectory(directory: string, options: BackupOptions): Promise<BackupSummary>;
-  /** If `content` throws, no snapshot is created. */
+  /** Backs up a stream as one file. If `content` throws, no snapshot is created. */
   backUpStream(fileName: string, content: AsyncIterable<Uint8Array>, options: BackupOptions): Promise<BackupSummary>;
   forget(snapshotIds: readonly string[]): Promise<void>;
   /** Deletes the data that no snapshot uses. */
   prune(): Promise<void>;
-  /** Checks the structure, and reads back part `part` (from 1) of `parts` equal parts of the data. */
+  /** Checks the repository's structure, and reads one of `parts` equal parts of its data. `part` starts at 1. */
   check(subset: { readonly part: number; readonly parts: number }): Promise<void>;
 }
 
@@ -52,7 +61,7 @@ export interface Snapshot {
   readonly id: string;
   /** RFC 3339. */
   readonly time: string;
-  /** `tags.ts` interprets them. */
+  /** The snapshot's tags, which `tags.ts` parses. */
   readonly tags: readonly string[];
   /** The name of the only entry at the top of the snapshot: the volume's directory, or the file of a stream. */
   readonly root: string;
@@ -81,9 +90,9 @@ export interface RestoreOptions {
 
 export interface BackupOptions {
   readonly tags: readonly string[];
-  /** Files that are unchanged since this snapshot are not read again. */
+  /** The parent snapshot. Files that are unchanged since that snapshot are not read again. */
   readonly parentId?: string | undefined;
-  /** restic's patterns. One that starts with "/" is relative to the directory. */
+  /** restic exclude patterns. A pattern that starts with "/" is anchored to the backed-up directory. */
   readonly excludes?: readonly string[];
   /** Stops this command only. */
   readonly signal?: AbortSignal;
@@ -91,12 +100,12 @@ export interface BackupOptions {
 }
 
 export interface BackupSummary {
-  /** May be abbreviated. */
+  /** The new snapshot's ID, which may be abbreviated. */
   readonly snapshotId: string;
   readonly totalBytes: number;
   /** New data, before compression. */
   readonly addedBytes: number;
-  /** Set if the snapshot lacks files that could not be read: the first such error. */
+  /** The first read error, if the snapshot lacks files that could not be read. */
   readonly unreadable?: string | undefined;
 }
 

@@ -4,10 +4,11 @@ import type { Restic, Snapshot } from "./restic.ts";
 
 export interface ResticUnderTest {
   readonly restic: Restic;
-  /** An empty directory for the repository, and one for files. */
+  /** An empty directory for the repository. */
   readonly destination: string;
+  /** An empty directory for test files. */
   readonly directory: string;
-  /** Creates the file's parents. */
+  /** Writes a file, creating its parent directories. */
   write(path: string, text: string): Promise<void>;
   /** The text of each file below the directory, by relative path. */
   readFiles(directory: string): Promise<Record<string, string>>;
@@ -67,5 +68,5 @@ export function resticContract(subject: () => ResticUnderTest): void {
 
   test("saves a directory without its excluded files, and restores it", savesAndRestores, timeoutMs);
   test("lists and restores one path", readsOnePath, timeoutMs);
-  test("saves a stream, selects by all tags, and forgets by an abbreviated ID", savesStreamsAndForgets, timeoutMs);
+  test("saves a stream as a snapshot that can be found by its tags and forgotten", savesStreamsAndForgets, timeoutMs);
 }

@@ -1,4 +1,7 @@
-/** Turns restic's error output into a code and a message. Exit codes tell the causes apart only since restic 0.17. */
+/**
+ * Turns restic's error output into an error code and a message. The text must be parsed, because restic has distinct
+ * exit codes only since 0.17.
+ */
 import { z } from "zod";
 import { ResticError, type ResticErrorCode } from "./restic.ts";
 
@@ -8,7 +11,7 @@ const JsonError = z.object({
   error: z.object({ message: z.string().optional() }).optional(),
 });
 
-/** With --json, restic prints some errors as JSON, depending on its version. */
+/** Returns the message in an output line. With --json, some restic versions print errors as JSON. */
 function textOf(line: string): string {
   try {
     const { message, item, error } = JsonError.parse(JSON.parse(line));

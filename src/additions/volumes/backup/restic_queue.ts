@@ -1,12 +1,15 @@
-/** Lets one restic run at a time on a node, and a second for a slow dump, so that their memory is bounded. */
+/**
+ * Limits the number of concurrent restic processes on a node, to bound their memory use. Normally only one process
+ * runs. A second process is allowed while a slow database dump is being streamed.
+ */
 import type { Clock } from "../../../env/clock.ts";
 
-/** A lock that is granted in the order of the requests. */
+/** A first-in, first-out lock. */
 export class Mutex {
   readonly #waiting: (() => void)[] = [];
   #isHeld = false;
 
-  /** Resolves to the function that releases the lock. An urgent request goes to the front. */
+  /** Acquires the lock, and returns a function that releases it. An urgent request goes to the front of the queue. */
   async acquire(signal: AbortSignal, isUrgent = false): Promise<() => void> {
     signal.throwIfAborted();
     if (this.#isHeld) await this.#wait(signal, isUrgent);
@@ -43,16 +46,19 @@ export class Mutex {
   }
 }
 
-/** Most commands finish within this time. Their pod then never waits for restic while it holds a database lock. */
+/**
+ * How long a job keeps its restic lock while it waits for a pod's backup command. Most commands finish within this
+ * time, so their pods never wait for restic while holding a database lock.
+ */
 const commandGraceMs = 15_000;
 
 export interface ResticLocks {
   readonly main: Mutex;
-  /** A slow dump releases `main` and takes this lock, because its pod decides how long its restic runs. */
+  /** The lock that a slow dump takes instead of `main`, so that a pod cannot block other jobs indefinitely. */
   readonly slowDump: Mutex;
 }
 
-/** One job's turn to run restic. The job releases it while waiting for a pod's slow command. */
+/** One backup job's permission to run restic. The job releases it while waiting for a pod's slow command. */
 export class ResticSlot {
   readonly #locks: ResticLocks;
   readonly #onSlow: () => void;
@@ -61,7 +67,7 @@ export class ResticSlot {
   #release: (() => void) | undefined;
   #hasBegun = false;
 
-  /** `onSlow` is called when a command has kept the job waiting for long. */
+  /** `onSlow` is called if a command takes longer than `commandGraceMs`. */
   constructor(locks: ResticLocks, clock: Clock, signal: AbortSignal, onSlow: () => void) {
     this.#locks = locks;
     this.#onSlow = onSlow;
@@ -69,7 +75,7 @@ export class ResticSlot {
     this.#signal = signal;
   }
 
-  /** Waits for the job's turn, unless it has it already. Jobs that have begun take priority over new ones. */
+  /** Acquires the main lock, unless the job already holds it. Jobs that have started take priority over new jobs. */
   async acquire(): Promise<void> {
     this.#release ??= await this.#locks.main.acquire(this.#signal, this.#hasBegun);
     this.#hasBegun = true;
@@ -80,7 +86,7 @@ export class ResticSlot {
     this.#release = undefined;
   }
 
-  /** Releases restic if `waiting` takes long. Call `acquire` before using restic again. */
+  /** Awaits a pod's command, and releases the lock if the command is slow. Call `acquire` before using restic again. */
   async waitForCommand<T>(command: Promise<T>): Promise<T> {
     const timer = this.#clock.schedule(commandGraceMs, () => {
       this.release();
@@ -93,7 +99,10 @@ export class ResticSlot {
     }
   }
 
-  /** If `streaming` takes long, lets the next job start beside it, as soon as no other slow dump runs. */
+  /**
+   * Awaits a dump stream. If it is slow, switches to the slow-dump lock as soon as that is free, so that the next job
+   * can start.
+   */
   async waitForStream<T>(streaming: Promise<T>): Promise<T> {
     const finished = new AbortController();
     const timer = this.#clock.schedule(commandGraceMs, () => {

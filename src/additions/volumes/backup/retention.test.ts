@@ -18,19 +18,21 @@ const keepLast = (last: number): RetentionPolicy => ({ last, daily: 0, weekly: 0
 
 type Outcome = "good" | "inconsistent" | "failed" | "excluded" | "absent";
 
+/** The conditions of one nightly backup. */
 interface Night {
   readonly outcomes?: Readonly<Record<string, Outcome>>;
-  /** "earlier": by a release without manifests and `item` tags. */
+  /** "earlier" is a backup from an older Wherry release, which has no manifest and no `item` tags. */
   readonly format?: "complete" | "earlier" | "interrupted" | "objects-only";
+  /** True if the restic snapshots cannot be listed that night. */
   readonly isUnlisted?: boolean;
 }
 
-/** A destination that is pruned after each backup. */
+/** A simulated backup destination that is pruned after each backup. */
 class History {
   files: string[] = [];
   snapshots: Snapshot[] = [];
   readonly manifests = new Map<string, DataManifest>();
-  /** Counts the re-creations of the claims. */
+  /** How many times the PVCs have been re-created. */
   generation = 0;
   imagesInUse = ["app:1"];
   released: string[] = [];
@@ -101,57 +103,60 @@ class History {
   }
 }
 
-test.each(Array.from({ length: 16 }, (_, seed) => seed))("no promised backup is lost, with seed %d", (seed) => {
-  const random = new SeededRandom(seed);
-  const randomBelow = (count: number) => (random.bytes(1)[0] ?? 0) % count;
-  const policy = { last: 1 + randomBelow(3), daily: randomBelow(3), weekly: randomBelow(3), monthly: randomBelow(3) };
-  const history = new History(policy);
-  const subjects = [...items.map((item) => [item]), [data, wal]];
-  const goodBackups = new Map(subjects.map((subject) => [subject, [] as { backup: string; generation: number }[]]));
-  /** Subjects that were excluded or absent on some night. Their older backups expire at the usual pace. */
-  const retired = new Set<readonly string[]>();
-  const outcomes: Record<string, Outcome> = {};
-  const earlierNights = randomBelow(10);
-  for (let night = 0; night < 40; night++) {
-    // An outcome lasts for some nights, as an outage does. Only directories can be inconsistent.
-    const item = items[randomBelow(12)];
-    const choices = ["good", "good", "failed", "failed", "inconsistent", "excluded", "absent"] as const;
-    const nextOutcome = choices[randomBelow(seed % 2 === 0 ? 5 : 7)] ?? "good";
-    if (item !== undefined)
-      outcomes[item] = nextOutcome === "inconsistent" && [dump, image].includes(item) ? "failed" : nextOutcome;
-    if (randomBelow(25) === 0) history.generation++;
-    const unusualFormat = (["interrupted", "objects-only"] as const)[randomBelow(12)];
-    const format = night < earlierNights ? "earlier" : (unusualFormat ?? "complete");
-    const isUnlisted = randomBelow(10) === 0;
-    const backup = history.backUp({ outcomes, format, isUnlisted }, (1 + randomBelow(100)) * 3_600_000);
-    for (const [subject, backups] of goodBackups) {
-      const states = subject.map((member) => outcomes[member] ?? "good");
-      if (format !== "objects-only" && states.every((state) => state === "good"))
-        backups.unshift({ backup, generation: history.generation });
-      if (states.some((state) => state === "excluded" || state === "absent")) retired.add(subject);
-      // Earlier releases do not record groups.
-      if (subject.length > 1 && history.manifests.size === 0 && earlierNights > 0) {
-        backups.length = 0;
-        continue;
+test.each(Array.from({ length: 16 }, (_, seed) => seed))(
+  "never deletes a backup that the retention rules require (seed %d)",
+  (seed) => {
+    const random = new SeededRandom(seed);
+    const randomBelow = (count: number) => (random.bytes(1)[0] ?? 0) % count;
+    const policy = { last: 1 + randomBelow(3), daily: randomBelow(3), weekly: randomBelow(3), monthly: randomBelow(3) };
+    const history = new History(policy);
+    const subjects = [...items.map((item) => [item]), [data, wal]];
+    const goodBackups = new Map(subjects.map((subject) => [subject, [] as { backup: string; generation: number }[]]));
+    /** The items and item groups that were excluded or absent on some night. Their older backups expire normally. */
+    const retired = new Set<readonly string[]>();
+    const outcomes: Record<string, Outcome> = {};
+    const earlierNights = randomBelow(10);
+    for (let night = 0; night < 40; night++) {
+      // An outcome persists for several nights, like an outage. Only directories can be inconsistent.
+      const item = items[randomBelow(12)];
+      const choices = ["good", "good", "failed", "failed", "inconsistent", "excluded", "absent"] as const;
+      const nextOutcome = choices[randomBelow(seed % 2 === 0 ? 5 : 7)] ?? "good";
+      if (item !== undefined)
+        outcomes[item] = nextOutcome === "inconsistent" && [dump, image].includes(item) ? "failed" : nextOutcome;
+      if (randomBelow(25) === 0) history.generation++;
+      const unusualFormat = (["interrupted", "objects-only"] as const)[randomBelow(12)];
+      const format = night < earlierNights ? "earlier" : (unusualFormat ?? "complete");
+      const isUnlisted = randomBelow(10) === 0;
+      const backup = history.backUp({ outcomes, format, isUnlisted }, (1 + randomBelow(100)) * 3_600_000);
+      for (const [subject, backups] of goodBackups) {
+        const states = subject.map((member) => outcomes[member] ?? "good");
+        if (format !== "objects-only" && states.every((state) => state === "good"))
+          backups.unshift({ backup, generation: history.generation });
+        if (states.some((state) => state === "excluded" || state === "absent")) retired.add(subject);
+        // Older releases do not record which items belong together.
+        if (subject.length > 1 && history.manifests.size === 0 && earlierNights > 0) {
+          backups.length = 0;
+          continue;
+        }
+        const names = backups.map((one) => one.backup);
+        const lastOfEachGeneration = [...Map.groupBy(backups, ({ generation }) => generation).values()].map(
+          ([last]) => last?.backup,
+        );
+        const promised = [
+          ...(retired.has(subject) ? names.slice(0, 1) : retainedBackups(names, policy)),
+          ...(subject[0]?.startsWith("claim/") ? lastOfEachGeneration : []),
+        ];
+        const lost = promised.filter((name = "") => !subject.every((member) => history.canRestore(name, member)));
+        expect({ night, subject, lost }).toEqual({ night, subject, lost: [] });
       }
-      const names = backups.map((one) => one.backup);
-      const lastOfEachGeneration = [...Map.groupBy(backups, ({ generation }) => generation).values()].map(
-        ([last]) => last?.backup,
-      );
-      const promised = [
-        ...(retired.has(subject) ? names.slice(0, 1) : retainedBackups(names, policy)),
-        ...(subject[0]?.startsWith("claim/") ? lastOfEachGeneration : []),
-      ];
-      const lost = promised.filter((name = "") => !subject.every((member) => history.canRestore(name, member)));
-      expect({ night, subject, lost }).toEqual({ night, subject, lost: [] });
+      const perSeries = policy.last + policy.daily + policy.weekly + policy.monthly;
+      const bound = (subjects.length + 1) * perSeries + 4 * (history.generation + 1);
+      if (!isUnlisted) expect(history.archives.length).toBeLessThanOrEqual(bound);
     }
-    const perSeries = policy.last + policy.daily + policy.weekly + policy.monthly;
-    const bound = (subjects.length + 1) * perSeries + 4 * (history.generation + 1);
-    if (!isUnlisted) expect(history.archives.length).toBeLessThanOrEqual(bound);
-  }
-});
+  },
+);
 
-test.each(items)("archives do not pile up while %s fails", (item) => {
+test.each(items)("the number of backups stays bounded while %s keeps failing", (item) => {
   const history = new History(keepLast(2));
   const good = [history.backUp(), history.backUp()];
   for (let night = 0; night < 30; night++) history.backUp({ outcomes: { [item]: "failed" } });
@@ -162,7 +167,7 @@ test.each(items)("archives do not pile up while %s fails", (item) => {
   expect([history.archives.length, history.snapshots.length]).toEqual([2, 2 * items.length]);
 });
 
-test("only the last good backup of a deleted claim is kept, until it is released", () => {
+test("keeps the last good backup of a deleted PVC until the user releases it", () => {
   const history = new History(keepLast(3));
   const [, , last = ""] = [history.backUp(), history.backUp(), history.backUp()];
   const night = { outcomes: { [data]: "absent" } } as const;
@@ -174,7 +179,7 @@ test("only the last good backup of a deleted claim is kept, until it is released
   expect(history.snapshots.filter(({ id }) => id.startsWith(last))).toEqual([]);
 });
 
-test("a kept backup names every item whose last good copy it is", () => {
+test("the reason for keeping a backup lists every item that has no other good copy", () => {
   const history = new History(keepLast(1));
   history.backUp();
   history.generation++;
@@ -204,14 +209,14 @@ test("no backup is kept for the ephemeral volumes of replaced pods", () => {
   expect(history.kept).toEqual([]);
 });
 
-test("the backups of an earlier release expire once their items have newer ones", () => {
+test("backups from an older release expire once their items have newer backups", () => {
   const history = new History(keepLast(1));
   history.backUp({ format: "earlier" });
   history.backUp();
   expect([history.archives.length, history.snapshots.length]).toEqual([1, items.length]);
 });
 
-test("a backup without a key file does not replace an older one, and a backup with a damaged manifest is kept", () => {
+test("keeps a backup if its successor lacks a key file, or if its own manifest is unreadable", () => {
   const history = new History(keepLast(2));
   const [first, second] = [history.backUp(), history.backUp()];
   history.files = history.files.filter((name) => name !== keyFileName(second));
@@ -223,7 +228,7 @@ test("a backup without a key file does not replace an older one, and a backup wi
   expect(history.kept).toMatchObject([{ backup: first, reason: "its manifest cannot be read" }]);
 });
 
-test("if an earlier release deletes a needed archive, each item but an image keeps its last good snapshot", () => {
+test("keeps the last good snapshot of each non-image item even if its archive was deleted", () => {
   const history = new History(keepLast(2));
   const backups = [history.backUp(), history.backUp()];
   history.snapshots.push({ id: "foreign", time: "", tags: [], root: "" });

@@ -1,4 +1,8 @@
-/** Decides which backups a schedule keeps, from what its destination contains. DESIGN.md states the rules. */
+/**
+ * Decides which scheduled backups to keep. A backup consists of an "archive" file with the API objects, and restic
+ * snapshots of "items" (volumes, host paths, dumps and images). A "group" is a set of items that must be restored
+ * together. The user can "release" a backup to allow its deletion. DESIGN.md states the rules.
+ */
 
 import { normalizedTag } from "../../../node/images/exchange.ts";
 import { keyFileName, manifestFileName } from "../../backup/names.ts";
@@ -17,7 +21,7 @@ export interface DestinationContents {
   readonly snapshots: readonly Snapshot[] | undefined;
   /** The manifests by archive name. If a manifest is in `files` but not in this map, it could not be read. */
   readonly manifests: ReadonlyMap<string, DataManifest>;
-  /** The images that workloads name. */
+  /** The images that the cluster's workloads use. */
   readonly imagesInUse: readonly string[];
 }
 
@@ -32,10 +36,10 @@ interface Backup {
   readonly byKey: ReadonlyMap<string, BackupEntry>;
 }
 
-/** One item, or the items of one group, across all backups. */
+/** The history of one item, or of one group of items, across all backups. */
 interface Series {
   readonly keys: readonly string[];
-  /** The inventory's IDs. */
+  /** The IDs of the items. */
   readonly items: readonly string[];
   /**
    * True if the series tracks one specific claim or PersistentVolume. False if it tracks the item's ID, which a
@@ -52,7 +56,9 @@ const keyFunctions: readonly ((entry: BackupEntry) => string)[] = [
   ({ item, claimUid }) => (claimUid === undefined ? item : `${item} of ${claimUid}`),
 ];
 
-/** The managed backups that must stay although they are not among the policy's archives, newest first. */
+/**
+ * Returns the scheduled backups that must be kept although the retention policy alone would delete them, newest first.
+ */
 export function keptBeyondPolicy(contents: DestinationContents, retention: Omit<Retention, "needed">): KeptBackup[] {
   const { schedule, latest } = retention;
   const policy = policyOf(schedule);
@@ -118,7 +124,8 @@ function readBackups(names: readonly string[], contents: DestinationContents): B
   return names.map((name, index) => {
     const manifest = contents.manifests.get(name);
     const entries = entriesOf(byBackup.get(name) ?? [], manifest, identify).filter(isProtected);
-    // An interrupted backup can have both passes over a volume. The good one comes last, and wins.
+    // An interrupted backup can have both an inconsistent and a good snapshot of a volume. Sort the good snapshot last,
+    // so that it overwrites the other entry.
     const byKey = new Map(
       entries
         .toSorted((a, b) => Number(a.state === "good") - Number(b.state === "good"))
@@ -130,8 +137,8 @@ function readBackups(names: readonly string[], contents: DestinationContents): B
 }
 
 /**
- * All series in the backups. Single items come before groups, and item IDs before specific claims and volumes, so that
- * a kept backup gets the simplest reason.
+ * Returns all series in the backups. Single items come before groups, and item IDs before specific claims and volumes,
+ * so that a kept backup gets the simplest reason.
  */
 function seriesOf(backups: readonly Backup[]): Series[] {
   const series = new Map<string, Series>();
@@ -149,7 +156,10 @@ function seriesOf(backups: readonly Backup[]): Series[] {
   return [...series.values()];
 }
 
-/** Undefined if the backup was not meant to contain all of the series. */
+/**
+ * Returns the worst state of the series' items in the backup, or undefined if the backup was not meant to contain all
+ * of them.
+ */
 function stateIn({ byKey }: Backup, { keys }: Series): BackupEntry["state"] | undefined {
   const states = keys.map((key) => byKey.get(key)?.state);
   if (states.includes(undefined)) return undefined;
@@ -157,8 +167,8 @@ function stateIn({ byKey }: Backup, { keys }: Series): BackupEntry["state"] | un
 }
 
 /**
- * The good backups that the policy retains. Once the manifests no longer expect the series, each new backup counts as
- * well, so that the history of a deleted claim expires at the usual pace.
+ * Returns the good backups of the series that the policy retains. After the item disappears from the manifests, each
+ * new backup also counts against the policy, so that the backups of a deleted PVC expire normally.
  */
 function retainedOf(series: Series, backups: readonly Backup[], policy: RetentionPolicy): string[] {
   const lastAttempt = backups.findIndex((backup) => stateIn(backup, series) !== undefined);
@@ -172,7 +182,9 @@ function retainedOf(series: Series, backups: readonly Backup[], policy: Retentio
   return good.slice(1).flatMap(({ name }) => (retained.has(name) ? [name] : []));
 }
 
-/** The backups that the gate (inventory/gate.ts) does not allow to be deleted. */
+/**
+ * Returns the backups that hold the last copies of the series, which `whyKeep` (inventory/gate.ts) forbids deleting.
+ */
 function lastCopiesOf(
   series: Series,
   backups: readonly Backup[],
@@ -189,7 +201,7 @@ function lastCopiesOf(
   });
 }
 
-/** Whether the gate would forbid deleting `backup` if only the backups named in `others` remained. */
+/** Whether `backup` would be the last copy of the series if only the backups named in `others` remained. */
 function isLastCopy(backup: Backup, series: Series, backups: readonly Backup[], others: ReadonlySet<string>): boolean {
   const [target] = copiesOf(series, [backup]);
   if (target === undefined) return false;
@@ -206,7 +218,10 @@ function copiesOf(series: Series, backups: readonly Backup[]): Copy[] {
   });
 }
 
-/** Whether the gate forbids deleting `target`. A backup without a key file cannot replace one that has it. */
+/**
+ * Whether `whyKeep` forbids deleting `target`. A backup without a key file (the encrypted restic password) does not
+ * count as a replacement for a backup that has one.
+ */
 function isNeeded(target: Copy, remaining: readonly Copy[], isReleased: boolean): boolean {
   const usable = remaining.filter(({ backup }) => backup.hasKeyFile || !target.backup.hasKeyFile);
   return whyKeep({ target, remaining: usable, isReleased }) !== undefined;
@@ -218,7 +233,7 @@ function lastBackupReason(series: Series, backups: readonly Backup[]): string {
   return series.isOwner ? `${reason} from before it was re-created` : reason;
 }
 
-/** Why it is unknown whether the backup is needed. */
+/** Returns a reason to keep the backup if its contents cannot be determined. */
 function whyUnknown({ name, hasKeyFile }: Backup, { files, manifests, snapshots }: DestinationContents) {
   const manifest = manifests.get(name);
   if (manifest === undefined && files.includes(manifestFileName(name))) return "its manifest cannot be read";
@@ -227,9 +242,9 @@ function whyUnknown({ name, hasKeyFile }: Backup, { files, manifests, snapshots 
 }
 
 /**
- * The IDs of the snapshots that may be forgotten, of those whose archives are named in `expired`. A leader of an
- * earlier release, or a user, may have deleted an archive that was needed, so the gate applies again. `snapshots` is
- * sorted oldest first.
+ * Returns the IDs of the snapshots of the `expired` backups that are safe to forget. The last good copy of each item is
+ * checked again here, because a user or an older Wherry release may have deleted an archive that was still needed.
+ * `snapshots` must be sorted oldest first.
  */
 export function expiredSnapshots(
   snapshots: readonly Snapshot[],

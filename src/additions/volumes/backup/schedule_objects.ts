@@ -27,13 +27,17 @@ function ignoreNotFound(error: unknown): undefined {
   return undefined;
 }
 
-/** Returns undefined if no backups are scheduled. Rejects with BackupError if the schedule cannot be read. */
+/**
+ * Returns the schedule, or undefined if no backups are scheduled. Throws BackupError if the schedule cannot be parsed.
+ */
 export async function findSchedule(client: Client): Promise<BackupSchedule | undefined> {
   const secret = await client.get(secretKind, scheduleObject).catch(ignoreNotFound);
   return secret && readSchedule(secret.data);
 }
 
-/** The schedule that a new one replaces. An unreadable schedule counts as none. */
+/**
+ * Returns the current schedule, for a caller that is about to replace it. An unparsable schedule is treated as missing.
+ */
 export function findReplacedSchedule(client: Client): Promise<BackupSchedule | undefined> {
   return findSchedule(client).catch((error: unknown) => {
     if (!(error instanceof BackupError)) throw error;
@@ -57,7 +61,7 @@ export function writeSchedule(client: Client, schedule: BackupSchedule): Promise
   return put(client, secretKind, { metadata: scheduleObject, stringData: { [scheduleKey]: JSON.stringify(schedule) } });
 }
 
-/** The settings that `change` leads to. Changes nothing. */
+/** Returns the settings that would result from `change`, without storing them. */
 export async function plannedSettings(
   client: Client,
   before: BackupSchedule | undefined,
@@ -67,13 +71,16 @@ export async function plannedSettings(
 }
 
 export interface ScheduleActions {
-  /** Backups that retention may delete although they are needed. */
+  /** Backups that may be deleted even though they hold the last copy of some data. */
   readonly release?: readonly string[] | undefined;
-  /** The backups that have vanished from the destination were removed on purpose. */
+  /** Confirms that backups missing from the destination were removed on purpose. */
   readonly acceptMissing?: boolean | undefined;
 }
 
-/** Limits the list of released backups. Only the latest matter, because the next run deletes a released backup. */
+/**
+ * The maximum length of the `released` list. Only the latest entries matter, because the next run deletes a released
+ * backup.
+ */
 const maxReleased = 1000;
 
 /**
@@ -107,7 +114,7 @@ export async function setSchedule(
   return schedule;
 }
 
-/** Existing backups are not deleted. */
+/** Turns off scheduled backups. Existing backups are not deleted. */
 export async function removeSchedule(client: Client): Promise<void> {
   const before = await findReplacedSchedule(client);
   if (before !== undefined) await saveToHistory(client, before);

@@ -1,4 +1,7 @@
-/** Saves the items that are streams: dumps and images. */
+/**
+ * Backs up data that is streamed to restic: local images, and "dumps" (the output of a pod's dump command, such as
+ * pg_dump).
+ */
 
 import { describeError } from "../../../env/log.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
@@ -21,7 +24,10 @@ export interface StreamEffects extends CommandEffects {
 }
 
 export const defaultDumpLimitBytes = 1024 ** 4;
-/** restic starts when a dump has finished or has printed this much, so a command that hangs does not occupy it. */
+/**
+ * How much of a dump to buffer before starting restic, so that a command that hangs at the start does not occupy
+ * restic.
+ */
 const headBytes = 1024 * 1024;
 
 export async function saveImage({ nodeName: node, runtime }: StreamEffects, run: NodeRun, job: ImageJob) {
@@ -36,7 +42,7 @@ export async function saveImage({ nodeName: node, runtime }: StreamEffects, run:
 
 export interface DumpOptions {
   readonly limitBytes: number | undefined;
-  /** The pods that the backup's dump jobs name. `saveDump` adds a replacement that it has chosen. */
+  /** The pods that are already assigned to a dump job. If `saveDump` picks a replacement pod, it adds that pod. */
   readonly taken: Set<string>;
 }
 

@@ -1,4 +1,7 @@
-/** Asks the nodes whether they can take part in a backup, and which images only they can provide. */
+/**
+ * The pre-backup check ("survey"): asks each node whether it can run the backup, and which of its images are not
+ * available from a registry.
+ */
 
 import { abortAfter, sleep } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
@@ -17,22 +20,23 @@ export interface SurveyOptions extends VolumeCluster {
   readonly nodeWaitMs?: number;
 }
 
-/** Why a node can save nothing. */
+/** The reason why a node cannot back up anything. */
 export interface Obstacle {
   readonly problem: string;
-  /** It lacks restic, or does not see the destination. */
+  /** True if the node lacks restic or cannot access the destination. */
   readonly needsSetup: boolean;
 }
 
 export interface SurveyedNode {
   readonly name: string;
+  /** The node's response, if it responded. */
   readonly found?: Survey | undefined;
   readonly obstacle?: Obstacle | undefined;
   /** Why the node's images are unknown. */
   readonly imageProblem?: string | undefined;
 }
 
-/** Without a timeout, a directory on a hung file system would also block the backup of the API objects. */
+/** The timeout for a node's response. Without it, a hung file system would also block the backup of the API objects. */
 const surveyTimeoutMs = 60_000;
 
 export async function surveyNode(options: SurveyOptions, name: string, images: string[]): Promise<SurveyedNode> {
@@ -40,8 +44,8 @@ export async function surveyNode(options: SurveyOptions, name: string, images: s
   for (const deadlineMs = clock.monotonicMs() + nodeWaitMs; ; await sleep(clock, 5000, signal)) {
     const withImages = await survey(options, name, images);
     if (withImages.obstacle?.needsSetup !== false) return withImages;
-    // Retry without images. On a node of an earlier release, one bad image fails the whole request, which must not
-    // prevent the volumes from being saved.
+    // Retry without images. On a node with an older Wherry release, one bad image fails the whole request, which must
+    // not prevent the volumes from being saved.
     const withoutImages = images.length === 0 ? withImages : await survey(options, name, []);
     if (withoutImages.obstacle?.needsSetup === false && clock.monotonicMs() < deadlineMs) continue;
     const retried = withoutImages.found === undefined ? withImages : await survey(options, name, images);
@@ -50,8 +54,8 @@ export async function surveyNode(options: SurveyOptions, name: string, images: s
 }
 
 /**
- * Checks that each node sees the destination at the path `to`, and returns the obstacles by node name. It uses a
- * temporary probe file, because the archive does not exist yet: the archive records whether volume data will follow.
+ * Checks that each node sees the destination directory at the path `to`, and returns the problems by node name. It
+ * looks for a temporary probe file, because the backup's archive can be written only after this check.
  */
 export async function checkSharedDirectory(options: SurveyOptions, nodes: readonly string[], to: string) {
   const { destination, random } = options;
@@ -89,7 +93,7 @@ async function survey(options: SurveyOptions, name: string, images: string[], fi
     const problem = timeout.signal.aborted
       ? `node ${name} did not respond within ${surveyTimeoutMs / 1000}s`
       : describeError(error);
-    // A server of an earlier release has no route for operations.
+    // An older Wherry release does not have this API route.
     const needsSetup = error instanceof StatusError && (error.code === 501 || error.code === 404);
     return { name, obstacle: { problem, needsSetup } };
   } finally {

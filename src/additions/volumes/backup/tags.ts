@@ -1,10 +1,10 @@
-/** The `KEY=VALUE` tags that record a restic snapshot's contents and its archive. */
+/** The `KEY=VALUE` tags that record what a restic snapshot contains and which backup it belongs to. */
 import { z } from "zod";
 import type { Snapshot } from "./restic.ts";
 
 /**
- * How one instant of a volume was captured: from a file system snapshot, with its pods frozen, or while no pod used
- * it. The files of an "inconsistent" snapshot were read while pods could write to them.
+ * How the volume was captured at a single instant: from a file system snapshot, with its pods paused ("frozen"), or
+ * while no pod used it. "inconsistent" means that the files were read while pods could write to them.
  */
 export const Consistency = z.enum(["snapshot", "frozen", "unused", "inconsistent"]);
 export type Consistency = z.infer<typeof Consistency>;
@@ -13,7 +13,7 @@ const common = {
   /** The file name of the archive with the cluster's objects. */
   backup: z.string(),
   node: z.string(),
-  /** The inventory's ID of the item. Absent in the snapshots of earlier releases. */
+  /** The stable ID of the volume, path, dump or image. Absent in snapshots from older Wherry releases. */
   item: z.string().optional(),
 };
 
@@ -23,10 +23,10 @@ export const SnapshotLabel = z.discriminatedUnion("kind", [
     ...common,
     /** The PersistentVolume's name. */
     volume: z.string(),
-    /** "NAMESPACE/NAME". Absent if the volume had no claim. */
+    /** The PVC, as "NAMESPACE/NAME". Absent if the volume had no claim. */
     claim: z.string().optional(),
     consistency: Consistency,
-    /** The inventory's ID of its group. Absent in the snapshots of earlier releases. */
+    /** The ID of the set of volumes that were captured together. Absent in snapshots from older Wherry releases. */
     group: z.string().optional(),
   }),
   /** A bind mount or host path: a directory, or a single file. Earlier releases ignore these snapshots. */
@@ -36,20 +36,20 @@ export const SnapshotLabel = z.discriminatedUnion("kind", [
     item: z.string(),
     group: z.string(),
     namespace: z.string(),
-    /** On the node. */
+    /** The path on the node. */
     path: z.string(),
     consistency: Consistency,
   }),
   /** The output of a pod's dump command, as one file. `pod` is "NAMESPACE/NAME". */
   z.object({ kind: z.literal("dump"), ...common, pod: z.string() }),
-  /** One file that `ContainerRuntime.loadImage` and `docker load` read. `image` is the tag that it is loaded under. */
+  /** An image, as one file in the format of `docker save`. `image` is the tag that it is loaded under. */
   z.object({ kind: z.literal("image"), ...common, image: z.string(), imageId: z.string() }),
 ]);
 export type SnapshotLabel = z.infer<typeof SnapshotLabel>;
 
 export type LabelledSnapshot = Snapshot & { readonly label: SnapshotLabel };
 
-/** Every snapshot that Wherry creates has this tag. A change to the meaning of the tags needs a new one. */
+/** The tag on every snapshot that Wherry creates. Change its version if the meaning of the other tags changes. */
 export const formatTag = "wherry=1";
 
 /** The values of these keys are percent-encoded, because they may contain commas, at which restic splits a tag. */
@@ -66,7 +66,7 @@ export function tagsOf(label: SnapshotLabel): string[] {
   ];
 }
 
-/** Leaves out the snapshots that Wherry did not create. */
+/** Parses each snapshot's tags into a label, skipping snapshots that Wherry did not create. */
 export function labelSnapshots(snapshots: readonly Snapshot[]): LabelledSnapshot[] {
   return snapshots.flatMap((snapshot) => {
     if (!snapshot.tags.includes(formatTag)) return [];
@@ -82,7 +82,7 @@ export function labelSnapshots(snapshots: readonly Snapshot[]): LabelledSnapshot
 export const isConsistent = ({ label }: LabelledSnapshot): boolean =>
   !("consistency" in label) || label.consistency !== "inconsistent";
 
-/** Equal for all snapshots of the same volume, pod or image. */
+/** Returns a key that is equal for all snapshots of the same volume, path, dump or image. */
 export function subjectOf(label: SnapshotLabel): string {
   if (label.kind === "volume") return `volume/${label.volume}`;
   if (label.kind === "path") return label.item;
@@ -90,8 +90,9 @@ export function subjectOf(label: SnapshotLabel): string {
 }
 
 /**
- * The snapshots of the archive named `backup`, one for each volume, dump and image. An interrupted backup can leave
- * both passes over a volume behind; the consistent one is chosen. A volume whose backup failed has no snapshot.
+ * Returns the snapshots of `backup`, one per volume, dump and image. An interrupted backup can leave both an
+ * inconsistent and a consistent snapshot of a volume; the consistent snapshot is chosen. A volume whose backup failed
+ * has no snapshot.
  */
 export function snapshotsOfBackup(snapshots: readonly Snapshot[], backup: string): LabelledSnapshot[] {
   const chosen = new Map<string, LabelledSnapshot>();

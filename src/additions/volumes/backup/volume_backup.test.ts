@@ -1,4 +1,8 @@
-/** The coordinator and the nodes together, over the real operations layer, with restic and Docker replaced. */
+/**
+ * Tests the backup coordinator together with the nodes, over the real RPC layer, with fake restic and Docker. Volumes
+ * that the same pods use form a "group", and are read twice: while the pods run ("inconsistent"), and while they are
+ * paused ("frozen").
+ */
 import { expect, test } from "bun:test";
 import { Client } from "../../../client/client.ts";
 import type { Clock } from "../../../env/clock.ts";
@@ -42,7 +46,10 @@ const failIfCalled = () => {
   throw new Error("not used by a backup");
 };
 
-/** The simulator cannot be used, because encrypting the key file waits for real threads. */
+/**
+ * A clock that tests advance by hand. The simulator's clock cannot be used, because encrypting the key file waits for
+ * real threads.
+ */
 class ManualClock implements Clock {
   readonly #timers = new Set<{ readonly atMs: number; readonly callback: () => void }>();
   #nowMs = Date.parse("2026-11-23T12:00:00Z");
@@ -92,7 +99,7 @@ class Site {
   #restics = 0;
   #nextId = 0;
 
-  /** With `isEarlier`, the node lacks the operations that an earlier release does not have. */
+  /** Starts a node. With `isEarlier`, it simulates an older Wherry release, which lacks the newer RPCs. */
   startNode(nodeName: string, disk: NodeBackupEffects["disk"] = this.disk, { isEarlier = false } = {}): void {
     const { client, clock, steps, files } = this;
     const node = new NodeBackup({
@@ -217,7 +224,10 @@ class Site {
     });
   }
 
-  /** A source that starts with "/" is a host path, and any other is a claim. Each is mounted at /mnt/INDEX. */
+  /**
+   * Adds a running pod. A source that starts with "/" is a host path, and any other source is a PVC name. Each is
+   * mounted at /mnt/INDEX.
+   */
   async addPod(sources: readonly string[], settings: Record<string, string> = {}, options: PodOptions = {}) {
     const { namespace = "shop", node = "n1", isCompose = false, image = "db", phase = "Running" } = options;
     const annotations = Object.fromEntries(
@@ -269,6 +279,7 @@ class Site {
     return backupStatusOf(await this.client.get(persistentVolumeKind, { name }));
   }
 
+  /** Describes the snapshots that remain in the repository. */
   kept(): string[] {
     return labelSnapshots(this.snapshots).map(({ label }) =>
       label.kind === "volume" ? `${label.volume} ${label.consistency}` : label.kind,
@@ -286,7 +297,7 @@ const scenario = (name: string, run: (site: Site) => Promise<void>) =>
     await run(site);
   });
 
-scenario("the volumes of one pod are captured in one freeze, between its commands", async (site) => {
+scenario("captures all volumes of a pod in one freeze, between its pre and post commands", async (site) => {
   await site.addVolume("data");
   await site.addVolume("wal", { isReplicated: true });
   await site.addPod(["data", "wal"], { "pre-command": "pre", "post-command": '["post"]', "dump-command": "dump" });
@@ -315,7 +326,7 @@ scenario("a replicated volume is not frozen, unless a snapshot would miss a nest
   expect(site.steps).toEqual(["inconsistent /pool/data", "freeze", "frozen /pool/data", "thaw"]);
 });
 
-scenario("at the time limit the pods are thawed, and the last good backup stays the earlier one", async (site) => {
+scenario("thaws the pods at the freeze limit, and does not count that backup as good", async (site) => {
   await site.addVolume("data");
   await site.addPod(["data"], { "freeze-limit": "5s" });
   const good = await site.backUp();
@@ -329,7 +340,7 @@ scenario("at the time limit the pods are thawed, and the last good backup stays 
   });
 });
 
-scenario("a pass during which a container starts is discarded", async (site) => {
+scenario("discards a snapshot if a container started while it was taken", async (site) => {
   await site.addVolume("data");
   site.duringPass = async (consistency) => (consistency === "inconsistent" ? undefined : site.addPod(["data"]));
   const { items } = await site.backUp();
@@ -409,7 +420,7 @@ scenario("a node that does not see the destination leaves nothing but the archiv
   expect(await site.disk.list("/backups")).toEqual([report.backup]);
 });
 
-scenario("no member of a group is good if another has failed, and a deleted claim is not a failure", async (site) => {
+scenario("fails a whole group if a member fails, unless that member was deleted", async (site) => {
   await site.addVolume("data");
   await site.addVolume("wal");
   await site.addPod(["data", "wal"]);
@@ -431,7 +442,7 @@ scenario("no member of a group is good if another has failed, and a deleted clai
   expect(afterwards.items.map(({ gap }) => gap?.cause)).toEqual([undefined, "deleted"]);
 });
 
-scenario("bind mounts are captured with their group, nested ones too, and the rest is named", async (site) => {
+scenario("backs up bind mounts with their group, and reports the paths that are left out", async (site) => {
   await site.addVolume("data");
   for (const path of ["/srv/app/db/x", "/srv/app/media/x", "/srv/logs/x"])
     await site.files.writeFile(path, new Uint8Array(1), 0o644);
@@ -474,7 +485,7 @@ scenario("bind mounts are captured with their group, nested ones too, and the re
   expect((await resultsOf()).sort()).toEqual(["excluded", "failed", "inconsistent"]);
 });
 
-scenario("the node saves nothing of its system, its own data, Docker's or the destination", async (site) => {
+scenario("skips system paths, Wherry's and Docker's directories, and the backup destination", async (site) => {
   const links = {
     "/a": "/etc",
     "/b": "/srv/wherry/pki",
@@ -512,7 +523,7 @@ for (const [fault, settings, options, message] of [
     expect(site.kept()).not.toContain("dump");
   });
 
-scenario("an image name that Docker rejects is reported, and fails nothing", async (site) => {
+scenario("reports an invalid image name as a warning", async (site) => {
   await site.addVolume("data");
   await site.addPod([], {}, { namespace: "tenant", image: `${"a".repeat(300)}:1` });
   const report = await site.backUp();
@@ -558,7 +569,7 @@ for (const node of ["n1", "n2"])
       if (node === "n1") expect(site.maxRestics).toBe(text === "large hang" ? 2 : 1);
     });
 
-scenario("a node of an earlier release saves volumes and dumps, and fails its paths", async (site) => {
+scenario("a node with an older release saves volumes and dumps, but not host paths", async (site) => {
   site.startNode("old", site.disk, { isEarlier: true });
   await site.addVolume("data", { node: "old" });
   await site.addPod(["data"], { "dump-command": "dump" }, { node: "old" });

@@ -1,4 +1,8 @@
-/** Coordinates the nodes of one backup, records each group's result, and writes the manifest. */
+/**
+ * Coordinates the nodes during one volume backup, records the results, and writes the manifest. An "item" is a volume,
+ * host path, dump or image. A "group" is a set of items that succeed or fail together. The "archive" is the backup's
+ * file of API objects.
+ */
 
 import { rfc3339 } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
@@ -27,7 +31,7 @@ import type { VolumeBackupReport } from "./report.ts";
 import { type Repository, writeKeyFile } from "./repository.ts";
 import type { Obstacle } from "./survey.ts";
 
-/** `finished` is reported when the results of the item's whole group are known. */
+/** A progress event. An item is reported as `finished` once the results of its whole group are known. */
 export type BackupProgress = Transfer | { readonly finished: Outcome };
 
 export interface BackupPlan {
@@ -35,11 +39,11 @@ export interface BackupPlan {
   readonly statuses: ItemStatuses;
   /** The IDs in `statuses` whose items no longer exist. */
   readonly goneItems: readonly string[];
-  /** By node. */
+  /** For each node that cannot run the backup, the reason. */
   readonly obstacles: ReadonlyMap<string, Obstacle>;
-  /** False if every node lacks restic or does not see the destination. */
+  /** False if no node has both restic and access to the destination. */
   readonly isSetUp: boolean;
-  /** Absent if nothing is to be written beside the archive. */
+  /** The restic password. Undefined if the backup has no volume data. */
   readonly password: string | undefined;
   readonly clusterUid: string;
   readonly problems: readonly string[];
@@ -60,7 +64,7 @@ export class VolumeBackup {
   readonly #plan: BackupPlan;
   readonly #attempt: Attempt;
   readonly #groups: ReadonlyMap<string, readonly Item[]>;
-  /** The outcome of each item by ID, before `judgeGroup` fails the other members of a failed item's group. */
+  /** The outcome of each item by ID, before a failure is propagated to the rest of its group. */
   readonly #reported = new Map<string, Outcome>();
   readonly #outcomes: Outcome[] = [];
   readonly #problems: string[];
@@ -68,7 +72,7 @@ export class VolumeBackup {
   readonly #superseded: string[] = [];
   /** Serialises the calls of `#conclude`, because all groups write their results to the same ConfigMap. */
   #concluding = Promise.resolve();
-  /** A node that has reported superseded snapshots, and can therefore forget them. */
+  /** The node that runs `restic forget` at the end: any node that reported superseded snapshots. */
   #nodeForForget: string | undefined;
 
   constructor(options: Options, plan: BackupPlan, backup: string) {
@@ -123,7 +127,8 @@ export class VolumeBackup {
     const { destination, encryption, settings } = this.#options;
     const { backup } = this.#attempt;
     try {
-      // The key file comes first, so that no snapshot exists that the backup's key cannot open.
+      // Write the key file (the encrypted restic password) first, so that every snapshot can be opened with the
+      // backup's key.
       await writeKeyFile(destination, backup, repository.password, encryption);
     } catch (error) {
       this.#noteFailure("write the key file")(error);
@@ -142,12 +147,12 @@ export class VolumeBackup {
       await opened.promise;
     }
     const hasOperation = await Promise.all(running);
-    // A node of an earlier release locks the repository now and then, so it runs alone.
+    // Run nodes with an older Wherry release one at a time, because they sometimes lock the whole repository.
     for (const { node, items, request } of requests.filter((_, index) => !hasOperation[index]))
       await this.#saveOnEarlierNode(node, items, request);
   }
 
-  /** Never rejects. Resolves to false if the node does not have the operation. */
+  /** Runs the node's jobs. Returns false if the node has an older release that lacks this RPC. Never throws. */
   async #saveOnNode(node: string, items: readonly Item[], request: SaveRequest, onOpened: () => void) {
     const { caller, signal, onProgress } = this.#options;
     try {
@@ -203,7 +208,7 @@ export class VolumeBackup {
       this.#concluding = this.#concluding.then(() => this.#conclude(members));
   }
 
-  /** Records and reports the final results of a group. Never rejects. */
+  /** Records and reports the final results of a group. Never throws. */
   async #conclude(reported: readonly Outcome[]): Promise<void> {
     const { client, signal, onProgress } = this.#options;
     if (signal.aborted) return;
@@ -213,7 +218,7 @@ export class VolumeBackup {
     for (const finished of members) onProgress?.({ finished });
   }
 
-  /** An item that failed because it no longer exists does not count as a failure. */
+  /** Marks items that failed because they no longer exist as deleted instead of failed. */
   async #skipDeleted(members: readonly Outcome[]): Promise<readonly Outcome[]> {
     const mayBeDeleted = (member: Outcome) =>
       hasFailed(member) && member.item.kind !== "image" && member.needsSetup === undefined;
@@ -228,7 +233,10 @@ export class VolumeBackup {
     return members.map((member) => (mayBeDeleted(member) && !exists(member.item) ? leftOut(member.item, gap) : member));
   }
 
-  /** Forgetting locks the whole repository, so it waits until all nodes have finished. */
+  /**
+   * Removes superseded snapshots. `restic forget` locks the whole repository, so this must run after all nodes have
+   * finished.
+   */
   async #forgetSuperseded(repository: Repository): Promise<void> {
     const { caller, signal } = this.#options;
     if (this.#nodeForForget === undefined) return;

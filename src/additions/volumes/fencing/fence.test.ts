@@ -1,4 +1,8 @@
-/** Tests the fence of one node, with the simulated guard and runtime, against a record that the tests change. */
+/**
+ * Tests fencing on the node that holds a replicated volume. The node renews a 15 s lease by reading the volume's
+ * replica record. If the lease expires, a separate "guard" process freezes the pods, so that a standby can take over. A
+ * volume is "armed" while this protection is on, and its "epoch" increases whenever it changes nodes.
+ */
 import { expect, test } from "bun:test";
 import { Client } from "../../../client/client.ts";
 import { Informer } from "../../../client/informer.ts";
@@ -253,7 +257,7 @@ armedTest("a volume that cannot fail over is disarmed, and does not freeze", asy
   expect([world.state(), world.record().armed, world.guard.isRunning]).toEqual(["running", false, false]);
 });
 
-test("an arming write that timed out cannot be committed after the guard is released", async () => {
+test("a timed-out write cannot arm the volume after the guard has stopped", async () => {
   await simulate(1, async (sim) => {
     const world = await setUpHolder(sim);
     let delayed: ApiCall | undefined;
@@ -270,7 +274,7 @@ test("an arming write that timed out cannot be committed after the guard is rele
   });
 });
 
-test("a sandbox that was created before its claim could be read is replaced", async () => {
+test("replaces a sandbox that was created while its PVC was unreadable", async () => {
   await simulate(1, async (sim) => {
     const world = await setUpHolder(sim);
     const node = await world.start();

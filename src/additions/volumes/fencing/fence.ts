@@ -1,4 +1,9 @@
-/** Renews this node's leases, passes them to the guard, and records in each volume whether it is armed. */
+/**
+ * Fences replicated volumes on the node that holds them, so that a standby can take over safely. The node renews a
+ * lease on each volume by reading its replica record. It passes the expiry times as "orders" to the guard, a separate
+ * process that freezes pods whose lease has expired. A volume is "armed" while the guard protects it; only armed
+ * volumes fail over automatically. A volume's "epoch" increases whenever it changes nodes.
+ */
 import type { Client } from "../../../client/client.ts";
 import type { EventRecorder } from "../../../client/events.ts";
 import { type Clock, sleep } from "../../../env/clock.ts";
@@ -29,7 +34,7 @@ import {
 } from "./lease.ts";
 
 export interface FenceOptions {
-  /** Its reads must be linearizable, and it must be allowed to patch PersistentVolumes. */
+  /** The API client. Its reads must be linearizable, and it must be allowed to patch PersistentVolumes. */
   readonly client: Client;
   readonly events: Pick<EventRecorder, "report">;
   readonly guard: Guard;
@@ -45,7 +50,10 @@ interface HeldVolume {
   readonly record: ReplicaRecord;
 }
 
-/** Short enough that a read, a write and the guard's confirmation together take less than one lease. */
+/**
+ * The API request timeout. It is short enough that a read, a write and the guard's confirmation together take less than
+ * one lease period.
+ */
 const requestTimeoutMs = 4000;
 const retryGuardMs = 60_000;
 
@@ -54,7 +62,7 @@ export class Fence {
   readonly #leases = new Map<string, Lease>();
   /** The volumes that this node holds according to its cache. */
   readonly #heldInCache = new Set<string>();
-  /** The orders that the guard has confirmed, by pod. Undefined if the guard is released. */
+  /** The orders that the guard has confirmed, by pod UID. Undefined if the guard is not running. */
   #orders: ReadonlyMap<string, GuardOrder> | undefined;
   #guardFailure: { readonly message: string; readonly retryAtMs: number } | undefined;
   /** For each pod, the last monotonic time at which it was known to be frozen. */
@@ -75,7 +83,7 @@ export class Fence {
     this.#options = options;
   }
 
-  /** Takes over the orders that an earlier process left with the guard. Call it first, before the kubelet starts. */
+  /** Takes over the orders that a previous Wherry process gave the guard. Call it before the kubelet starts. */
   async recover(): Promise<void> {
     const orders = await this.#options.guard.inherited();
     if (orders === undefined) return;
@@ -134,7 +142,10 @@ export class Fence {
       this.#options.log.warn("cannot disarm automatic failover; its pods freeze until this node has a lease again");
   }
 
-  /** Resolves with the volumes' epochs if this node has a lease on each. Otherwise it rejects with RuntimeError. */
+  /**
+   * Acquires a lease on each volume, and returns the volumes' epochs. Throws RuntimeError if a lease cannot be
+   * acquired.
+   */
   async acquire(volumeNames: readonly string[]): Promise<Epochs> {
     for (const name of volumeNames) if (!this.#leases.has(name)) this.#leases.set(name, noLease);
     const passed = this.#requestPass();
@@ -143,7 +154,7 @@ export class Fence {
     return new Map(volumeNames.map((name) => [name, this.#leasedEpoch(name)]));
   }
 
-  /** Resolves if a container of the pod may start now, because the guard would stop it in time. */
+  /** Checks that a container of the pod may start, and throws if the guard could not stop it in time. */
   async admit(podUid: string): Promise<void> {
     const { pods } = this.#options;
     const volumeNames = [...(pods.get(podUid)?.epochs.keys() ?? [])];
@@ -157,7 +168,7 @@ export class Fence {
       throw retryableError("its volume is armed for automatic failover, but the guard does not protect the pod");
   }
 
-  /** The last monotonic time at which the guard may have had the pod frozen, or undefined if it never had. */
+  /** Returns the last monotonic time at which the pod may have been frozen, or undefined if it was never frozen. */
   lastFrozenMs(podUid: string): number | undefined {
     this.#noteFrozen(podUid);
     return this.#frozenAtMs.get(podUid);
@@ -188,7 +199,7 @@ export class Fence {
     return this.#heldInCache.size + this.#leases.size === 0 && this.#orders === undefined;
   }
 
-  /** Resolves after a pass that began after this call. Never rejects. */
+  /** Schedules a pass that renews all leases, and waits for it. The pass starts after this call. Never throws. */
   #requestPass(): Promise<void> {
     this.#nextPass ??= this.#currentPass.then(() => {
       this.#nextPass = undefined;
@@ -224,7 +235,7 @@ export class Fence {
     }
   }
 
-  /** Updates the lease. Resolves with the record if it names this node. */
+  /** Renews the volume's lease. Returns the volume and its record if this node is the holder. */
   async #renewLease(name: string): Promise<HeldVolume | undefined> {
     const { client, guard, nodeName, log } = this.#options;
     const requestedAtMs = guard.nowMs();
@@ -318,8 +329,8 @@ export class Fence {
   }
 
   /**
-   * Stops the pods whose volume has moved to another node, and then forgets them. The guard kills such pods only if
-   * their volume is armed.
+   * Stops the pods whose volume has moved to another node, and then stops tracking them. This also covers unarmed
+   * volumes, whose pods the guard does not kill.
    */
   #killSuperseded(): void {
     const { pods, runtime, log } = this.#options;

@@ -1,6 +1,7 @@
 /**
- * Tracks the pods on this node that use a volume with `failoverAfter` and may still have processes, including pods that
- * were deleted from the API.
+ * Tracks the pods on this node that use a replicated volume with automatic failover (`failoverAfter`) and may still
+ * have processes, including pods that were deleted from the API. The "guard" is the process that freezes these pods if
+ * the node loses its lease. A volume's "epoch" increases whenever it changes nodes.
  */
 import type { ContainerRuntime } from "../../../node/container/runtime.ts";
 import type { Guard } from "./guard.ts";
@@ -12,7 +13,7 @@ export const epochsLabel = "wherry.io/volume-epochs";
 export interface FencedPod {
   readonly uid: string;
   readonly epochs: Epochs;
-  /** Empty for a pod that is known only from the guard's orders. */
+  /** The pod's running sandboxes. Empty for a pod that is known only from the guard's state. */
   readonly sandboxIds: Set<string>;
   /** False if the pod was found to have no cgroup that the guard can freeze. */
   canFreeze: boolean;
@@ -30,12 +31,12 @@ export class FencedPods {
     this.#guard = guard;
   }
 
-  /** Whether the pods that an earlier process started are known. */
+  /** Whether `survey` has found the pods that a previous Wherry process started. */
   get isSurveyed(): boolean {
     return this.#isSurveyed;
   }
 
-  /** Finds the pods that an earlier process started. After one success, it does nothing. */
+  /** Finds the pods that a previous Wherry process started. After one success, further calls do nothing. */
   survey(): Promise<void> {
     this.#survey ??= this.#findExisting().catch((error: unknown) => {
       this.#survey = undefined;
@@ -58,6 +59,7 @@ export class FencedPods {
     this.#isSurveyed = true;
   }
 
+  /** Returns the tracked pod, adding it if necessary. */
   inherit(uid: string, epochs: Epochs): FencedPod {
     return this.#pods.get(uid) ?? this.#add({ uid, epochs, sandboxIds: new Set(), canFreeze: true });
   }
@@ -67,12 +69,15 @@ export class FencedPods {
     return pod;
   }
 
-  /** The sandboxes of a pod share a cgroup, so the pod keeps the epochs of the first until all have stopped. */
+  /**
+   * Adds a sandbox. All sandboxes of a pod share a cgroup, so the pod keeps the epochs of its first sandbox until all
+   * have stopped.
+   */
   addSandbox(uid: string, epochs: Epochs, sandboxId: string): void {
     this.inherit(uid, epochs).sandboxIds.add(sandboxId);
   }
 
-  /** Call it when the sandbox and its containers have stopped. */
+  /** Stops tracking a sandbox. Call it after the sandbox and its containers have stopped. */
   removeSandbox(sandboxId: string): void {
     for (const [uid, { sandboxIds }] of this.#pods)
       if (sandboxIds.delete(sandboxId) && sandboxIds.size === 0) this.#pods.delete(uid);

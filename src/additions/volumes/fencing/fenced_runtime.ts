@@ -1,4 +1,8 @@
-/** Wraps the container runtime, so that no container starts on a volume with `failoverAfter` outside the fence. */
+/**
+ * Wraps the container runtime to enforce fencing: a container that uses a volume with automatic failover
+ * (`failoverAfter`) starts only if this node holds the volume's lease, and a separate "guard" process can freeze the
+ * pod when the lease expires.
+ */
 import type { Client } from "../../../client/client.ts";
 import type { Informer } from "../../../client/informer.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
@@ -17,14 +21,16 @@ export interface FencedRuntimeOptions {
   readonly client: Client;
   /** This node's pods. */
   readonly pods: Informer<Pod>;
-  /** The containers that are paused briefly for a snapshot or a backup. Docker rejects an exec in those. */
+  /**
+   * Tracks containers that are paused briefly for a snapshot or a backup. Docker rejects an exec in a paused container.
+   */
   readonly paused?: PausedContainers | undefined;
 }
 
 export function fencedRuntime(runtime: ContainerRuntime, options: FencedRuntimeOptions): ContainerRuntime {
   const { fence, fencedPods } = options;
   const fencedVolumesOf = volumeLookup(options);
-  /** The pod of each container on a fenced volume that has been created and not removed. */
+  /** Maps the ID of each existing container that uses such a volume to its pod's UID. */
   const podUids = new Map<string, string>();
   const overrides: Partial<ContainerRuntime> = {
     async createPodSandbox(config) {
@@ -74,7 +80,7 @@ export function fencedRuntime(runtime: ContainerRuntime, options: FencedRuntimeO
       fencedPods.removeSandbox(id);
     },
     async removePodSandbox(id) {
-      // Stop the containers first. They could otherwise keep running after the guard's order is removed.
+      // Stop the containers first. Otherwise they could keep running after the guard stops watching the pod.
       if (fencedPods.list().some(({ sandboxIds }) => sandboxIds.has(id))) await runtime.stopPodSandbox(id);
       fencedPods.removeSandbox(id);
       await runtime.removePodSandbox(id);
@@ -88,7 +94,10 @@ export function fencedRuntime(runtime: ContainerRuntime, options: FencedRuntimeO
   });
 }
 
-/** Finds a pod's volumes with `failoverAfter`. The result is cached, so a container can restart without the API. */
+/**
+ * Returns a function that finds a pod's volumes with `failoverAfter`. Results are cached, so that a container can
+ * restart without the API server.
+ */
 function volumeLookup({ client, pods }: FencedRuntimeOptions): (pod: SandboxConfig["pod"]) => Promise<string[]> {
   const cache = new Map<string, string[]>();
   pods.on({ delete: ({ metadata }) => cache.delete(metadata.uid) });
@@ -96,7 +105,7 @@ function volumeLookup({ client, pods }: FencedRuntimeOptions): (pod: SandboxConf
     const cached = cache.get(uid);
     if (cached !== undefined) return cached;
     const pod = pods.get(namespace, name);
-    // A static pod, which cannot have claims, or a deleted pod, whose containers are not started.
+    // The pod is either static (it cannot have claims) or deleted (its containers are not started).
     if (pod?.metadata.uid !== uid) return [];
     const found = new Set<string>();
     for (const { persistentVolumeClaim, ephemeral, name: volumeName } of pod.spec.volumes ?? []) {

@@ -1,27 +1,37 @@
-/** The guard: a process that outlives `wherry up`, and freezes pods whose lease has expired. See DESIGN.md. */
+/**
+ * The interface to the fencing guard: a separate process that outlives `wherry up`, and freezes pods once this node's
+ * lease on their replicated volume expires. An "order" gives the guard one pod's deadline. See DESIGN.md.
+ */
 
 /** The time after which the watchdog resets a host whose guard has stopped feeding it. */
 export const watchdogSeconds = 10;
 
 export interface GuardOrder {
   readonly podUid: string;
-  /** The pod's volumes and their epochs, without white space. The guard only stores it. */
+  /**
+   * The pod's volumes and their ownership epochs, without white space. The guard stores this for the next Wherry
+   * process, but does not use it.
+   */
   readonly epochs: string;
-  /** The pod is frozen from this time of `Guard.nowMs` on. With "kill", it is killed and never runs again. */
+  /** The time (on the `Guard.nowMs` clock) at which to freeze the pod, or "kill" to kill it. */
   readonly until: number | "kill";
 }
 
-/** Calls of `enforce` and `release` must not overlap. */
+/** Controls the guard process. Calls of `enforce` and `release` must not overlap. */
 export interface Guard {
   /** Milliseconds since the host booted, including the time that it was suspended. */
   nowMs(): number;
-  /** The orders that an earlier process left in this boot, or undefined if it released the guard. */
+  /**
+   * Returns the orders that a previous Wherry process left since the last boot, or undefined if that process released
+   * the guard.
+   */
   inherited(): Promise<readonly GuardOrder[] | undefined>;
   /** Whether the pod has a parent cgroup that the guard can freeze. Its sandbox must have started. */
   canFreeze(podUid: string): Promise<boolean>;
   /**
-   * Replaces the orders, and thaws the pods that no longer have one. Starts the guard if it is not running. Resolves
-   * when the guard has the orders and holds the watchdog. If it rejects, the old or the new orders may be in force.
+   * Replaces the orders, and thaws the pods that no longer have an order. Starts the guard if it is not running.
+   * Resolves when the guard has the orders and has opened the watchdog. If this throws, either the old or the new
+   * orders may be in effect.
    */
   enforce(orders: readonly GuardOrder[]): Promise<void>;
   /** Thaws all pods, closes the watchdog so that it does not reset the host, and stops the guard. */

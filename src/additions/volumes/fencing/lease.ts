@@ -1,4 +1,8 @@
-/** The rules of a holder's lease on a volume. Pure. */
+/**
+ * The rules for a node's lease on a replicated volume that it holds. The node renews the lease by reading the volume's
+ * replica record. If the volume is "armed" for automatic failover and the lease expires, a separate "guard" process
+ * freezes the pods. The volume's "epoch" increases whenever it changes nodes. Does no I/O.
+ */
 import { grantsLease, type ReplicaRecord } from "../../../kinds/storage/replicated.ts";
 import type { GuardOrder } from "./guard.ts";
 
@@ -6,11 +10,14 @@ export const leaseMs = 15_000;
 export const renewEveryMs = 2000;
 
 export interface Lease {
-  /** The epoch that this node holds, "lost" if it holds none, and undefined until the record has been read. */
+  /**
+   * The epoch in which this node holds the volume, "lost" if it does not hold the volume, or undefined until the record
+   * has been read.
+   */
   readonly epoch: number | "lost" | undefined;
   /** When the lease expires, as a time of `Guard.nowMs`. */
   readonly expiresAtMs: number;
-  /** The record is armed, or a write that arms it may still be committed. */
+  /** True if the volume is armed, or if a write that arms it may still be committed. */
   readonly mayBeArmed: boolean;
 }
 
@@ -48,12 +55,12 @@ export function parseEpochs(text: string): Epochs {
   return new Map([...text.matchAll(/([^=,]+)=(\d+)/g)].map(([, name = "", epoch]) => [name, Number(epoch)]));
 }
 
-/** Whether the pod was started in an epoch that is over. */
+/** Whether any of the pod's volumes has changed nodes since the pod started. */
 export function isSuperseded(epochs: Epochs, leases: ReadonlyMap<string, Lease>): boolean {
   return [...epochs].some(([name, epoch]) => (leases.get(name)?.epoch ?? epoch) !== epoch);
 }
 
-/** The guard's order for a pod, or undefined if the pod uses none of the `guarded` volumes. */
+/** Returns the pod's deadline for the guard, or undefined if the pod uses none of the `guarded` volumes. */
 export function orderFor(
   podUid: string,
   epochs: Epochs,

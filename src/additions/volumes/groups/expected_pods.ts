@@ -1,4 +1,8 @@
-/** Finds the pods that are not on a node yet, but will follow their replicated volumes to it. Pure. */
+/**
+ * Finds the pods that are about to move to a node because their replicated volumes are moving there. A volume's
+ * "holder" is the node that serves it, and its "standby" is the node with the copy. A "group" is a set of volumes that
+ * move together. Does no I/O.
+ */
 
 import type { Node } from "../../../kinds/core/node.ts";
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
@@ -27,7 +31,7 @@ function stageOf({ holder, standby, state, requested }: ReplicaRecord, nodeName:
   return isMoving ? stages.moving : stages.leaving;
 }
 
-/** Whether the standby takes over without a further request, because the holder is drained or lost. */
+/** Whether the standby will take over automatically, because the holder is cordoned or unreachable. */
 function isLeaving({ holder, state, armed, failoverBlocked }: ReplicaRecord, nodes: ClusterObjects["nodes"]): boolean {
   const node = nodes.find(({ metadata }) => metadata.name === holder);
   const ready = node?.status.conditions?.find(({ type }) => type === "Ready");
@@ -36,9 +40,9 @@ function isLeaving({ holder, state, armed, failoverBlocked }: ReplicaRecord, nod
 }
 
 /**
- * The pods that will arrive on the node before the group whose volumes are `own`, in order of arrival. The order
- * depends only on the replica records, so groups that leave a node at the same moment do not all count on the same free
- * capacity.
+ * Returns the pods that will arrive on the node before the group with the volumes `own`, in order of arrival. The order
+ * depends only on the replica records, so that groups that leave a node at the same time do not all assume the same
+ * free capacity.
  */
 export function expectedPods(objects: ClusterObjects, own: readonly Volume[], nodeName: string): ExpectedPod[] {
   const { nodes, volumes } = objects;
@@ -60,7 +64,7 @@ export function expectedPods(objects: ClusterObjects, own: readonly Volume[], no
   });
   if (earlier.length === 0) return [];
   const keys = earlier.flatMap(({ volume }) => claimKeyOf(volume) ?? []);
-  // A template stands in for a pod that has been deleted and not yet replaced.
+  // If a pod was deleted and not yet replaced, its workload's template is used instead.
   return workloadsOf(objects)
     .flatMap((workload) => {
       const indexOf = (claim: string) => keys.indexOf(`${workload.namespace}/${claim}`);

@@ -39,7 +39,7 @@ const idleDeployment = (more = {}, container = {}) => ({
 test.each([
   ["a pod", runningPod],
   ["a workload without a pod", idleDeployment],
-])("%s is judged by all of the scheduler's rules", async (_, workload) => {
+])("applies the scheduler's filters to %s", async (_, workload) => {
   expect(await whyNotOnN2({ workloads: workload() })).toBeUndefined();
   const node = { taints: [{ key: "reserved", effect: "NoSchedule" }] };
   expect(await whyNotOnN2({ workloads: workload(), node })).toContain("untolerated taint");
@@ -57,12 +57,12 @@ test.each([
   expect(await whyNotOnN2({ workloads: workload({ affinity }), neighbour })).toContain("anti-affinity");
 });
 
-test("the pods of a group must fit together", async () => {
+test("rejects a node if the pods that share a volume do not fit on it together", async () => {
   const pods = ["one", "two"].map((name) => pod(name, podSpec(["data"], {}, memory("600Mi"))));
   expect(await whyNotOnN2({ workloads: { pods } })).toBe("pod/two cannot run on node n2: Insufficient memory");
 });
 
-test("a template's nodeName and a cordon keep a group off a node", async () => {
+test("rejects a node that is cordoned or differs from the template's nodeName", async () => {
   expect(await whyNotOnN2({ workloads: idleDeployment({ nodeName: "n1" }) })).toContain("nodeName: n1");
   const node = { unschedulable: true };
   expect(await whyNotOnN2({ workloads: runningPod(), node })).toContain("unschedulable");

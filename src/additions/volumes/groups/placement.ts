@@ -1,5 +1,6 @@
 /**
- * Runs the scheduler's plugins to check whether a group's workloads could run on a node if their volumes were there.
+ * Runs the scheduler's filter plugins to check whether the workloads of a volume group (volumes that must stay on one
+ * node) could run on a node if the volumes were moved there.
  */
 import type { Client } from "../../../client/client.ts";
 import { syncedOrAborted } from "../../../client/controller.ts";
@@ -29,11 +30,11 @@ import { type ClusterObjects, expectedPods } from "./expected_pods.ts";
 type Members = Pick<Group, "items" | "workloads">;
 
 export interface PlacementOptions {
-  /** Judges the node as it will be after `wherry uncordon`. */
+  /** Evaluates the node as if it were not cordoned. */
   readonly ignoreCordon?: boolean;
 }
 
-/** The plugins' filters use neither randomness nor the log. Informers use randomness only to spread their retries. */
+/** A stub random source. The filter plugins use no randomness, and informers use it only for retry jitter. */
 const noRandom: Random = { bytes: (length) => new Uint8Array(length), fraction: () => 0 };
 
 function warningsTo(warn: Log["warn"]): Log {
@@ -69,7 +70,7 @@ export class Placement {
     this.#plugins = plugins.map((create) => create(host));
   }
 
-  /** Why one of the workloads could not run on the node, or undefined if all of them could. */
+  /** Returns why a workload could not run on the node, or undefined if all workloads could. */
   whyNot(group: Members, nodeName: string, { ignoreCordon = false }: PlacementOptions = {}): string | undefined {
     const groupPodUids = new Set(group.workloads.map(({ pod }) => pod?.metadata.uid));
     const others = this.#pods.list().filter((pod) => isPodActive(pod) && !groupPodUids.has(pod.metadata.uid));
@@ -95,7 +96,8 @@ export class Placement {
     const claims = group.items.flatMap(({ claim }) => claim?.metadata.name ?? []);
     const hasImageVolumes = group.items.some(({ kind }) => kind === "image-volume");
     const rules = this.#plugins.filter(({ name }) => !hasImageVolumes || name !== "ComposeImageVolumes");
-    // One workload may have an affinity to another, so those that do not fit are tried again after the others.
+    // Retry the workloads that do not fit after placing the others, because one workload may have a pod affinity to
+    // another.
     for (let waiting = withoutReplaced(group.workloads); waiting.length > 0; ) {
       const failed: { readonly workload: Workload; readonly reason: string }[] = [];
       for (const workload of waiting) {
@@ -144,7 +146,7 @@ export class Placement {
   }
 }
 
-/** A terminating pod and its replacement count as one pod. */
+/** Drops terminating pods that already have a replacement, so that each workload is counted once. */
 function withoutReplaced<T extends Workload>(workloads: readonly T[]): T[] {
   const isTerminating = ({ pod }: Workload) => pod?.metadata.deletionTimestamp !== undefined;
   return workloads.filter(
@@ -180,7 +182,7 @@ function uncordoned(node: Observed<Node>): Observed<Node> {
 
 const syncTimeoutMs = 30_000;
 
-/** Why the group cannot go to each of the nodes. A node that it can go to is absent from the result. */
+/** Returns, by node name, why the group cannot move to that node. Suitable nodes are absent from the result. */
 export async function whyNotPlaceable(
   { client, clock }: { readonly client: Client; readonly clock: Clock },
   group: Members,

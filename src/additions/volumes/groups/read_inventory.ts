@@ -1,4 +1,6 @@
-/** Reads the objects of the inventory from a running cluster. */
+/**
+ * Reads the API objects from which `takeInventory` lists the cluster's data (volumes, host paths and their workloads).
+ */
 import type { Client } from "../../../client/client.ts";
 import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
@@ -10,10 +12,13 @@ import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume
 import { podKind } from "../../../kinds/core/pod.ts";
 import type { InventoryInput } from "../../inventory/inventory.ts";
 
-/** The input of `takeInventory` for one namespace, or for all. A group never spans namespaces. */
+/**
+ * Reads the objects for one namespace, or for all namespaces. Volumes that are used together are always in the same
+ * namespace.
+ */
 export async function readInventoryInput(client: Pick<Client, "listAll">, namespace?: string): Promise<InventoryInput> {
   const scope = namespace === undefined ? {} : { namespace };
-  // Volumes come before claims, so that no volume is seen bound to a claim that the list lacks.
+  // List volumes before claims, so that the claim of every listed bound volume is also listed.
   const { items: volumes } = await client.listAll(persistentVolumeKind);
   const [claims, pods, deployments, statefulSets, daemonSets, cronJobs, namespaces] = await Promise.all([
     client.listAll(persistentVolumeClaimKind, scope),

@@ -9,6 +9,7 @@ import { type Workload, workloadOfPod, workloadsOf } from "../../inventory/workl
 import { isWithin } from "../../wherry_api/storage/host_paths.ts";
 import { readInventoryInput } from "./read_inventory.ts";
 
+/** The workloads that a restore or an undelete would re-create. */
 export interface ReturningWorkloads {
   readonly namespace: string;
   /** The namespace's objects in the backup or in the trash. */
@@ -19,15 +20,18 @@ export interface ReturningWorkloads {
 
 export interface Writer {
   readonly workload: Workload;
-  /** "the claim shop/data", or a path on the host. */
+  /** The data that the workload writes to: "the claim shop/data", or a path on the host. */
   readonly data: string;
-  /** Set for a path whose node is known. */
+  /** The node that has the host path, if it is known. */
   readonly node?: string | undefined;
   /** True for a path that backups leave out. */
   readonly isUnsaved?: boolean | undefined;
 }
 
-/** An idle CronJob counts as a writer too, so that its next run is not mistaken for a new workload. */
+/**
+ * Whether the workload may write to its volumes. An idle CronJob counts too, so that its next run is not mistaken for a
+ * new workload.
+ */
 function mayWrite({ name, pod, isIdle }: Workload): boolean {
   return (!isIdle || name.startsWith("cronjob/")) && pod?.metadata.deletionTimestamp === undefined;
 }
@@ -73,8 +77,9 @@ const overlaps = (a: string, b: string): boolean =>
   a === b || (a.startsWith("/") && b.startsWith("/") && (isWithin(a, b) || isWithin(b, a)));
 
 /**
- * A path that backups leave out is often a media library that different programs share. It therefore conflicts only if
- * a writer has a dump command, as a database does, or if both run the same image.
+ * Whether two writers would corrupt each other's data. A path that is excluded from backups is often a media library
+ * that different apps share. Such a path conflicts only if a writer has a backup dump command (which suggests a
+ * database), or if both run the same image.
  */
 function areInConflict(a: Writer, b: Writer): boolean {
   if (!overlaps(a.data, b.data) || (a.node && b.node && a.node !== b.node)) return false;
@@ -88,7 +93,7 @@ function areInConflict(a: Writer, b: Writer): boolean {
 export const isSameWriter = (a: Writer, b: Writer): boolean =>
   a.workload.namespace === b.workload.namespace && a.workload.name === b.workload.name && a.data === b.data;
 
-/** Why the missing workloads must not be created, as a sentence with advice. Undefined if they may be. */
+/** Returns an error message if re-creating the missing workloads would give some data a second writer. */
 export async function whySecondWriter(client: Client, returning: ReturningWorkloads): Promise<string | undefined> {
   const { namespace, saved } = returning;
   const writers = writersIn(saved);
@@ -96,7 +101,8 @@ export async function whySecondWriter(client: Client, returning: ReturningWorklo
   const hasPaths = writers.some(({ data }) => data.startsWith("/"));
   const live: InventoryInput = await readInventoryInput(client, hasPaths ? undefined : namespace).catch(
     (error: unknown) => {
-      // Skip the check for users of one namespace, who can restore its objects but cannot read the inventory.
+      // Skip the check for a user with access to only one namespace, who can restore its objects but cannot list
+      // PersistentVolumes.
       if (error instanceof StatusError && error.code === 403) return {};
       throw error;
     },

@@ -1,4 +1,7 @@
-/** A node's report on its ability to protect volumes. `wherry doctor`, `wherry status` and alerts request it. */
+/**
+ * A node's report on whether it can back up and replicate volumes. `wherry doctor`, `wherry status` and alerts request
+ * it. The "pool" is the node's btrfs file system for replicated volumes.
+ */
 import { z } from "zod";
 import { abortAfter, type Clock } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
@@ -14,7 +17,7 @@ import { isVolumeNearlyFull } from "../pool/quota.ts";
 
 const NodeHealth = z.object({
   resticProblem: z.string().optional(),
-  /** Both are absent on a node that never had a pool. */
+  /** The pool's size. This and `poolProblem` are absent on a node that never had a pool. */
   poolSpace: z.object({ totalBytes: z.number(), freeBytes: z.number() }).optional(),
   poolProblem: z.object({ isFull: z.boolean(), message: z.string() }).optional(),
   /** The damage that the last scrub found. */
@@ -22,7 +25,7 @@ const NodeHealth = z.object({
     .object({ volumes: z.array(z.object({ volume: z.string(), part: z.string(), file: z.string() })).readonly() })
     .optional(),
   nearlyFull: z.array(z.object({ name: z.string(), sizeBytes: z.number(), usedBytes: z.number() })).optional(),
-  /** Data that a promotion, a rollback or a restore has set aside. */
+  /** Snapshots of the data that a failover, a rollback or a restore has replaced. */
   kept: z.array(z.object({ volume: z.string(), snapshot: z.string() })),
 });
 type NodeHealth = z.infer<typeof NodeHealth>;
@@ -74,8 +77,8 @@ async function poolHealth(pool: HealthSources["pool"]): Promise<NodeHealth> {
 }
 
 /**
- * Queries those of `readyNodes` that may have volume data. Never rejects: a node is left out if it does not respond in
- * time or runs an earlier release, or if the user may not query it.
+ * Queries the ready nodes that may have volume data. Never throws: a node is omitted if it does not respond in time,
+ * runs an older Wherry release, or may not be queried by the user.
  */
 export async function readNodeHealth(
   { caller, clock }: { readonly caller: NodeCaller; readonly clock: Clock },
@@ -83,7 +86,7 @@ export async function readNodeHealth(
   volumes: readonly Observed<PersistentVolume>[],
 ): Promise<(NodeHealth & { readonly node: string; readonly copies?: OtherCopy[] | undefined })[]> {
   const holders = new Set(volumes.map(nodeOfVolume));
-  // With replicated volumes, query every node, because any of them may still have data as a former holder.
+  // With replicated volumes, query every node, because a node that served a volume before may still have its data.
   const nodes = volumes.some(isReplicated) ? readyNodes : readyNodes.filter((node) => holders.has(node));
   const { signal, cancel } = abortAfter(clock, timeoutMs);
   const results = await Promise.allSettled(

@@ -1,4 +1,7 @@
-/** Holds and releases the volumes of a group together. Every function can be repeated after a crash. */
+/**
+ * Holds and releases a group of volumes together. A hold is an annotation on a PersistentVolume that prevents pods from
+ * using it during an operation such as a move or a restore. Every function is safe to repeat after a crash.
+ */
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import type { VolumeCluster } from "../cluster.ts";
@@ -19,9 +22,9 @@ export interface HeldMember extends GroupMember {
 }
 
 /**
- * Holds all members, and then stops their pods. When this resolves, no container uses any of them until `releaseGroup`.
- * If a pod must not be stopped or a member has another hold, it rejects and leaves no new hold. After any other failure
- * all members are held. Resolves to the names of the volumes that were not held before.
+ * Holds all members, and then stops their pods. When this resolves, no container uses any member until `releaseGroup`.
+ * If a pod must not be stopped or a member already has another hold, this throws and leaves no new hold. After any
+ * other failure, all members stay held. Returns the names of the newly held volumes.
  */
 export async function holdGroup(
   cluster: VolumeCluster,
@@ -34,11 +37,11 @@ export async function holdGroup(
   return taken;
 }
 
-/** Holds all members or none, and stops no pod. Resolves to the names of the volumes that were not held before. */
+/** Holds all members or none, without stopping any pod. Returns the names of the newly held volumes. */
 export async function takeGroupHold(api: Api, members: readonly Omit<HeldMember, "nodeName">[]): Promise<string[]> {
   const taken: Omit<HeldMember, "nodeName">[] = [];
   try {
-    // Take the holds in a fixed order, so that of two concurrent commands, one gets all members.
+    // Take the holds in a fixed order, so that if two commands run concurrently, one of them gets all members.
     for (const member of members.toSorted((a, b) => (a.volumeName < b.volumeName ? -1 : 1))) {
       const wasHeld = holdOf(await api.client.get(persistentVolumeKind, { name: member.volumeName })) !== undefined;
       await takeHold(api, member.volumeName, member.request);
@@ -53,8 +56,8 @@ export async function takeGroupHold(api: Api, members: readonly Omit<HeldMember,
 }
 
 /**
- * Releases the holds of all members. Call it only when the operation has changed all of them, or none. A pod waits
- * until the last of its volumes is released.
+ * Releases the holds of all members. Call it only after the operation has changed either all members or none. A pod
+ * starts only after all of its volumes are released.
  */
 export async function releaseGroup(api: Api, volumeNames: readonly string[], operation: string): Promise<void> {
   for (const volumeName of volumeNames) await releaseHold(api, volumeName, operation);

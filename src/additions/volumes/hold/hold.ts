@@ -1,4 +1,8 @@
-/** Takes and releases the hold on a volume, and stops its pods. Every function can be repeated after a crash. */
+/**
+ * Takes and releases a hold on a volume, and stops its pods. A hold is an annotation on the PersistentVolume that
+ * prevents pods from using it during an operation such as a move or a restore. Every function is safe to repeat after a
+ * crash.
+ */
 import type { Client } from "../../../client/client.ts";
 import { useFormat } from "../../../client/stored_formats.ts";
 import { rfc3339 } from "../../../env/clock.ts";
@@ -27,7 +31,7 @@ export interface StopOptions {
   readonly report?: ((line: string) => void) | undefined;
 }
 
-/** One volume of a group. `nodeName` is as in `StopOptions`. */
+/** One of several volumes that are held together, with the node that has its data. */
 export interface GroupMember extends Pick<StopOptions, "nodeName"> {
   readonly volumeName: string;
 }
@@ -42,8 +46,8 @@ export function holdAnnotations(request: HoldRequest, nowMs: number): Record<str
 }
 
 /**
- * Holds the volume, and then stops its pods. When this resolves, no container uses the volume until `releaseHold`. If
- * a pod must not be stopped, it rejects before it changes anything. After any other failure the volume may be held.
+ * Holds the volume, and then stops its pods. When this resolves, no container uses the volume until `releaseHold`. If a
+ * pod must not be stopped, this throws before changing anything. After any other failure, the volume may stay held.
  */
 export async function holdVolume(
   cluster: VolumeCluster,
@@ -57,15 +61,15 @@ export async function holdVolume(
   return cluster.client.get(persistentVolumeKind, { name: volumeName });
 }
 
-/** Rejects with 409 if `stopPods` would refuse. Use it to fail before a long preparation. */
+/** Throws 409 if `stopPods` would refuse to stop a pod. Use it to fail before a long preparation. */
 export async function checkStoppable(client: Client, volumeName: string, force = false): Promise<void> {
   const volume = await client.get(persistentVolumeKind, { name: volumeName });
   rejectIfBlocked(volume, await podsOfVolume(client, volume), force);
 }
 
 /**
- * Holds the volume, or resumes an existing hold with the same operation and data. Rejects with 409 if the volume has
- * any other hold.
+ * Holds the volume, or resumes an existing hold with the same operation and data. Throws 409 if the volume has any
+ * other hold.
  */
 export async function takeHold({ client, clock }: Api, volumeName: string, request: HoldRequest): Promise<Volume> {
   await useFormat(client, "volume-holds");
@@ -87,9 +91,9 @@ export function stopPods(cluster: VolumeCluster, volumeName: string, options: St
 }
 
 /**
- * Deletes the pods of held volumes and waits until they are gone. Their replacements wait for the release. A pod
- * without a controller is first saved in the hold of one of its volumes. Rejects with 504 if the pods do not stop in
- * time.
+ * Deletes the pods of held volumes and waits until they are gone. Their replacements cannot start until the hold is
+ * released. A pod without a controller is first saved in the hold annotation, so that it can be re-created. Throws 504
+ * if the pods do not stop in time.
  */
 export async function stopGroupPods(
   cluster: VolumeCluster,
@@ -122,8 +126,8 @@ export async function stopGroupPods(
 }
 
 /**
- * Creates the saved pods again, and then removes the hold. Does nothing if the volume is not held. Rejects with 409 if
- * another operation holds it.
+ * Re-creates the saved pods, and then removes the hold. Does nothing if the volume is not held. Throws 409 if another
+ * operation holds it.
  */
 export async function releaseHold({ client, clock }: Api, volumeName: string, operation: string): Promise<void> {
   const requireOwnHold = (hold: VolumeHold | undefined) => {

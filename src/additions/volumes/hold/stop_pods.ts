@@ -1,4 +1,7 @@
-/** Stops pods and creates them again, for the holds of volumes and of host paths. */
+/**
+ * Stops and re-creates the pods of a volume or host path that is on hold. A hold is a stored marker that keeps pods
+ * from using the data during an operation such as a move or a restore.
+ */
 import type { Client, ObjectName } from "../../../client/client.ts";
 import { sleep } from "../../../env/clock.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
@@ -19,10 +22,10 @@ type Api = Pick<VolumeCluster, "client" | "clock">;
 
 /** A held volume or path, and its pods. */
 export interface HeldStorage {
-  /** For messages, such as `volume "pv-1"`. */
+  /** A description for messages, such as `volume "pv-1"`. */
   readonly subject: string;
   readonly pods: readonly Observed<Pod>[];
-  /** Called once the pods are gone. Resolves to the reason if the node still has a container on the data. */
+  /** Called once the pods are gone. Returns a reason if a container on the node still uses the data. */
   whyInUse(): Promise<string | undefined>;
 }
 
@@ -30,7 +33,10 @@ const pollMs = 200;
 /** How long pods may take to stop, beyond their grace period. */
 const stopMarginMs = 60_000;
 
-/** Adds the pods that no controller would create again. Returns `hold` itself if there are none to add. */
+/**
+ * Saves the manifests of pods without a controller in the hold, so that they can be re-created. Returns `hold` itself
+ * if there are none to add.
+ */
 export function withSavedPods<Hold extends VolumeHold>(hold: Hold, pods: readonly Observed<Pod>[]): Hold {
   const added = pods
     .filter((pod) => needsRecreating(pod) && !hold.pods?.some(({ uid }) => uid === pod.metadata.uid))
@@ -38,7 +44,7 @@ export function withSavedPods<Hold extends VolumeHold>(hold: Hold, pods: readonl
   return added.length === 0 ? hold : { ...hold, pods: [...added, ...(hold.pods ?? [])] };
 }
 
-/** Deletes the pods, and waits until nothing uses the storage. Rejects with 504 if that takes too long. */
+/** Deletes the pods, and waits until nothing uses the storage. Throws 504 if that takes too long. */
 export async function deletePodsOf(
   { client, clock }: Api,
   held: readonly HeldStorage[],
@@ -78,7 +84,7 @@ export async function deletePodsOf(
   }
 }
 
-/** Creates the pods that are saved in a hold. It can be repeated. */
+/** Re-creates the pods that are saved in a hold. Safe to repeat. */
 export async function recreateSavedPods(api: Api, subject: string, hold: VolumeHold | undefined): Promise<void> {
   for (const saved of hold?.pods ?? []) await recreate(api, subject, saved);
 }

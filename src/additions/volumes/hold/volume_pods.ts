@@ -1,4 +1,4 @@
-/** Finds the pods of a volume, and decides how each can be stopped without being lost. */
+/** Finds the pods that use a volume, and checks whether each pod can be stopped and re-created safely. */
 import type { Client } from "../../../client/client.ts";
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import { type Pod, podKind } from "../../../kinds/core/pod.ts";
@@ -8,7 +8,8 @@ import { lastPodAnnotation } from "../../wherry_api/storage/image_volumes.ts";
 /** The pods that are assigned to a node and may still run containers on the volume. */
 export async function podsOfVolume(client: Client, volume: Observed<PersistentVolume>): Promise<Observed<Pod>[]> {
   const { namespace, name } = volume.spec.claimRef ?? {};
-  // The pod of an image volume is recorded on the PersistentVolume, because the pod's spec does not list that volume.
+  // A volume for an image's VOLUME instruction is not listed in the pod spec, so its pod is recorded on the
+  // PersistentVolume.
   const imageUser = volume.metadata.annotations?.[lastPodAnnotation];
   if (!namespace || !name) return [];
   const { items } = await client.listAll(podKind, { namespace });
@@ -32,7 +33,10 @@ const controllerOf = ({ metadata }: Observed<Pod>) => metadata.ownerReferences?.
 export const needsRecreating = (pod: Observed<Pod>): boolean =>
   controllerOf(pod) === undefined && pod.metadata.deletionTimestamp === undefined;
 
-/** Why the pod must not be stopped, or undefined if it may be. `force` allows work to be interrupted and repeated. */
+/**
+ * Returns why the pod must not be stopped, or undefined if it may be. `force` allows stopping a running Job or run-once
+ * pod.
+ */
 export function stopObstacle(pod: Observed<Pod>, claimName: string, force: boolean): string | undefined {
   const { metadata, spec, status } = pod;
   if (metadata.deletionTimestamp !== undefined) return undefined;

@@ -1,4 +1,4 @@
-/** The operation by which a node confirms that none of its containers can use a volume. */
+/** The node RPC that reports whether any container on the node may still use a volume. */
 import { z } from "zod";
 import type { PodFiles } from "../../../node/host.ts";
 import { isLocalVolumeInUse } from "../../../node/volumes/local_storage.ts";
@@ -12,8 +12,8 @@ export const volumeUse: Operation<{ volumeName: string }, { isInUse: boolean }> 
 };
 
 /**
- * The result comes from the markers in the pods' directories. They are removed only after a pod's containers have
- * exited, so the result also covers a pod that was force-deleted from the API.
+ * Registers the handler. It checks marker files in the pods' directories, which are removed only after a pod's
+ * containers have exited, so it also detects a pod that was force-deleted from the API.
  */
 export function serveVolumeUse(handlers: OperationHandlers, files: PodFiles, podsDir: string): void {
   handlers.handle(volumeUse, async ({ volumeName }) => ({

@@ -1,4 +1,8 @@
-/** Queries the pools for the age of their copies. The age is that of the round that a promotion would use. */
+/**
+ * Queries nodes for the age of their copies of replicated volumes. The "holder" node serves a volume, and replicates it
+ * to the "standby" in "rounds": snapshots of a whole group of volumes, taken at one instant. A copy's age is the age of
+ * the round that a failover would use.
+ */
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { copyAgeMs, type ReplicaRecord, replicaRecordOf, stallMs } from "../../../kinds/storage/replicated.ts";
@@ -16,11 +20,11 @@ export interface OtherCopy {
   readonly ageMs?: number | undefined;
   /** The age of this volume's newest copy, which may differ from that of the rest of its group. */
   readonly ownAgeMs?: number | undefined;
-  /** Data from the node's time as the holder, which it cannot set aside. */
+  /** Set if the node has data from when it was the holder, and cannot move that data aside. */
   readonly stranded?: { readonly path: string; readonly reason: string } | undefined;
 }
 
-/** Rejects if the node does not respond. */
+/** Reads the state of the node's copy. Throws if the node does not respond. */
 async function readCopy(reader: StatusReader, node: string, volume: string, record: ReplicaRecord): Promise<OtherCopy> {
   const others = (record.group ?? []).filter((name) => name !== volume);
   const statuses = await readGroupStatus(reader, node, [volume, ...others], timeoutMs);
@@ -29,7 +33,7 @@ async function readCopy(reader: StatusReader, node: string, volume: string, reco
   return { volume, ageMs, ownAgeMs, stranded: statuses[0]?.stranded };
 }
 
-/** The standby's copy has every write that is older than this. Undefined if there is no copy. */
+/** Returns the standby's replication lag: its copy has every write older than this. Undefined if there is no copy. */
 export async function standbyAgeMs(reader: StatusReader, volume: Volume): Promise<number | undefined> {
   const record = replicaRecordOf(volume);
   if (record?.standby === undefined) return undefined;
@@ -45,8 +49,8 @@ export async function standbyAgeMs(reader: StatusReader, volume: Volume): Promis
 }
 
 /**
- * The node's copies of the volumes whose holder is not among `readyNodes`, and of the volumes that it lost in a
- * failover. The record does not list those copies. Undefined if the node does not respond.
+ * Returns the node's copies of volumes whose holder is not ready, and of volumes that failed over from this node. The
+ * volume's replica record does not list such copies. Undefined if the node does not respond.
  */
 export async function readOtherCopies(
   reader: StatusReader,

@@ -12,7 +12,7 @@ import { volumeSizes } from "./volume_sizes.ts";
 
 export interface VolumeList {
   readonly volumes: readonly VolumeRow[];
-  /** Why sizes are missing. */
+  /** One message for each node whose volumes could not be measured. */
   readonly warnings: readonly string[];
 }
 

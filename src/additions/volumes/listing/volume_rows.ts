@@ -1,4 +1,4 @@
-/** The rows of `wherry volume list`: where each volume is, and how well it is protected. */
+/** The rows of `wherry volume list`: each volume's node, backup status and replication state. */
 
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../../kinds/kind.ts";

@@ -1,11 +1,11 @@
-/** The operation that measures the volumes on a node. */
+/** The node RPC that measures the disk usage of volumes. */
 import { z } from "zod";
 import type { DiskStats } from "../../../node/metrics/disk_stats.ts";
 import type { Operation, OperationHandlers } from "../../rpc/operation.ts";
 import type { Pool } from "../pool/pool.ts";
 
 const Request = z.object({
-  /** A volume without a path is in the pool. */
+  /** The volumes to measure. A volume without a path is a replicated volume, stored in the node's btrfs pool. */
   volumes: z.array(z.object({ name: z.string(), path: z.string().startsWith("/").optional() })),
 });
 

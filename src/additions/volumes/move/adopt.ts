@@ -19,15 +19,18 @@ type Volume = Observed<PersistentVolume>;
 
 export interface AdoptOptions {
   readonly nodeName: string;
-  /** Default: the volume's path, or else its directory name in the node's storage directory. */
+  /**
+   * The directory to adopt (default: the volume's path, or else the directory of the same name in the node's storage
+   * directory).
+   */
   readonly path?: string | undefined;
   readonly allowEmpty?: boolean | undefined;
-  /** See `StopOptions.force`. */
+  /** Also stops running Job pods and pods with restartPolicy Never. */
   readonly force?: boolean | undefined;
   readonly report: (line: string) => void;
 }
 
-/** Resolves to the directory's path. No data is copied, changed or deleted. */
+/** Points the volume at the directory, and returns the directory's path. No data is copied, changed or deleted. */
 export async function adoptDirectory(
   cluster: VolumeCluster,
   volumeName: string,
@@ -76,7 +79,7 @@ export async function adoptDirectory(
     const { operation, data } = holdOf(current) ?? {};
     return operation === "adopt" && data?.nodeName === nodeName && data.path === path;
   });
-  // Stop the pods again, because a pod that was scheduled to the old node during the hold could never start there.
+  // Stop the pods again, because a pod that was scheduled to the old node in the meantime could never start there.
   await holdVolume(cluster, volumeName, request, { ...options, nodeName: undefined });
   await releaseHold(cluster, volumeName, "adopt");
   if (localPathLocation(volume) !== undefined && lastSegment(path) !== lastSegment(oldPath))
@@ -88,8 +91,8 @@ export async function adoptDirectory(
 }
 
 /**
- * Checks the other volumes that the same pods use, and returns warnings. Rejects if adopting would split the group
- * across nodes, and the group can be moved first instead.
+ * Checks the other volumes that the same pods use (the volume's "group"), and returns warnings. Throws if adopting
+ * would split the group across nodes and the group could be moved first instead.
  */
 async function checkGroup(cluster: VolumeCluster, volume: Volume, nodeName: string, path: string): Promise<string[]> {
   const group = await readGroup(cluster.client, volume);
@@ -107,8 +110,8 @@ async function checkGroup(cluster: VolumeCluster, volume: Volume, nodeName: stri
     const verb = canMove ? "move" : "adopt";
     const command =
       item.volume && `wherry volume ${verb} ${volumeArguments(item.volume)} ${canMove ? "--to" : "--node"} ${nodeName}`;
-    // Moving the group after such an adoption would be rejected, because a move needs this volume's data, and a free
-    // name for it on the target. The user must therefore move first.
+    // The user must move the group first. After the adoption, a move would be rejected, because it needs this volume's
+    // data at its recorded location and an unused directory name on the target.
     const isSplitting =
       canMove &&
       locationOf(volume)?.nodeName === pinned &&
@@ -137,7 +140,7 @@ async function chooseDirectory(
   const path = requestedPath?.replace(/\/+$/, "");
   if (path !== undefined && (!/^(\/[^/]+)+$/.test(path) || /\/\.\.?(\/|$)/.test(path)))
     throw rejection(`the path "${requestedPath}" must be absolute, below /, and without "." or ".."`);
-  // Without a path, the node describes the directory in its own storage directory.
+  // For an undefined path, the node inspects the volume's default location in its storage directory.
   const candidates = path !== undefined ? [path] : localPathLocation(volume) ? [oldPath, undefined] : [oldPath];
   const found = await Promise.all(
     candidates.map((each) => caller.call(nodeName, inspectDirectory, { volumeName: volume.metadata.name, path: each })),
@@ -163,8 +166,8 @@ async function chooseDirectory(
 }
 
 /**
- * Rejects if the path is in the trash, or overlaps the directory of another volume. Two volumes in one directory would
- * overwrite and delete each other's data.
+ * Throws if the path is in the volume trash, or overlaps the directory of another volume. Two volumes in one directory
+ * would overwrite and delete each other's data.
  */
 async function checkUnshared({ client }: VolumeCluster, volumeName: string, nodeName: string, path: string) {
   if (path.split("/").includes(".trash"))

@@ -1,27 +1,34 @@
-/** Copies a directory between nodes in two passes. The source and the target each use one half of this interface. */
+/**
+ * Copies a directory between nodes in two passes: a full copy while pods run, then only the changes after they have
+ * stopped. The source node calls the first three methods of `DirectoryCopies`, and the target node calls the others.
+ */
 
 export type Bytes = AsyncIterable<Uint8Array>;
 
-/** A directory's contents. Equal digests mean equal names, types, sizes, owners, modes, times and link targets. */
+/**
+ * A checksum of a directory's metadata. Equal digests mean equal names, types, sizes, owners, modes, times and link
+ * targets.
+ */
 export interface DirectorySummary {
   readonly entries: number;
   readonly digest: string;
 }
 
-/** The state of a directory before its first pass. */
+/** The state of a directory before the first pass, used to find the changes for the second pass. */
 export interface Baseline {
-  /**
-   * Streams the identities of all directories and all unchanged entries. No process may be writing to the directory.
-   */
+  /** Streams a list of all subdirectories and all unchanged entries. No process may be writing to the directory. */
   unchanged(signal: AbortSignal): Bytes;
   /** An archive of the directories, and of the entries that `unchanged` left out. Call it after `unchanged`. */
   changes(signal: AbortSignal): Bytes;
 }
 
-/** No method follows a symbolic link inside the directory. A stream throws on any failure. */
+/**
+ * File system operations for the copy. No method follows a symbolic link inside the directory, and streams throw on any
+ * failure.
+ */
 export interface DirectoryCopies {
   baseline(path: string, signal: AbortSignal): Promise<Baseline>;
-  /** With `isLive`, files may change or vanish while they are read. */
+  /** Streams an archive of the directory. With `isLive`, files may change or disappear while they are read. */
   archive(path: string, isLive: boolean, signal: AbortSignal): Bytes;
   summarize(path: string, signal: AbortSignal): Promise<DirectorySummary>;
 

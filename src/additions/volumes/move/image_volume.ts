@@ -1,13 +1,18 @@
-/** Gives a Compose service a Docker volume for a VOLUME of its image, before the service has a pod. */
+/**
+ * Assigns an existing Docker volume to a Compose service, for a VOLUME path of its image, before the service has a pod.
+ */
 import type { Client } from "../../../client/client.ts";
 import { labels } from "../../../node/container/names.ts";
 import { createVolume, ensureClaim } from "../../../node/image_volumes/records.ts";
 import type { ImageVolume } from "../../wherry_api/storage/image_volumes.ts";
 
-/** On Docker volumes: the UID of the cluster that they belong to. */
+/** The Docker volume label that holds the UID of the cluster that the volume belongs to. */
 export const clusterLabel = labels.cluster;
 
-/** Resolves to the name of the claim. The service's next pod on that node mounts the volume. */
+/**
+ * Creates the PersistentVolume and its PVC, and returns the PVC's name. The service's next pod on that node mounts the
+ * volume.
+ */
 export async function recordImageVolume(
   client: Client,
   record: ImageVolume,

@@ -21,7 +21,10 @@ const withShop = (body: (shop: Shop) => Promise<void>, restartPolicy?: string) =
   simulate(1, async (sim) => body(await startShop(sim, restartPolicy)));
 const failure = ({ run }: Shop, work: Promise<unknown>) => run(work.then(() => "no error", String));
 
-/** The volume is released, its pod runs beside the data, and no node has another copy outside its trash. */
+/**
+ * Expects that no operation holds the volume, that its data and pod are on `nodeName`, and that no other copy exists
+ * outside the trash.
+ */
 async function expectSettled(shop: Shop, nodeName: "n1" | "n2", data = "ledger") {
   const volume = await shop.volume();
   expect(holdOf(volume)).toBeUndefined();
@@ -31,7 +34,7 @@ async function expectSettled(shop: Shop, nodeName: "n1" | "n2", data = "ledger")
   expect([...shop.disks[nodeName === "n1" ? "n2" : "n1"].directories]).toEqual([]);
 }
 
-test("a move includes the last writes, re-creates a pod without a controller, and trashes the source", async () => {
+test("moves a volume with its latest writes, and re-creates its pod on the target node", async () => {
   await withShop(async (shop) => {
     const report = (line: string) => {
       if (line.startsWith("stopping pod")) shop.disks.n1.directories.set(shop.path, "ledger and more");
@@ -48,7 +51,7 @@ test("a move includes the last writes, re-creates a pod without a controller, an
   });
 });
 
-test("a move re-creates a pod that breaks a validation rule that is newer than the pod", async () => {
+test("a move re-creates a pod even if its spec fails a newer validation rule", async () => {
   await withShop(async (shop) => {
     const { client } = shop.cluster;
     const { spec } = editable(await shop.run(client.get(podKind, dbPod)));
@@ -83,7 +86,7 @@ test.each(["finished", "cancelled"])("after a power cut at any step, a move can 
   });
 });
 
-test("a stream that is cut in either pass leaves the volume on its node, with its pod running", async () => {
+test("rolls back the move if the data stream is interrupted", async () => {
   await withShop(async (shop) => {
     shop.nodes.cutNext("move-read", 20);
     expect(await failure(shop, moveVolume(shop.cluster, shop.name, "n2", noReports))).toContain("the stream was cut");
@@ -127,7 +130,7 @@ test("a running pod with restartPolicy Never is stopped only with force", async 
   }, "Never");
 });
 
-test("a renamed node adopts the directory once the old node is deleted, but not a missing or empty one", async () => {
+test("a renamed node can adopt a volume's non-empty directory after the old node is deleted", async () => {
   await withShop(async (shop) => {
     const { cluster, client, name, disks, run } = shop;
     const adopt = (path?: string) => adoptDirectory(cluster, name, { ...noReports, nodeName: "n2", path });

@@ -47,7 +47,10 @@ function memoryCopies({ directories }: MemoryDisk): DirectoryCopies {
 
 export const dbPod = { namespace: "default", name: "db" };
 
-/** The claim "data" is on n1 with the contents "ledger", and the pod "db", which has no controller, uses it. */
+/**
+ * Starts a cluster in which the PVC "data" is on n1 with the contents "ledger". The pod "db", which has no controller,
+ * uses it.
+ */
 export async function startShop(sim: Simulation, restartPolicy = "Always") {
   const plane = await startControlPlane(sim);
   const { client, clock } = plane;
@@ -131,7 +134,10 @@ export async function startShop(sim: Simulation, restartPolicy = "Always") {
   };
   await run(podNode());
 
-  /** A cluster client for a command that dies after `requests` requests have taken effect. `died` then resolves. */
+  /**
+   * Returns a client that simulates a crashing command: it hangs after `requests` requests have taken effect, and
+   * `died` then resolves.
+   */
   const mortal = (requests: number) => {
     const { promise: died, resolve } = Promise.withResolvers<"died">();
     let requestsLeft = requests;
@@ -146,7 +152,7 @@ export async function startShop(sim: Simulation, restartPolicy = "Always") {
       clock,
       client: new Client({
         watch: transport.watch,
-        // Reads are not counted, because dying after a read is the same as dying before it.
+        // Reads are not counted, because crashing after a read is the same as crashing before it.
         send: (call) =>
           call.verb === "get" || call.verb === "list" ? transport.send(call) : counted(transport.send(call)),
       }),

@@ -1,4 +1,9 @@
-/** Moves a volume and the rest of its group to another node. The steps and their failures are in DESIGN.md. */
+/**
+ * Moves a volume to another node, together with its group: the volumes that the same pods use. A local volume's
+ * directory is copied, and a replicated volume is switched over to a copy on the target node. During the final copy,
+ * each local volume has a hold, an annotation that keeps pods from using it and records the move. DESIGN.md lists the
+ * steps and what happens when each one fails.
+ */
 
 import type { Client } from "../../../client/client.ts";
 import { describeError } from "../../../env/log.ts";
@@ -31,16 +36,19 @@ export interface MoveOptions {
   /** See `StopOptions.force`. */
   readonly force?: boolean | undefined;
   readonly report: (line: string) => void;
-  /** Called during the first pass. */
+  /** Called during the first copy pass, while the pods still run. */
   readonly onProgress?: ((bytes: number, totalBytes: number) => void) | undefined;
 }
 
-/** A local member whose hold records its move. */
+/** A local volume that is being moved, with the details of the move from its hold annotation. */
 interface MovingVolume extends MoveRecord {
   readonly volumeName: string;
 }
 
-/** Resolves to false if the group was already on that node. If a move to it was interrupted, this finishes it. */
+/**
+ * Moves the volume and its group to the node `to`, or finishes an interrupted move to that node. Returns false if the
+ * group was already there.
+ */
 export async function moveVolume(
   cluster: VolumeCluster,
   volumeName: string,
@@ -88,7 +96,7 @@ export async function moveVolume(
     .filter((member) => member !== volume)
     .map(({ spec, metadata }) => spec.claimRef?.name ?? metadata.name);
   if (otherClaims.length > 0) report(`also moving ${otherClaims.join(", ")}, which the same pods use`);
-  // The full copy is sent now, while the pods still run.
+  // Send the full copy of the replicated volumes now, while the pods still run.
   const [standbyFor] = interrupted === undefined ? replicated : [];
   if (standbyFor !== undefined) await prepareStandby(cluster, standbyFor.metadata.name, to, { onProgress: report });
   const attempt = `${volume.metadata.resourceVersion}-${clock.now()}`;
@@ -128,8 +136,9 @@ export async function moveVolume(
 }
 
 /**
- * Reads the volumes that move together: the volume's group, and those that an interrupted move lists. The list is
- * needed because a stopped pod without a controller exists only in a hold, so it no longer defines the group.
+ * Reads the volumes that move together: the volume's group, plus the volumes that an interrupted move has recorded. The
+ * recorded list is needed because the move deletes pods without a controller, and a deleted pod no longer links its
+ * volumes into a group.
  */
 async function readMembers(client: Client, volumeName: string) {
   const group = await readGroup(client, await client.get(persistentVolumeKind, { name: volumeName }));
@@ -172,7 +181,10 @@ async function holdForMove(
   }
 }
 
-/** Runs while the volumes are held. No volume is switched before the target has a verified copy of each. */
+/**
+ * Stops the pods, copies the remaining changes, and points each volume at the target node. The volumes must be held. No
+ * volume is switched until the target has a verified copy of all of them.
+ */
 async function switchDirectories(
   cluster: VolumeCluster,
   moving: readonly MovingVolume[],
@@ -228,7 +240,10 @@ async function stopMisplacedPods(cluster: VolumeCluster, moving: readonly Moving
   }
 }
 
-/** Resolves to false if the group is not being moved. Rejects if all of it has already switched to the target. */
+/**
+ * Cancels an interrupted move. Returns false if the group is not being moved. Throws if all of its volumes have already
+ * switched to the target.
+ */
 export async function cancelMove(cluster: VolumeCluster, volumeName: string, options: MoveOptions): Promise<boolean> {
   const { client } = cluster;
   let wasSwitching = false;

@@ -1,4 +1,4 @@
-/** The checks that run before a move or an adoption changes anything. */
+/** The checks that run before `wherry volume move` or `wherry volume adopt` changes anything. */
 import type { Client } from "../../../client/client.ts";
 import type { Node } from "../../../kinds/core/node.ts";
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
@@ -20,12 +20,15 @@ import { findNode } from "./relocate.ts";
 
 type Volume = Observed<PersistentVolume>;
 
-/** The target keeps this much free, so that the copy does not fill the disk under the store and other pods. */
+/**
+ * The space that must stay free on the target node, so that the copy does not fill the disk that the cluster store and
+ * other pods use.
+ */
 const reserveBytes = 200e6;
 
 export const rejection = (message: string): Error => new Error(message);
 
-/** The volume as the arguments of a command: "data -n shop", or "pv/NAME" if it has no claim. */
+/** Formats the volume as command-line arguments: "data -n shop", or "pv/NAME" if it has no claim. */
 export function volumeArguments({ metadata, spec: { claimRef }, status }: Volume): string {
   return status.phase === "Bound" && claimRef ? `${claimRef.name} -n ${claimRef.namespace}` : `pv/${metadata.name}`;
 }
@@ -36,7 +39,10 @@ export async function existingNode(client: Client, name: string): Promise<Observ
   return node;
 }
 
-/** The volume's group in the inventory. It is empty for a volume that never had a claim. */
+/**
+ * Returns the volume's group: the volumes and host paths that the same pods use. It is empty for a volume that never
+ * had a claim.
+ */
 export async function readGroup(client: Client, volume: Volume): Promise<Pick<Group, "items" | "workloads">> {
   const namespace = volume.spec.claimRef?.namespace;
   const items = namespace ? takeInventory(await readInventoryInput(client, namespace)) : [];
@@ -47,7 +53,10 @@ export async function readGroup(client: Client, volume: Volume): Promise<Pick<Gr
 export const pinnedNodeOf = ({ volume, node }: Item): string | undefined =>
   volume === undefined ? node : nodeOfVolume(volume);
 
-/** Rejects unless the scheduler would run the group's workloads on the node, and every member can go there. */
+/**
+ * Throws unless the scheduler would run the group's workloads on the node, and every volume of the group can move
+ * there.
+ */
 export async function checkGroupFits(
   cluster: VolumeCluster,
   group: Pick<Group, "items" | "workloads">,
@@ -79,7 +88,10 @@ export interface Transfer {
   readonly usedBytes: number;
 }
 
-/** Rejects unless the sources have the data, and the target has space for all of it and no such directories. */
+/**
+ * Throws unless the source nodes have the data, the target node has space for all of it, and the target directories do
+ * not exist yet.
+ */
 export async function checkDirectories(
   { caller }: VolumeCluster,
   volumes: readonly Volume[],

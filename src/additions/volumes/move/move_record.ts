@@ -1,4 +1,7 @@
-/** The state of a move, which is stored in the volume's hold. */
+/**
+ * The state of a volume's move to another node. It is stored in the volume's hold, the annotation that keeps pods from
+ * using the volume during the move.
+ */
 import { z } from "zod";
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../../kinds/kind.ts";
@@ -11,7 +14,10 @@ const MoveRecord = z.object({
   fromPath: z.string(),
   to: z.string(),
   toPath: z.string(),
-  /** The names of all volumes that move together, separated by commas. Absent if an earlier release began the move. */
+  /**
+   * The names of all volumes that move together, separated by commas. It is absent if an older Wherry release began the
+   * move.
+   */
   volumes: z.string().optional(),
   /** The move's ID, which is the same for all volumes that move together. */
   id: z.string().optional(),
@@ -20,7 +26,10 @@ const MoveRecord = z.object({
 });
 export type MoveRecord = z.infer<typeof MoveRecord>;
 
-/** Where the data of a local-path volume or an image volume is. Undefined for a volume that a move cannot copy. */
+/**
+ * Returns the node and directory of a local-path volume, or of a Docker volume for an image's VOLUME path. Returns
+ * undefined for other volumes, which a move cannot copy.
+ */
 export function locationOf(
   volume: Observed<PersistentVolume>,
 ): { readonly nodeName: string; readonly path: string } | undefined {

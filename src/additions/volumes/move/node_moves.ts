@@ -1,4 +1,9 @@
-/** A node's side of a move: it serves the data as the source, and stages and verifies it as the target. */
+/**
+ * Handles the requests that `wherry volume move` sends to a node. The source node serves the volume's files. The target
+ * node copies them into a staging directory, verifies them, and renames the directory into place.
+ * The copy has two passes: the first runs while the pods are running, and the second sends the remaining changes after
+ * they have stopped.
+ */
 
 import type { Client } from "../../../client/client.ts";
 import type { Clock, Timer } from "../../../env/clock.ts";
@@ -44,7 +49,7 @@ export interface NodeMovesOptions {
   /** Loaded on first use. */
   readonly copies: () => Promise<DirectoryCopies>;
   readonly trash: Pick<Trash, "put">;
-  /** Absent if the runtime has no volumes. */
+  /** Absent if the container runtime does not support Docker volumes. */
   readonly docker?: Pick<DockerVolumes, "exists" | "ensure" | "remove"> | undefined;
 }
 
@@ -62,8 +67,8 @@ const abandonAfterMs = 3_600_000;
 const rejection = (message: string) => new StatusError(409, "MoveRefused", message);
 
 /**
- * The staging directory, beside the volume's directory. For an image volume it is in Docker's root directory instead,
- * because Docker owns everything in `volumes`.
+ * Returns the staging directory, which is next to the volume's directory. For a Docker volume it is in Docker's root
+ * directory instead, because Docker owns everything in its `volumes` directory.
  */
 function stagingOf(path: string, volume: Volume): string {
   const base = imageVolumeOf(volume) === undefined ? parentOf(path) : parentOf(parentOf(parentOf(path)));
@@ -74,9 +79,11 @@ export class NodeMoves {
   readonly #options: NodeMovesOptions;
   /** Serialises the work on the target's directories, by volume name. */
   readonly #mutex = new KeyedMutex();
-  /** On the source: the baseline of each volume's first pass, by volume name. */
+  /** Used on the source node: the state of each volume's files at the first pass, by volume name. */
   readonly #baselines = new Map<string, { readonly id: string; readonly baseline: Baseline; timer?: Timer }>();
-  /** On the target, by volume name: the attempt whose first pass is complete in the staging directory. */
+  /**
+   * Used on the target node: the move attempt whose first pass is complete in the staging directory, by volume name.
+   */
   readonly #staged = new Map<string, { readonly id: string; readonly timer: Timer }>();
 
   constructor(options: NodeMovesOptions) {
@@ -136,7 +143,10 @@ export class NodeMoves {
     return (storageClass?.parameters?.nodePath ?? baseDirectory) + path.slice(path.lastIndexOf("/"));
   }
 
-  /** Docker reports a volume's directory only if the volume exists, so a missing one is created for a moment. */
+  /**
+   * Returns a Docker volume's directory. Docker reports it only for an existing volume, so a missing volume is created
+   * temporarily.
+   */
   async #dockerPath(name: string): Promise<string> {
     const { docker, directories, nodeName } = this.#options;
     if (docker === undefined) throw rejection(`node "${nodeName}" has no Docker volumes`);
@@ -318,7 +328,8 @@ export class NodeMoves {
     if (move === undefined || current.nodeName === nodeName) return {};
     const isSource = move.from === nodeName;
     if (!isSource && !(move.to === nodeName && move.cancelled)) return {};
-    // The trash may be turned off, so this could delete the data: confirm that the other node has it.
+    // Confirm that the other node has the data. If the trash is turned off, discarding this copy deletes it
+    // permanently.
     const { state } = await caller.call(current.nodeName, inspectDirectory, { volumeName, path: current.path });
     if (state !== "data" && state !== "empty")
       throw rejection(`the directory ${current.path} is missing on node "${current.nodeName}", so this copy is kept`);

@@ -1,4 +1,7 @@
-/** The node operations of a move and an adoption. A node reads a volume's path from the API, not from the request. */
+/**
+ * The requests that `wherry volume move` and `wherry volume adopt` send to nodes. A node reads a volume's path from the
+ * API, not from the request.
+ */
 import { z } from "zod";
 import type { Download, Operation } from "../../rpc/operation.ts";
 
@@ -27,7 +30,7 @@ export const inspectDirectory: Operation<OfVolume & { path?: string | undefined 
 const Copied = z.object({ bytes: z.number() });
 export type Copied = z.infer<typeof Copied>;
 
-/** On the target: copies the volume while its pods run. `id` names this attempt on both nodes. */
+/** Asks the target node to copy the volume while its pods run. `id` identifies this attempt on both nodes. */
 export const copyLive: Operation<OfVolume & { id: string }, Copied, Copied> = {
   name: "move-copy",
   allowed: "admins",
@@ -36,10 +39,13 @@ export const copyLive: Operation<OfVolume & { id: string }, Copied, Copied> = {
   progress: Copied,
 };
 
-/** On the target: completes and verifies the copy of a held volume, and renames it into place. */
+/**
+ * Asks the target node to copy the remaining changes after the pods have stopped, verify the copy, and rename it into
+ * place.
+ */
 export const copyRest: Operation<OfVolume & { id: string }, Copied, Copied> = { ...copyLive, name: "move-finish" };
 
-/** On the source or the target: puts this node's copy into the trash, unless it is the volume's current directory. */
+/** Asks the source or target node to move its copy to the trash, unless that copy is the volume's current directory. */
 export const discardCopy: Operation<OfVolume, object> = {
   name: "move-discard",
   allowed: "admins",
@@ -50,7 +56,10 @@ export const discardCopy: Operation<OfVolume, object> = {
 const Part = z.enum(["live", "unchanged", "changes", "all"]);
 export type Part = z.infer<typeof Part>;
 
-/** On the source. "live" records the baseline that "unchanged" and "changes" refer to. */
+/**
+ * Downloads a volume's files from the source node. The part "live" also records the state of the files, which the parts
+ * "unchanged" and "changes" are compared against.
+ */
 export const readVolume: Download<OfVolume & { id: string; part: Part }> = {
   name: "move-read",
   allowed: "servers",

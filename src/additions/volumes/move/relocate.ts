@@ -1,4 +1,7 @@
-/** Points a held volume at another node and directory, in one write. */
+/**
+ * Points a PersistentVolume at another node and directory, in a single API write. The volume must have a hold, the
+ * annotation that keeps pods from using it.
+ */
 import type { Client } from "../../../client/client.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
@@ -39,7 +42,10 @@ export function relocated(volume: Volume, { nodeName, path }: Location) {
   return copy;
 }
 
-/** `isOwnHold` is checked on the version that is replaced, so a hold that was released or changed stops the write. */
+/**
+ * Updates the volume's location. It throws if `isOwnHold` returns false for the stored volume, which means that another
+ * command has released or changed the hold.
+ */
 export async function relocate(
   client: Client,
   volumeName: string,

@@ -6,7 +6,7 @@ import { planQuota } from "./quota.ts";
 
 const gibibyte = 2 ** 30;
 
-/** An image on a disk of 100 GiB. All sizes are in GiB. */
+/** Builds the budget input for a pool whose image file is on a 100 GiB disk. All sizes are in GiB. */
 function image(total: number, free: number, available: number, flags: Partial<ThresholdFlags> = {}, isImageFs = false) {
   const thresholds = parseThresholds({ ...defaultThresholdFlags, ...flags });
   return {
@@ -24,10 +24,13 @@ test.each<[Partial<ThresholdFlags>, boolean, number]>([
   [{ soft: "nodefs.available<25%", softGracePeriod: "nodefs.available=1m" }, true, 30],
   [{ minimumReclaim: "nodefs.available=2Gi" }, false, 17],
   [{ hard: "memory.available<50%" }, true, 5],
-])("with the thresholds %j and a shared disk: %j, the image leaves %d GiB", (flags, isImageFs, floor) => {
-  expect(diskFloorBytes(image(2, 0, 50, flags, isImageFs).disk)).toBe(floor * gibibyte);
-  expect(planGrowth(image(2, 0, floor + 0.5, flags, isImageFs))).toBe(0.5 * gibibyte);
-});
+])(
+  "with the eviction flags %j and isImageFs %j, the pool image leaves %d GiB of its disk free",
+  (flags, isImageFs, floor) => {
+    expect(diskFloorBytes(image(2, 0, 50, flags, isImageFs).disk)).toBe(floor * gibibyte);
+    expect(planGrowth(image(2, 0, floor + 0.5, flags, isImageFs))).toBe(0.5 * gibibyte);
+  },
+);
 
 test("an emptied image shrinks to its initial size, and an image on a nearly full disk frees what the disk needs", () => {
   expect(planShrink(image(40, 40, 50))).toEqual({ bytes: 38 * gibibyte, isUrgent: false });
@@ -59,6 +62,6 @@ test.each([
   ["a full volume", 100, 100, 100],
   ["files that have outgrown the size", 120, 120, 120],
   ["overhead beyond its limit", 290, 10, 305],
-])("the quota of a volume of 100 bytes with %s", (_, referencedBytes, fileBytes, quotaBytes) => {
+])("computes the quota of a 100-byte volume for %s", (_, referencedBytes, fileBytes, quotaBytes) => {
   expect(planQuota({ sizeBytes: 100, referencedBytes, fileBytes }).quotaBytes).toBe(quotaBytes);
 });

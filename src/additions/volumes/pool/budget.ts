@@ -1,6 +1,8 @@
 /**
- * Divides a pool's space by priority: first the kubelet's eviction thresholds and the node's own volumes, then copies.
- * Pure, and shared by the real and the simulated pool. DESIGN.md explains the rules.
+ * Decides how a pool's space is used. A pool is a node's btrfs file system for replicated volumes, and is usually
+ * stored in an image file that can grow and shrink. The disk must first stay above the kubelet's eviction thresholds,
+ * and the node's own volumes must have room. Only the remaining space is used for copies of other nodes' volumes.
+ * These functions do no I/O, and both the real and the simulated pool use them. DESIGN.md explains the rules.
  */
 import { formatBytes } from "../../../lib/byte_size.ts";
 import { amountOf, type Threshold } from "../../../node/eviction/thresholds.ts";
@@ -11,7 +13,7 @@ const gibibyte = 2 ** 30;
 
 export const defaultHeadroomBytes = gibibyte;
 
-/** The disk under a pool image. */
+/** The disk that contains a pool's image file. */
 export interface ImageDisk {
   readonly sizeBytes: number;
   readonly availableBytes: number;
@@ -23,18 +25,21 @@ export interface ImageDisk {
 export interface BudgetInput {
   readonly space: PoolSpace;
   readonly volumes: readonly LiveVolume[];
-  /** Undefined for a pool of a fixed size. */
+  /** Undefined if the pool has a fixed size and no image file. */
   readonly disk?: ImageDisk | undefined;
-  /** The minimum free space that an image maintains. Several other amounts scale with it. */
+  /** The minimum free space that the pool keeps inside its image file. Several other amounts scale with it. */
   readonly headroomBytes: number;
   /**
-   * The bytes that streams in progress have written. They do not count towards "nearly full", because a stream can be
-   * stopped.
+   * The bytes written by copies that are still being received. They do not count towards "nearly full", because the
+   * transfer can be stopped.
    */
   readonly incomingBytes?: number;
 }
 
-/** The available space at which the kubelet begins to evict, and the distance that the image keeps from it. */
+/**
+ * Returns the available disk space at which the kubelet starts to evict pods, and the safety margin that the image file
+ * keeps above it.
+ */
 function limitsOf({ sizeBytes, thresholds, isImageFs }: ImageDisk) {
   const amounts = thresholds
     .filter(({ signal }) => signal === "nodefs.available" || (isImageFs && signal === "imagefs.available"))
@@ -54,7 +59,10 @@ export function growableBytes(disk: ImageDisk): number {
   return Math.max(0, Math.floor((disk.availableBytes - diskFloorBytes(disk)) / mebibyte) * mebibyte);
 }
 
-/** The space that the disk lacks to be `marginShare` of its margin above the eviction threshold. */
+/**
+ * Returns how many more bytes the disk needs to be above the eviction threshold by the fraction `marginShare` of the
+ * safety margin.
+ */
 function diskDeficitBytes(disk: ImageDisk, marginShare: number): number {
   const { evictionBytes, marginBytes } = limitsOf(disk);
   return Math.max(0, evictionBytes + marginShare * marginBytes - disk.availableBytes);
@@ -100,7 +108,7 @@ export function planBudget(input: BudgetInput): Budget {
   };
 }
 
-/** How much the image should grow before `extraBytes` are written. */
+/** Returns how many bytes the image file should grow by before `extraBytes` are written. */
 export function planGrowth(input: BudgetInput, extraBytes = 0): number {
   const { space, disk } = input;
   const wantedBytes = wantedFreeBytes(input);
@@ -112,7 +120,7 @@ export function planGrowth(input: BudgetInput, extraBytes = 0): number {
   return isWorthwhile ? possibleBytes : 0;
 }
 
-/** How much the image should give back, and whether its disk needs that space now. */
+/** Returns how many bytes the image file should shrink by, and whether its disk needs that space now. */
 export function planShrink(input: BudgetInput): { bytes: number; isUrgent: boolean } | undefined {
   const { space, disk, headroomBytes } = input;
   if (disk === undefined) return undefined;
@@ -122,7 +130,7 @@ export function planShrink(input: BudgetInput): { bytes: number; isUrgent: boole
     const isWorthwhile = surplusBytes >= Math.max(headroomBytes / 4, space.totalBytes / 10);
     return isWorthwhile ? { bytes: inMebibytes(surplusBytes), isUrgent: false } : undefined;
   }
-  // Until an eviction is close, enough stays free for copying to continue.
+  // Unless an eviction is close, keep enough free space in the pool for replication to continue.
   const { reserveBytes } = planBudget(input);
   const isEvictionClose = diskDeficitBytes(disk, urgentMarginShare) > 0;
   const keptBytes = minFreeBytes(input) + (isEvictionClose ? 0 : reserveBytes + copyMarginBytes(input, reserveBytes));
@@ -158,7 +166,10 @@ function noSpace(what: string, input: BudgetInput): PoolError {
 export const noSpaceForCopy = (volume: string, input: BudgetInput): PoolError =>
   noSpace(`a copy of volume ${volume}`, input);
 
-/** Throws if a restore of `bytes` does not fit. Only the other volumes reserve space, because it replaces this one. */
+/**
+ * Throws if `bytes` of restored data do not fit in the pool. No space is reserved for `volume` itself, because the
+ * restore replaces its data.
+ */
 export function checkStageFits(volume: string, bytes: number, input: BudgetInput): void {
   const others = { ...input, volumes: input.volumes.filter(({ name }) => name !== volume) };
   const { availableBytes, reserveBytes } = planBudget(others);

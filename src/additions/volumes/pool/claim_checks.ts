@@ -13,7 +13,7 @@ const smallestBytes = 8 * 2 ** 20;
 export const bytesOf = (quantity: string | undefined): number => integerValue(parseQuantity(quantity ?? "0"));
 export const limitOf = ({ spec }: Observed<PersistentVolume>): number => bytesOf(spec.capacity?.storage);
 
-/** Why no node can provision the claim, or undefined if one can. */
+/** Returns the reason why no node can provision the claim, or undefined if the claim is supported. */
 export function whyUnsupported({ spec }: Claim, parameters: Readonly<Record<string, string>>): string | undefined {
   const modes = spec.accessModes ?? [];
   if (modes.some((mode) => mode !== "ReadWriteOnce" && mode !== "ReadWriteOncePod"))
@@ -24,7 +24,8 @@ export function whyUnsupported({ spec }: Claim, parameters: Readonly<Record<stri
   const size = spec.resources?.requests?.storage;
   if (bytesOf(size) < smallestBytes)
     return `the size ${size} is too small, because it is enforced: request at least 8Mi`;
-  // The API server validates these, but an earlier release may have stored the class.
+  // The API server validates these parameters, but an older Wherry release may have stored the class without
+  // validation.
   if (checkReplicationParameters(parameters, "parameters").length === 0) return undefined;
   return `the class has unknown or invalid parameters ${JSON.stringify(parameters)}: it supports only the durations failoverAfter and maxLoss`;
 }

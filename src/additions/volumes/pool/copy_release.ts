@@ -1,4 +1,8 @@
-/** Deletes snapshots of replication when the node's own volumes need their space, but never the last good copy. */
+/**
+ * Frees space in a node's pool (its btrfs file system for replicated volumes) by deleting replication snapshots when
+ * the node's own volumes need the space. It never deletes the last good copy of a volume. A volume's holder is the node
+ * that serves it, and its standby is the node that stores its copy.
+ */
 import type { Client } from "../../../client/client.ts";
 import type { Informer } from "../../../client/informer.ts";
 import { describeError, type Log } from "../../../env/log.ts";
@@ -24,14 +28,14 @@ interface Candidate {
   readonly bytes: number;
 }
 
-/** Younger snapshots are not deleted, because they may be about to be sent. */
+/** Snapshots younger than this are not deleted, because they may be about to be sent to the standby. */
 const minAgeMs = 30_000;
 
-/** No change of the holder is in progress, and the pools agree with the record. */
+/** Whether the volume is in a stable state: it is not changing nodes, and no conflict has been recorded. */
 const isSettled = ({ state, requested }: ReplicaRecord) =>
   requested === undefined && ["Alone", "Copying", "Protected", "Behind"].includes(state);
 
-/** Releases the snapshots of one volume, and resolves to whether it found any. */
+/** Deletes replication snapshots of at most one volume. Returns whether it deleted any. */
 export async function releaseCopy(options: ReleaseOptions, minBytes: number): Promise<boolean> {
   const { pool, volumes, nodeName, log } = options;
   const candidates: Candidate[] = [];
@@ -44,7 +48,8 @@ export async function releaseCopy(options: ReleaseOptions, minBytes: number): Pr
     const candidate = await candidateOf(options, volume, record).catch(skip(volume));
     if (candidate !== undefined) candidates.push(candidate);
   }
-  // Delete this node's snapshots as a holder first. That forces a full transfer, but the standby keeps its copy.
+  // Start with the volumes that this node holds. Deleting their snapshots forces a full transfer, but the standby keeps
+  // its copy.
   const isHeldHere = ({ record }: Candidate) => record.holder === nodeName;
   candidates.sort((one, other) => Number(isHeldHere(other)) - Number(isHeldHere(one)) || other.bytes - one.bytes);
   for (const candidate of candidates) {

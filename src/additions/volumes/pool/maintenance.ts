@@ -1,6 +1,7 @@
 /**
- * Mounts the pool after a start, and then applies its budget: it resizes the image, frees space for the node's own
- * volumes, adjusts their quotas, scrubs, and reports what needs a person.
+ * Background maintenance of the node's pool, the btrfs file system for replicated volumes. It mounts the pool at
+ * startup and then keeps resizing its image file, freeing space for the node's own volumes, adjusting their quotas, and
+ * scrubbing (verifying checksums). It reports problems that need the user's attention as events.
  */
 import type { EventRecorder } from "../../../client/events.ts";
 import { sleep } from "../../../env/clock.ts";
@@ -18,7 +19,10 @@ export interface MaintenanceOptions extends ReleaseOptions {
   readonly trash: Pick<Trash, "purgeOldest">;
 }
 
-/** A check only reads a few counters. At this interval, 1 GiB of headroom is enough for writes at 500 MB/s. */
+/**
+ * The interval between space checks, each of which only reads a few counters. At this interval, 1 GiB of free space is
+ * enough for writes at 500 MB/s.
+ */
 const checkEveryMs = 2000;
 const retryAfterMs = 15_000;
 const shrinkRetryMs = 300_000;
@@ -73,8 +77,8 @@ export class PoolMaintenance {
   }
 
   /**
-   * Frees disk space before the kubelet evicts a pod. Never rejects. If the work takes too long, it continues in the
-   * background.
+   * Frees disk space before the kubelet evicts a pod. It never throws. If the work takes too long, it returns and the
+   * work continues in the background.
    */
   async relieveDisk(): Promise<void> {
     const { clock, pool, log } = this.#options;
@@ -113,7 +117,7 @@ export class PoolMaintenance {
     }
   }
 
-  /** Resolves to whether it deleted anything. */
+  /** Deletes replication snapshots if the pool is short of space. Returns whether it deleted any. */
   async #releaseIfShort(): Promise<boolean> {
     const { clock, pool, volumes } = this.#options;
     if (!volumes.hasSynced || !(await pool.budget()).isShort) return false;
@@ -143,7 +147,7 @@ export class PoolMaintenance {
       try {
         await pool.fitQuota(live.name, limitOf(volume));
         if (!isVolumeNearlyFull(live)) continue;
-        // Read the usage again, because `fitQuota` may have found that much of it is overhead.
+        // Read the usage again, because `fitQuota` may have found that much of it is btrfs overhead and not file data.
         const remeasured = (await pool.budget()).volumes.find(({ name }) => name === live.name);
         if (remeasured === undefined || !isVolumeNearlyFull(remeasured) || !this.#isWarningDue(`full ${live.name}`))
           continue;

@@ -1,10 +1,12 @@
 /**
- * One node's btrfs pool. A volume in it has up to three parts: its data (the writable subvolume that pods mount), its
- * read-only snapshots, and an epoch marker. A standby has snapshots but no data.
- *
+ * The interface of a node's pool: the btrfs file system that stores its replicated volumes. The pool is usually inside
+ * an image file that can grow and shrink.
+ * A volume has up to three parts in a pool: its data (the writable subvolume that pods mount), its read-only snapshots,
+ * and a marker file with its epoch (a number that increases whenever the volume changes nodes). A node that stores only
+ * a standby copy has snapshots but no data.
  * Every change is on disk when its promise resolves. After a power cut, a change has happened completely or not at all.
- * Methods mount an existing pool on first use, and reject with PoolError "NoPool" if it is missing. Only `create`,
- * `receive` and `stage` create a pool, and only on a node that never had one.
+ * Methods mount an existing pool on first use, and throw PoolError "NoPool" if it is missing. Only `create`, `receive`
+ * and `stage` create a pool, and only on a node that never had one.
  */
 import type { Threshold } from "../../../node/eviction/thresholds.ts";
 
@@ -14,14 +16,17 @@ export interface Snapshot {
   readonly id: string;
   /** When it was taken, or for a copy, received. In milliseconds since 1970, with a resolution of one second. */
   readonly createdAtMs: number;
-  /** A scrub could not read this standby's copy. Only a complete stream replaces it. */
+  /**
+   * True if a scrub (a checksum verification of the pool) could not read this standby copy. Only a full transfer can
+   * replace it.
+   */
   readonly isDamaged?: boolean;
 }
 
 export interface VolumeUsage {
   readonly usedBytes: number;
   readonly limitBytes: number;
-  /** The smaller of what the limit leaves and what the pool has free. */
+  /** The space left below the limit, or the pool's free space if that is less. */
   readonly availableBytes: number;
 }
 
@@ -37,10 +42,13 @@ export interface LiveVolume {
   readonly usedBytes: number;
 }
 
-/** The result of budget.ts. */
+/**
+ * How the pool's space is divided between the node's own volumes and copies of other nodes' volumes. budget.ts computes
+ * it.
+ */
 export interface Budget {
   readonly volumes: readonly LiveVolume[];
-  /** The free space, and what an image can still grow by. */
+  /** The free space, plus the amount by which the image file can still grow. */
   readonly availableBytes: number;
   /** The part of `availableBytes` that is reserved for `volumes`. */
   readonly reserveBytes: number;
@@ -76,15 +84,22 @@ export interface Pool {
   /** Sets the kubelet's eviction thresholds. The image does not grow so far that its disk gets close to them. */
   setEvictionLimits(limits: EvictionLimits): void;
   /**
-   * Grows an image that is running out of space, and returns the result. Rejects with "NoSpace" if it is nearly full.
+   * Grows the image file if the pool is running out of space, and returns the resulting space. Throws "NoSpace" if the
+   * pool is still nearly full.
    */
   ensureHeadroom(): Promise<PoolSpace>;
   budget(): Promise<Budget>;
-  /** Gives an image's free space back if the pool has emptied or its disk is short. It takes about a minute at most. */
+  /**
+   * Shrinks the image file if the pool has a lot of free space or its disk is running out. It takes about a minute at
+   * most.
+   */
   shrink(): Promise<void>;
   /** Waits until the space of deleted snapshots is free, which otherwise happens in the background. */
   freeDeleted(): Promise<void>;
-  /** Reads the whole pool slowly, if that is due: every week, and after the kernel has met a read error. */
+  /**
+   * Verifies the checksums of the whole pool at low speed. It does so only once a week, or after the kernel has
+   * reported a read error.
+   */
   scrubIfDue(signal: AbortSignal): Promise<void>;
   damage(): Promise<PoolDamage | undefined>;
 
@@ -97,15 +112,15 @@ export interface Pool {
 
   /** Creates empty data, writable by every user. Existing data is kept. Only the provisioner may call this. */
   create(volume: string, limitBytes: number): Promise<void>;
-  /** False on a node that never had a pool. */
+  /** Whether the volume's writable data is in this pool. Returns false on a node that never had a pool. */
   hasData(volume: string): Promise<boolean>;
-  /** Writes beyond the limit fail with EDQUOT. Snapshots do not count towards it. */
+  /** Sets the volume's size limit. Writes beyond it fail with EDQUOT. Snapshots do not count towards it. */
   setLimit(volume: string, limitBytes: number): Promise<void>;
   /**
    * Adjusts the quota so that partly overwritten extents do not count towards the size. Cheap if little has changed.
    */
   fitQuota(volume: string, sizeBytes: number): Promise<void>;
-  /** May lag behind the latest writes by 30 s. */
+  /** Returns the volume's space usage, which may lag behind the latest writes by 30 s. */
   usage(volume: string): Promise<VolumeUsage>;
   /** Subvolumes that were created inside the data, as relative paths. Their files are missing from every snapshot. */
   nestedSubvolumes(volume: string): Promise<string[]>;
@@ -114,64 +129,72 @@ export interface Pool {
   /** Permanently deletes a volume's directory that the trash has moved to `path`, and waits until its space is free. */
   removeTrashed(path: string): Promise<void>;
 
-  /**
-   * Takes a snapshot of the data, including writes that were not synced. Rejects with "Exists" if the name is taken.
-   */
+  /** Takes a snapshot of the data, including writes that were not synced. Throws "Exists" if the name is in use. */
   snapshot(volume: string, name: string): Promise<Snapshot>;
-  /** Complete snapshots only, oldest first. Empty for an unknown volume, and on a node that never had a pool. */
+  /**
+   * Lists the volume's complete snapshots, oldest first. The list is empty for an unknown volume, and on a node that
+   * never had a pool.
+   */
   snapshots(volume: string): Promise<Snapshot[]>;
   /** The size of a snapshot's contents, and the part that it shares with nothing else. */
   snapshotBytes(volume: string, name: string): Promise<{ totalBytes: number; exclusiveBytes: number }>;
-  /** It is not an error if there is no such snapshot. */
+  /** Deletes a snapshot. It does nothing if the snapshot does not exist. */
   deleteSnapshot(volume: string, name: string): Promise<void>;
-  /** Needs no free space. Rejects with "Exists" if the new name is taken. */
+  /** Renames a snapshot, which needs no free space. Throws "Exists" if the new name is in use. */
   renameSnapshot(volume: string, name: string, newName: string): Promise<void>;
   /** Writes out the unsynced data of all volumes, so that a snapshot that follows is quick. */
   sync(): Promise<void>;
   /**
-   * False only if the data equals this snapshot, which was taken of it. Unsynced writes count as changes. On an idle
-   * volume, it writes nothing to the disk.
+   * Returns false only if the snapshot was taken of the current data and nothing has been written since. Unsynced
+   * writes count as changes. Checking an idle volume writes nothing to the disk.
    */
   hasChangedSince(volume: string, snapshot: string): Promise<boolean>;
 
   /**
-   * The snapshot as a stream: complete, or as an increment on `parent`, which the receiver must also have. The
-   * iteration throws on any failure, so a stream that ends is complete.
+   * Serializes a snapshot as a stream: in full, or as the difference from `parent`, which the receiver must also have.
+   * The iteration throws on any failure, so a stream that ends normally is complete.
    */
   send(volume: string, snapshot: string, parent: string | undefined, signal: AbortSignal): AsyncIterable<Uint8Array>;
   /**
-   * Stores a stream from `send` under the snapshot's original name. If the stream is cut or damaged, or its parent is
-   * missing or damaged, it rejects ("BadStream" or the stream's own error) and leaves nothing behind. It rejects with
-   * "NoSpace" as soon as the budget for copies is used up. A damaged snapshot of the same name is replaced.
+   * Stores a stream from `send` under the snapshot's original name, replacing a damaged snapshot of that name. If the
+   * stream is truncated or damaged, or its parent is missing or damaged, it throws ("BadStream" or the stream's own
+   * error) and leaves nothing behind. It throws "NoSpace" as soon as the space allowed for copies is used up.
    */
   receive(volume: string, snapshot: string, stream: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<Snapshot>;
 
   /**
-   * Replaces the data with a writable clone of a snapshot. Existing data is first kept as the snapshot `keepAs`; if
-   * that name is taken by a snapshot with other contents, it rejects with "Exists". No pod may be using the volume.
+   * Replaces the data with a writable clone of a snapshot. Existing data is first preserved as the snapshot `keepAs`.
+   * Throws "Exists" if a snapshot with other contents has that name. No pod may be using the volume.
    */
   clone(volume: string, snapshot: string, options: { keepAs: string; limitBytes: number }): Promise<void>;
   /**
-   * Turns the data into the snapshot `keepAs`, as `clone` does, so that nothing is left to mount. It does nothing if
-   * there is no data. Both reject with "Nested" rather than lose the files of a nested subvolume.
+   * Preserves the data as the snapshot `keepAs` and then deletes it, so that nothing is left to mount. It does nothing
+   * if there is no data. Like `clone`, it throws "Nested" if the data contains a subvolume, whose files would be lost.
    */
   retire(volume: string, keepAs: string): Promise<void>;
 
   /**
-   * Creates an empty subvolume beside the data, for a restore of about `bytes`, and returns its path. It replaces an
-   * earlier stage. Rejects with "NoSpace" if that much would leave too little for the other volumes.
+   * Creates an empty staging subvolume next to the data, for a restore of about `bytes`, and returns its path. It
+   * replaces an earlier staging subvolume. Throws "NoSpace" if the restore would leave too little space for the other
+   * volumes.
    */
   stage(volume: string, bytes: number): Promise<string>;
-  /** Syncs the stage and makes it the data. Existing data is kept as in `clone`. */
+  /** Syncs the staging subvolume and makes it the volume's data. Existing data is preserved as in `clone`. */
   commitStage(volume: string, options: { keepAs: string; limitBytes: number }): Promise<void>;
-  /** It is not an error if there is no stage. */
+  /** Deletes the staging subvolume, if there is one. */
   discardStage(volume: string): Promise<void>;
 
-  /** Undefined if none was written. The marker is outside the data, so snapshots and streams do not contain it. */
+  /**
+   * Reads the epoch marker, or returns undefined if none was written. The marker is outside the data, so snapshots and
+   * streams do not contain it.
+   */
   readEpoch(volume: string): Promise<number | undefined>;
-  /** Needs a pool, but no other part of the volume. */
+  /** Writes the epoch marker. The pool must exist, but the volume needs no data or snapshots in it. */
   writeEpoch(volume: string, epoch: number): Promise<void>;
-  /** Replication's record of where the data came from (replication/lineage.ts). It is stored like the marker. */
+  /**
+   * Reads the record of which snapshots the data descends from (see replication/lineage.ts). Like the epoch marker, it
+   * is stored outside the data.
+   */
   readLineage(volume: string): Promise<string | undefined>;
   writeLineage(volume: string, text: string): Promise<void>;
 }
@@ -207,7 +230,8 @@ export function checkPoolName(name: string): string {
 }
 
 /**
- * Each owner of snapshots has a prefix, and deletes only its own. `wherry volume snapshot` lists "user-" and "kept-"
+ * The name prefix for each kind of snapshot. Each feature deletes only snapshots with its own prefix. "kept-" snapshots
+ * preserve data that was replaced, for example by a rollback. `wherry volume snapshot` lists the "user-" and "kept-"
  * snapshots, and only a user deletes those.
  */
 export const snapshotPrefixes = { user: "user-", kept: "kept-", replication: "copy-", backup: "backup-" } as const;

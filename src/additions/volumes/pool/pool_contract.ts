@@ -1,4 +1,7 @@
-/** The tests that the real and the simulated pool both pass. */
+/**
+ * Shared tests for the pool (a node's storage for replicated volumes). Both the real and the simulated pool must pass
+ * them.
+ */
 import { expect, test } from "bun:test";
 import type { Pool, PoolErrorCode } from "./pool.ts";
 
@@ -49,7 +52,7 @@ export function poolContract(
     expect(await pool.isInitialized()).toBe(false);
   });
 
-  test("a snapshot has unsynced writes and no later ones, and creating the volume again keeps its data", async () => {
+  test("a snapshot contains earlier unsynced writes but no later ones, and creating the volume again keeps its data", async () => {
     const { a } = await volumeWithSnapshot("basic");
     await a.write("basic", "file", "two");
     await a.pool.create("basic", limitBytes);
@@ -87,7 +90,7 @@ export function poolContract(
     expect(usage.usedBytes).toBeGreaterThan(limitBytes);
   });
 
-  test("increments go both ways across a promotion, and the loser's data is kept", async () => {
+  test("incremental copies work in both directions across a promotion, and the former holder's data is kept", async () => {
     const { a, b, first } = await volumeWithSnapshot("moved");
     const copy = (from: Pool, to: Pool, name: string, parent?: string) =>
       to.receive("moved", name, from.send("moved", name, parent, signal), signal);
@@ -109,7 +112,7 @@ export function poolContract(
     expect(await a.pool.hasData("moved")).toBe(false);
   });
 
-  test("a cut stream and one without its parent leave nothing behind", async () => {
+  test("a truncated stream and a stream whose parent is missing leave nothing behind", async () => {
     const { a, b } = await volumeWithSnapshot("cut");
     const bytes = Buffer.concat(await Array.fromAsync(a.pool.send("cut", "first", undefined, signal)));
     // The last command of a btrfs stream has 10 bytes.

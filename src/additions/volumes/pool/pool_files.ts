@@ -1,8 +1,11 @@
-/** Where a node keeps its pool. */
+/** The paths of a node's pool, the btrfs file system that stores its replicated volumes. */
 
 export interface PoolLocation {
   readonly dataDir: string;
-  /** A directory on the owner's btrfs file system. Without it, the pool is an image in the data directory. */
+  /**
+   * A directory on a btrfs file system that the user provides. Without it, the pool is an image file in the data
+   * directory.
+   */
   readonly poolPath?: string | undefined;
 }
 

@@ -1,4 +1,7 @@
-/** The kubelet's plugin for replicated volumes. Containers mount the subvolume's own path. */
+/**
+ * The kubelet's volume plugin for replicated volumes. Containers mount the path of the volume's btrfs subvolume
+ * directly.
+ */
 import type { Client } from "../../../client/client.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../../kinds/kind.ts";
@@ -12,7 +15,7 @@ import { VolumeError } from "../../../node/volumes/volume_error.ts";
 import type { Pool } from "./pool.ts";
 
 /**
- * A check before a mount, called with the latest stored volume. If it rejects, the pod waits and its events show the
+ * A check that runs before a mount, with the latest stored volume. If it throws, the pod waits and its events show the
  * message.
  */
 export type MountCheck = (volume: Observed<PersistentVolume>) => Promise<void>;
@@ -56,9 +59,9 @@ export function poolStoragePlugin(options: PoolStorageOptions): StoragePlugin {
       if (persistent === undefined) throw new VolumeError(name, `${replicatedDriver} needs a PersistentVolumeClaim`);
       const isShared = await isLocalVolumeInUse(files, podsDir, name);
       const wasMarked = (await files.list(markersDir(root))).includes(name);
-      // Create the in-use marker before reading the record. Code that changes the record and then finds no marker can
-      // therefore be sure that every later pod sees the change. The plugin for local volumes removes the marker when
-      // the pod is torn down.
+      // Create the marker file that shows that the pod uses the volume before reading the volume's replication state.
+      // Code that changes that state and then finds no marker can therefore be sure that every later pod sees the
+      // change. The plugin for local volumes removes the marker when the pod is torn down.
       signal.throwIfAborted();
       await files.makeDirectory(`${markersDir(root)}/${name}`, 0o700);
       try {

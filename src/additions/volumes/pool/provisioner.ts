@@ -1,4 +1,7 @@
-/** Creates, expands and deletes the replicated volumes that this node holds. */
+/**
+ * The provisioner for the `replicated` storage class. It creates, expands and deletes the volumes whose holder (the
+ * node that serves them) is this node.
+ */
 
 import type { Client } from "../../../client/client.ts";
 import { runController } from "../../../client/controller.ts";
@@ -46,7 +49,7 @@ export interface ProvisionerOptions {
   readonly pool: Pool;
   readonly trash: Pick<Trash, "put">;
   readonly nodeName: string;
-  /** Rejects if a node of the cluster is too old for replicated volumes. */
+  /** Throws if a node of the cluster runs a Wherry release that is too old for replicated volumes. */
   readonly checkCluster?: (() => Promise<void>) | undefined;
   /** Whether a container on this node may still use the volume, even if its pod is gone from the API. */
   readonly isInUse: (volumeName: string) => Promise<boolean>;
@@ -55,14 +58,15 @@ export interface ProvisionerOptions {
 const inUseRetryMs = 500;
 
 /**
- * Data is created before its PersistentVolume, and moved to the trash before the PersistentVolume disappears. Data
- * without a PersistentVolume is never removed, because a restore may have put it there.
+ * Runs the provisioner until `signal` is aborted. A volume's data is created before its PersistentVolume, and is moved
+ * to the trash before the PersistentVolume disappears. Data without a PersistentVolume is never removed, because a
+ * restore may have put it there.
  */
 export function runProvisioner(options: ProvisionerOptions, signal: AbortSignal): Promise<void> {
   const { claims, volumes, nodeName } = options;
   // Claims and volumes share one queue. Their keys cannot collide, because only a claim's key contains a slash.
   const queue = new WorkQueue(options.clock);
-  /** Deleted volumes of other holders. This node may have a copy or snapshots of them. */
+  /** Deleted volumes that other nodes served. This node may have a copy or snapshots of them. */
   const deletedElsewhere = new Map<string, Volume>();
   const onClaim = (claim: Claim) => {
     const volume = volumes.byKey(claim.spec.volumeName ?? "");

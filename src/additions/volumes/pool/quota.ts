@@ -1,6 +1,7 @@
 /**
- * A volume's btrfs quota. btrfs counts an extent in full while any part of it is in use, so a file that is overwritten
- * in place counts for more than its size. The quota therefore follows what the files take. Pure.
+ * Computes the btrfs quota for a replicated volume, without any I/O. btrfs counts an extent in full while any part of
+ * it is in use, so a file that is overwritten in place counts for more than its size. The quota is therefore raised by
+ * that overhead, so that only the files' real size counts towards the volume's size.
  */
 
 /** Partly overwritten extents may take this many times the volume's size before they count towards it. */

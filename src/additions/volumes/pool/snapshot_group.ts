@@ -1,4 +1,8 @@
-/** The volumes that a snapshot or a rollback of one claim involves. */
+/**
+ * Finds the volumes that a snapshot or rollback of one claim involves. These are the claim's group: the volumes that
+ * the same pods use. Only replicated volumes with the same holder (the node that serves them) can be snapshotted
+ * together.
+ */
 import type { Client } from "../../../client/client.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
@@ -24,7 +28,7 @@ export interface SnapshotGroup {
   readonly named: SnapshotMember;
   /** The group's other replicated volumes on the same holder. */
   readonly others: readonly SnapshotMember[];
-  /** The titles of the group's items that cannot be part of a snapshot on that holder. */
+  /** The display names of the group's volumes and host paths that cannot be included in a snapshot on that node. */
   readonly outsiders: readonly string[];
   /** All replicated volumes of the namespace. */
   readonly neighbours: readonly SnapshotMember[];
@@ -45,7 +49,8 @@ export async function readSnapshotGroup(client: Client, claim: ClaimName): Promi
     const problem = `claim "${claim.name}" has class "${volume.spec.storageClassName ?? ""}", which has no snapshots`;
     throw new StatusError(400, "BadRequest", `${problem}: use the class "replicated", or "wherry backup now"`);
   }
-  // Use the replica records too, because they still name the group after its workload is deleted, as by "compose down".
+  // `replicaGroupOf` also uses the group that is recorded on each volume, which remains after the workload is deleted,
+  // for example by "compose down".
   const members = replicaGroupOf(items, named.volumeName).items;
   const inside = neighbours.filter(
     ({ volumeName, record }) =>

@@ -1,4 +1,7 @@
-/** The node's side of `wherry volume snapshot` and `wherry volume rollback`. */
+/**
+ * The operations that `wherry volume snapshot` and `wherry volume rollback` call on a node, and the node's handlers for
+ * them.
+ */
 import { z } from "zod";
 import type { Client } from "../../../client/client.ts";
 import type { Clock } from "../../../env/clock.ts";
@@ -19,7 +22,9 @@ const VisibleSnapshot = z.object({
   path: z.string(),
   /** The ID of the snapshot set. The snapshots of several volumes that were taken at one instant share it. */
   set: z.string().optional(),
-  /** True if the user named another claim of the group, and this snapshot was taken along with that one. */
+  /**
+   * True if the user asked for a snapshot of another claim, and this one was included because the same pods use both.
+   */
   wasTakenAlong: z.boolean().optional(),
 });
 export type VisibleSnapshot = z.infer<typeof VisibleSnapshot>;
@@ -40,7 +45,10 @@ export const createSnapshotOperation: Operation<SnapshotRequest, VisibleSnapshot
   result: VisibleSnapshot,
 };
 
-/** Takes a snapshot of all volumes at one instant, or of none. The result is the first volume's snapshot. */
+/**
+ * Takes snapshots of all the volumes at one instant, or takes none if one fails. The result is the first volume's
+ * snapshot.
+ */
 export const createSnapshotSetOperation: Operation<{ volumeNames: string[]; name: string }, VisibleSnapshot> = {
   name: "snapshot-create-set",
   allowed: "admins",
@@ -56,11 +64,11 @@ export const deleteSnapshotOperation: Operation<SnapshotRequest, object> = {
 };
 
 const RollbackRequest = SnapshotRequest.extend({
-  /** The name for the replaced data. If it is taken, a number is appended. */
+  /** The name of the snapshot that preserves the replaced data. If the name is in use, a number is appended. */
   keepAs: z.string().startsWith(kept).optional(),
 });
 
-/** The caller holds the volume and has stopped its pods. */
+/** Replaces a volume's data with a snapshot. The caller must have put a hold on the volume and stopped its pods. */
 export const rollbackOperation: Operation<z.infer<typeof RollbackRequest>, { keptAs: string }> = {
   name: "rollback",
   allowed: "admins",
@@ -68,11 +76,11 @@ export const rollbackOperation: Operation<z.infer<typeof RollbackRequest>, { kep
   result: z.object({ keptAs: z.string() }),
 };
 
-/** Such as "20261226-161435", in UTC. */
+/** Formats a time for use in a name, such as "20261226-161435", in UTC. */
 export const timeName = (ms: number): string =>
   new Date(ms).toISOString().slice(0, 19).replace(/[-:]/g, "").replace("T", "-");
 
-/** The first of `base`, `base-2`, `base-3` and so on that is not taken. */
+/** Returns the first of `base`, `base-2`, `base-3` and so on that is not in `taken`. */
 export function freeName(base: string, taken: readonly string[]): string {
   let name = base;
   for (let count = 2; taken.includes(name); count++) name = `${base}-${count}`;
@@ -100,7 +108,7 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
         throw error instanceof PoolError ? conflict(`on node ${nodeName}, ${error.message}`) : error;
       }),
     );
-  /** Describes a snapshot for users. The name of a user's snapshot loses its prefix and set suffix. */
+  /** Converts a stored snapshot to the form that users see, without the internal prefix and set suffix in its name. */
   const toVisible = (volumeName: string, { name, createdAtMs }: Snapshot): VisibleSnapshot => ({
     name: name.startsWith(user) ? name.slice(user.length).replace(setSuffix, "") : name,
     createdAtMs,
@@ -163,7 +171,7 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
       throw conflict(`cannot roll back volume ${volumeName}, because pods may be using it: run the command again`);
     const stored = await storedName(volumeName, name);
     if (stored === undefined) throw conflict(`node ${nodeName} has no snapshot "${name}" of volume ${volumeName}`);
-    // Reject a client of an earlier release, which omits `keepAs`. It would not roll back the set's other volumes.
+    // Reject a client of an older Wherry release, which omits `keepAs`. It would not roll back the set's other volumes.
     if (keepAs === undefined && setSuffix.test(stored))
       throw conflict(`snapshot "${name}" covers several volumes: roll it back with an upgraded wherry command`);
     const keptAs = freeName(

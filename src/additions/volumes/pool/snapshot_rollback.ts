@@ -1,7 +1,7 @@
 /**
- * Rolls a group of volumes back to one instant. The group is held before the first volume is replaced, and stays held
- * until all volumes are rolled back, or all have their previous data again. The hold names the snapshot in which each
- * volume's previous data is kept.
+ * Rolls a group of volumes (those that the same pods use) back to snapshots from one instant. Before the first volume
+ * is replaced, each one gets a hold, an annotation that keeps pods from using it. The holds stay until all volumes are
+ * rolled back, or all have their previous data again. Each hold names the snapshot that preserves the previous data.
  */
 import { describeError } from "../../../env/log.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
@@ -24,7 +24,10 @@ export interface RollbackOptions extends Pick<StopOptions, "force" | "report"> {
 export interface Rollback {
   readonly claims: readonly string[];
   readonly keptAs: string;
-  /** Why the standby does not have the result yet. A failover would then undo the rollback. */
+  /**
+   * Set if the standby node has not received the rolled-back data yet, and says why. A failover would then undo the
+   * rollback.
+   */
   readonly notCopied: string | undefined;
 }
 
@@ -32,7 +35,7 @@ const operation = rollbackOperation.name;
 const conflict = (message: string) => new StatusError(409, "Conflict", message);
 const namesOf = (members: readonly SnapshotMember[]) => members.map(({ volumeName }) => volumeName);
 
-/** The volumes that an interrupted rollback has held, even if the workloads have changed since. */
+/** Finds the volumes that an interrupted rollback still holds, even if the workloads have changed since. */
 function findInterruptedRollback({ named, others, neighbours }: SnapshotGroup): {
   hold?: VolumeHold;
   held: SnapshotMember[];
@@ -82,7 +85,7 @@ export async function rollBack(
   try {
     for (const { volumeName } of members) {
       const result = await cluster.caller.call(holder, rollbackOperation, { volumeName, name, keepAs });
-      // A node of an earlier release chooses the name itself.
+      // A node that runs an older Wherry release ignores `keepAs` and chooses the name itself.
       if (!result.keptAs.startsWith(keepAs)) keptAs = result.keptAs;
     }
   } catch (error) {
@@ -168,7 +171,7 @@ async function undo(
   await releaseGroup(cluster, namesOf(members), operation);
 }
 
-/** Undoes an interrupted rollback, and lets the pods start. Resolves to false if there is none. */
+/** Undoes an interrupted rollback, and lets the pods start. Returns false if there is none. */
 export async function cancelRollback(cluster: VolumeCluster, claim: ClaimName): Promise<boolean> {
   const group = await readSnapshotGroup(cluster.client, claim);
   const { hold, held } = findInterruptedRollback(group);

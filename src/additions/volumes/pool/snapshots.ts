@@ -1,4 +1,7 @@
-/** Takes, lists and deletes the snapshots of a claim's volume. */
+/**
+ * Takes, lists and deletes the snapshots of a claim's replicated volume, for `wherry volume snapshot`. A snapshot
+ * covers the claim's whole group: all replicated volumes that the same pods use.
+ */
 import { abortAfter } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
@@ -18,7 +21,7 @@ import {
 export interface SnapshotListing {
   /** Oldest first. */
   readonly snapshots: readonly (VisibleSnapshot & { readonly nodeName: string })[];
-  /** Nodes whose snapshots are unknown. */
+  /** The nodes that could not be queried, so their snapshots are missing from the list. */
   readonly failures: readonly { readonly nodeName: string; readonly error: string }[];
 }
 
@@ -34,7 +37,8 @@ export interface CreatedSnapshot extends VisibleSnapshot {
 
 const listTimeoutMs = 15_000;
 /**
- * A script may snapshot each claim of a group in turn. Within this time, it gets the existing set instead of an error.
+ * A script may snapshot each claim of a group in turn, although the first request already covers all of them. Within
+ * this time, the later requests return the existing snapshot instead of an error.
  */
 const sameScriptMs = 60_000;
 
@@ -91,7 +95,7 @@ export async function membersWith(
   return members.filter((_, index) => lists[index]?.some((other) => other.name === name && other.set === set));
 }
 
-/** A snapshot stays on the node that took it, so every node is queried. */
+/** Lists the claim's snapshots. It queries every node, because a snapshot stays on the node that took it. */
 export async function listSnapshots(cluster: VolumeCluster, claim: ClaimName): Promise<SnapshotListing> {
   const { volumeName } = (await readSnapshotGroup(cluster.client, claim)).named;
   const failures: { nodeName: string; error: string }[] = [];
@@ -108,7 +112,7 @@ export async function listSnapshots(cluster: VolumeCluster, claim: ClaimName): P
   return { snapshots, failures };
 }
 
-/** Rejects with 404 if no node has a snapshot of that name. */
+/** Finds the snapshots with this name. Throws 404 if no node has one. */
 export async function findSnapshots(
   cluster: VolumeCluster,
   claim: ClaimName,

@@ -1,4 +1,7 @@
-/** Changes a replicated volume's record by compare-and-swap. */
+/**
+ * Updates a volume's replica record (its replication state, stored in an annotation of the PersistentVolume) by
+ * compare-and-swap.
+ */
 import type { Client } from "../../../client/client.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../../kinds/kind.ts";
@@ -7,7 +10,7 @@ import { type ReplicaRecord, replicaRecordOf, replicaRecordPatch } from "../../.
 
 const maxAttempts = 8;
 
-/** Rejects with 409 Conflict if the volume has changed since it was read. */
+/** Writes the record. Throws 409 Conflict if the volume has changed since it was read. */
 export function swapRecord(
   client: Client,
   volume: Observed<PersistentVolume>,

@@ -1,4 +1,8 @@
-/** Runs on the leader: calls `planGroup` and `planPod` for each group, and executes the result. */
+/**
+ * The replication controller, which runs on the leader. For each group of replicated volumes (those that the same pods
+ * use), it calls `planGroup` and `planPod` to decide on standbys, failovers and pod deletions, and carries out the
+ * result.
+ */
 import type { Client } from "../../../client/client.ts";
 import { runController } from "../../../client/controller.ts";
 import { EventRecorder } from "../../../client/events.ts";

@@ -1,4 +1,7 @@
-/** Snapshots several volumes at one instant. btrfs snapshots one subvolume at a time, so their pods are frozen. */
+/**
+ * Takes snapshots of several volumes at one instant. btrfs can snapshot only one subvolume at a time, so the containers
+ * that use the volumes are paused meanwhile.
+ */
 import type { ContainerRuntime } from "../../../node/container/runtime.ts";
 import type { PodFiles } from "../../../node/host.ts";
 import { markersDir } from "../../../node/volumes/local_storage.ts";
@@ -13,8 +16,8 @@ export interface GroupSnapshotEffects {
   /** The kubelet's directory of pods. */
   readonly podsDir: string;
   /**
-   * Whether the fencing guard has frozen the pod. Such a pod is not paused, because with cgroups v1 Docker could not
-   * resume its containers.
+   * Whether the fencing guard has already frozen the pod because the node's lease expired. Such a pod is not paused
+   * again, because with cgroups v1 Docker could not resume its containers.
    */
   readonly isFenced?: (podUid: string) => boolean;
 }
@@ -26,7 +29,9 @@ export interface SnapshotOrder {
 
 const freezeLimitMs = 10_000;
 
-/** Resolves to the snapshots, in the order of `orders`. If it rejects, it has deleted those that it took. */
+/**
+ * Takes the snapshots and returns them in the order of `orders`. On failure, it deletes those that it took and throws.
+ */
 export async function snapshotTogether(
   effects: GroupSnapshotEffects,
   orders: readonly SnapshotOrder[],
@@ -65,8 +70,8 @@ export async function snapshotTogether(
 }
 
 /**
- * The containers that use the volumes. They are found by the kubelet's in-use markers, which also cover a pod that was
- * force-deleted from the API.
+ * Returns the containers that use the volumes. It finds them through the marker files that the kubelet writes for each
+ * pod, which also exist for a pod that was force-deleted from the API.
  */
 async function containersOf(
   { runtime, files, podsDir, isFenced }: GroupSnapshotEffects,

@@ -1,4 +1,8 @@
-/** Relates the inventory's groups to replication. Pure. */
+/**
+ * Works out which replicated volumes belong together. A group is the volumes that the same pods use. They are copied
+ * together from their holder (the node that serves them) to their standby, and they change nodes together. These
+ * functions do no I/O.
+ */
 
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../../kinds/kind.ts";
@@ -23,7 +27,7 @@ export function memberOf(volume: Volume | undefined): Member | undefined {
   return { name: volume.metadata.name, volume, record };
 }
 
-/** The claim's name, or else the volume's. */
+/** Returns the name to show for a volume: its claim's name, or its own if it has no claim. */
 export const titleOf = ({ name, volume }: Member): string => volume.spec.claimRef?.name ?? name;
 
 /** The value of `record.group` for these volumes. */
@@ -39,8 +43,9 @@ export interface ReplicaGroup extends Pick<Group, "items" | "workloads"> {
 }
 
 /**
- * The volumes that change their holder together with this one: those that a workload uses with it, and those that their
- * replica records name. The records are needed because a failover deletes the pods.
+ * Returns the volumes that must change nodes together with this one: those that a workload uses with it, and those
+ * listed in their replica records (the replication state in each volume's annotation). The records are needed because a
+ * failover deletes the pods.
  */
 export function replicaGroupOf(inventory: readonly Item[], volumeName: string): ReplicaGroup {
   const all = groupsOf(inventory).map((group) => {
@@ -62,7 +67,7 @@ export function replicaGroupOf(inventory: readonly Item[], volumeName: string): 
   };
 }
 
-/** Why a part of the group that is not replicated keeps the group off the node. */
+/** Returns why the group cannot run on `nodeName`, if it also uses unreplicated data on another node. */
 export function whyPinned({ items }: Pick<Group, "items">, nodeName: string): string | undefined {
   const pinned = items.find(({ volume, node, path }) => {
     if (node === undefined || node === nodeName) return false;
@@ -75,12 +80,13 @@ export function whyPinned({ items }: Pick<Group, "items">, nodeName: string): st
 }
 
 /**
- * The volumes that the holder of `own` copies in one round, sorted by name. Undefined while they are not all ready for
- * that, because a round of only some of them would replace the standby's last complete round.
+ * Returns the volumes that are copied together with `own` in one replication round, sorted by name. Returns undefined
+ * until all of them are ready, because a round with only some of them would replace the standby's last complete set of
+ * copies.
  */
 export function copiedWith(own: Member, find: (name: string) => Volume | undefined): Member[] | undefined {
   const { group, holder, standby } = own.record;
-  // An earlier release drops `group` from the records that it writes. Those volumes are copied alone.
+  // An older Wherry release drops `group` from the records that it writes. Such volumes are copied alone.
   const members = (group ?? [own.name])
     .flatMap((name) => (name === own.name ? own : (memberOf(find(name)) ?? [])))
     .filter((member) => member === own || (member.record.holder === holder && member.record.group !== undefined));

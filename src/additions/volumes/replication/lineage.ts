@@ -1,15 +1,22 @@
 /**
- * Which copies a volume's data descends from. The lineage is stored in the pool, so it goes back in time with the data
- * if an older disk returns.
+ * A volume's lineage records which replication snapshots its current data descends from. It tells a copy that is merely
+ * old from one that contains writes the data lacks. The lineage is stored on the same file system as the data, so both
+ * go back in time together if the disk is restored from an older image.
  */
 import { z } from "zod";
 import type { Pool } from "../pool/pool.ts";
 import type { Copy } from "./snapshot_names.ts";
 
 export const Lineage = z.object({
-  /** Unbroken series of rounds, oldest first. The times are those in the names of the snapshots. */
+  /**
+   * Each span is an unbroken series of snapshots in one epoch (the period between two changes of the volume's node).
+   * The spans are sorted oldest first, and the times are those in the snapshots' names.
+   */
   spans: z.array(z.object({ epoch: z.number(), fromMs: z.number(), toMs: z.number() })),
-  /** When a restore put the data into an empty pool. The restored data takes precedence over every older copy. */
+  /**
+   * When a restore from a backup put the data on a node that had none. The restored data takes precedence over every
+   * older copy.
+   */
   restoredAtMs: z.number().optional(),
 });
 export type Lineage = z.infer<typeof Lineage>;
@@ -35,7 +42,7 @@ export function extended(lineage: Lineage, { epoch, takenAtMs }: Point, previous
   return { ...lineage, spans: spans.slice(-maxSpans) };
 }
 
-/** The lineage of a clone of `source`. */
+/** Returns the lineage of data that is cloned from the snapshot `source`. */
 export function lineageAt(lineage: Lineage, source: Point): Lineage {
   const { epoch, takenAtMs } = source;
   if (!descendsFrom(lineage, source)) return extended({ spans: [] }, source);
@@ -48,8 +55,8 @@ export function lineageAt(lineage: Lineage, source: Point): Lineage {
 }
 
 /**
- * Reads the volume's lineage. If the file is unreadable or missing, as in an earlier release's pool, only the node's
- * own `copies` count as ancestors.
+ * Reads the volume's lineage. If the file is unreadable, or missing because an older Wherry release did not write it,
+ * only the node's own `copies` count as ancestors.
  */
 export async function readLineage(pool: Pool, volume: string, copies: readonly Point[]): Promise<Lineage> {
   const text = await pool.readLineage(volume);

@@ -18,7 +18,10 @@ export interface NodeContext {
   readonly log: Log;
   readonly events: Pick<EventRecorder, "report">;
   snapshotTogether(orders: readonly SnapshotOrder[]): Promise<Snapshot[]>;
-  /** The time for a new round: now, but later than `afterMs` and than every earlier round of this process. */
+  /**
+   * Returns the timestamp for a new round of replication snapshots. It is the current time, but always later than
+   * `afterMs` and than every earlier round of this process.
+   */
   roundTime(afterMs: number): number;
   /** Whether a container on this node uses the volume, or is about to. */
   isInUse(volume: string): Promise<boolean>;

@@ -1,4 +1,9 @@
-/** Decides, without I/O, what a node does with its part of a replicated volume. */
+/**
+ * Decides what a node should do next for a replicated volume, without any I/O. It compares the volume's replica record
+ * (its replication state in the cluster store) with what the node has in its pool (its btrfs file system).
+ * The holder is the node that serves the volume, and the standby stores its copy. The epoch is a number that increases
+ * whenever the holder changes.
+ */
 import { formatTime } from "../../../kinds/meta/timestamp.ts";
 import type { ReplicaRecord } from "../../../kinds/storage/replicated.ts";
 import type { Lineage } from "./lineage.ts";
@@ -13,17 +18,20 @@ export interface PoolState {
 
 export type NodeAction =
   | "nothing"
-  /** Record that the store and this pool disagree. */
+  /** Record that the cluster store and this node's pool disagree. */
   | "conflict"
-  /** Turn the copy into the volume. */
+  /** Turn this node's copy into the volume's live data. */
   | "take over"
-  /** Run a round of replication. */
+  /** Take a snapshot and send it to the standby. */
   | "send"
   /** Set the data of an earlier epoch aside, and advance the epoch marker. */
   | "step down"
   | "remove copies";
 
-/** Why a pool contradicts the record, which happens only if the store was restored or recovered. */
+/**
+ * Describes how the node's pool contradicts the record, if it does. That happens only after the cluster store was
+ * restored or recovered.
+ */
 export function disagreement(record: ReplicaRecord, nodeName: string, pool: PoolState): string | undefined {
   const { epoch = 0, hasData } = pool;
   // A user's promotion request has already resolved the conflicts up to `afterEpoch`.
@@ -60,7 +68,7 @@ export function planNode(record: ReplicaRecord, nodeName: string, pool: PoolStat
   if (record.state === "Conflict") return "nothing";
   if (disagreement(record, nodeName, pool) !== undefined) return "conflict";
   if (record.holder === nodeName) return record.state === "Promoting" ? "take over" : "send";
-  // Data without a marker was not created by replication.
+  // Leave data without an epoch marker alone, because replication did not create it.
   if (pool.epoch === undefined || pool.epoch > record.epoch) return "nothing";
   const hasParts = pool.hasData || pool.copies.length > 0;
   if (pool.epoch < record.epoch && hasParts) return "step down";

@@ -1,4 +1,8 @@
-/** Runs on every node: follows the records, executes `planNode`, and serves the operations of replication. */
+/**
+ * The part of volume replication that runs on every node. It watches each volume's replica record (the replication
+ * state in its annotation), carries out what `planNode` decides, and handles replication requests from other nodes. A
+ * volume's holder is the node that serves it, and its standby stores its copy.
+ */
 import { runController, syncedOrAborted } from "../../../client/controller.ts";
 import type { Informer } from "../../../client/informer.ts";
 import { WorkQueue } from "../../../client/workqueue.ts";
@@ -56,12 +60,12 @@ export class NodeReplicas {
   readonly #lastTask = new Map<string, Promise<unknown>>();
   /** Aborted when the roles change, so that a transfer from or to a dead node does not delay a promotion. */
   readonly #transfers = new Map<string, AbortController>();
-  /** The volumes whose stranded data has been reported. */
+  /** The volumes that have been reported as having old data that this node could not preserve as a snapshot. */
   readonly #stranded = new Set<string>();
   /** The epoch in which each volume's record was last compared with the other pools. */
   readonly #comparedEpochs = new Map<string, number>();
 
-  /** The caller runs the informer. */
+  /** The caller must run the `volumes` informer. */
   constructor(context: NodeContext, volumes: Informer<PersistentVolume>, handlers: OperationHandlers) {
     this.#context = context;
     this.#volumes = volumes;
@@ -121,8 +125,8 @@ export class NodeReplicas {
   }
 
   /**
-   * False while the record claims an up-to-date copy that this holder has failed to deliver. The lease must then
-   * expire.
+   * Whether the node may renew its lease as far as this volume is concerned. Returns false while the record claims an
+   * up-to-date copy that this holder has failed to deliver. The lease must then expire.
    */
   mayRenew(name: string): boolean {
     const volume = this.#volumes.get(undefined, name);
@@ -131,14 +135,17 @@ export class NodeReplicas {
   }
 
   /**
-   * False until this process has delivered a fresh copy, because pods may have written for hours while Wherry was
-   * stopped.
+   * Whether automatic failover may be enabled for the volume. Returns false until this process has delivered a fresh
+   * copy, because pods may have written for hours while Wherry was stopped.
    */
   mayArm(name: string): boolean {
     return this.#senders.get(name)?.isFresh === true;
   }
 
-  /** Rejects if a pool contradicts the record. The other nodes are queried once for each epoch and process. */
+  /**
+   * Throws if any node's data contradicts the record. The other nodes are queried once after each change of the holder
+   * or restart of this process.
+   */
   async beforeMount(volume: Volume): Promise<void> {
     const { client, nodeName, pool } = this.#context;
     const { name } = volume.metadata;
@@ -164,7 +171,10 @@ export class NodeReplicas {
     this.#comparedEpochs.set(name, record.epoch);
   }
 
-  /** The volumes that this node copies in one round with this one. Undefined if it does not copy the volume now. */
+  /**
+   * Returns the volumes that this node snapshots and copies together with this one, or undefined if it does not copy
+   * the volume now.
+   */
   #roundOf(name: string): Member[] | undefined {
     const find = (each: string) => this.#volumes.get(undefined, each);
     const own = memberOf(find(name));

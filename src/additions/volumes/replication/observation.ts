@@ -1,4 +1,8 @@
-/** The leader's view of a group, and the plans that `plan.ts` returns. */
+/**
+ * The input and output types of the replication planner in plan.ts. The input describes a group of replicated volumes
+ * (those that the same pods use) and the cluster's nodes. The holder is the node that serves a volume, and the standby
+ * stores its copy.
+ */
 import type { ReplicaRecord, ReplicationParameters } from "../../../kinds/storage/replicated.ts";
 import type { CopyStatus } from "./operations.ts";
 import type { Change } from "./promotion.ts";
@@ -20,7 +24,7 @@ export interface NodeState {
 }
 
 export interface MemberState extends Change {
-  /** For messages. */
+  /** The name that is shown in messages. */
   readonly title: string;
   readonly parameters: ReplicationParameters;
   /** How long this leader has seen the record unchanged, by its monotonic clock. */
@@ -47,7 +51,7 @@ export interface Observation {
   readonly statuses: ReadonlyMap<string, ReadonlyMap<string, CopyStatus> | "unreachable">;
 }
 
-/** The members that one node holds. That is all of them, unless the group is split. */
+/** The volumes of a group that one node serves. That is all of them, unless the group is split across nodes. */
 export interface Holding extends Observation {
   readonly holder: string;
   readonly held: readonly MemberState[];
@@ -66,7 +70,7 @@ export const nodeOf = ({ nodes }: Observation, name: string | undefined) => node
 export const isAvailable = (node: NodeState | undefined) => node?.isReady === true && !node.isCordoned;
 export const titlesOf = (members: readonly MemberState[]) => members.map(({ title }) => title).join(", ");
 
-/** Sets fields in each member's record. Undefined if that changes nothing. */
+/** Returns a plan that sets fields in each volume's record, or undefined if that would change nothing. */
 export function update(
   members: readonly MemberState[],
   fieldsOf: (record: ReplicaRecord, member: MemberState) => Partial<ReplicaRecord> | false,

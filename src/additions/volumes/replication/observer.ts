@@ -1,4 +1,8 @@
-/** Watches the cluster for the leader, and describes each group as `planGroup` needs it. */
+/**
+ * Watches the cluster for the replication controller, and builds the input of `planGroup` for each group of replicated
+ * volumes (those that the same pods use). A group's holder is the node that serves it, and its standby is the node that
+ * stores its copy.
+ */
 import type { Client } from "../../../client/client.ts";
 import type { Informer } from "../../../client/informer.ts";
 import type { Informers } from "../../../client/informers.ts";
@@ -30,7 +34,7 @@ export interface ObserverOptions {
   readonly informers: Informers;
   isServer(nodeName: string): boolean;
   hasThirdVote(): boolean;
-  /** The longest time from the node's failure until it is Unknown. */
+  /** Returns the longest time between a node's failure and its Ready condition becoming Unknown. */
   detectionMs(nodeName: string): number;
 }
 
@@ -41,7 +45,10 @@ interface History {
   readonly version: string;
   readonly changedAtMs: number;
   readonly isArmed: boolean;
-  /** When the holder armed the volume, if this leader saw that. The holder was running then. */
+  /**
+   * When the holder enabled automatic failover ("armed" the volume), if this leader saw it happen. It proves that the
+   * holder was running then.
+   */
   readonly armedAtMs: number | undefined;
   /** Since when each node has been unable to run the group's workloads. */
   readonly unfitAtMs: Map<string, number>;
@@ -140,7 +147,7 @@ export class Observer {
   observe(group: ReplicaGroup): Omit<Observation, "statuses"> {
     const { clock, informers } = this.#options;
     const formerHolder = group.members[0]?.record.promotion?.from;
-    // Prefer the former holder as the standby, because it needs only an increment. Tainted nodes come last.
+    // Prefer the former holder as the standby, because it needs only an incremental copy. Tainted nodes come last.
     const rank = ({ metadata: { name }, spec }: Observed<Node>) => {
       if (spec.taints?.some(({ effect }) => effect !== "PreferNoSchedule")) return 2;
       return name === formerHolder ? 0 : 1;

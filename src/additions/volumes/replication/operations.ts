@@ -1,4 +1,7 @@
-/** The requests that the holder, the standby, the leader and the CLI send to a node about its replicated volumes. */
+/**
+ * The requests that a node accepts about its replicated volumes. They come from the leader, the CLI, a volume's holder
+ * (the node that serves it) or its standby (the node that stores its copy).
+ */
 import { z } from "zod";
 import type { Download, Operation } from "../../rpc/operation.ts";
 import { Lineage } from "./lineage.ts";
@@ -6,9 +9,9 @@ import { Lineage } from "./lineage.ts";
 const Name = z.string().regex(/^[a-z0-9][a-z0-9.-]{0,252}$/);
 
 export const CopyStatus = z.object({
-  /** Why the node cannot have a pool. */
+  /** Set if the node cannot have a pool (a btrfs file system for replicated volumes), and says why. */
   unsupported: z.string().optional(),
-  /** The pool's epoch marker. */
+  /** The volume's epoch as this node last recorded it. The epoch increases whenever the holder changes. */
   epoch: z.number().optional(),
   /** Whether the node has the writable volume, as a holder does. */
   hasData: z.boolean(),
@@ -20,14 +23,17 @@ export const CopyStatus = z.object({
   ageMs: z.number().optional(),
   /** Data that a promotion or a rollback has set aside. */
   kept: z.array(z.object({ name: z.string(), createdAtMs: z.number(), path: z.string() })),
-  /** The lineage of the node's data. Absent if the node's release keeps neither lineages nor complete rounds. */
+  /**
+   * The snapshots that the node's data descends from. It is absent if the node runs an older Wherry release, which
+   * tracks neither this nor complete rounds of group snapshots.
+   */
   lineage: Lineage.optional(),
   /**
    * A file that a scrub could not read, and the path of the data or copy that contains it. `copies` omits a damaged
    * copy.
    */
   damage: z.object({ file: z.string(), path: z.string() }).optional(),
-  /** Data of an earlier epoch that the node cannot set aside. Only this node has those files. */
+  /** Data from an earlier epoch that the node could not preserve as a snapshot. Only this node has those files. */
   stranded: z.object({ path: z.string(), reason: z.string() }).optional(),
 });
 export type CopyStatus = z.infer<typeof CopyStatus>;
@@ -64,8 +70,9 @@ const SyncRequest = z.object({
 export type SyncRequest = z.infer<typeof SyncRequest>;
 
 /**
- * Sent by the holder. The standby downloads the snapshot unless it has it, and responds once it is on disk. It rejects
- * with 409 if the sender is not the holder, 422 if it could not apply the stream, and 507 if its pool is full.
+ * Sent by the holder to the standby. The standby downloads the snapshot unless it already has it, and responds once it
+ * is on disk. It responds with 409 if the sender is not the holder, 422 if it could not apply the stream, and 507 if it
+ * has no space.
  */
 export const syncCopy: Operation<SyncRequest, null> = {
   name: "replica-sync",
@@ -74,7 +81,7 @@ export const syncCopy: Operation<SyncRequest, null> = {
   result: z.null(),
 };
 
-/** Makes the holder begin the next round of the volume's group now. It does not wait for the round. */
+/** Asks the holder to snapshot the volume's group and copy it to the standby now. It does not wait for the copy. */
 export const startRound: Operation<{ volume: string }, null> = {
   name: "replica-round",
   allowed: "admins",

@@ -183,7 +183,7 @@ test("a group is promoted from its newest complete round, and any leader finishe
   expect(failOver(withCopies("copy-1-5"), withCopies("copy-1-5")).data).toMatchObject({ state: "Behind", epoch: 1 });
 });
 
-test("a group does not fail over if it is split, or if an earlier release copies it", () => {
+test("a group does not fail over if its volumes are on different nodes, or if an older Wherry release copies it", () => {
   const blocked = (wal: Partial<ReplicaRecord>) =>
     plannedRecords({ data: { copiedAt }, wal: { copiedAt, ...wal } }, { a: lost }).data;
   expect(blocked({})?.state).toBe("Fencing");
@@ -195,7 +195,7 @@ test("a group does not fail over if it is split, or if an earlier release copies
   expect(blocked({ state: "Behind" })).toBeUndefined();
 });
 
-test("a group gets one standby, and a split one is reunited unless a promotion with loss has split it", () => {
+test("a group gets one standby, and a group on several nodes is reunited unless a promotion with data loss split it", () => {
   expect(plannedRecords({ data: {}, wal: { standby: "c" } }, { c: {} })).toMatchObject({
     wal: { standby: "b", state: "Copying" },
   });

@@ -1,4 +1,9 @@
-/** The leader's half of the state machine in DESIGN.md, as a pure function. The holder's half is in sender.ts. */
+/**
+ * Decides the leader's next step for a group of replicated volumes (those that the same pods use), without any I/O. The
+ * holder is the node that serves the group, and the standby stores its copy. The plan chooses standbys and starts
+ * switchovers and failovers by changing each volume's replica record, the replication state in its annotation.
+ * DESIGN.md describes the state machine. The holder's part of it is in sender.ts.
+ */
 import type { ReplicaRecord } from "../../../kinds/storage/replicated.ts";
 import { whyNoStandby } from "./copy_status.ts";
 import { groupField, isSameGroup } from "./groups.ts";
@@ -79,8 +84,8 @@ function planGroupUpdate({ members, held }: Holding, isAtRest: boolean): Plan | 
 }
 
 /**
- * The node on which to reunite a split group. Undefined after a promotion that may have lost data, because only a user
- * may combine the parts then.
+ * Returns the node on which to reunite a group whose volumes have different holders. Returns undefined after a
+ * promotion that may have lost data, because only a user may combine the volumes then.
  */
 function reunionNodeOf(observed: Observation): string | undefined {
   const { members } = observed;
@@ -204,7 +209,7 @@ export interface VolumePod {
   readonly isTerminating: boolean;
 }
 
-/** Whether the leader deletes a pod that uses the volume. "force" does not wait for the pod's node. */
+/** Decides whether the leader deletes a pod that uses the volume. "force" deletes it without waiting for its node. */
 export function planPod(record: ReplicaRecord, pod: VolumePod, isNodeLost: boolean): "delete" | "force" | undefined {
   const { state, holder, promotion, requested } = record;
   if (pod.nodeName === undefined) return undefined;

@@ -1,4 +1,8 @@
-/** The leader's plans for a lost holder, and for a promotion that a person has requested. Pure. */
+/**
+ * Decides how a group of replicated volumes fails over when its holder (the node that serves it) is lost, and how a
+ * promotion that a user requested proceeds. A promotion makes another node the holder. It is preceded by fencing: a
+ * wait that ensures the old holder has stopped writing. These functions do no I/O.
+ */
 import { formatTime } from "../../../kinds/meta/timestamp.ts";
 import { fencingMs, type ReplicaRecord } from "../../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../../lib/duration.ts";
@@ -8,7 +12,10 @@ import { newestRound } from "./rounds.ts";
 
 const wait: Plan = { action: "wait" };
 
-/** Why the group could not fail over now. It does not check the records' states, or whether they are armed. */
+/**
+ * Returns why the group could not fail over now. It does not check the volumes' replication states, or whether they are
+ * armed (have automatic failover enabled).
+ */
 function failoverObstacle(holding: Holding): string | undefined {
   const { members, held, holder, hasThirdVote } = holding;
   if (!hasThirdVote) return "the cluster has fewer than three votes; add a server or a witness";
@@ -67,8 +74,8 @@ export function planLostHolder(holding: Holding): Plan {
 }
 
 /**
- * Records the time of the standby's copy. Rounds do not write to the store, so this happens only once the holder is
- * lost.
+ * Records the time of the standby's copy. Regular copying does not write to the cluster store, so the time is recorded
+ * only once the holder is lost.
  */
 function noteCopyAge(holding: Holding, silentForMs: number): Plan | undefined {
   const { held, nowMs } = holding;

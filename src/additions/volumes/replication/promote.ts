@@ -1,4 +1,8 @@
-/** A manual promotion: first gathers the information for the user's decision, then makes the request. */
+/**
+ * Implements `wherry volume promote`, which makes another node the holder of a replicated volume (the node that serves
+ * it), possibly losing recent writes. `preparePromotion` gathers the information for the user's decision, and `promote`
+ * then makes the request.
+ */
 import { nodeKind } from "../../../kinds/core/node.ts";
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../../kinds/kind.ts";
@@ -29,7 +33,10 @@ export interface Promotion {
   readonly highestEpoch: number;
 }
 
-/** Changes nothing. Rejects if the promotion is impossible, or if a move would do the same without loss. */
+/**
+ * Works out what a promotion would do, without changing anything. Throws if it is impossible, or if a move would do the
+ * same without losing data.
+ */
 export async function preparePromotion(
   reader: RecordReader & StatusReader,
   volume: Observed<PersistentVolume>,
@@ -119,10 +126,14 @@ export async function alreadyPromotedTo(
   return (await readCopyStatuses(reader, [holder], volume.metadata.name)).get(holder)?.hasData ? holder : undefined;
 }
 
-/** Resolves when the node holds the volumes. Rejects if the holder has changed since `preparePromotion`. */
+/**
+ * Requests the promotion and waits until the node serves the volumes. Throws if the holder has changed since
+ * `preparePromotion`.
+ */
 export async function promote(reader: RecordReader, promotion: Promotion, options: WaitOptions = {}): Promise<void> {
   const { node, members, mixing, highestEpoch: afterEpoch } = promotion;
-  // The first request promotes all members. The later requests matter only if the leader runs an earlier release.
+  // The first request promotes all volumes of the group. The later requests matter only if the leader runs an older
+  // Wherry release.
   for (const [at, { name, source, record: before }] of members.entries()) {
     const snapshot = source.kind === "kept" ? source.snapshot : undefined;
     const request = { node, action: "promote", afterEpoch, snapshot, allowMixed: mixing ? true : undefined } as const;

@@ -1,4 +1,8 @@
-/** How a group changes its holder: which data it continues from, and the records that begin the next epoch. Pure. */
+/**
+ * Computes a promotion, in which another node becomes the holder of a group of replicated volumes (the node that serves
+ * them). It chooses the snapshot that each volume continues from, and builds the replica records for the next epoch.
+ * The epoch is a number that increases with each change of the holder. These functions do no I/O.
+ */
 import { formatTime } from "../../../kinds/meta/timestamp.ts";
 import type { ReplicaRecord } from "../../../kinds/storage/replicated.ts";
 import type { CopyStatus } from "./operations.ts";
@@ -17,7 +21,10 @@ export interface Handover {
   readonly snapshots: readonly (string | undefined)[];
 }
 
-/** The records to write, in order. The first write commits the promotion, and `unfinished` derives the rest from it. */
+/**
+ * Returns the records to write, in order. The first write commits the promotion, and `unfinished` can derive the other
+ * records from it.
+ */
 export function promoted(members: readonly Change[], holder: string, { kind, nowMs, snapshots }: Handover): Change[] {
   const [first, ...others] = members;
   if (first === undefined) return [];
@@ -64,7 +71,10 @@ export type Source =
   | { readonly kind: "kept"; readonly snapshot: string; readonly createdAtMs: number };
 
 export interface Sources {
-  /** In the order of the statuses. Undefined if the node has nothing of that volume. */
+  /**
+   * The data that each volume would continue from, in the order of the statuses. An entry is undefined if the node has
+   * nothing of that volume.
+   */
   readonly sources: readonly (Source | undefined)[];
   readonly isOneInstant: boolean;
 }

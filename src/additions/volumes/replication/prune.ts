@@ -1,4 +1,4 @@
-/** Deletes the copies that newer data has replaced. */
+/** Deletes a volume's old replication snapshots ("copies") once newer data has replaced them. */
 import { describeKeepReason, whyKeep } from "../../inventory/gate.ts";
 import type { NodeContext } from "./node_context.ts";
 import { type Copy, copiesOf, keptCopyName } from "./snapshot_names.ts";
@@ -12,7 +12,10 @@ export interface Pruning {
   descendsFrom(copy: Copy): boolean;
 }
 
-/** Deletes a volume's copies. A copy that the gate protects becomes a kept snapshot instead. */
+/**
+ * Deletes a volume's copies. A copy that `whyKeep` does not allow to be deleted is renamed to a "kept-" snapshot
+ * instead, which only a user deletes.
+ */
 export async function pruneCopies(
   { pool, log }: Pick<NodeContext, "pool" | "log">,
   volume: string,
@@ -23,7 +26,8 @@ export async function pruneCopies(
     const reason = whyKeep({
       target: { timeMs: copy.takenAtMs, isGood: true },
       remaining: [],
-      // A copy with epoch 0 is always redundant: it duplicates the snapshot that a former holder handed over.
+      // A copy with epoch 0 is always redundant, because it duplicates the snapshot that the volume's previous node
+      // handed over.
       replacement: { timeMs: replacedAtMs, isGood: true, descends: copy.epoch === 0 || descendsFrom(copy) },
     });
     if (reason === undefined) {

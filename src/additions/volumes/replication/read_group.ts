@@ -1,4 +1,7 @@
-/** Reads a volume's group for a command, and checks where it can go. */
+/**
+ * Reads a replicated volume's group (the volumes that the same pods use) for a CLI command, and checks which nodes the
+ * group can move to.
+ */
 import type { Client } from "../../../client/client.ts";
 import type { Clock } from "../../../env/clock.ts";
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
@@ -16,7 +19,7 @@ export async function readReplicaGroup(client: Client, volume: Observed<Persiste
   return group.members.length > 0 || own === undefined ? group : { ...group, members: [own] };
 }
 
-/** Why the group's workloads could not run on the node. */
+/** Returns why the group's workloads could not run on the node, or undefined if they could. */
 export async function whyNotOn(
   cluster: { readonly client: Client; readonly clock: Clock },
   group: ReplicaGroup,

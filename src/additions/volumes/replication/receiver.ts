@@ -1,4 +1,7 @@
-/** The standby's side: stores the holder's snapshots, and tracks their age. */
+/**
+ * Runs on a replicated volume's standby, the node that stores its copy. It receives snapshots from the holder (the node
+ * that serves the volume), and tracks how old each one is.
+ */
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { ReplicaRecord } from "../../../kinds/storage/replicated.ts";
 import { PoolError, snapshotPrefixes } from "../pool/pool.ts";
@@ -14,8 +17,8 @@ export function isAddressedTo(nodeName: string, request: SyncRequest, record: Re
 }
 
 /**
- * Whether the new snapshot descends from `copy`. An earlier release sends no lineage; every copy up to the increment's
- * parent then counts as an ancestor.
+ * Whether the new snapshot descends from `copy`. An older Wherry release sends no lineage (list of ancestors). Every
+ * copy up to the incremental stream's parent then counts as an ancestor.
  */
 function isAncestor(copy: Copy, { lineage, parent, snapshot }: SyncRequest, wasPresent: boolean): boolean {
   if (lineage !== undefined) return descendsFrom(lineage, copy);
@@ -36,8 +39,9 @@ export class Receiver {
   }
 
   /**
-   * The caller has checked the record, and runs nothing else on this volume meanwhile. While the record is Fencing, the
-   * leader may be choosing a round, so no copy is deleted.
+   * Receives the requested snapshot. The caller must have checked the volume's replica record, and must run nothing
+   * else on this volume meanwhile. During a failover (`isFencing`) no copy is deleted, because the leader may be
+   * choosing one to promote.
    */
   async sync(request: SyncRequest, isFencing: boolean, signal: AbortSignal): Promise<void> {
     const { pool, clock, nodeName } = this.#context;

@@ -1,4 +1,8 @@
-/** What a node does to its pool when the roles change. Each function can be repeated after a power cut. */
+/**
+ * Updates a node's local data when it becomes or stops being a replicated volume's holder (the node that serves it) or
+ * standby (the node that stores its copy). Each change of the holder starts a new epoch, and the node records its
+ * latest epoch in a marker file. Every function here is safe to repeat after a power cut.
+ */
 import { describeError } from "../../../env/log.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
@@ -34,7 +38,10 @@ async function pruneBelowData(context: NodeContext, name: string, except: string
   await pruneCopies(context, name, { ...pruning, descendsFrom: (copy) => descendsFrom(lineage, copy) });
 }
 
-/** Makes this node's copy the volume, and ends Promoting. Resolves to false if it has to be called again. */
+/**
+ * Turns this node's copy into the volume's live data, and ends the Promoting state. Returns false if it has to be
+ * called again.
+ */
 export async function takeOver(context: NodeContext, member: Member): Promise<boolean> {
   const { pool, client, clock } = context;
   const { name, record } = member;
@@ -62,7 +69,7 @@ export async function takeOver(context: NodeContext, member: Member): Promise<bo
   return true;
 }
 
-/** Resolves to false if a pod has to stop first. */
+/** Creates the volume's live data from the snapshot that was promoted. Returns false if a pod has to stop first. */
 async function installData(context: NodeContext, member: Member): Promise<boolean> {
   const { pool } = context;
   const { name, volume, record } = member;
@@ -107,8 +114,9 @@ async function endRollback(context: NodeContext, { name, volume, record }: Membe
 }
 
 /**
- * Leaves an earlier epoch. Data that the new holder may lack becomes a kept snapshot. The marker moves last, because
- * data under a current marker would be a conflict. Resolves to false if a pod has to stop first.
+ * Gives up this node's role from an earlier epoch. Data that the new holder may lack is preserved as a "kept-"
+ * snapshot. The epoch marker is updated last, because live data with a current marker would count as a conflict.
+ * Returns false if a pod has to stop first.
  */
 export async function stepDown(context: NodeContext, member: Member): Promise<boolean> {
   const { pool, clock, log, nodeName } = context;
@@ -139,7 +147,7 @@ export async function stepDown(context: NodeContext, member: Member): Promise<bo
   return true;
 }
 
-/** Makes sure that data on the holder has the current marker. Only a restore leaves data without any. */
+/** Ensures that the holder's data has the current epoch marker. Only a restore leaves data without a marker. */
 export async function markData({ pool, clock }: NodeContext, name: string, epoch: number): Promise<void> {
   const marker = await pool.readEpoch(name);
   if (marker !== undefined && marker >= epoch) return;

@@ -1,4 +1,7 @@
-/** The holder's side of a round: snapshots a group's volumes at one instant, and has the standby store each. */
+/**
+ * Runs one round of replication on the holder, the node that serves a group of volumes. A round snapshots all of the
+ * volumes at one instant, and has the standby node store each snapshot.
+ */
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { readGroupStatus } from "./copy_status.ts";
 import { descendsFrom, extended, type Lineage, readLineage, writeLineage } from "./lineage.ts";
@@ -10,11 +13,11 @@ import { markData } from "./role_changes.ts";
 import { newestRound } from "./rounds.ts";
 import { type Copy, copiesOf, copyName, roundOf } from "./snapshot_names.ts";
 
-/** The standby has data that the holder lacks. */
+/** Thrown if the standby has data that the holder lacks. */
 export class OlderDataError extends Error {}
 
 export interface ConfirmedRound {
-  /** One for each volume. Both nodes have them. */
+  /** The round's snapshots, one for each volume. Both nodes have them. */
   readonly copies: readonly Copy[];
   /** The monotonic time at which the volumes were equal to the copies. */
   readonly atMs: number;
@@ -36,7 +39,7 @@ interface VolumeState {
 
 export class RoundCopier {
   confirmed: ConfirmedRound | undefined;
-  /** False if the standby runs a release that keeps only the newest copy of each volume. */
+  /** False if the standby runs an older Wherry release that keeps only the newest copy of each volume. */
   keepsRounds = false;
   readonly #context: NodeContext;
   readonly #standby: string;
@@ -62,7 +65,8 @@ export class RoundCopier {
     const atMs = clock.monotonicMs();
     let copies = await this.#unchangedCopies();
     const isConfirmed = copies?.every(({ id }, at) => id === parts[at]?.parent?.id) === true;
-    // Do not copy a held group. A rollback or a restore replaces its volumes one by one, so they may not match.
+    // Do not copy the group while a rollback or restore has a hold on it. They replace its volumes one by one, so the
+    // volumes may not match each other.
     const checkNotHeld = () => {
       if (parts.length > 1 && !isConfirmed && isHeld()) throw new Error("a restore or a rollback is in progress");
     };
@@ -106,7 +110,7 @@ export class RoundCopier {
     }
   }
 
-  /** The newest snapshots, if they are one round and nothing was written since. */
+  /** Returns the newest snapshots if they belong to one round and nothing has been written since. */
   async #unchangedCopies(): Promise<Copy[] | undefined> {
     const copies: Copy[] = [];
     for (const { volume, epoch, local, lineage } of this.#parts) {

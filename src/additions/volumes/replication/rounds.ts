@@ -1,9 +1,12 @@
-/** A round is the snapshots of a group's volumes at one instant. Promotions and reports both get its age from here. */
+/**
+ * Finds the newest complete round on a node. A round is a set of replication snapshots, taken at one instant, of all
+ * volumes that the same pods use. Promotions and status reports both get the age of a copy from here.
+ */
 import type { CopyStatus } from "./operations.ts";
 import { roundOf } from "./snapshot_names.ts";
 
 export interface Round {
-  /** One for each volume, in the order of the statuses. */
+  /** The snapshot names, one for each volume, in the order of the statuses. */
   readonly snapshots: readonly string[];
   /** The round has every write that is older than this. It is an upper bound if the node has restarted. */
   readonly ageMs: number;
@@ -16,7 +19,7 @@ export function newestRound(statuses: readonly Pick<CopyStatus, "copies" | "ageM
     if (round === undefined && statuses.length > 1) continue;
     const parts = statuses.flatMap(({ copies, ageMs: newestAgeMs }) => {
       const copy = copies.findLast((each) => (round === undefined ? each.name === name : roundOf(each.name) === round));
-      // An earlier release reports only the age of its newest copy.
+      // An older Wherry release reports only the age of its newest copy.
       const ageMs = copy?.ageMs ?? (copy === copies.at(-1) ? newestAgeMs : undefined);
       return copy === undefined || ageMs === undefined ? [] : [{ name: copy.name, ageMs }];
     });

@@ -1,4 +1,9 @@
-/** The holder's side of one epoch: runs a group's rounds, records whether it is protected, and hands it over. */
+/**
+ * Runs on the holder, the node that serves a group of replicated volumes. It repeatedly copies snapshots of the group
+ * to the standby node (each copy is a "round"), and records the group as Protected or Behind, depending on whether the
+ * copy is younger than the class's `maxLoss`. During a switchover it hands the group over to the standby. One sender
+ * lasts until the holder changes.
+ */
 import { describeError } from "../../../env/log.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { formatTime } from "../../../kinds/meta/timestamp.ts";
@@ -22,7 +27,7 @@ const commitMarginMs = 5000;
 const stopPollMs = 100;
 const quickRetryMs = 1000;
 const longestRetryMs = 160_000;
-/** The reason of a volume that stays Behind is rewritten at most this often. */
+/** While a volume stays Behind, its reason is rewritten at most this often. */
 const reasonIntervalMs = 60_000;
 const tooSlow = "the copy takes too long";
 
@@ -124,7 +129,7 @@ export class Sender {
     this.#dueAtMs = clock.monotonicMs() + copyIntervalMs;
     const scheduleStatusWrite = (delayMs: number, write: () => Promise<void>) =>
       clock.schedule(Math.max(delayMs, quickRetryMs), () => {
-        // If Behind cannot be written, `isOverdue` lets the lease lapse.
+        // If Behind cannot be written, `isOverdue` makes the node stop renewing its lease.
         if (anyProtected(members)) write().catch(() => undefined);
       });
     const statusTimers = [
@@ -208,7 +213,7 @@ export class Sender {
     }));
   }
 
-  /** Swaps the roles, unless anything was written after the last round. */
+  /** Makes the standby the holder and this node the standby, unless anything was written after the last round. */
   async #handOver({ copies }: ConfirmedRound): Promise<void> {
     const { pool, client, clock, log } = this.#context;
     // The checks below are valid only if the records stay Switching, because no pod can start in that state. The first
@@ -223,7 +228,7 @@ export class Sender {
       changeRecord(client, name, clock.now(), (now) => (isDue(now) ? record : undefined));
     if ((await write(commit, ({ sequence }) => sequence === before[0]?.record.sequence)) === undefined) return;
     log.info("handed a volume over", { volume: before.map(({ name }) => name).join(", "), holder: this.#standby });
-    // The leader writes these too, if this node fails first.
+    // Write the other volumes' records. If this node fails first, the leader writes them.
     for (const change of rest) await write(change, ({ epoch }) => epoch < commit.record.epoch);
   }
 

@@ -1,4 +1,8 @@
-/** Replication names its snapshots "copy-EPOCH-TIME", so that every node can order them without other metadata. */
+/**
+ * Builds and parses the names of replication snapshots. A name has the form "copy-EPOCH-TIME", so that every node can
+ * order the snapshots without other metadata. The epoch increases whenever the volume changes nodes. Snapshots of
+ * several volumes that were taken at one instant form a round, and have the same time.
+ */
 import type { Clock } from "../../../env/clock.ts";
 import { formatTime } from "../../../kinds/meta/timestamp.ts";
 import { type Pool, type Snapshot, snapshotPrefixes } from "../pool/pool.ts";
@@ -10,14 +14,14 @@ export interface Copy extends Snapshot {
 }
 
 /**
- * The name of a replication snapshot. The time identifies the round. It gets a leading zero if several volumes were
- * snapshotted together, so that separate snapshots from the same millisecond are not mistaken for a round. Earlier
- * releases parse the same time despite the zero.
+ * Returns the name of a replication snapshot. The time gets a leading zero if several volumes were snapshotted
+ * together, so that separate snapshots from the same millisecond are not mistaken for a round. Older Wherry releases
+ * parse the same time despite the zero.
  */
 export const copyName = (epoch: number, takenAtMs: number, isShared = false) =>
   `${snapshotPrefixes.replication}${epoch}-${isShared ? "0" : ""}${Math.floor(takenAtMs)}`;
 
-/** Equal in the snapshots of a group's volumes that are of one round. Undefined if the snapshot was taken alone. */
+/** Returns a value that is the same for all snapshots of one round, or undefined if the snapshot was taken alone. */
 export const roundOf = (name: string): string | undefined => /^copy-\d+-0(\d+)$/.exec(name)?.[1];
 
 export function parseCopyName(name: string): Pick<Copy, "epoch" | "takenAtMs"> | undefined {
@@ -27,10 +31,13 @@ export function parseCopyName(name: string): Pick<Copy, "epoch" | "takenAtMs"> |
 
 const timeName = (ms: number) => formatTime(ms).replace(/[-:Z]/g, "").replace("T", "-");
 
-/** Such as "kept-epoch3-20260102-030405". */
+/** Returns the name under which replaced data is preserved, such as "kept-epoch3-20260102-030405". */
 export const keptName = (epoch: number, atMs: number) => `${snapshotPrefixes.kept}epoch${epoch}-${timeName(atMs)}`;
 
-/** Such as "kept-copy-20260102-030405.678". It is the same for all volumes of a round. */
+/**
+ * Returns the name under which an old copy is preserved, such as "kept-copy-20260102-030405.678". It is the same for
+ * all volumes of a round.
+ */
 export const keptCopyName = ({ takenAtMs }: Copy) =>
   `${snapshotPrefixes.kept}copy-${timeName(takenAtMs)}.${String(takenAtMs % 1000).padStart(3, "0")}`;
 

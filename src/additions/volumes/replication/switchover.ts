@@ -1,4 +1,7 @@
-/** Moves a group of replicated volumes to another server without loss. The leader and the two nodes do the work. */
+/**
+ * Requests a switchover and waits for it. A switchover moves a group of replicated volumes (those that the same pods
+ * use) to another server without losing data. The leader and the two nodes do the actual work.
+ */
 import type { Client } from "../../../client/client.ts";
 import { keyOf } from "../../../client/object.ts";
 import { type Clock, sleep } from "../../../env/clock.ts";
@@ -40,8 +43,8 @@ function describe({ state, holder, standby, reason, requested }: ReplicaRecord):
 }
 
 /**
- * Resolves to the record once a later epoch than `epoch` is usable. Rejects if `failure` returns a reason, or if a
- * state lasts too long. The request stays in the record when this stops waiting.
+ * Waits until the volume has changed nodes after `epoch` and is usable again, and returns its replica record. Throws if
+ * `failure` returns a reason, or if a state lasts too long. Giving up does not cancel the request.
  */
 export async function waitForNextEpoch(
   { client, clock }: RecordReader,
@@ -187,7 +190,10 @@ export async function prepareStandby(
   }
 }
 
-/** Withdraws a requested move. Resolves to false if there is none. Pods that were stopped start again on the holder. */
+/**
+ * Cancels a requested switchover. Returns false if there is none. Pods that were stopped start again on the current
+ * node.
+ */
 export async function cancelSwitchover({ client, clock }: RecordReader, volumeName: string): Promise<boolean> {
   const group = memberOf(await client.get(persistentVolumeKind, { name: volumeName }))?.record.group;
   let wasRequested = false;

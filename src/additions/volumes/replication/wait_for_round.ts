@@ -1,4 +1,7 @@
-/** Waits until a group's standby has everything that its volumes contain now. */
+/**
+ * Waits until the standby node has a copy of everything that a group of replicated volumes contains now. The group is
+ * copied in rounds: snapshots of all its volumes, taken at one instant.
+ */
 import { sleep } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
@@ -12,8 +15,9 @@ import { newestRound } from "./rounds.ts";
 const pollMs = 250;
 
 /**
- * Resolves to undefined once the standby has a round that began after this call, or if there is no standby. Otherwise
- * it resolves to the reason. A group is not copied while one of its volumes is held, so release the holds first.
+ * Waits until the standby has a round that began after this call. Returns undefined on success or if there is no
+ * standby, and otherwise the reason for the failure. Release any holds on the volumes first, because a group is not
+ * copied while a restore or rollback holds one of them.
  */
 export async function waitForRound(
   cluster: Pick<VolumeCluster, "client" | "caller" | "clock">,
@@ -27,7 +31,7 @@ export async function waitForRound(
     const record = replicaRecordOf(await client.get(persistentVolumeKind, { name: volume }));
     if (record?.standby === undefined) return undefined;
     const { holder, standby, state, reason } = record;
-    // Ignore a failure, as on an earlier release, because the next regular round works too.
+    // Ignore a failure, such as from an older Wherry release, because the next regular round works too.
     if (attempt === 0) await caller.call(holder, startRound, { volume }).catch(() => undefined);
     const elapsedMs = clock.monotonicMs() - startedMs;
     let problem = reason ?? `the volume is ${state}, and the copy is still in progress`;
@@ -48,9 +52,9 @@ export interface ReplacedVolume {
 }
 
 /**
- * Call it after `operation` has replaced the data of a volume on `holder`, and has released its holds. Until the
- * standby has the result, a failover brings the old data back. Rejects if that may have happened, and otherwise
- * resolves as `waitForRound` does.
+ * Waits until the standby has the data that `operation` has just put into a volume on the node `holder`. Until then, a
+ * failover brings the old data back. Throws if that may have happened, and otherwise returns the same as
+ * `waitForRound`. Release the operation's holds first.
  */
 export async function waitForReplacement(
   cluster: Pick<VolumeCluster, "client" | "caller" | "clock">,

@@ -45,7 +45,7 @@ test("a node mapping must name a node of the backup, once", () => {
   expect(() => parseNodeMap(["n1=a", "n1=b"], ["n1"])).toThrow("both a and b");
 });
 
-test("progress has the rate and the time left", () => {
+test("the progress line shows the rate and the time left", () => {
   expect(describeProgress({ doneBytes: 120e6, totalBytes: 1200e6, elapsedMs: 3000 })).toBe(
     "120 MB of 1.2 GB (10%), 40 MB/s, 27s left",
   );

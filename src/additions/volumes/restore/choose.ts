@@ -1,4 +1,4 @@
-/** Chooses the backup for a point in time. Pure. */
+/** Chooses which backup archive to restore for a point in time. */
 
 import { rfc3339 } from "../../../env/clock.ts";
 import { BackupError } from "../../backup/backup_error.ts";
@@ -12,7 +12,7 @@ export interface ArchiveReader {
 
 export interface BackupChoice {
   readonly name: string;
-  /** Newer archives that were passed over, because they are of another cluster or have another key. */
+  /** Newer archives that were skipped, because they belong to another cluster or are encrypted with another key. */
   readonly foreign: readonly string[];
   readonly locked: readonly string[];
 }
@@ -30,8 +30,8 @@ export interface BackupQuery {
 const maxCompared = 5;
 
 /**
- * The cluster's newest backup that is not newer than `atMs`. If the cluster has none in the destination, all backups
- * there must be of one other cluster.
+ * Returns the cluster's newest backup that is not newer than `atMs`. If the destination has no backup of this cluster,
+ * all backups there must belong to a single other cluster.
  */
 export async function chooseBackup(query: BackupQuery, reader: ArchiveReader): Promise<BackupChoice> {
   const { source, atMs, clusterUid } = query;

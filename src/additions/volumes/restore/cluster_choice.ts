@@ -1,4 +1,7 @@
-/** Chooses the data of a cluster restore from the archive's inventory, and describes the choice. Pure. */
+/**
+ * Chooses which saved data a restore of the whole cluster uses for each volume and host path in the backup, and
+ * describes the choice to the user. These functions do no I/O.
+ */
 
 import { isReplicated } from "../../../kinds/storage/replicated.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";

@@ -1,4 +1,8 @@
-/** Brings back the volumes and host paths of one group in a restored cluster. See "A cluster" in DESIGN.md. */
+/**
+ * Restores the data of one group after a cluster's store was restored from a backup. A group is the volumes and host
+ * paths that the same pods use. Each member has a hold, which keeps pods from using it, until its data is in place. See
+ * "A cluster" in DESIGN.md.
+ */
 import type { Log } from "../../../env/log.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
@@ -50,7 +54,7 @@ export interface GroupContext extends VolumeCluster {
   readonly plan: Pick<ClusterPlan, "source" | "repository" | "nodeMap">;
   readonly takeover: Takeover;
   readonly signal: AbortSignal;
-  /** Resolves to `wanted`, or to the node that replaces it. Rejects if that node is not ready. */
+  /** Returns `wanted`, or the node that replaces it. Throws if that node is not ready. */
   readyNode(wanted: string): Promise<string>;
   /** Records durably that the item's data is about to be put in place, so data that is found later is the backup's. */
   begin(item: string, node: string): Promise<void>;
@@ -58,10 +62,10 @@ export interface GroupContext extends VolumeCluster {
   hasBegun(item: string): boolean;
 }
 
-/** Only a user can resolve this problem. The step is retried, so that it continues once they have. */
+/** Thrown for a problem that only a user can resolve. The step is retried, so that it continues once they have. */
 export class NeedsDecision extends Error {}
 
-/** The step needs a node that is not ready, or a pod that has not stopped. */
+/** Thrown if the step has to wait for a node to become ready or for a pod to stop. */
 export class NotYet extends Error {}
 
 /** A volume or a path that the cluster restore is still responsible for, on the group's node. */
@@ -71,7 +75,7 @@ interface Member {
   readonly volume?: Volume;
   /** True if the node has data, or has survived with the empty directory of an item that no backup has. */
   readonly hasData: boolean;
-  /** Makes the objects describe the data that the node has. The member stays held. */
+  /** Updates the API objects to describe the data that the node already has. The member keeps its hold. */
   adopt(): Promise<void>;
   stage(source: { repository: Repository; snapshot: Snapshot }, listener: RestoreListener): Promise<StagedMember>;
   /** Explains why the member stays held, or releases it if its pods cannot start without its data anyway. */
@@ -93,7 +97,7 @@ const isClusterRestoreHold = (hold: VolumeHold | undefined): boolean =>
 const keyOf = (pending: PendingVolume | PendingPath) =>
   "volume" in pending ? pending.volume.metadata.name : pending.id;
 
-/** Groups the plan's volumes and paths. In the plan of an earlier release, each volume is its own group. */
+/** Groups the plan's volumes and paths. In a plan written by an older Wherry release, each volume is its own group. */
 export function groupsIn({ volumes, paths }: ClusterPlan): PendingGroup[] {
   const idOf = (each: PendingVolume | PendingPath) => each.group ?? keyOf(each);
   const deepestFirst = paths.toSorted((a, b) => b.path.length - a.path.length);
@@ -103,12 +107,15 @@ export function groupsIn({ volumes, paths }: ClusterPlan): PendingGroup[] {
   }));
 }
 
-/** Paths and local volumes decide the node, because a replicated volume can be on any node. */
+/**
+ * Returns the node that the group was on. Paths and local volumes decide it, because a replicated volume can be on any
+ * node.
+ */
 function oldNodeOf({ volumes, paths }: PendingGroup): string {
   return [...paths, ...volumes.filter(({ volume }) => !isReplicated(volume)), ...volumes][0]?.oldNode ?? "";
 }
 
-/** Resolves to the titles of the members that are left without data. */
+/** Restores the group. Returns the display names of the members that are left without data. */
 export async function bringBackGroup(context: GroupContext, group: PendingGroup): Promise<string[]> {
   const { plan, takeover, log } = context;
   const successor = successorOf(takeover, oldNodeOf(group));
@@ -178,7 +185,10 @@ async function begunNode(context: GroupContext, { volumes, paths }: PendingGroup
   return name && (await find(context.client, nodeKind, { name })) ? context.readyNode(name) : undefined;
 }
 
-/** `home`, unless the workloads can run only on another node. Rejects if the user has chosen `home` in that case. */
+/**
+ * Returns `home`, or another node if the workloads can run only there. In that case it throws if the user explicitly
+ * chose `home`.
+ */
 async function chooseNode(context: GroupContext, group: PendingGroup, members: readonly Member[], home: string) {
   const { plan, log } = context;
   const pending = members.map((member) => member.pending);
@@ -205,7 +215,9 @@ async function chooseNode(context: GroupContext, group: PendingGroup, members: r
   return fitting;
 }
 
-/** Rejects rather than start a pod on the backup's data while a node has the data of a later claim of the same name. */
+/**
+ * Throws if a node has the data of a later claim with the same name, so that no pod starts on the backup's older data.
+ */
 async function checkLaterDirectories(context: GroupContext, members: readonly Member[], nodeName: string) {
   const problems: string[] = [];
   const placed = members.flatMap(({ volume }) => volume ?? []);
@@ -248,12 +260,12 @@ const isUnsavedSurvivor = ({ snapshot, oldNode }: Member["pending"], { isSameHos
   snapshot === undefined && isSameHost && nodeName === oldNode;
 
 /**
- * Rejects while a pod that was created after the backup still runs. Such a pod is not in the API, but writes to its
- * data until the kubelet has stopped it.
+ * Throws while a pod that was created after the backup is still running. Such a pod is not in the API, but writes to
+ * its data until the kubelet has stopped it.
  */
 async function checkNoOrphans({ caller, signal }: GroupContext, nodeName: string): Promise<void> {
-  // The path does not matter, because orphaned pods are reported for any path. A node of an earlier release responds
-  // with 501.
+  // The path does not matter, because orphaned pods are reported for any path. A node that runs an older Wherry release
+  // responds with 501.
   const use = await caller.call(nodeName, hostPathUse, { path: "/dev/null" }, { signal }).catch((error: unknown) => {
     if (!(error instanceof StatusError && error.code === 501)) throw error;
   });
@@ -261,7 +273,10 @@ async function checkNoOrphans({ caller, signal }: GroupContext, nodeName: string
     throw new NotYet(`pod ${use.orphaned}, which is newer than the backup, has not yet stopped on node ${nodeName}`);
 }
 
-/** Holds the paths of a deleted node on this server. Resolves to the paths of the groups that cannot come here. */
+/**
+ * Puts holds on this server for the host paths of a deleted node. Returns the paths of the groups that cannot move
+ * here.
+ */
 export async function claimPathsOf(context: GroupContext, groups: readonly PendingGroup[], deleted: string) {
   const { takeover } = context;
   const taken: PendingPath[] = [];
@@ -273,7 +288,7 @@ export async function claimPathsOf(context: GroupContext, groups: readonly Pendi
   return taken;
 }
 
-/** Writes the problem into the holds of the group, where `why` and the pods' events show it. */
+/** Writes the problem into the group's holds, so that `wherry why` and the pods' events show it. */
 export async function explainGroup(context: GroupContext, group: PendingGroup, problem: string): Promise<void> {
   const { client, takeover } = context;
   const reason = `the cluster was restored, and its data is not back yet: ${problem}`;
@@ -409,7 +424,7 @@ async function pathMember(context: GroupContext, pending: PendingPath, nodeName:
   const { contains, exists } = await caller
     .call(nodeName, inspectHostPath, scope, { signal })
     .catch((error: unknown) => {
-      // Nothing would be written, so it does not matter if the node declines the path, or runs an earlier release.
+      // Nothing would be written, so it does not matter if the node refuses the path or runs an older Wherry release.
       if (!(isSurvivor && error instanceof StatusError && [403, 501].includes(error.code))) throw error;
       return { contains: "nothing", exists: true };
     });
@@ -462,7 +477,7 @@ async function volumeMember(context: GroupContext, pending: PendingVolume, curre
   const member: Member = {
     pending,
     volume,
-    // An earlier release set `pool` in the hold before it wrote to the pool, so that data may be incomplete.
+    // An older Wherry release set `pool` in the hold before it wrote the data, so that data may be incomplete.
     hasData: isEmptySurvivor || (contains !== "nothing" && hold?.data?.pool !== nodeName),
     async adopt() {
       const request = { operation: restoreOperation, reason: "its directory is being adopted", finish: "wherry up" };
@@ -494,8 +509,8 @@ async function volumeMember(context: GroupContext, pending: PendingVolume, curre
 }
 
 /**
- * Rejects if the user has taken the hold over during staging, which can take hours. Pods may have written newer data
- * since.
+ * Throws if a user's command has taken over the hold during staging, which can take hours. Pods may have written newer
+ * data since.
  */
 async function requireClusterRestoreHold(
   hold: Promise<VolumeHold | undefined>,

@@ -1,4 +1,7 @@
-/** Uses the scheduler to decide where a cluster restore may put a group for which no node has data. */
+/**
+ * Uses the scheduler to decide on which node a cluster restore may put a group of volumes (those that the same pods
+ * use) when no node has their data.
+ */
 
 import { nodeKind, type Taint } from "../../../kinds/core/node.ts";
 import { controlPlaneLabel } from "../../../kinds/core/node_labels.ts";

@@ -1,6 +1,7 @@
 /**
- * The work that remains after a cluster's store was restored. `wherry restore` writes it into the data directory, and
- * the server that starts there completes it. The file contains the repository's password and is deleted at the end.
+ * The plan file for restoring a whole cluster. It lists the volume data, host paths and images that remain to be
+ * restored after the cluster store was restored. `wherry restore` writes it into the data directory, and the server
+ * that starts there carries it out. The file contains the backup repository's password, and is deleted at the end.
  */
 import { z } from "zod";
 import type { Disk } from "../../../env/disk.ts";
@@ -15,12 +16,12 @@ const Texts = z.record(z.string(), z.string());
 const Manifests = z.array(z.record(z.string(), z.unknown()));
 
 /**
- * The fields shared by volumes and paths. In a plan of an earlier release, `snapshot` is the only optional field that
- * is set.
+ * The fields shared by volumes and paths. In a plan written by an older Wherry release, `snapshot` is the only optional
+ * field that is set.
  */
 const Pending = z.object({
   oldNode: z.string(),
-  /** The inventory's ID of its group. */
+  /** The ID of its group: the volumes and paths that the same pods use. */
   group: z.string().optional(),
   /** Absent if no backup has data for it. `missing` then says why. */
   snapshot: Snapshot.optional(),
@@ -56,7 +57,7 @@ const ExpectedNode = z.object({
 });
 
 export const ClusterPlan = z.object({
-  /** The version is 2 if the plan has paths, so that an earlier release does not silently ignore them. */
+  /** The version is 2 if the plan has paths, so that an older Wherry release does not silently ignore them. */
   version: z.literal([1, 2]),
   /** The path or URL of the archive. */
   source: z.string(),
@@ -72,7 +73,7 @@ export const ClusterPlan = z.object({
   /** The titles of the items that the restore has left without data. */
   unrestored: z.array(z.string()).optional(),
   images: z.array(z.object({ snapshot: Snapshot, image: z.string(), node: z.string() })),
-  /** Decided at the first start, before anything is changed. */
+  /** Which nodes of the backup this server replaces. It is decided at the first start, before anything is changed. */
   takeover: z
     .object({
       /** The server's own name, and whether its host was this node before the restore. */

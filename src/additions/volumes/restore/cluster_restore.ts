@@ -1,4 +1,7 @@
-/** Brings back the images and the volume data of a restored cluster, while the cluster runs. See DESIGN.md. */
+/**
+ * Restores the images and volume data of a cluster whose store was restored from a backup. It runs in the server while
+ * the cluster is already running, and follows the plan file described in cluster_plan.ts. See DESIGN.md.
+ */
 import { sleep } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
@@ -43,7 +46,10 @@ interface Step {
   notBeforeMs?: number;
 }
 
-/** Retries until it is done. Resolves to the items that have no data, or to undefined if `signal` is aborted first. */
+/**
+ * Carries out the plan, and retries failed steps until all are done. Returns the volumes and paths that were left
+ * without data, or undefined if `signal` is aborted first.
+ */
 export async function completeClusterRestore(
   options: ClusterRestoreOptions,
   initial: ClusterPlan,
@@ -59,7 +65,7 @@ export async function completeClusterRestore(
       const name = await readyNode(context, wanted);
       const { [wanted]: deleted, ...expected } = plan.takeover?.expected ?? {};
       if (name === wanted || deleted === undefined) return name;
-      // The paths are held first, because the workloads may start here afterwards.
+      // Put holds on the host paths first, because the workloads may start on this node afterwards.
       await replaceDeletedNode(context, takeover, wanted, await claimPathsOf(context, groupsIn(plan), wanted));
       plan = { ...plan, takeover: { ...takeover, ...plan.takeover, expected } };
       await save(plan);
@@ -113,7 +119,10 @@ interface Context extends GroupContext {
   readonly absent: Set<string>;
 }
 
-/** Images come before volumes, so that a pod finds its image when its volume is released. */
+/**
+ * Lists the remaining steps. Images come before volumes, so that a pod's image is present when its volume becomes
+ * usable.
+ */
 function stepsOf(context: Context): Step[] {
   const { plan, takeover, client, caller, log, signal } = context;
   const labels = Object.entries(takeover.labels).map(
@@ -168,7 +177,10 @@ function stepsOf(context: Context): Step[] {
   return [...labels, ...images, ...groups, ...nodes];
 }
 
-/** If the user deletes a node that was expected back, this server takes its place. */
+/**
+ * Returns the node to use for `wanted`. If the user has deleted a node that was expected to rejoin, this server takes
+ * its place.
+ */
 async function readyNode({ client, takeover, absent }: Context, wanted: string): Promise<string> {
   const isGivenUp = Object.hasOwn(takeover.nodeMap, wanted) && !(await find(client, nodeKind, { name: wanted }));
   const name = isGivenUp ? takeover.nodeName : wanted;

@@ -51,7 +51,7 @@ test("an older or inconsistent snapshot comes with a warning, and a later one is
   ]);
 });
 
-test("the members of a group come from one backup, in which they are of one instant", () => {
+test("the volumes of a group are restored from one backup, in which they were saved at the same instant", () => {
   const snapshots = [
     volumeSnapshot("data", 1),
     volumeSnapshot("wal", 1),

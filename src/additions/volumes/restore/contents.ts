@@ -1,4 +1,8 @@
-/** Chooses the backup and the snapshot from which each item is restored. Pure. DESIGN.md has the rules. */
+/**
+ * Chooses the backup and the restic snapshot from which each item (a volume, host path, database dump or image) is
+ * restored. If the requested backup lacks an item, an earlier backup may supply it. Each backup has a manifest that
+ * lists the data it saved. These functions do no I/O. DESIGN.md has the rules.
+ */
 
 import { repositoryOf } from "../../../node/images/pull_secrets.ts";
 import { BackupError } from "../../backup/backup_error.ts";
@@ -43,7 +47,7 @@ export interface MissingData {
   readonly isElsewhere: boolean;
 }
 
-/** Every item is in one of the two maps, by its ID. */
+/** The choice for a group of items that the same pods use. Every item is in one of the two maps, by its ID. */
 export interface GroupChoice {
   /** All of these are from one backup. */
   readonly chosen: ReadonlyMap<string, ChosenSnapshot>;
@@ -86,7 +90,10 @@ export class BackupContents {
   readonly #saved: readonly SavedSnapshot[];
   readonly #namespaces: InventoryInput["namespaces"];
 
-  /** `namespaces` are those in the archive. Throws if the backup's key file is lost. */
+  /**
+   * `namespaces` are the namespaces in the backup. Throws if the backup's key file (its encrypted repository password)
+   * is lost.
+   */
   constructor(source: ContentsSource, snapshots: readonly Snapshot[], namespaces: InventoryInput["namespaces"]) {
     const own = fileNameOf(source.path);
     const timeOf = (backup: string) => parseBackupName(backup)?.created ?? source.backup.manifest.created;
@@ -136,7 +143,10 @@ export class BackupContents {
     return { chosen, missing };
   }
 
-  /** This backup's images, and the newest earlier copy of each image that it lacks although `isUsed` accepts it. */
+  /**
+   * Returns this backup's images. For an image that it lacks but `isUsed` accepts, it returns the newest copy from an
+   * earlier backup.
+   */
   images(isUsed: (image: string) => boolean): (SavedImage & Origin)[] {
     const images = this.#saved.flatMap(({ snapshot: { label, ...snapshot }, backup, time }) =>
       label.kind === "image" ? [{ snapshot, image: label.image, node: label.node, backup, time }] : [],
@@ -255,7 +265,7 @@ export class BackupContents {
     if (snapshot !== undefined)
       return missingBecause(`its snapshot ${snapshot.id} is no longer in the repository`, false);
     if (gap !== undefined) return missingBecause(`its backup failed: ${gap.reason}`, false);
-    // A missing path counts as intended, because earlier releases saved no paths.
+    // A missing path counts as intended, because older Wherry releases saved no paths.
     return missingBecause("this backup did not save it", item.volume === undefined);
   }
 
@@ -309,7 +319,10 @@ function hasSameId({ id, kind }: Item, { snapshot: { label } }: SavedSnapshot): 
   return label.kind === "volume" && kind !== "volume" && (label.item ?? `claim/${label.claim}`) === id;
 }
 
-/** Accepts the images that any `image` field of the objects names. The objects are read on first use. */
+/**
+ * Returns a function that tells whether any `image` field of the objects names an image. The objects are read on first
+ * use.
+ */
 export function imageFilter(objects: () => unknown): (image: string) => boolean {
   let names: Set<string> | undefined;
   return (image) => {

@@ -21,9 +21,12 @@ export interface RestoreSource {
   readonly backup: Backup;
   /** Undefined if neither this backup nor an earlier one has volume data, or if the user declined it. */
   readonly repository: Repository | undefined;
-  /** The manifests of this backup and the earlier ones. Backups of earlier releases have none. */
+  /** The lists of saved data for this backup and the earlier ones. Backups made by older Wherry releases have none. */
   readonly manifests?: Manifests | undefined;
-  /** True if the archive has no key file. That is an error if it turns out to have volume data. */
+  /**
+   * True if the backup has no key file (the encrypted repository password). That is an error if it turns out to have
+   * volume data.
+   */
   readonly lacksKeyFile?: boolean | undefined;
   /** True if the user asked for the password in the archive to stand in for the key file. */
   readonly isKeyRecovered?: boolean | undefined;

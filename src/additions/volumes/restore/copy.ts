@@ -1,5 +1,6 @@
 /**
- * The objects of a namespace that is restored under a new name. A copy never writes to the original's storage. Pure.
+ * Rewrites the objects of a namespace that is restored under a new name, so that the copy never writes to the
+ * original's storage. These functions do no I/O.
  */
 
 import type { PodSpec } from "../../../kinds/core/pod/spec.ts";

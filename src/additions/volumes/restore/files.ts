@@ -1,7 +1,7 @@
 /** The file operations that a restore needs on a node. No method follows a symbolic link in the last part of a path. */
 export interface RestoreFiles {
   kindOf(path: string): Promise<"directory" | "symlink" | "other" | undefined>;
-  /** Empty if the directory does not exist. */
+  /** Lists a directory. Returns an empty list if it does not exist. */
   list(directory: string): Promise<readonly string[]>;
   /** The path with every symbolic link resolved. The parts that do not exist are kept. */
   resolve(path: string): Promise<string>;
@@ -10,9 +10,9 @@ export interface RestoreFiles {
   mountsBelow(path: string): Promise<readonly string[]>;
   /** Creates the directory and its parents (default mode: 0700). */
   makeDirectory(path: string, mode?: number): Promise<void>;
-  /** It is not an error if `path` does not exist. Never crosses into another file system. */
+  /** Deletes `path` recursively, if it exists. It never crosses into another file system. */
   remove(path: string): Promise<void>;
-  /** Atomic and durable. */
+  /** Renames a path atomically and durably. */
   rename(from: string, to: string): Promise<void>;
   /**
    * Like `rename`, but copies if it must, as into a project quota or another subvolume. It is not atomic or durable.
@@ -30,6 +30,6 @@ export interface RestoreFiles {
   shareTree(from: string, to: string): Promise<void>;
   /** Writes everything on the file system of `path` to disk. */
   sync(path: string): Promise<void>;
-  /** On the file system that has `path`, or its nearest existing parent. */
+  /** Returns the free space on the file system that contains `path`, or its nearest existing parent. */
   freeBytes(path: string): Promise<number>;
 }

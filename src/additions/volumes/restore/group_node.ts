@@ -1,4 +1,7 @@
-/** Chooses the node for data that has none: a new volume, or one whose node has left the cluster. */
+/**
+ * Chooses the node that a restore writes to when the data has no node yet: for a new volume, or for one whose node has
+ * left the cluster.
+ */
 
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { BackupError } from "../../backup/backup_error.ts";
@@ -20,7 +23,7 @@ export interface GroupNode {
 
 export const fitsNowhere = "No other node fits either, so the pods wait until you fix that or add a node";
 
-/** By name, with cordoned nodes last. */
+/** Returns the ready nodes sorted by name, with cordoned nodes last. */
 export async function readyNodes({ client }: Pick<VolumeCluster, "client">): Promise<[string, ...string[]]> {
   const [first, ...others] = (await client.list(nodeKind)).items
     .filter(({ status }) => status.conditions?.some(({ type, status }) => type === "Ready" && status === "True"))
@@ -72,7 +75,10 @@ export class NodeChooser {
     return this.successorOf(live?.node ?? (claimName === undefined ? saved?.node : undefined));
   }
 
-  /** One node for all members without a fixed one. `namespace` is the one that the workloads will run in. */
+  /**
+   * Chooses one node for all members of a group that are not tied to a node. `namespace` is the one that the workloads
+   * will run in.
+   */
   async forGroup(members: readonly ChosenMember[], namespace: string): Promise<GroupNode> {
     const oldNode = members.flatMap(({ live, data }) => live?.node ?? data?.snapshot.label.node ?? [])[0] ?? "";
     const workloads = workloadsOf(members, namespace);

@@ -1,4 +1,7 @@
-/** Adds the files that backups exclude to staged data, so that a restore in place leaves them in the volume. */
+/**
+ * Preserves the files that backups exclude when a volume is restored in place. It adds them to the staged data (the
+ * restored copy that is about to replace the volume).
+ */
 import { describeError } from "../../../env/log.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { RestoreFiles } from "./files.ts";
@@ -15,7 +18,10 @@ export interface ExcludedFiles {
   readonly path?: string | undefined;
 }
 
-/** Changes nothing. Rejects if the backup has a file or link in the place of a directory with excluded files. */
+/**
+ * Finds the excluded files to preserve, without changing anything. Throws if the backup has a file or link where the
+ * volume has a directory with excluded files.
+ */
 export async function planExcluded(files: RestoreFiles, { live, staged, excludes, path }: ExcludedFiles) {
   const kept: string[] = [];
   for (const entry of await findKept(files, live, excludes)) {
@@ -28,7 +34,9 @@ export async function planExcluded(files: RestoreFiles, { live, staged, excludes
   return { kept, parents: kept.length === 0 ? [] : await planSwap(files, live, staged, kept) };
 }
 
-/** No pod may be using the volume. The volume is not changed, and the replaced data stays complete. */
+/**
+ * Adds the excluded files to the staged data, and leaves the volume itself unchanged. No pod may be using the volume.
+ */
 export async function keepExcluded(files: RestoreFiles, request: ExcludedFiles): Promise<void> {
   const { live, staged } = request;
   const { kept, parents } = await planExcluded(files, request);

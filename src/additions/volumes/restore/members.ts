@@ -1,4 +1,7 @@
-/** Matches the items of a backup with those of the running cluster, and joins them into groups. Pure. */
+/**
+ * Matches the claims and host paths in a backup with those in the running cluster, and joins them into groups that must
+ * be restored together because the same pods use them. These functions do no I/O.
+ */
 import { groupsOf } from "../../inventory/inventory.ts";
 import type { Item } from "../../inventory/item.ts";
 import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
@@ -36,7 +39,10 @@ export function memberNamed(saved: Item, claimName: string, { items, claims }: L
   return { saved, claimName, claim, live: items.find((item) => item.claim?.metadata.name === claimName) };
 }
 
-/** An image volume's claim has a random name, so a service that was installed again is matched by the item's ID. */
+/**
+ * Pairs each saved item with its live counterpart. The claim for an image's VOLUME path has a random name, so it is
+ * matched by the item's ID, which survives a reinstall of the service.
+ */
 export function matchMembers(saved: readonly Item[], state: LiveState): Member[] {
   const names = new Set(saved.map(({ claim }) => claim?.metadata.name));
   return saved.map((item) => {

@@ -1,4 +1,7 @@
-/** Finds the data of volumes that were moved or re-created after the backup, whose restored records are out of date. */
+/**
+ * Finds the data of volumes that were moved or re-created after the backup. After a cluster restore, their
+ * PersistentVolumes point to the wrong place.
+ */
 import { abortAfter } from "../../../env/clock.ts";
 import { type Node, nodeKind } from "../../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
@@ -86,9 +89,9 @@ export async function findTrashedData(context: Context, { volume, snapshot }: Pe
 }
 
 /**
- * The node that has the data of a group whose directories are all missing on `home`. If the group's own node has
- * survived without them, they have probably moved, so this rejects while another node is not ready. After an uninstall,
- * only the trash shows that the node has survived.
+ * Returns the node that has the data of a group whose directories are all missing on `home`. If the group's own node
+ * has survived without them, they have probably moved, so this throws while another node is not ready. After an
+ * uninstall, only the trash shows that the node has survived.
  */
 export async function findMovedData(
   context: Context & { readonly takeover: Takeover; readyNode(wanted: string): Promise<string> },

@@ -1,4 +1,7 @@
-/** The volumes of a namespace that is being restored: reserves the surviving ones, and reports on the others. */
+/**
+ * Handles the volumes of a namespace that is being restored from a backup. It reserves the volumes that still exist for
+ * their restored claims, and reports the claims whose volumes are gone.
+ */
 
 import type { Client } from "../../../client/client.ts";
 import { sleep } from "../../../env/clock.ts";

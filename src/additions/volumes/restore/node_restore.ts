@@ -1,4 +1,8 @@
-/** The node's side of a restore: writes a snapshot beside a volume, and then renames it into place. */
+/**
+ * Restores a volume's data on a node, in two steps. "Stage" writes a restic snapshot to a temporary directory next to
+ * the volume. "Commit" renames that directory into place, and preserves the data that it replaces. Replicated volumes
+ * are staged in the node's pool, its btrfs file system.
+ */
 
 import type { Clock } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
@@ -30,7 +34,10 @@ export interface NodeRestoreOptions {
   readonly log: Log;
 }
 
-/** A stage is known only in memory, so data that was staged before a crash is never committed. */
+/**
+ * Restored data that is waiting to be committed. It is recorded only in memory, so data that was staged before a crash
+ * is never committed.
+ */
 interface Stage {
   readonly id: string;
   readonly target: Target;
@@ -249,7 +256,7 @@ export class NodeRestore {
     return stage;
   }
 
-  /** If this fails, the next restore of the volume removes the stage. */
+  /** Removes the staged data. If that fails, the next restore of the volume removes it. */
   async #tryRemoveStage({ volume, directory }: Target): Promise<void> {
     const { files, pool, log } = this.#options;
     try {

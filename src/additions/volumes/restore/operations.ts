@@ -1,4 +1,8 @@
-/** The requests that a restore sends to a node. `serve.ts` handles them. */
+/**
+ * The requests that a restore sends to a node; serve.ts handles them. Data is restored in two steps: "stage" writes it
+ * next to the volume, and "commit" moves it into place. Replicated volumes are stored in the node's pool, its btrfs
+ * file system.
+ */
 import { z } from "zod";
 import type { Download, Operation } from "../../rpc/operation.ts";
 import { Repository } from "../backup/repository.ts";
@@ -76,7 +80,7 @@ export const inspectTarget = operation(
   z.object({
     /** "nothing" includes an empty directory. "copies": the pool has snapshots of the volume, but no data. */
     contains: z.enum(["nothing", "copies", "data"]),
-    /** The pool's epoch marker. */
+    /** The volume's epoch (the counter of its node changes), as recorded in the pool. */
     epoch: z.number().optional(),
   }),
 );
@@ -105,7 +109,7 @@ const StageRequest = z.object({
 });
 export type StageRequest = z.infer<typeof StageRequest>;
 
-/** A node of an earlier release ignores `excludes`, and does not return `keepsExcluded`. */
+/** A node that runs an older Wherry release ignores `excludes`, and does not return `keepsExcluded`. */
 const Staged = z.object({ stageId: z.string(), bytes: z.number(), keepsExcluded: z.boolean().optional() });
 
 /** Writes a snapshot beside the target, and syncs it. The target is not changed, so its pods may be running. */
@@ -150,7 +154,10 @@ export const discardStage = operation(
   z.object({}),
 );
 
-/** Does nothing if the node has an image of that name, because that image may be newer. */
+/**
+ * Loads an image from the backup. It does nothing if the node has an image of that name, because that image may be
+ * newer.
+ */
 export const loadImage = operation(
   "restore-image",
   z.object({ repository: Repository, snapshot: Snapshot, image: z.string() }),

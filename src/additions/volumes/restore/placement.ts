@@ -1,4 +1,7 @@
-/** Where a volume's data is, and the PersistentVolume that describes it on another node or under another name. Pure. */
+/**
+ * Finds the node that has a volume's data, and builds the PersistentVolume for data that is restored on another node or
+ * under another name. These functions do no I/O.
+ */
 import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { editable, type Observed } from "../../../kinds/kind.ts";
 import { integerValue, parseQuantity } from "../../../kinds/machinery/quantity.ts";

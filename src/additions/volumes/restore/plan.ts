@@ -1,4 +1,7 @@
-/** Decides what a restore does with each member of a group, or why it must not run. Pure. */
+/**
+ * Decides whether a restore creates, replaces or keeps each member of a group (the volumes and host paths that the same
+ * pods use), or why the restore must not run. These functions do no I/O.
+ */
 import { BackupError } from "../../backup/backup_error.ts";
 import type { BackupContents, ChosenSnapshot, MissingData } from "./contents.ts";
 import { labelOf, type Member } from "./members.ts";

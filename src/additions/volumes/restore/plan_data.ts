@@ -1,4 +1,7 @@
-/** Reads the running cluster, and plans the restore of volumes and paths into it. Changes nothing. */
+/**
+ * Plans the restore of volumes and host paths into a running cluster. It reads the cluster but changes nothing. Data
+ * that the same pods use forms a group, whose members are restored together.
+ */
 
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
@@ -95,7 +98,10 @@ interface Planning {
   readonly claims: SavedClaims | undefined;
 }
 
-/** Rejects if any group cannot be restored. `otherCluster` is the backup's cluster if that is not the running one. */
+/**
+ * Plans the restore, and throws if any group cannot be restored. `otherCluster` is the backup's cluster if that is not
+ * the running one.
+ */
 export async function planData(
   context: RestoreContext,
   data: DataRestore,

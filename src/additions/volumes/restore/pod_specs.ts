@@ -1,4 +1,4 @@
-/** Finds and changes the pod specs in objects of any kind. Pure. */
+/** Finds and rewrites the pod specs inside API objects of any kind, without any I/O. */
 
 import type { PodSpec } from "../../../kinds/core/pod/spec.ts";
 import { isRecord } from "../../../lib/record.ts";

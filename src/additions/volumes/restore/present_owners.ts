@@ -1,4 +1,7 @@
-/** Compares a namespace that comes back, from a backup or the trash, with the present owners of its names. */
+/**
+ * Checks whether someone else now uses the name, Ingress hosts or load balancer ports of a namespace that is being
+ * restored from a backup or undeleted from the trash.
+ */
 
 import type { Client } from "../../../client/client.ts";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";

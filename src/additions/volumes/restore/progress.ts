@@ -2,7 +2,7 @@ import { formatBytes } from "../../../lib/byte_size.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import type { RestoreProgress } from "./operations.ts";
 
-/** "120 MB of 1.2 GB (10%), 40 MB/s, 27s left". */
+/** Formats a restore's progress, such as "120 MB of 1.2 GB (10%), 40 MB/s, 27s left". */
 export function describeProgress({ doneBytes, totalBytes, elapsedMs }: RestoreProgress): string {
   const percent = totalBytes === 0 ? 100 : Math.floor((100 * doneBytes) / totalBytes);
   const amount = `${formatBytes(doneBytes)} of ${formatBytes(totalBytes)} (${percent}%)`;

@@ -1,5 +1,6 @@
 /**
- * Ties workloads that name a replaced node to the node that takes its place, as Compose services with bind mounts do.
+ * Updates workloads that are pinned to a node by name when a restore replaces that node with another one. Compose
+ * services with bind mounts are pinned in this way.
  */
 import { z } from "zod";
 import type { Client, ObjectName } from "../../../client/client.ts";
@@ -50,7 +51,10 @@ export const Repin = z.object({
 });
 export type Repin = z.infer<typeof Repin>;
 
-/** `mapFor` gives the node map that applies to a template. Pure. */
+/**
+ * Computes the changes to the workloads, without applying them. `mapFor` returns the node map that applies to a pod
+ * template.
+ */
 export function planRepins(objects: WorkloadObjects, mapFor: (spec: Spec, namespace: string) => NodeMap): Repin[] {
   return Repin.shape.resource.options.flatMap((resource) =>
     (objects[resource] ?? []).flatMap(({ metadata: { namespace = "", name }, spec }) => {

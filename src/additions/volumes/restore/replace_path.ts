@@ -5,10 +5,15 @@
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { RestoreFiles } from "./files.ts";
 
-/** Nothing was changed, so the volume's pods may start again. */
+/**
+ * The error reason for a path that leads through a link or a file. Nothing was changed, so the volume's pods may start
+ * again.
+ */
 export const unsafePathReason = "UnsafePath";
 
-/** The longest leading part of `path` that exists below `root`. Rejects if `path` leads through a link or a file. */
+/**
+ * Returns the longest leading part of `path` that exists below `root`. Throws if `path` leads through a link or a file.
+ */
 export async function findInnerPath(files: RestoreFiles, root: string, path: string): Promise<string> {
   let found = "";
   for (const part of path.split("/")) {

@@ -59,7 +59,7 @@ interface Placement extends Pick<VolumeRestore, "volume" | "nodeName" | "epoch">
   readonly needsDirectory?: boolean;
 }
 
-/** Makes every check that needs no data, and changes nothing. */
+/** Runs every check that does not need the backup's data, and changes nothing. */
 export async function prepareClaim(cluster: VolumeCluster, request: ClaimRestore): Promise<PreparedClaim> {
   const { client } = cluster;
   const { into, snapshot, path } = request;

@@ -1,4 +1,8 @@
-/** Restores the members of a group together: stage all, hold all, stop the pods, commit all, release all. */
+/**
+ * Restores a group (the volumes and host paths that the same pods use) as a unit, so that no pod starts on a mix of old
+ * and restored data. It writes each member's data to a staging location, puts a hold on every member to keep pods away,
+ * stops the pods, moves the data into place ("commit"), and releases the holds.
+ */
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { Committed } from "./operations.ts";
 import { unsafePathReason } from "./replace_path.ts";
@@ -6,7 +10,7 @@ import { unsafePathReason } from "./replace_path.ts";
 /** A volume or a host path whose restored data is complete, and not yet in its place. */
 export interface StagedMember {
   readonly bytes: number;
-  /** Resolves to false if an earlier restore had left its hold. */
+  /** Puts a hold on the member. Returns false if an interrupted restore had already left one. */
   hold(): Promise<boolean>;
   stop(): Promise<void>;
   commit(): Promise<Committed>;
@@ -19,8 +23,8 @@ export interface RestoredMember extends Committed {
 }
 
 /**
- * If it rejects before the first commit, no data is changed, and the holds that it took are released. After that, it
- * calls `onHeld`, and all members stay held until a restore finishes them.
+ * Restores the members. If it fails before the first commit, no data is changed, and the holds that it took are
+ * released. If it fails later, it calls `onHeld`, and all members stay held until another restore finishes them.
  */
 export async function restoreGroup(
   members: readonly (() => Promise<StagedMember>)[],

@@ -46,7 +46,7 @@ export interface NamespacePlan {
   readonly warnings: readonly string[];
 }
 
-/** Decides what `restoreNamespace` does, and changes nothing. Rejects if the restore must not run. */
+/** Decides what `restoreNamespace` will do, and changes nothing. Throws if the restore must not run. */
 export async function planNamespaceRestore(
   context: RestoreContext,
   backup: Backup,
@@ -281,7 +281,7 @@ const nameOf = ({ object }: RestorableObject) => metadataOf(object).name;
 export const labelOf = (each: RestorableObject): string => `${each.plural}/${nameOf(each)}`;
 
 /**
- * Rejects if the namespace or one of the claims is being deleted. Such a claim would count as existing, and its app
+ * Throws if the namespace or one of the claims is being deleted. Such a claim would count as existing, and its app
  * would be restored without a volume.
  */
 async function checkNotTerminating(client: Client, namespace: string, claims: ReadonlySet<string>): Promise<void> {

@@ -1,4 +1,8 @@
-/** Restores one PersistentVolume: stage, hold, commit, point the object at the data, release. See DESIGN.md. */
+/**
+ * Restores one PersistentVolume. It stages the data next to the volume, puts a hold on the volume (an annotation that
+ * keeps pods from using it), moves the data into place ("commit"), points the object at the data, and releases the
+ * hold. See DESIGN.md.
+ */
 import type { Client, ObjectName } from "../../../client/client.ts";
 import { rfc3339 } from "../../../env/clock.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
@@ -62,7 +66,10 @@ export interface VolumeRestore {
   readonly nodeName: string;
   /** Restore only this path. The rest of an existing volume is not changed, and the rest of a new one is empty. */
   readonly path?: string | undefined;
-  /** Resets the record of a replicated volume, so that `nodeName` holds this epoch without a standby. */
+  /**
+   * If set, a replicated volume's replication state is reset: `nodeName` serves it without a standby, and this is its
+   * epoch (the counter of node changes).
+   */
   readonly epoch?: number | undefined;
   /** The command that finishes this restore if it is interrupted. */
   readonly finish: string;
@@ -84,7 +91,7 @@ export function find<T extends KubeObject>(
   });
 }
 
-/** Rejects if the volume has a hold that this restore cannot finish, or a pod that must not be stopped. */
+/** Throws if the volume has a hold that this restore cannot take over, or a pod that must not be stopped. */
 export async function checkRestorable(client: Client, volume: Volume, path: string | undefined): Promise<void> {
   checkHold(volume.metadata.name, holdOf(volume), path);
   await checkStoppable(client, volume.metadata.name);
@@ -178,7 +185,10 @@ function holdRequest({ path, finish, runId }: VolumeRestore, data: Readonly<Reco
   };
 }
 
-/** Resolves to false if an earlier restore had left its hold. `done` is given if that restore's commit is relied on. */
+/**
+ * Puts a hold on the volume. Returns false if an interrupted restore had already left one. `done` is given if this
+ * restore relies on the data that the interrupted one committed.
+ */
 async function hold(
   { client, clock }: VolumeCluster,
   request: VolumeRestore,
@@ -198,7 +208,7 @@ async function hold(
   return isNew;
 }
 
-/** Rejects if the volume was moved during staging, which can take hours and runs without a hold. */
+/** Throws if the volume was moved during staging, which can take hours and runs without a hold. */
 async function checkUnmoved(client: Client, before: Volume): Promise<void> {
   const { name, uid } = before.metadata;
   const now = await client.get(persistentVolumeKind, { name });

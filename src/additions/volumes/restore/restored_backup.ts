@@ -1,6 +1,6 @@
 /**
- * Records the restored backup as the last good one. The restored store lacks that result, because the archive was
- * written before it.
+ * After a cluster restore, records the restored backup as the last successful one. The restored cluster store lacks
+ * that result, because it was saved before the backup finished.
  */
 
 import type { Client } from "../../../client/client.ts";
@@ -21,7 +21,7 @@ import { find } from "./restore_volume.ts";
 
 const mergePatch = "application/merge-patch+json";
 
-/** It can be repeated after a crash. */
+/** Records the backup's result in the cluster. It is safe to repeat after a crash. */
 export async function recordRestoredBackup(client: Client, plan: ClusterPlan): Promise<void> {
   for (const pending of plan.volumes) {
     const { name } = pending.volume.metadata;

@@ -1,4 +1,7 @@
-/** Decides which volume a restored claim gets. Pure; namespace_volumes.ts applies the plans. */
+/**
+ * Decides which volume a claim gets when it is restored from a backup. It does no I/O; namespace_volumes.ts applies the
+ * plans.
+ */
 
 import { isDeepStrictEqual } from "node:util";
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";

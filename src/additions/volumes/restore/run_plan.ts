@@ -1,4 +1,8 @@
-/** Shows a plan for volumes and paths, and executes it one group at a time. */
+/**
+ * Shows the user a plan for restoring volumes and host paths (see plan_data.ts), and carries it out one group at a
+ * time. A group is the data that the same pods use. Data is first staged (written next to its target) and then
+ * committed (moved into place).
+ */
 
 import type { Client } from "../../../client/client.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
@@ -16,7 +20,7 @@ import type { DataRestore } from "./restore_data.ts";
 import { type RestoredMember, restoreGroup, type StagedMember } from "./restore_group.ts";
 import { restoreHoldOf, restoreOperation } from "./restore_volume.ts";
 
-/** Undefined if the user may not read it. */
+/** Returns the cluster's UID, or undefined if the user may not read it. */
 export function readClusterUid(client: Client): Promise<string | undefined> {
   return client.get(namespaceKind, { name: "kube-system" }).then(
     ({ metadata }) => metadata.uid,

@@ -1,4 +1,7 @@
-/** The inventory of the objects in an archive. */
+/**
+ * Builds the storage inventory (the volumes and host paths, and the workloads that use them) from the API objects in a
+ * backup.
+ */
 
 import type { Random } from "../../../env/random.ts";
 import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";

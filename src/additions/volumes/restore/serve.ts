@@ -1,4 +1,4 @@
-/** Registers the operations of `operations.ts` on a node. */
+/** Registers a node's handlers for the restore requests that operations.ts defines. */
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { ContainerRuntime } from "../../../node/container/runtime.ts";
 import type { DockerVolumes } from "../../../node/image_volumes/docker_volumes.ts";
@@ -59,7 +59,8 @@ export function serveRestore(handlers: OperationHandlers, options: ServeRestoreO
     return found;
   });
   handlers.handle(stageData, (request, context) => node.stage(request, context));
-  // A commit is not aborted with its caller, because it is short and half of one leaves the volume unusable.
+  // A commit is not aborted when its caller disconnects, because it is short and a partial commit leaves the volume
+  // unusable.
   handlers.handle(commitData, (request) => node.commit(request));
   handlers.handle(discardStage, async ({ target, stageId }) => {
     await node.discard(target, stageId);

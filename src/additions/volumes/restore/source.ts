@@ -1,4 +1,7 @@
-/** Reads the files beside an archive: the key to its volume data, and the manifests. The CLI and the console use it. */
+/**
+ * Reads the files that are stored next to a backup archive: the key file, which contains the encrypted password for the
+ * volume data, and the manifests, which list the data that each backup saved. Both the CLI and the console use this.
+ */
 
 import type { Random } from "../../../env/random.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
@@ -35,7 +38,7 @@ export function passwordIn(backup: Backup, random: Random): string | undefined {
   return encoded ? Buffer.from(encoded, "base64").toString() : undefined;
 }
 
-/** Rejects if the archive's manifest is damaged, or if its key file is lost. */
+/** Reads the key file and the manifests. Throws if the archive's manifest is damaged, or if its key file is lost. */
 export async function readSource(options: SourceOptions): Promise<RestoreSource> {
   const { to, s3, name, backup, decryption, random, recoverKey = false } = options;
   const files = await options.destination.list();

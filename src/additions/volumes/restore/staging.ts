@@ -1,4 +1,7 @@
-/** Helpers that a node uses for staging both volumes and host paths. */
+/**
+ * Helpers for staging: writing restored data to a temporary directory on a node before it replaces a volume or host
+ * path.
+ */
 import { type Clock, sleep } from "../../../env/clock.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { abortedWith } from "../../../lib/abort.ts";
@@ -10,7 +13,7 @@ import { spaceNeeded } from "./space.ts";
 
 const progressEveryMs = 1000;
 
-/** Rejects with 507 if files of this total size do not fit in `parent`, which is "" for the root directory. */
+/** Throws 507 if files of this total size do not fit in `parent`, which is "" for the root directory. */
 export async function checkFreeSpace(files: RestoreFiles, nodeName: string, parent: string, bytes: number) {
   const directory = parent || "/";
   const free = await files.freeBytes(directory);

@@ -1,6 +1,7 @@
 /**
- * The first start of a restored cluster, before any controller or kubelet runs: holds the volumes and host paths that
- * have data to restore, and deals with the nodes that the backup shows as ready although they are absent.
+ * Runs at the first start of a cluster that was restored from a backup, before any controller or kubelet. It puts holds
+ * on the volumes and host paths whose data has yet to be restored, so that no pod uses them. It also decides which of
+ * the backup's nodes this server replaces (the "takeover"), and marks the other absent nodes as unreachable.
  */
 import type { Client } from "../../../client/client.ts";
 import { type Clock, rfc3339 } from "../../../env/clock.ts";
@@ -45,8 +46,9 @@ export interface RestoredHost {
 const hostLabel = /^(beta\.kubernetes\.io|kubernetes\.io|node\.kubernetes\.io|node-role\.kubernetes\.io|wherry\.io)\//;
 
 /**
- * If this host was one of the nodes, only the store was lost, so the other nodes are expected back with their data.
- * On a new host, every node that the user did not map is replaced by this one. Pure.
+ * Decides which nodes this server replaces, without any I/O. If this host was one of the nodes, only the cluster store
+ * was lost, so the other nodes are expected back with their data. On a new host, this server replaces every node that
+ * the user did not map.
  */
 export function planTakeover(
   { nodeMap: given, paths }: Pick<ClusterPlan, "nodeMap" | "paths">,
@@ -165,7 +167,7 @@ export function holdPath(
   }));
 }
 
-/** It can be repeated after a crash. */
+/** Applies the takeover to the cluster. It is safe to repeat after a crash. */
 export async function applyTakeover(options: TakeoverOptions, plan: ClusterPlan, takeover: Takeover): Promise<void> {
   const { client, log } = options;
   for (const pending of plan.volumes) await holdUntilRestored(options, plan, takeover, pending);
@@ -276,7 +278,7 @@ async function holdUntilRestored(
   const { name } = volume.metadata;
   const current = await find(client, persistentVolumeKind, { name });
   if (current === undefined) return;
-  // The record may be older than the pools, so it must not start an automatic failover.
+  // Turn off automatic failover, because the restored replication state may be older than the data on the nodes.
   if (replicaRecordOf(current)?.armed)
     await changeVolume(client, name, (latest) => {
       const record = replicaRecordOf(latest);

@@ -1,4 +1,7 @@
-/** Finds restored data that its workload no longer mounts. A restore does not change workloads that exist. Pure. */
+/**
+ * Finds restored data that its workload no longer mounts. This can happen because a restore does not change existing
+ * workloads. These functions do no I/O.
+ */
 import { writableMounts } from "../../inventory/host_path_items.ts";
 import type { Workload } from "../../inventory/workloads.ts";
 import type { Member } from "./members.ts";

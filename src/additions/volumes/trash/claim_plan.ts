@@ -1,4 +1,8 @@
-/** Decides how a deleted claim gets its data back. Pure; undelete_steps.ts applies the plans. */
+/**
+ * Decides how `wherry undelete` gives a deleted claim its data back from the nodes' trash. It does no I/O;
+ * undelete_steps.ts applies the plans. A replicated volume can have trash entries on several nodes: the data on its
+ * holder (the node that served it), and "parts", which are the copies and snapshots on other nodes.
+ */
 
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import { editable, type Observed } from "../../../kinds/kind.ts";
@@ -31,7 +35,7 @@ export type Volume = Observed<PersistentVolume>;
 /** A claim to bring back. */
 export interface Wanted {
   readonly deletion: Deletion;
-  /** As it was deleted. */
+  /** The claim as it was when it was deleted. */
   readonly claim: Claim;
   /** The `dataKeyOf` of its data. */
   readonly key: string;
@@ -39,7 +43,7 @@ export interface Wanted {
   readonly oldVolume: Volume | undefined;
 }
 
-/** Something that a replicated volume can continue from if its holder's data is lost. */
+/** A copy or snapshot that a replicated volume can continue from if its holder's data is lost. */
 export interface Spare {
   readonly nodeName: string;
   readonly timeMs: number;
@@ -99,14 +103,14 @@ export function originFor({ key, oldVolume, deletion }: Wanted): Origin {
   return { keys, createdAtMs: createdAtMsOf(oldVolume), deletedAtMs: deletion.deletedAtMs };
 }
 
-/** Whether the volume has the wanted data. An equal name proves nothing, because a restore may use it again. */
+/** Whether the volume has the wanted data. A matching name is not enough, because a restore may reuse the name. */
 export function hasDataOf(volume: Volume, { key, claim, oldVolume }: Wanted): boolean {
   if (originOf(volume)?.keys[0] === key) return true;
   const hold = holdOf(volume);
   if (hold?.operation === undeleteOperation && hold.data?.key === key) return true;
   if (key === claim.metadata.uid && volume.metadata.uid === oldVolume?.metadata.uid) return true;
   if (volume.metadata.name !== claim.spec.volumeName || originOf(volume) !== undefined) return false;
-  // An administrator has created a retained volume's object again, or an earlier release began this undelete.
+  // An administrator has created a retained volume's object again, or an older Wherry release began this undelete.
   const wasRetained = key === claim.metadata.uid && oldVolume?.spec.persistentVolumeReclaimPolicy === "Retain";
   return (wasRetained && !volume.spec.claimRef?.uid) || recoveryOf(volume) !== undefined;
 }
@@ -245,7 +249,7 @@ function planSpare(state: ClaimState, parts: readonly NodeEntry[], context: Plan
   const record = old && replicaRecordOf(old);
   const spares = parts.flatMap((entry): Spare[] => {
     const { nodeName, trashedAtMs, pool } = entry;
-    // Earlier releases did not describe a part, and trashed only the standby's.
+    // Older Wherry releases did not record a part's contents, and trashed only the standby's copy.
     if (pool === undefined) return [{ nodeName, entry, timeMs: trashedAtMs }];
     const copy = newestOfGroup(entry, trash);
     if (copy !== undefined) return [{ nodeName, entry, copy, timeMs: parseCopyName(copy)?.takenAtMs ?? 0 }];

@@ -1,4 +1,4 @@
-/** Creates the objects of an undelete that are missing, and gives them their owners back. */
+/** Re-creates the missing API objects for `wherry undelete`, and restores their owner references. */
 import { isDeepStrictEqual } from "node:util";
 import type { Client } from "../../../client/client.ts";
 import { describeError } from "../../../env/log.ts";
@@ -65,7 +65,7 @@ export async function createObjects(
   return isComplete;
 }
 
-/** Resolves to undefined if the object exists. */
+/** Creates the object and returns it, or returns undefined if it already exists. */
 export async function createIfMissing(client: Client, each: KeptObject): Promise<KeptObject["object"] | undefined> {
   const kind = kindOf(each);
   const send = async (object: KeptObject["object"]) => {

@@ -1,4 +1,7 @@
-/** Runs on the leader: keeps the objects of namespaces and claims before they are removed, and expires them. */
+/**
+ * Saves the API objects of a namespace or claim just before they are deleted, so that `wherry undelete` can re-create
+ * them. It also removes the saved records when they expire. It runs on the leader.
+ */
 
 import { createHash } from "node:crypto";
 import type { Client } from "../../../client/client.ts";
@@ -52,7 +55,7 @@ export class DeletionRecorder {
     this.#expiry = new Expiry(options.clock, options.retentionMs);
   }
 
-  /** Rejects if the namespace controller should try again before it deletes anything. */
+  /** Saves the namespace's objects. Throws if the namespace controller should try again before it deletes anything. */
   async keepNamespace(namespace: Observed<Namespace>, kinds: readonly AnyKind[]): Promise<void> {
     const { name, uid, resourceVersion } = namespace.metadata;
     await this.#keep({ kind: "namespace", namespace: name, name, uid }, async (isLastTry) => {
@@ -72,7 +75,7 @@ export class DeletionRecorder {
     });
   }
 
-  /** Rejects if the claim should stay until another try. */
+  /** Saves the claim. Throws if its deletion should wait for another attempt. */
   async keepClaim(claim: Observed<PersistentVolumeClaim>): Promise<void> {
     const { namespace = "", name, uid } = claim.metadata;
     if (claim.status.phase !== "Bound") return;
@@ -163,7 +166,7 @@ export class DeletionRecorder {
   }
 }
 
-/** Leaves out the largest objects, but never a claim. */
+/** Drops the largest objects until the record fits the size limit, but never drops a claim. */
 function withinLimit({ objects, omitted }: Found): Found {
   const sized = objects.map((each) => ({ each, bytes: stringifyJson(each.object).length }));
   let total = sized.reduce((sum, { bytes }) => sum + bytes, 0);

@@ -1,4 +1,7 @@
-/** Lists the deletions that can be undone, by joining the objects that the cluster kept with each node's trash. */
+/**
+ * Lists the deletions that `wherry undelete` can undo. It joins the API objects that the leader saved at deletion time
+ * with the data in each node's trash.
+ */
 
 import { describeError } from "../../../env/log.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
@@ -28,11 +31,13 @@ export interface Deletion {
   /** Does not apply to data that is kept. */
   readonly expiresAtMs: number;
   readonly keptBecause: KeepReason | undefined;
-  /** Shared by the deletions that one operation displaced from one group. */
+  /** An ID shared by the volumes and paths that one operation, such as a restore, replaced together. */
   readonly group: string | undefined;
   /** Undefined if only data was kept. */
   readonly kept: KeptSummary | undefined;
-  /** A replicated volume has one on each node that had a part of it. */
+  /**
+   * The trash entries with the data. A replicated volume has one on each node that had its data, a copy or snapshots.
+   */
   readonly entries: readonly NodeEntry[];
 }
 
@@ -41,13 +46,13 @@ export interface TrashContents {
   readonly deletions: readonly Deletion[];
   /** The retention of each node that responded. */
   readonly retentionMs: ReadonlyMap<string, number>;
-  /** The nodes that run an earlier release, which lets all data expire. */
+  /** The nodes that run an older Wherry release, which lets all data expire. */
   readonly outdated: ReadonlySet<string>;
   /** The error of each node that did not respond. */
   readonly unreachable: ReadonlyMap<string, string>;
 }
 
-/** A node that has not responded when `signal` is aborted counts as unreachable. */
+/** Lists the deletions. A node that has not responded when `signal` is aborted counts as unreachable. */
 export async function listDeletions(
   { client, caller }: VolumeCluster,
   sizes = false,
@@ -65,7 +70,7 @@ export async function listDeletions(
       return listing.entries.map((entry) => ({ ...entry, nodeName }));
     } catch (error) {
       if (error instanceof StatusError && error.code === 403) throw error;
-      // A node of an earlier release has no trash.
+      // A node that runs an older Wherry release has no trash.
       if (error instanceof StatusError && error.code === 501) {
         retentionMs.set(nodeName, 0);
         outdated.add(nodeName);

@@ -28,7 +28,7 @@ export class Expiry {
     return elapsedMs >= retentionMs || (elapsedMs >= seen.remainingMs && ageMs >= retentionMs);
   }
 
-  /** Forgets all other items. */
+  /** Forgets every item that is not in `ids`. */
   retain(ids: readonly string[]): void {
     for (const id of this.#seen.keys()) if (!ids.includes(id)) this.#seen.delete(id);
   }

@@ -1,4 +1,7 @@
-/** Relates deleted claims to the inventory: what has their identity now, and which data belongs with them. Pure. */
+/**
+ * Works out what else an undelete of claims affects: which existing claims have taken their place, and which other data
+ * the same workloads used and must come back with them. These functions do no I/O.
+ */
 import { type InventoryInput, takeInventory } from "../../inventory/inventory.ts";
 import type { Item } from "../../inventory/item.ts";
 import { isOwner } from "../../inventory/volume_items.ts";

@@ -1,4 +1,7 @@
-/** The trash for the Docker volumes behind the VOLUME paths of Compose services (node/image_volumes). */
+/**
+ * Connects the trash to image volumes: the Docker volumes that store the VOLUME paths of Compose services' images (see
+ * node/image_volumes).
+ */
 
 import type { Disk } from "../../../env/disk.ts";
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";

@@ -1,5 +1,7 @@
 /**
- * Uses the gate (inventory/gate.ts) to decide whether a trash entry may expire, and how early it may be purged. Pure.
+ * Decides whether a trash entry may expire, and how early it may be purged when the disk is low on space. It applies
+ * the rules of `whyKeep` in inventory/gate.ts, and does no I/O. A replicated volume's holder is the node that served
+ * it.
  */
 import { type KeepReason, type PlannedDeletion, whyKeep } from "../../inventory/gate.ts";
 import { backupStatusOf } from "../../wherry_api/storage/volume_backup.ts";
@@ -14,7 +16,10 @@ export interface Evidence {
 
 type HolderState = "has the data" | "responds" | "lost";
 
-/** A non-holder's part of a deleted replicated volume: a standby's copy, or snapshots. */
+/**
+ * Whether the entry is a secondary part of a deleted replicated volume: a copy or snapshots on a node other than the
+ * holder.
+ */
 export const isPart = ({ reason, storage }: TrashEntry): boolean => reason === "replaced" && storage === poolStorage;
 
 /** Identifies the data: the UID of its deleted claim, which all parts share, or else the entry's ID. */
@@ -46,7 +51,7 @@ function destructionOf(entry: TrashEntry, { isEmpty, holder }: Evidence): Planne
   if (isEmpty === true || entry.reason === "moved") return replacedBy(target.timeMs, true);
   const { replacement } = displacementOf(entry);
   if (replacement !== undefined) return replacedBy(replacement.timeMs, false);
-  // This includes the restores of earlier releases, which did not record the replacement.
+  // This includes restores by older Wherry releases, which did not record the replacement.
   if (entry.pool?.hasKeptData || (entry.reason !== "deleted" && !isPart(entry)))
     return replacedBy(target.timeMs, false);
   if (!isPart(entry)) return { target, remaining: [], isReleased: true };
@@ -60,8 +65,8 @@ export function whyKeepEntry(entry: TrashEntry, evidence: Evidence): KeepReason 
 }
 
 /**
- * The order under disk pressure: 0 if there is another good copy, 1 if there is an older backup, 2 if there is
- * nothing else, and undefined if the entry must be kept.
+ * Ranks an entry for purging under disk pressure, lowest first: 0 if there is another good copy, 1 if there is an older
+ * backup, and 2 if there is nothing else. Returns undefined if the entry must be kept.
  */
 export function dispensability(entry: TrashEntry, evidence: Evidence): number | undefined {
   const destruction = destructionOf(entry, evidence);

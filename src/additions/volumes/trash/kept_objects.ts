@@ -1,6 +1,6 @@
 /**
- * The objects of a deleted namespace or claim, compressed and stored in Secrets in kube-system. They are therefore
- * replicated, encrypted at rest and re-encrypted by a key rotation like any other Secret.
+ * Stores the API objects of a deleted namespace or claim for `wherry undelete`. They are compressed into Secrets in
+ * kube-system, so they are replicated, encrypted at rest and re-encrypted by a key rotation like any other Secret.
  */
 import { gunzipSync, gzipSync } from "node:zlib";
 import { z } from "zod";
@@ -54,7 +54,10 @@ export function packContents(contents: KeptContents): Uint8Array {
   return gzipSync(stringifyJson(contents), { level: 1 });
 }
 
-/** The first part holds the summary and is written last, so a record with a summary is complete. */
+/**
+ * Saves a record as one or more Secrets. The first Secret contains the summary and is written last, so a record with a
+ * summary is complete.
+ */
 export async function saveKept(
   client: Client,
   about: Omit<KeptSummary, "version" | "parts" | "bytes">,

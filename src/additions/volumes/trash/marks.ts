@@ -1,4 +1,4 @@
-/** The annotations on PersistentVolumes that an undelete reads and writes. */
+/** The annotations on PersistentVolumes that `wherry undelete` reads and writes. */
 import { z } from "zod";
 import { usedWithAnnotation } from "../../wherry_api/storage/used_with.ts";
 import { Replacement } from "./trash.ts";
@@ -7,15 +7,15 @@ interface Annotated {
   readonly metadata: { readonly annotations?: Readonly<Record<string, string>> | undefined };
 }
 
-/** The operation of an undelete's holds. */
+/** The operation name in the holds that an undelete puts on volumes to keep pods from using them. */
 export const undeleteOperation = "undelete";
 
-/** On a re-created volume until its data is back, so that an interrupted undelete can be finished. */
+/** Set on a re-created volume until its data is back, so that an interrupted undelete can be finished. */
 export const recoveryAnnotation = "wherry.io/undeleting";
 const Recovery = z.object({ nodeName: z.string(), id: z.string(), path: z.string() });
 export type Recovery = z.infer<typeof Recovery>;
 
-/** On a volume whose data came out of the trash. Names are reused, so this is how that data is recognized. */
+/** Set on a volume whose data came out of the trash. It identifies that data, because volume names can be reused. */
 export const originAnnotation = "wherry.io/undeleted";
 const Origin = z.object({
   /** The `dataKeyOf` of the data, followed by its keys from earlier undeletes, for nodes that have been down since. */
@@ -28,7 +28,9 @@ const Origin = z.object({
 });
 export type Origin = z.infer<typeof Origin>;
 
-/** On a volume whose claim an undelete is about to delete. No user released that data, so the trash keeps it. */
+/**
+ * Set on a volume whose claim an undelete is about to delete. The user did not delete that data, so the trash keeps it.
+ */
 export const replacedAnnotation = "wherry.io/replaced";
 const Replaced = z.object({ replacement: Replacement, group: z.string() });
 export type Replaced = z.infer<typeof Replaced>;

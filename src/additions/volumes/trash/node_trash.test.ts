@@ -128,7 +128,7 @@ test("a retention of 0 deletes data at once", () =>
     expect(await files.list(base)).toEqual([]);
   }));
 
-test("displaced data is never purged, and under disk pressure data with another copy is purged first", () =>
+test("data that an operation replaced is never purged, and under disk pressure data with another copy is purged first", () =>
   simulate(1, async (sim) => {
     const { clock, now, files, directories, diskStats, start, names } = await setUp(sim, hourMs);
     const trash = start();

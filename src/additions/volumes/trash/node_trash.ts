@@ -1,4 +1,7 @@
-/** The trash of this node. DESIGN.md describes its layout on disk and the order of its writes. */
+/**
+ * Implements this node's trash, which keeps deleted and replaced volume data for a while so that `wherry undelete` can
+ * restore it. DESIGN.md describes its layout on disk and the order of its writes.
+ */
 
 import { z } from "zod";
 import { type Clock, sleep } from "../../../env/clock.ts";
@@ -41,14 +44,14 @@ export interface NodeTrashOptions {
   readonly retentionMs: number;
   /** The kubelet's eviction thresholds. */
   readonly thresholds: readonly Threshold[];
-  /** The entries of another node. Rejects if that node does not respond. */
+  /** Lists the trash entries of another node. Throws if that node does not respond. */
   readonly listOnNode?: ((nodeName: string) => Promise<readonly TrashEntry[]>) | undefined;
   /** Called after data was deleted before its retention had passed, because its disk is short of space. */
   readonly onPurgedEarly?: ((entry: TrashEntry, hasOtherCopy: boolean) => void) | undefined;
 }
 
 export const trashDirectoryName = ".trash";
-/** In the data directory: the other directories that have a trash. */
+/** The name of the file in the data directory that lists the other directories with a trash. */
 export const trashIndexName = "trash.json";
 export const TrashIndex = z.object({ version: z.literal(1), baseDirectories: z.array(z.string()) });
 
@@ -69,7 +72,7 @@ const placeholderFor = (path: string) =>
 export class NodeTrash implements Trash {
   readonly #options: NodeTrashOptions;
   readonly #storages = new Map<string, TrashStorage>();
-  /** By entry ID, and by "index" for the index file. */
+  /** The lock keys are entry IDs, and "index" for the index file. */
   readonly #mutex = new KeyedMutex();
   readonly #expiry: Expiry;
   /** Aborted by `put`, to wake the loop, which does not poll an empty trash. */
@@ -224,7 +227,7 @@ export class NodeTrash implements Trash {
     }
   }
 
-  /** It is not an error if the entry does not exist. */
+  /** Permanently deletes an entry. It does nothing if the entry does not exist. */
   async purge(id: string): Promise<void> {
     const entry = (await this.#records()).find((each) => each.id === id);
     if (entry !== undefined) await this.#purge(entry, "requested");
@@ -236,7 +239,10 @@ export class NodeTrash implements Trash {
     return first !== undefined;
   }
 
-  /** Purges entries, the most dispensable first, while their own file system is below the threshold. Never rejects. */
+  /**
+   * Purges entries, the least valuable first, while their file system has less free space than the threshold. It never
+   * throws.
+   */
   async relieve(threshold: Threshold): Promise<void> {
     if (conditionOf(threshold.signal) !== "DiskPressure") return;
     await this.#logFailure(async () => {

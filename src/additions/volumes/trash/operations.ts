@@ -1,4 +1,4 @@
-/** The operations on a node's trash, and their handlers. */
+/** The requests that list, recover and purge the entries in a node's trash, and the node's handlers for them. */
 import { z } from "zod";
 import type { Client } from "../../../client/client.ts";
 import { abortAfter, type Clock } from "../../../env/clock.ts";
@@ -15,7 +15,7 @@ import { Replacement, TrashEntry } from "./trash.ts";
 
 const TrashListing = z.object({
   retentionMs: z.number(),
-  /** Absent on a node of an earlier release, which lets all data expire and cannot swap it. */
+  /** Absent if the node runs an older Wherry release, which lets all data expire and cannot swap it. */
   keepsData: z.boolean().optional(),
   entries: z.array(
     TrashEntry.extend({
@@ -50,7 +50,7 @@ export const purgeFromTrash: Operation<{ readonly id: string }, object> = {
 
 const SwapRequest = z.object({ id: z.string(), volumeName: z.string(), group: z.string(), replacement: Replacement });
 
-/** Exchanges an entry with the directory of a volume that an undelete holds. */
+/** Exchanges a trash entry with a volume's directory. An undelete must have put a hold on the volume. */
 export const swapWithTrash: Operation<z.infer<typeof SwapRequest>, object> = {
   name: "trash-swap",
   allowed: "admins",
@@ -60,7 +60,7 @@ export const swapWithTrash: Operation<z.infer<typeof SwapRequest>, object> = {
 
 const listTimeoutMs = 5000;
 
-/** Rejects if the node does not respond within a few seconds. */
+/** Lists a node's trash. Throws if the node does not respond within a few seconds. */
 export async function readTrashOf(
   { caller, clock }: { readonly caller: NodeCaller; readonly clock: Clock },
   nodeName: string,

@@ -1,4 +1,4 @@
-/** Moves what a node's pool has of a deleted replicated volume to the trash. */
+/** Moves a deleted replicated volume's data and snapshots from the node's pool (its btrfs file system) to the trash. */
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
@@ -13,7 +13,8 @@ export async function trashPoolVolume(
 ): Promise<void> {
   const { name } = volume.metadata;
   const { user, kept } = snapshotPrefixes;
-  // `volumes` rejects if the pool is missing. The trash alone would treat that as a volume that is already gone.
+  // `pool.volumes` throws if the pool is missing. Without this check, the trash would treat that as a volume that is
+  // already gone.
   if (!(await pool.volumes()).includes(name)) return;
   const isHolder = replicaRecordOf(volume)?.holder === nodeName;
   const snapshots = await pool.snapshots(name);

@@ -1,18 +1,21 @@
-/** One node's trash: the data of deleted volumes, and data that a restore, move or rollback replaced. */
+/**
+ * The interface of a node's trash. It keeps the data of deleted volumes, and data that a restore, move or rollback
+ * replaced, so that `wherry undelete` can restore it.
+ */
 import { z } from "zod";
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { isRecord } from "../../../lib/record.ts";
 
 /**
- * "deleted" is only for the authoritative copy of a deleted volume. "replaced" is for data that an undelete replaced,
- * and for the parts of a deleted replicated volume on other nodes than its holder.
+ * Why data is in the trash. "deleted" is used only for the main copy of a deleted volume. "replaced" is used for data
+ * that an undelete replaced, and for a deleted replicated volume's copies on nodes other than the one that served it.
  */
 export type TrashReason = "deleted" | "restored" | "moved" | "replaced";
 
-/** The name of the pool's TrashStorage. */
+/** The name of the TrashStorage for replicated volumes, which are stored in the node's btrfs pool. */
 export const poolStorage = "pool";
-/** The name of the TrashStorage of image volumes. */
+/** The name of the TrashStorage for the Docker volumes that store an image's VOLUME paths. */
 export const dockerStorage = "docker-volume";
 
 /** Describes the unrelated data that took an entry's place. */
@@ -53,7 +56,7 @@ export interface TrashItem {
   /** Set instead of `volume` for a host path. `wherry undelete` swaps the data back to `path`. */
   readonly hostPath?: z.infer<typeof HostPath> | undefined;
   readonly replacement?: Replacement | undefined;
-  /** The same text for all data that one operation displaced from one group. An undelete brings all of it back. */
+  /** An ID shared by all data that one operation replaced together. An undelete restores all of it. */
   readonly group?: string | undefined;
   readonly pool?: z.infer<typeof PoolContents> | undefined;
   /** The name of a TrashStorage (default: a plain directory). */
@@ -77,7 +80,7 @@ export const TrashEntry = z.object({
   /** Where the data is. */
   path: z.string(),
   trashedAtMs: z.number(),
-  /** For a host path, a placeholder without a claim, because earlier releases require this field. */
+  /** For a host path this is a placeholder without a claim, because older Wherry releases require the field. */
   volume: z.custom<Observed<PersistentVolume>>(isVolume),
   hostPath: HostPath.optional(),
   replacement: Replacement.optional(),
@@ -100,9 +103,9 @@ export interface TrashStorage {
 
 export interface Trash {
   /**
-   * Renames the data into the trash, durably. If the trash is turned off, data that need not be kept is deleted.
-   * Resolves to undefined in that case, and if `path` does not exist, so an interrupted call can be repeated. Rejects,
-   * and leaves the data where it is, if something is mounted at or below `path`.
+   * Durably renames the data into the trash, and returns its entry. If the trash is turned off, data that need not be
+   * kept is deleted instead. Returns undefined in that case, and also if `path` does not exist, so an interrupted call
+   * can be repeated. Throws, and leaves the data where it is, if something is mounted at or below `path`.
    */
   put(item: TrashItem): Promise<TrashEntry | undefined>;
   /** Oldest first. */
@@ -116,6 +119,8 @@ export interface Trash {
   markRestored(claimUid: string): Promise<void>;
   /** Permanently deletes the most dispensable entry below `directory`. Resolves to false if all must be kept. */
   purgeOldest(directory: string): Promise<boolean>;
-  /** Call this at startup. Entries of a storage that is not registered are kept. */
+  /**
+   * Registers a kind of storage. Call this at startup. Entries of a storage that is not registered are never purged.
+   */
   registerStorage(name: string, storage: TrashStorage): void;
 }

@@ -1,4 +1,8 @@
-/** Brings back a deletion and its group. Every step can be repeated, and nothing changes until all checks pass. */
+/**
+ * Implements `wherry undelete`: restores a deleted namespace, claim or host path from the trash, together with the
+ * other data that the same pods used. Nothing changes until all checks pass, and every step is safe to repeat. While
+ * data is replaced, a hold (an annotation on the volume) keeps pods from using it.
+ */
 import { useFormat } from "../../../client/stored_formats.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
@@ -38,7 +42,10 @@ import { isClaim, type KeptObject, metadataOf, objectsToCreate } from "./undelet
 
 export type { UndeleteRequest };
 
-/** Resolves to whether everything came back. Otherwise the deletion stays listed, so the command can be repeated. */
+/**
+ * Runs the undelete, and returns whether everything was restored. If not, the deletion stays listed, so the command can
+ * be repeated.
+ */
 export async function undelete(context: UndeleteContext, request: UndeleteRequest): Promise<boolean> {
   const { client } = context;
   await awaitDeletion(context, request);

@@ -1,4 +1,4 @@
-/** The checks that run before an undelete changes anything. Pure. */
+/** The checks that run before `wherry undelete` changes anything. They do no I/O. */
 
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import { workloadsOf } from "../../inventory/workloads.ts";

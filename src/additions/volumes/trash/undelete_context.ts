@@ -7,11 +7,14 @@ import type { Deletion } from "./deletions.ts";
 export interface UndeleteRequest extends Pick<Deletion, "kind" | "namespace" | "name"> {
   /** Required if the name was deleted more than once. */
   readonly id?: string | undefined;
-  /** Replaces the data that has the same identity now, and restarts its pods. That data is kept in the trash. */
+  /**
+   * Replace the data of an existing claim or path with the same name, and restart its pods. The replaced data is kept
+   * in the trash.
+   */
   readonly replace?: boolean | undefined;
-  /** Goes on if data or objects are missing. A claim without its data stays Pending. */
+  /** Continue even if data or objects are missing. A claim without its data stays Pending. */
   readonly partial?: boolean | undefined;
-  /** Goes on although a workload's volumes would be from different instants. */
+  /** Continue even if a workload's volumes would be from different points in time. */
   readonly allowMixed?: boolean | undefined;
   /** Creates a workload although another one has taken over its data. */
   readonly allowSecondWriter?: boolean | undefined;

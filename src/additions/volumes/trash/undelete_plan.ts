@@ -1,4 +1,6 @@
-/** Finds out what an undelete has to bring back, and how. It changes nothing. */
+/**
+ * Works out what `wherry undelete` has to restore from the trash, and how. It reads the cluster but changes nothing.
+ */
 
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
@@ -36,14 +38,14 @@ export interface Source {
 }
 
 export interface UndeletePlan extends Omit<GroupPlan, "along"> {
-  /** The first is the requested one. The others belong to its group. */
+  /** The first source is the one that the user requested. The others are data that the same pods used. */
   readonly sources: readonly [Source, ...Source[]];
   readonly claims: readonly PlannedClaim[];
   readonly trash: TrashContents;
   readonly present: Present;
 }
 
-/** The trash does not have the requested data. */
+/** Thrown if the trash does not have the requested data. */
 export class NotInTrashError extends Error {}
 
 export async function planUndelete(context: UndeleteContext, request: UndeleteRequest): Promise<UndeletePlan> {
@@ -185,7 +187,7 @@ async function readSource(
   const wanted = claimsIn(objects)
     .filter(({ spec }) => spec.volumeName)
     .map((claim) => {
-      // An earlier release recorded the entry's ID for a deletion without objects.
+      // For a deletion without saved objects, an older Wherry release recorded the trash entry's ID.
       const entry = kind === "pvc" ? deletion.entries.find(({ id }) => id === deletion.id) : undefined;
       const recorded = kept.claims.find(({ name }) => name === claim.metadata.name)?.uid ?? claim.metadata.uid;
       const oldVolume = volumeOfClaim(claim, volumes) ?? entry?.volume;

@@ -1,4 +1,4 @@
-/** The changes that an undelete makes to one claim and its volume. Each can be repeated. */
+/** The changes that `wherry undelete` makes to one claim and its volume. Each is safe to repeat. */
 import { describeError } from "../../../env/log.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
@@ -22,7 +22,10 @@ export const annotate = ({ client }: UndeleteContext, name: string, annotations:
 export const volumeNameOf = ({ claim, plan }: PlannedClaim): string =>
   "volume" in plan ? plan.volume.metadata.name : (claim.spec.volumeName ?? "");
 
-/** Leaves a volume that has the data and is reserved for the claim's name. With `hold`, no pod can start on it. */
+/**
+ * Ensures that a volume exists that has the data and is reserved for the claim's name. If `hold` is given, the volume
+ * is annotated so that no pod can start on it.
+ */
 export async function restoreVolume(context: UndeleteContext, planned: PlannedClaim, hold: HoldRequest | undefined) {
   const { client, caller, clock } = context;
   const { claim, current, plan } = planned;
@@ -70,7 +73,10 @@ export async function restoreVolume(context: UndeleteContext, planned: PlannedCl
   await annotate(context, name, { [recoveryAnnotation]: null });
 }
 
-/** The volume must be held, and its pods stopped. */
+/**
+ * Replaces an existing volume's data with the data from the trash. The volume must have a hold, and its pods must be
+ * stopped.
+ */
 export async function swapData(context: UndeleteContext, planned: PlannedClaim, replaced: Replaced): Promise<void> {
   const { plan } = planned;
   if (plan.action !== "swap") return;

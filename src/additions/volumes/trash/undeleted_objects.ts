@@ -1,4 +1,7 @@
-/** Decides which deleted objects are kept, and in which form they are created again. Pure. */
+/**
+ * Decides which API objects of a deletion are saved for `wherry undelete`, and in which form they are re-created. These
+ * functions do no I/O.
+ */
 
 import type { PersistentVolumeClaim } from "../../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../../kinds/kind.ts";

@@ -50,7 +50,7 @@ export interface Forecast {
     readonly name: string;
     readonly notBeforeMs: number;
     readonly notAfterMs: number;
-    /** The command that renews the certificate. */
+    /** The command to suggest to the user if the certificate is invalid or about to expire. */
     readonly command: string;
   }[];
 }

@@ -1,6 +1,6 @@
 /**
  * Detects objects that a deploy would take over from another deployment, and reports them as hazards that the user must
- * confirm. "Owner" here means whoever deploys an object (a user or a Git source), not an ownerReference. A deployment's
+ * confirm. "Owner" here means the user or Git source that deploys an object, not an ownerReference. A deployment's
  * "record" lists the objects that it applied.
  */
 import { shortName } from "../../../../client/rest/object.ts";

@@ -33,25 +33,25 @@ describe.skipIf(!hasDocker)("freezing a container (needs Docker)", () => {
     await rm(directory, { recursive: true });
   }, 60_000);
 
-  test("it is thawed when the work fails", async () => {
+  test("unpauses the container if the work fails", async () => {
     const work = async () => Promise.reject(new Error(`paused: ${await isPaused()}`));
     await expect(freezer().whileFrozen([container.id], 60_000, work)).rejects.toThrow("paused: true");
     expect(await isPaused()).toBe(false);
   }, 60_000);
 
-  test("the call fails if the container was thawed during the work", async () => {
+  test("throws if the container was unpaused during the work", async () => {
     const frozen = freezer().whileFrozen([container.id], 60_000, () => container.unpause());
     await expect(frozen).rejects.toThrow("was thawed or stopped");
   }, 60_000);
 
-  test("two callers that freeze it at once both find it frozen", async () => {
+  test("keeps the container paused for each of two concurrent callers", async () => {
     const shared = freezer();
     const freeze = () => shared.whileFrozen([container.id], 60_000, isPaused);
     expect(await Promise.all([freeze(), freeze()])).toEqual([true, true]);
     expect(await isPaused()).toBe(false);
   }, 60_000);
 
-  test("the guard thaws it when Wherry is killed", async () => {
+  test("a helper process unpauses the container if Wherry is killed", async () => {
     const script = `
       import { dockerFreezer } from "./freezer.ts";
       import { realClock } from "../../../../env/real/clock.ts";
@@ -63,7 +63,7 @@ describe.skipIf(!hasDocker)("freezing a container (needs Docker)", () => {
     while (await isPaused()) await Bun.sleep(100);
   }, 60_000);
 
-  test("the next start thaws it if the guard was killed too, but a user's pause is left alone", async () => {
+  test("recovery unpauses only the containers that Wherry paused", async () => {
     await container.pause();
     await freezer().whileFrozen([container.id], 60_000, async () => {});
     await freezer().recover();

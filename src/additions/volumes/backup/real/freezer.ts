@@ -1,4 +1,6 @@
-/** Freezes containers with `docker pause`, under a guard process that thaws them if Wherry cannot. */
+/**
+ * Freezes containers with `docker pause`. A separate "guard" process thaws (unpauses) them if Wherry crashes or hangs.
+ */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFile, rename, rm, writeFile } from "node:fs/promises";
@@ -14,18 +16,21 @@ export interface FreezerOptions {
   readonly clock: Clock;
   /** The file that lists the containers while they are frozen. */
   readonly statePath: string;
-  /** Runs `thawContainers` in a new process. The Docker host and the container IDs are appended. */
+  /** The command that runs `thawContainers` in a new process. The Docker host and the container IDs are appended. */
   readonly thawCommand: { readonly executable: string; readonly args: readonly string[] };
 }
 
 const guardMarginSeconds = 10;
 const thawAttempts = 3;
-/** How long the time of a thaw is remembered for `wasPausedSince`. It is longer than any probe takes. */
+/**
+ * How long to remember when a container was thawed, for `wasPausedSince`. This is longer than any container probe
+ * takes.
+ */
 const thawHistoryMs = 3_600_000;
 /**
- * The guard waits in `cat`, which exits when Wherry does because its input is then closed. It ignores SIGTERM, because
- * systemd sends that to the remaining processes of a crashed service. `sleep 1` lets a pause request that Wherry had
- * already sent reach Docker before the guard thaws the containers.
+ * The guard's shell script. It blocks in `cat`, which exits when Wherry exits, because its standard input is then
+ * closed. It ignores SIGTERM, which systemd sends to the remaining processes of a crashed service. `sleep 1` lets an
+ * in-flight pause request reach Docker before the guard thaws the containers.
  */
 const guardScript = `trap '' TERM HUP INT; timeout --foreground -s KILL "$0" cat >/dev/null; sleep 1; exec "$@"`;
 
@@ -40,7 +45,7 @@ async function isPaused(docker: DockerConnection, id: string): Promise<boolean> 
   }
 }
 
-/** Resolves to the number of containers that were paused. */
+/** Unpauses the containers, and returns how many of them were paused. */
 export async function thawContainers(dockerHost: string, ids: readonly string[], clock: Clock): Promise<number> {
   const docker = new DockerConnection(dockerHost, clock);
   const thaw = async (id: string) => {
@@ -57,7 +62,7 @@ export async function thawContainers(dockerHost: string, ids: readonly string[],
   return (await allFinished(ids.map(thaw))).filter(Boolean).length;
 }
 
-/** Like Promise.all, but waits for every promise before it rejects. */
+/** Like Promise.all, but waits for every promise before it throws. */
 async function allFinished<T>(work: readonly Promise<T>[]): Promise<T[]> {
   await Promise.allSettled(work);
   return Promise.all(work);
@@ -146,7 +151,7 @@ export function dockerFreezer({ dockerHost, clock, statePath, thawCommand }: Fre
     async recover() {
       const text = await readFile(statePath, "utf8").catch(() => undefined);
       if (text === undefined) return;
-      // The file is not synced, because no container survives a power cut. It can therefore be empty.
+      // The file may be empty, because it is not fsynced. That is safe, because no container survives a power failure.
       await thawContainers(dockerHost, text.match(/[0-9a-f]{64}/g) ?? [], clock);
       await rm(statePath, { force: true });
     },

@@ -1,4 +1,4 @@
-/** Loads the restic adapter on first use, so that a process that takes no backups does not pay for it. */
+/** Imports the restic adapter on first use, to save memory and startup time in a process that takes no backups. */
 import type { Restic, ResticRepository } from "../restic.ts";
 
 export function lazyRestic(options: { readonly cacheDirectory?: string } = {}): Restic {

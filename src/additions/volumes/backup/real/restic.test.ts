@@ -51,7 +51,7 @@ describe.skipIf(Bun.which(program) === null)("a repository (needs restic)", () =
   }, 60_000);
   afterAll(() => rm(to, { recursive: true, force: true }));
 
-  test("restores a volume with its root's mode and its links, and without excluded names", async () => {
+  test("restores a volume with its permissions and symlinks, omitting excluded names", async () => {
     await open().restore(snapshot, `${to}/whole`);
     const root = `${to}/whole/${snapshot.root}`;
     expect((await stat(root)).mode & 0o777).toBe(0o750);
@@ -59,13 +59,13 @@ describe.skipIf(Bun.which(program) === null)("a repository (needs restic)", () =
     expect(await readdir(`${root}/ab`)).toEqual(["file"]);
   }, 60_000);
 
-  test("restores one path, treats it literally, and fails if it does not exist", async () => {
+  test("restores a single path literally, and fails if it does not exist", async () => {
     await open().restore(snapshot, `${to}/part`, { path: "a*" });
     expect(await readdir(`${to}/part/${snapshot.root}`)).toEqual(["a*"]);
     expect(await codeOf(open().restore(snapshot, `${to}/part`, { path: "absent" }))).toBe("NotFound");
   }, 60_000);
 
-  test("restores sparse files with their holes, and does not count the holes as space", async () => {
+  test("preserves the holes of sparse files when restoring and sizing them", async () => {
     const source = `${to}/sparse`;
     await mkdir(`${source}/in [1]`, { recursive: true, mode: 0o751 });
     const sizes = { "in [1]/large": 40e6, small: 5e6 };
@@ -116,7 +116,7 @@ describe.skipIf(Bun.which(program) === null)("a repository (needs restic)", () =
     expect(Buffer.concat(await Array.fromAsync(open().dump(dumps[0] as Snapshot))).equals(content)).toBe(true);
   }, 60_000);
 
-  test("tells a missing directory, a missing repository and a wrong password apart", async () => {
+  test("distinguishes a missing directory, a missing repository and a wrong password", async () => {
     expect(await codeOf(open().backUpDirectory(`${to}/absent`, { tags: [] }))).toBe("NotFound");
     expect(await codeOf(open({ password: "another" }).unlock())).toBe("NoRepository");
     const other = repositoryLocation({ to, password: "another" });
@@ -132,7 +132,7 @@ describe.skipIf(Bun.which(program) === null)("a repository (needs restic)", () =
     expect(await codeOf(limited.backUpStream("dump", endless, { tags: [] }))).toBe("OutOfMemory");
   }, 60_000);
 
-  test("clears the lock of a killed restic, and finds a flipped bit", async () => {
+  test("removes the stale lock of a killed restic, and detects a corrupted pack file", async () => {
     const location = repositoryLocation({ to, password });
     const env = { RESTIC_REPOSITORY: location, RESTIC_PASSWORD: password };
     const before = await readdir(`${location}/locks`);

@@ -1,4 +1,4 @@
-/** The `Restic` interface on the restic program. It works with restic 0.14 and later. */
+/** Implements the `Restic` interface by running the restic binary, version 0.14 or later. */
 import { execFile } from "node:child_process";
 import { realpath } from "node:fs/promises";
 import { basename, dirname } from "node:path";
@@ -30,9 +30,9 @@ import {
 } from "./sparse_files.ts";
 
 export interface ResticOptions {
-  /** Without a cache, restic downloads the repository's metadata for each command. */
+  /** restic's cache directory. Without a cache, restic downloads the repository's metadata for each command. */
   readonly cacheDirectory?: string | undefined;
-  /** Default: "restic", from the PATH. */
+  /** The restic binary (default: "restic", from the PATH). */
   readonly program?: string | undefined;
 }
 
@@ -78,7 +78,7 @@ const Summary = z.object({
 const lockAttempts = 12;
 const lockRetryMs = 5000;
 
-/** Makes a path match only itself in one of restic's patterns. */
+/** Escapes a path so that it is matched literally in a restic pattern. */
 const escapePattern = (path: string) => path.replace(/[\\*?[\]]/g, "\\$&");
 
 function pathIn({ root }: Snapshot, path: string): string {
@@ -91,7 +91,7 @@ function parseLine(line: string): unknown {
   try {
     return JSON.parse(line.slice(line.search(/[[{]/)));
   } catch {
-    // Older releases print plain text for some commands, in spite of --json.
+    // Older restic versions print plain text for some commands, despite --json.
     return undefined;
   }
 }
@@ -101,11 +101,14 @@ type Invocation = Partial<Pick<ResticCommand, "cwd" | "input" | "signal" | "onIn
 
 interface Holes {
   readonly files: readonly SparseFile[];
-  /** The sparse files that are written from `restic dump`. Undefined if this restic can write holes itself. */
+  /**
+   * The sparse files that must be restored by streaming `restic dump`. Undefined if this restic version supports
+   * `--sparse`.
+   */
   readonly streamed: readonly StreamedFile[] | undefined;
 }
 
-/** The flags that select `wanted`, or everything if it is undefined, without the files at `skipped`. */
+/** Returns the flags that restore `wanted` (or everything, if it is undefined), except the paths in `skipped`. */
 function restoreFilter(wanted: string | undefined, skipped: readonly string[]): string[] {
   if (wanted === undefined) return skipped.map((path) => `--exclude=${escapePattern(path)}`);
   if (!skipped.includes(wanted))
@@ -115,7 +118,7 @@ function restoreFilter(wanted: string | undefined, skipped: readonly string[]): 
 }
 
 class OpenRepository implements ResticRepository {
-  /** By snapshot ID. */
+  /** The sparse files of each snapshot, cached by snapshot ID. */
   readonly #holes = new Map<string, Holes>();
   readonly #connection: Connection;
   #version: Promise<string> | undefined;
@@ -185,7 +188,7 @@ class OpenRepository implements ResticRepository {
       this.#holesOf(snapshot),
     ]);
     const holeBytes = (streamed ?? files).reduce((sum, file) => sum + file.holeBytes, 0);
-    // Do not go down to zero or below: the holes of a file with several hard links may be counted more than once.
+    // Keep the result positive: the holes of a file with several hard links may be counted more than once.
     return Math.max(Math.min(holeBytes, 1), z.object({ total_size: z.number() }).parse(stats).total_size - holeBytes);
   }
 
@@ -201,7 +204,8 @@ class OpenRepository implements ResticRepository {
     const directory = await realpath(requestedPath).catch(() => undefined);
     if (directory === undefined || directory === "/")
       throw new ResticError("NotFound", `${requestedPath} does not exist, or is /`);
-    // restic matches patterns against absolute paths, so an unanchored one could match a parent of the volume.
+    // Anchor each pattern to the directory, because restic matches absolute paths, so a pattern could otherwise match a
+    // parent of the volume.
     const excludes = (options.excludes ?? []).map(
       (pattern) => `--exclude=${escapePattern(directory)}${pattern.startsWith("/") ? "" : "/**/"}${pattern}`,
     );
@@ -271,7 +275,7 @@ class OpenRepository implements ResticRepository {
     return document ?? null;
   }
 
-  /** If the repository is locked, clears stale locks, and waits up to a minute for the others. */
+  /** Runs a restic command. If the repository is locked, removes stale locks and retries for up to a minute. */
   async #run(args: readonly string[], invocation: Invocation = {}, onMessage?: (message: unknown) => void) {
     for (let attempt = 1; ; attempt++)
       try {

@@ -17,7 +17,10 @@ export interface ResticCommand {
   readonly cwd?: string;
   readonly input?: AsyncIterable<Uint8Array>;
   readonly signal: AbortSignal;
-  /** Accepts exit code 3, with which `restic backup` reports files that it could not read. */
+  /**
+   * If set, exit code 3 is not an error and calls this function. `restic backup` uses that code if some files could not
+   * be read.
+   */
   readonly onIncomplete?: (stderr: string) => void;
 }
 
@@ -25,8 +28,8 @@ const stderrBytes = 16 * 1024;
 const monitorMs = 500;
 const stallMs = 15 * 60_000;
 /**
- * How long restic has to remove its lock after SIGINT. It is then killed and no longer awaited, because a process on a
- * hung file system may never exit.
+ * How long restic gets to remove its lock after SIGINT. After that it is killed and no longer awaited, because a
+ * process on a hung file system may never exit.
  */
 const killAfterMs = 5000;
 const inheritedVariables = /^(PATH|TMPDIR|SSL_CERT_(FILE|DIR)|(HTTPS?|NO)_PROXY|(https?|no)_proxy)$/;
@@ -76,7 +79,8 @@ class ResticProcess {
       RESTIC_PROGRESS_FPS: "1",
       GOMEMLIMIT: String(Math.floor(limitBytes * 0.7)),
     };
-    // Kill restic when Wherry exits. Otherwise it could finish a snapshot tagged as frozen after the pods were thawed.
+    // Kill restic when Wherry exits. Otherwise it could finish a snapshot that is tagged as consistent after the paused
+    // pods have resumed.
     const argv = ["--pdeathsig", "KILL", "--", program, ...cache, ...backend.flags, ...caFlags, ...args];
     const child = spawn("setpriv", argv, { cwd, env, stdio: [input ? "pipe" : "ignore", "pipe", "pipe"] });
     this.#command = command;
@@ -96,7 +100,7 @@ class ResticProcess {
       this.#hasExited = true;
       clearInterval(monitor);
     });
-    // If the host runs out of memory, the kernel kills restic rather than a pod.
+    // Make restic the OOM killer's first choice, so that pods are spared.
     void writeFile(`/proc/${child.pid}/oom_score_adj`, "1000").catch(() => undefined);
     if (input !== undefined) void this.#feed(input);
   }
@@ -128,7 +132,10 @@ class ResticProcess {
     void this.#exit.promise.then(() => clearTimeout(timer));
   }
 
-  /** Standard input is closed only after complete content, because restic saves whatever it has read by then. */
+  /**
+   * Pipes the input to restic. Standard input is closed only if the input is complete, because restic saves whatever it
+   * has read at end of file.
+   */
   async #feed(input: AsyncIterable<Uint8Array>): Promise<void> {
     const { stdin } = this.#child;
     if (stdin === null) return;
@@ -163,7 +170,7 @@ class ResticProcess {
         const message = `restic ${args[0]} exceeded its memory limit of ${wholeMebibytes(limitBytes)}Mi: raise --memory-limit`;
         this.stop(new ResticError("OutOfMemory", message));
       }
-      // Progress reports and lock renewals alone stay below these amounts.
+      // Count only activity above these thresholds, which progress reports and lock renewals alone do not reach.
       if (readBytes > lastActivity.readBytes + 1e6 || cpuTicks > lastActivity.cpuTicks + 500)
         lastActivity = { atMs: performance.now(), readBytes, cpuTicks };
       else if (performance.now() - lastActivity.atMs > stallMs) {

@@ -1,6 +1,6 @@
 /**
- * Keeps the holes of sparse files through a restore. restic does not record holes, but it cuts a run of zeros into
- * identical blobs, so the references to that blob show which files have holes, and how large they are.
+ * Preserves the holes of sparse files in a restore. restic does not record holes, but it splits runs of zeros into
+ * identical blobs, so the references to that all-zero blob show which files have holes and how large the holes are.
  */
 import { createHash } from "node:crypto";
 import { chmod, chown, link, lstat, mkdir, open } from "node:fs/promises";
@@ -18,7 +18,7 @@ export const zeroBlobId = (): string => createHash("sha256").update(Buffer.alloc
 export interface SparseFile {
   /** The file's path in the snapshot, starting with "/". */
   readonly path: string;
-  /** The ID of its directory's tree. */
+  /** The restic tree ID of the file's directory. */
   readonly tree: string;
   readonly holeBytes: number;
 }
@@ -26,7 +26,8 @@ export interface SparseFile {
 const Match = z.object({ path: z.string(), parent_tree: z.string() });
 
 /**
- * Reads the output of `restic find --json --blob`: one line, with an object for each reference, that can be very long.
+ * Parses the output of `restic find --json --blob` incrementally. The output is a single line that can be very long,
+ * with one object per reference.
  */
 export async function readSparseFiles(output: AsyncIterable<Uint8Array>): Promise<SparseFile[]> {
   const counts = new Map<string, number>();
@@ -61,7 +62,7 @@ const TreeNode = z.object({
   extended_attributes: z.array(z.unknown()).nullish(),
 });
 
-/** A file that is written from `restic dump`, with the paths of all its hard links. */
+/** A file that is restored by streaming `restic dump`, with the paths of all its hard links. */
 export interface StreamedFile {
   readonly paths: readonly string[];
   readonly node: z.infer<typeof TreeNode>;
@@ -69,14 +70,15 @@ export interface StreamedFile {
 }
 
 /**
- * Only files with at least this many bytes of holes are streamed, because each needs its own run of restic. The limit
- * keeps out PostgreSQL log segments, of which there can be hundreds.
+ * The minimum total hole size for streaming a file. Each streamed file needs its own restic process, so this excludes
+ * PostgreSQL WAL segments, of which there can be hundreds.
  */
 const streamedHoleBytes = 16 * 1024 ** 2;
 
 /**
- * restic 0.14 allocates every file in full, which may exceed the disk or the volume's quota. Files with large holes
- * therefore bypass it, unless they have extended attributes, which only restic can write.
+ * Selects the files to stream instead of restoring them normally. restic 0.14 allocates every file in full, which may
+ * exceed the disk or the volume's quota. Files with large holes are therefore streamed, unless they have extended
+ * attributes, which only restic can write.
  */
 export async function chooseStreamedFiles(
   files: readonly SparseFile[],
@@ -129,7 +131,10 @@ export async function writeStreamedFile(
   for (const other of links) await link(path, other);
 }
 
-/** The parts of `piece` that are not zero, in whole blocks of the file. `position` is its offset in the file. */
+/**
+ * Returns the ranges of the chunk that hold non-zero data, aligned to file blocks. `position` is the chunk's offset in
+ * the file.
+ */
 function dataRanges(piece: Uint8Array, position: number): [start: number, end: number][] {
   const ranges: [number, number][] = [];
   for (let start = 0, end = 0; start < piece.length; start = end) {
@@ -142,7 +147,9 @@ function dataRanges(piece: Uint8Array, position: number): [start: number, end: n
   return ranges;
 }
 
-/** Frees the blocks of zeros that restic has written. A file system without holes leaves the file as it is. */
+/**
+ * Punches holes where restic has written blocks of zeros. Does nothing on a file system without sparse file support.
+ */
 export async function digHoles(path: string): Promise<void> {
   // The file may not be found, because restic alters a name that is not valid UTF-8 in its output.
   const before = await lstat(path, { bigint: true }).catch(() => undefined);

@@ -1,4 +1,7 @@
-/** Tests the real guard on real containers. A file replaces the watchdog; test/vm/fencing.ts has a real one. */
+/**
+ * Tests the fencing guard (the process that freezes pods whose volume lease has expired) on real containers. An "order"
+ * gives it one pod's deadline. A regular file replaces the watchdog device; test/vm/fencing.ts tests a real device.
+ */
 import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { randomUUID } from "node:crypto";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
@@ -44,7 +47,7 @@ async function until(condition: () => boolean | Promise<boolean>): Promise<void>
   }
 }
 
-/** Waits for two passes of the guard. A fixed sleep could be too short on a busy host. */
+/** Waits for two iterations of the guard's loop. A fixed sleep could be too short on a busy host. */
 async function twoPasses(): Promise<void> {
   const { length } = watchdogWrites();
   await until(() => watchdogWrites().length >= length + 2);
@@ -89,7 +92,7 @@ test("a watchdog that cannot be opened is an error", async () => {
   await expect(newGuard(async () => scratch).enforce([])).rejects.toThrow(`watchdog ${scratch}: Is a directory`);
 });
 
-test("the cause is reported even if the guard has just emptied its error file for the next attempt", async () => {
+test("reports why the watchdog cannot be opened even if the guard has cleared its error file", async () => {
   const errorClearingClock: Clock = {
     now: () => clock.now(),
     monotonicMs: () => clock.monotonicMs(),
@@ -139,7 +142,7 @@ describe.skipIf(!hasDocker)("with containers (needs Docker)", () => {
     return { runtime, id, uid: pod.uid, startWriter, written: logSize, writes: waitForWrite, order };
   }
 
-  test("a pod is frozen when its lease expires, with later containers, and thawed by a new lease", async () => {
+  test("freezes all containers of a pod when its lease expires, and thaws them on renewal", async () => {
     const { uid, order, startWriter, written, writes } = await startPod();
     const guard = newGuard();
     expect([await guard.canFreeze(uid), await guard.canFreeze(randomUUID())]).toEqual([true, false]);
@@ -156,7 +159,7 @@ describe.skipIf(!hasDocker)("with containers (needs Docker)", () => {
     await writes();
   });
 
-  test("unpausing a container does not thaw it, and a killed pod never writes again", async () => {
+  test("docker unpause does not let a fenced pod write again", async () => {
     const { runtime, id, order, written } = await startPod();
     const guard = newGuard();
     await docker.getContainer(id).pause();
@@ -170,7 +173,7 @@ describe.skipIf(!hasDocker)("with containers (needs Docker)", () => {
     expect(written()).toBe(sizeWhenFrozen);
   });
 
-  test("on SIGTERM the guard freezes its pods before it closes the watchdog, and a release thaws them", async () => {
+  test("on SIGTERM, the guard freezes its pods before closing the watchdog", async () => {
     const { order, written, writes } = await startPod();
     const guard = newGuard();
     await guard.enforce(order(guard.nowMs() + 60_000));

@@ -1,4 +1,7 @@
-/** Starts the guard, and exchanges files with it. guard_script.ts describes the files. */
+/**
+ * Runs the fencing guard: a separate process that freezes pods whose volume lease has expired. Wherry sends it "orders"
+ * (a deadline per pod) and reads its status through files, which guard_script.ts describes.
+ */
 import { spawn } from "node:child_process";
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
@@ -11,9 +14,12 @@ import type { Guard, GuardOrder } from "../guard.ts";
 import { guardScript } from "./guard_script.ts";
 
 export interface GuardProcessOptions {
-  /** From `guardDirectory`. */
+  /** The directory for the guard's files, from `guardDirectory`. */
   readonly directory: string;
-  /** Resolves with the path of the watchdog device, ready for use. Absent if the owner accepts fencing without one. */
+  /**
+   * Prepares the watchdog device and returns its path. Absent if the administrator has chosen to fence without a
+   * watchdog.
+   */
   readonly watchdog?: (() => Promise<string>) | undefined;
   /** Starts the guard in a systemd scope, so that it outlives Wherry's unit. */
   readonly systemd: boolean;
@@ -26,11 +32,13 @@ interface GuardStatus {
   readonly detail: string;
 }
 
-/** A guard that is silent for this long is replaced, well before the watchdog resets the host. */
+/**
+ * How long to wait for the guard to confirm new orders before replacing it. This is well below the watchdog's timeout.
+ */
 const confirmTimeoutMs = 3000;
 const pollMs = 50;
 
-/** The directory of the guard of one node in this boot. */
+/** Returns the guard's directory, which is unique to the data directory and the current boot. */
 export function guardDirectory(dataDir: string): string {
   const identity = `${resolve(dataDir)}\n${textOf("/proc/sys/kernel/random/boot_id")}`;
   return `/run/wherry-fence-${createHash("sha256").update(identity).digest("hex").slice(0, 16)}`;
@@ -81,7 +89,7 @@ export class GuardProcess implements Guard {
     }
     const { result, detail } = await this.#send("run", orders);
     if (result !== "no-watchdog") return;
-    // A guard that an earlier release started has the cause only in its error file.
+    // A guard from an older Wherry release reports the cause only in its error file.
     const cause = (detail || textOf(this.#path("error"))).split(": ").at(-1) || "the guard did not report the cause";
     throw new Error(
       `cannot open the watchdog ${this.#watchdog}: ${cause}. If another process, such as systemd, uses it, name ` +
@@ -115,7 +123,7 @@ export class GuardProcess implements Guard {
     renameSync(this.#path(`${name}.new`), this.#path(name));
   }
 
-  /** Resolves with the guard's status for these orders. */
+  /** Writes the orders, starting the guard if necessary, and returns the guard's status for them. */
   async #send(action: "run" | "exit", orders: readonly GuardOrder[]): Promise<GuardStatus> {
     const { systemd, log } = this.#options;
     const ordered = new Set(orders.map(({ podUid }) => podUid));
@@ -147,7 +155,10 @@ export class GuardProcess implements Guard {
     return status;
   }
 
-  /** Undefined if the guard is not running or does not respond. */
+  /**
+   * Waits for the guard to confirm the latest orders. Returns undefined if the guard is not running or does not
+   * respond.
+   */
   async #confirmation(action: "run" | "exit", isRunning: () => boolean): Promise<GuardStatus | undefined> {
     const { clock } = this.#options;
     let status: GuardStatus | undefined;
@@ -165,13 +176,13 @@ export class GuardProcess implements Guard {
     return status;
   }
 
-  /** The running guard. The command line is compared, because the number may belong to another process by now. */
+  /** Returns the PID of the running guard. The command line is checked too, because the PID may have been reused. */
   #pid(): number | undefined {
     const pid = Number(textOf(this.#path("pid")));
     return pid > 1 && textOf(`/proc/${pid}/cmdline`).split("\0")[1] === this.#path("guard.sh") ? pid : undefined;
   }
 
-  /** Returns a function that tells whether the new process is still running. */
+  /** Starts the guard. Returns a function that reports whether the new process is still running. */
   #start(inScope: boolean): () => boolean {
     const { directory, clock, log } = this.#options;
     this.#replace("guard.sh", guardScript);
@@ -206,7 +217,7 @@ export class GuardProcess implements Guard {
   }
 }
 
-/** For uninstalling: kills the pods of a guard that a crashed node left behind, and stops the guard. */
+/** Kills the pods of a guard that a crashed node left behind, and stops the guard. Used when uninstalling Wherry. */
 export async function removeGuard(dataDir: string, clock: Clock, log: Log): Promise<void> {
   const guard = new GuardProcess({ directory: guardDirectory(dataDir), systemd: false, clock, log });
   const orders = await guard.inherited();
@@ -220,13 +231,13 @@ function orderLine(until: string, podUid: string, epochs: string): string {
   return [until, podUid, epochs, ...cgroupsOf(podUid)].join(" ");
 }
 
-/** The pod's parent cgroup with the cgroupfs driver, and with the systemd driver. */
+/** Returns the two possible paths of the pod's parent cgroup: for the cgroupfs driver and for the systemd driver. */
 function cgroupsOf(podUid: string): string[] {
   const root = existsSync("/sys/fs/cgroup/freezer/cgroup.procs") ? "/sys/fs/cgroup/freezer" : "/sys/fs/cgroup";
   return [`${root}${podCgroup("cgroupfs", podUid)}`, `${root}/wherry.slice/${podCgroup("systemd", podUid)}`];
 }
 
-/** Empty if the file cannot be read. */
+/** Returns the file's trimmed content, or "" if it cannot be read. */
 function textOf(path: string): string {
   try {
     return readFileSync(path, "utf8").trim();

@@ -1,12 +1,12 @@
 /**
- * The guard's program; ../DESIGN.md explains why it is a bash script. Its only argument is its directory, with:
- *
- * - `orders`: the line "1 SEQUENCE run|exit WATCHDOG|none", where 1 is the format's version, and then a line
- *   "UNTIL POD EPOCHS CGROUP CGROUP" for each pod. UNTIL is an uptime in hundredths of a second, "kill" or "thaw". The
- *   cgroups are the directories that Docker's two cgroup drivers would use.
- * - `status`: "SEQUENCE ok|pending|no-watchdog [CAUSE]". With "pending", a pod that must be frozen is not frozen yet.
- *   The cause is part of this line because the file `error`, where bash writes it, is emptied by every attempt.
- * - `pid`: the guard's process. A guard that finds another process there exits.
+ * The fencing guard, which freezes pods whose volume lease has expired. ../DESIGN.md explains why it is a bash script.
+ * Its only argument is a directory with these files:
+ * - `orders`: the line "1 SEQUENCE run|exit WATCHDOG|none", where 1 is the format's version, followed by a line "UNTIL
+ * POD EPOCHS CGROUP CGROUP" for each pod. UNTIL is an uptime in hundredths of a second, "kill" or "thaw". The cgroups
+ * are the directories that Docker's two cgroup drivers would use.
+ * - `status`: "SEQUENCE ok|pending|no-watchdog [CAUSE]". "pending" means that a pod that must be frozen is not frozen
+ * yet. The cause is repeated here from the file `error`, because bash empties that file on every attempt.
+ * - `pid`: the guard's PID. A guard exits if it finds a different PID there.
  */
 export const guardScript = `# Wherry's fencing guard. It freezes pods whose volume lease has expired.
 cd "$1" || exit 1

@@ -1,4 +1,7 @@
-/** Finds and configures the host's watchdog. The guard opens it. */
+/**
+ * Finds and configures the host's watchdog device, which reboots the host if the fencing guard process hangs. The guard
+ * opens the device itself.
+ */
 import { existsSync } from "node:fs";
 import { readFile, realpath } from "node:fs/promises";
 import { basename } from "node:path";
@@ -9,7 +12,7 @@ const toolTimeoutMs = 3000;
 /** WDIOF_MAGICCLOSE. A driver without this flag stops the watchdog when the guard dies, instead of rebooting. */
 const magicClose = 0x100;
 
-/** Resolves with the path of a watchdog that resets the host after `watchdogSeconds`. Loads softdog if needed. */
+/** Returns the path of a watchdog that resets the host after `watchdogSeconds`. Loads softdog if needed. */
 export async function prepareWatchdog(device: string): Promise<string> {
   const unusable = (cause: string) =>
     new Error(
@@ -26,7 +29,7 @@ export async function prepareWatchdog(device: string): Promise<string> {
   const attribute = (name: string) => readFile(`${sysfs}/${name}`, "utf8").then(Number, () => undefined);
   if ((await attribute("nowayout")) === 1) throw unusable("cannot be stopped (nowayout), so an upgrade would reboot");
   if ((((await attribute("options")) ?? magicClose) & magicClose) === 0) throw unusable("stops if its process dies");
-  // wdctl stops a running watchdog, so it is not run on one that a guard has used.
+  // Run wdctl only if the timeout is wrong, because wdctl stops a running watchdog, which a guard may be using.
   if ((await attribute("timeout")) !== watchdogSeconds)
     await attempt("wdctl", "--settimeout", String(watchdogSeconds), path);
   const timeout = await attribute("timeout");

@@ -1,11 +1,16 @@
-/** Copies directories with GNU tar and find. See ../DESIGN.md for how changes are detected. */
+/**
+ * Copies a volume's directory in two passes with GNU tar and find: first everything, while the pods run, and then only
+ * what has changed. ../DESIGN.md explains how changes are detected.
+ */
 import { open, rename, rmdir, unlink } from "node:fs/promises";
 import { dirname } from "node:path";
 import type { Baseline, DirectoryCopies } from "../directory_copies.ts";
 import { digestBytes, digestOf, type Entry, listEntries } from "./directory_entries.ts";
 import { runTool, toolOutput } from "./tool_stream.ts";
 
-/** ACLs and capabilities are extended attributes too. Large records reduce the number of system calls. */
+/**
+ * The extended attributes include ACLs and capabilities. A large blocking factor reduces the number of system calls.
+ */
 const tarOptions = ["--file=-", "--numeric-owner", "--xattrs", "--xattrs-include=*", "--blocking-factor=128"];
 const createOptions = ["--create", "--format=posix", "--sparse", ...tarOptions];
 const extractOptions = [
@@ -37,7 +42,7 @@ const sync = (directory: string, signal: AbortSignal) => runTool("sync", ["-f", 
 
 async function baseline(directory: string, signal: AbortSignal): Promise<Baseline> {
   const settledBefore = (Date.now() - settleMs) / 1000;
-  // A write through mmap updates the ctime only if its page is clean, so clean all pages first.
+  // Write out all dirty pages first, because a write through mmap updates the ctime only if its page is clean.
   await sync(directory, signal);
   const versions = new Set<string>();
   for await (const batch of listEntries(directory, true, signal))

@@ -2,9 +2,12 @@
 import { createHash } from "node:crypto";
 import { toolOutput } from "./tool_stream.ts";
 
-/** Strings hold one byte in each character (latin1), because file names need not be UTF-8. */
+/**
+ * A file or directory in the tree. Its strings are decoded as latin1 (one character per byte), because file names need
+ * not be valid UTF-8.
+ */
 export interface Entry {
-  /** Starts with ".". */
+  /** The relative path, which starts with ".". */
   readonly path: string;
   readonly isDirectory: boolean;
   readonly inode: string;
@@ -23,7 +26,9 @@ export const digestOf = (text: string): string =>
 const fieldsPerEntry = 3;
 const format = "%y %D:%i %n %C@ %s %m:%U:%G:%Ts\\0%l\\0%p\\0";
 
-/** Yields batches, parents before their children. Sockets are left out, because they cannot be copied. */
+/**
+ * Yields the entries in batches, with parents before their children. It skips sockets, because they cannot be copied.
+ */
 export async function* listEntries(directory: string, isLive: boolean, signal: AbortSignal): AsyncGenerator<Entry[]> {
   // find exits with 1 if an entry vanishes.
   const options = { directory, signal, tolerated: isLive ? [1] : [] };

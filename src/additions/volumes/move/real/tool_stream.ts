@@ -13,7 +13,10 @@ interface ToolOptions {
 
 const maxErrorLength = 1000;
 
-/** Throws if the input or the program fails. The program has exited when the iteration ends, for whatever reason. */
+/**
+ * Runs a program and yields its output. Throws if the input stream or the program fails. However the iteration ends,
+ * the program has exited by then.
+ */
 export async function* toolOutput(
   program: string,
   args: readonly string[],

@@ -1,4 +1,4 @@
-/** Runs the programs that the pool needs, and parses what btrfs(8) prints. */
+/** Runs btrfs(8) and the other programs that manage the file system for replicated volumes, and parses their output. */
 import { spawn } from "node:child_process";
 import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
@@ -21,7 +21,7 @@ interface StartOptions {
   readonly exitCodes?: readonly number[];
 }
 
-/** `exited` resolves to standard error, or rejects with PoolError. */
+/** Starts a program. The returned `exited` promise resolves to its standard error, or rejects with PoolError. */
 function start(
   program: string,
   args: readonly string[],
@@ -89,7 +89,10 @@ export async function* sendStream(path: string, parent: string | undefined, sign
   }
 }
 
-/** Settles only after btrfs has exited, so that the caller can clean up. The stream's own error takes precedence. */
+/**
+ * Runs `btrfs receive` on the stream. It returns or throws only after btrfs has exited, so that the caller can clean
+ * up. If both fail, it throws the stream's error.
+ */
 export async function receiveStream(directory: string, stream: AsyncIterable<Uint8Array>, signal: AbortSignal) {
   const { child, exited, kill } = start("btrfs", ["-q", "receive", directory], { signal, failure: "BadStream" });
   child.stdout?.resume();
@@ -119,7 +122,7 @@ export async function receiveStream(directory: string, stream: AsyncIterable<Uin
 }
 
 export interface Subvolume {
-  /** Increases with each subvolume that is created. */
+  /** The subvolume's ID, which increases with each subvolume that is created. */
   readonly number: number;
   readonly uuid: string;
   readonly parentUuid: string | undefined;

@@ -82,7 +82,7 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     async () => node("on-partition", await mountDisk("partition", 200 * mebibyte, "mkfs.btrfs", "-q")),
   );
 
-  test("holes stay holes in a copy, which remains the parent of increments in both directions", async () => {
+  test("a sparse file stays sparse in a copy, and the copy can be the parent of incremental streams in both directions", async () => {
     const [{ pool: a }, { pool: b }] = nodes;
     const describeFiles = async (path: string) => (await shell(path, "stat -c '%n %s %y' *; cksum *")).stdout;
     await a.create("sparse", 64 * mebibyte);
@@ -131,7 +131,7 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     await pool.remove("table");
   });
 
-  test("a receiver that exits early is reported by its own message", async () => {
+  test("reports the error message of a btrfs receive that exits early", async () => {
     const [{ pool: a, write }, { pool: b }] = nodes;
     await a.create("orphan", 64 * mebibyte);
     await a.snapshot("orphan", "first");
@@ -298,7 +298,7 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     expect(readdirSync(pool.directoryOf("torn"))).toEqual(["data"]);
   });
 
-  test("the owner's directory must be on btrfs, and must keep containing the same pool", async () => {
+  test("a user-provided pool directory must be on btrfs, and must keep containing the same pool", async () => {
     await expectCode(node("wrong", directory).pool.create("v", 8 * mebibyte), "Unsupported");
     const path = join(nodes[1].pool.root, "owner");
     mkdirSync(path);

@@ -1,4 +1,7 @@
-/** The pool on btrfs. DESIGN.md has the directory layout and the order of steps that makes each change atomic. */
+/**
+ * Implements the pool, a node's storage for replicated volumes, on a real btrfs file system. ../pool.ts documents the
+ * methods. DESIGN.md describes the directory layout and the order of steps that makes each change atomic.
+ */
 import { chmod, mkdir, rename, rmdir } from "node:fs/promises";
 import { checkStageFits } from "../budget.ts";
 import {
@@ -272,8 +275,8 @@ export class BtrfsPool implements Pool {
     if (!(await this.#subvolumes.openIfInitialized())) return;
     await this.#subvolumes.change(volume, async () => {
       if (await this.#subvolumes.keep(volume, keepAs)) {
-        // Mark the node's snapshots as damaged if its data was. They now serve as the standby's copy, and share its
-        // blocks.
+        // If the data was damaged, mark the node's snapshots as damaged too. They share its blocks, and now serve as
+        // the standby copy.
         await this.#scrubber.passDamageOn(volume, "copy", this.snapshotPath(volume, keepAs));
         await btrfs("subvolume", "delete", this.dataPath(volume));
       }

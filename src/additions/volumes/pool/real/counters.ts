@@ -1,4 +1,7 @@
-/** Reads a btrfs file system's counters in sysfs. Unlike statfs(2) and btrfs(8), they include unwritten pages. */
+/**
+ * Reads a btrfs file system's counters from sysfs. Unlike the numbers from statfs(2) and btrfs(8), they include
+ * buffered writes that are not on disk yet.
+ */
 import { realpath } from "node:fs/promises";
 import { basename } from "node:path";
 import { execute } from "./btrfs.ts";
@@ -37,7 +40,7 @@ export class Counters {
     return this.#sum(`qgroups/0_${subvolume}/referenced`, `qgroups/0_${subvolume}/rsv_data`);
   }
 
-  /** The directories of the file system's devices. */
+  /** Returns the sysfs directories of the file system's devices. */
   async devices(): Promise<string[]> {
     if (this.#directory === undefined) return [];
     return (await listNames(`${this.#directory}/devinfo`)).map((id) => `${this.#directory}/devinfo/${id}`);

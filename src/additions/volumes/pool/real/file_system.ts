@@ -1,4 +1,8 @@
-/** Finds, creates and mounts the file system of a node's pool, and checks that it is the same pool as before. */
+/**
+ * Finds, creates and mounts a node's pool, the btrfs file system for replicated volumes. It also checks that the pool
+ * is the same one that the node used before. The pool is either an image file on a loop device or a directory that the
+ * user provides.
+ */
 import { randomUUID } from "node:crypto";
 import { mkdir, rm, stat, statfs } from "node:fs/promises";
 import { describeError } from "../../../../env/log.ts";

@@ -1,4 +1,4 @@
-/** Small durable file operations for the pool. */
+/** File helpers for the pool (the btrfs file system for replicated volumes), whose writes must survive a power cut. */
 
 import { lstat, open, readdir, readFile, rename } from "node:fs/promises";
 import { dirname } from "node:path";

@@ -1,7 +1,8 @@
 /**
- * Keeps holes in copies. Before Linux 6.17, and in protocol 1 always, `btrfs send` describes a new hole in an existing
- * file as writes of zeros. This filter replaces those with fallocate commands. It runs on the receiving node, so it
- * works with every sender. The format is in btrfs-progs, Documentation/dev/dev-send-stream.rst.
+ * Keeps sparse files sparse when a volume is copied to another node. Before Linux 6.17, and always in stream protocol
+ * 1, `btrfs send` describes a new hole in an existing file as writes of zeros. This filter replaces those writes with
+ * fallocate commands. It runs on the receiving node, so it works with every sender. The stream format is documented in
+ * btrfs-progs, Documentation/dev/dev-send-stream.rst.
  */
 import { PoolError } from "../pool.ts";
 import { run } from "./btrfs.ts";
@@ -91,7 +92,7 @@ function attributeOf(command: Buffer, attribute: number): Buffer | undefined {
   return undefined;
 }
 
-/** Undefined unless the command is an intact write of zeros. */
+/** Returns the range that the command fills with zeros, or undefined if it is not an intact write of zeros. */
 function holeOf(command: Buffer): Hole | undefined {
   const [path, offset, data] = [attributes.path, attributes.offset, attributes.data].map((each) =>
     attributeOf(command, each),
@@ -177,8 +178,9 @@ export async function canReceiveHoles(): Promise<boolean> {
 }
 
 /**
- * Makes holes of the zeros in a subvolume that no pod uses, for copies that were received without `withHoles`. It keeps
- * modification times, and skips executables because they would lose their capabilities. It stops at the time limit.
+ * Converts runs of zeros into holes, in a copy that was received without `withHoles`. No pod may be using the
+ * subvolume. It preserves modification times, skips executables because they would lose their capabilities, and stops
+ * at the time limit.
  */
 export async function digHoles(path: string, limitSeconds: number): Promise<void> {
   const script = 'for f; do t=$(stat -c %.9Y "$f") && fallocate --dig-holes "$f"; touch -m -d "@$t" "$f"; done';

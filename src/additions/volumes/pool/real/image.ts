@@ -1,4 +1,7 @@
-/** A btrfs file system in a fully allocated image file, on a loop device. DESIGN.md explains each precaution. */
+/**
+ * Creates, mounts and resizes the image file that contains a node's btrfs file system for replicated volumes. The file
+ * is fully allocated and is attached to a loop device. DESIGN.md explains each precaution.
+ */
 import { mkdir, rename, rm, stat, statfs, truncate, writeFile } from "node:fs/promises";
 import { basename, dirname } from "node:path";
 import { mount } from "../../../../env/real/fs/mounts.ts";
@@ -70,7 +73,7 @@ export async function growImage(image: string, target: string, bytes: number): P
   await fillImage(image, target);
 }
 
-/** Moves the file system's end below `size` by `bytes`, or by less if btrfs cannot clear that much. */
+/** Shrinks the file system from `size` by `bytes`, or by less if btrfs cannot clear that much. */
 async function shrinkFileSystem(target: string, size: number, bytes: number): Promise<void> {
   // If the timeout interrupts a resize, the next attempt continues from the chunks that were already moved.
   const signal = AbortSignal.timeout(shrinkLimitMs);
@@ -91,8 +94,8 @@ async function shrinkFileSystem(target: string, size: number, bytes: number): Pr
 }
 
 /**
- * The file is cut only after the smaller file system is on disk, so a crash at any step leaves a file system that fits
- * its image.
+ * Shrinks the image by up to `bytes`. The file is truncated only after the smaller file system is on disk, so a crash
+ * at any step leaves a file system that fits its image.
  */
 export async function shrinkImage(image: string, target: string, bytes: number): Promise<void> {
   const { size } = await stat(image);

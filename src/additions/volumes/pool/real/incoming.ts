@@ -1,17 +1,20 @@
-/** Keeps the streams that a pool receives within the budget for copies. */
+/**
+ * Limits the space used by the btrfs streams that a node receives, so that copies of other nodes' volumes never take
+ * the space reserved for its own volumes. ../budget.ts computes the limit.
+ */
 import { type BudgetInput, noSpaceForCopy, planBudget } from "../budget.ts";
 
 const mebibyte = 2 ** 20;
 
 export interface IncomingStream {
   readonly volume: string;
-  /** Aborted with the PoolError to report. */
+  /** Stops the stream. The abort reason is the PoolError to report. */
   readonly stop: AbortController;
   writtenBytes: number;
 }
 
 export interface IncomingSpace {
-  /** Grows the image if necessary, and measures. */
+  /** Grows the pool's image file if necessary, and returns the current space measurements. */
   measure(): Promise<BudgetInput>;
   freeDeleted(): Promise<void>;
 }

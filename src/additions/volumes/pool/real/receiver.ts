@@ -1,4 +1,7 @@
-/** Receives a stream into a snapshot, which gets its name only when it is complete. */
+/**
+ * Receives a `btrfs send` stream from another node and stores it as a snapshot. The snapshot gets its final name only
+ * when it is complete.
+ */
 import { mkdir, rename } from "node:fs/promises";
 import { PoolError, type Snapshot } from "../pool.ts";
 import { receiveStream, showSubvolume, syncFileSystem } from "./btrfs.ts";

@@ -4,8 +4,9 @@ import { poolFiles } from "../pool_files.ts";
 import { exists } from "./files.ts";
 
 /**
- * For `wherry uninstall`: unmounts the pool's image, which also detaches its loop device. It deletes no volume data,
- * and does not touch a file system that the owner provided. Resolves to the image's path if there is one.
+ * Unmounts the image file that stores the node's replicated volumes, which also detaches its loop device. `wherry
+ * uninstall` calls this. It deletes no volume data, and does not touch a file system that the user provided. Returns
+ * the image's path if there is one.
  */
 export async function releasePool(dataDir: string): Promise<string | undefined> {
   const { root, image, expectedId } = poolFiles({ dataDir });

@@ -1,4 +1,7 @@
-/** Reads the whole pool to find damage, and records the result in the pool. */
+/**
+ * Scrubs the pool (the node's btrfs file system for replicated volumes): reads all of it to verify its checksums, and
+ * records which volumes are damaged in a file in the pool.
+ */
 import { writeFile } from "node:fs/promises";
 import { z } from "zod";
 import { KeyedMutex } from "../../../../node/csi/keyed_mutex.ts";
@@ -65,7 +68,10 @@ function changeRecord(root: string, change: (record: ScrubRecord) => Partial<Scr
   });
 }
 
-/** Replaces the volume's entry, and makes a scrub due. The caller holds the volume's lock. */
+/**
+ * Records damage to a volume, replacing its previous entry, and makes a scrub due. The caller must hold the volume's
+ * lock.
+ */
 export function recordDamage(root: string, damage: Damage): Promise<void> {
   return changeRecord(root, ({ errors, damaged }) => ({
     finishedAtMs: 0,
@@ -141,7 +147,10 @@ async function countErrors(root: string, counters: Counters, signal: AbortSignal
   }
 }
 
-/** The files of a new snapshot are not in the page cache, so every read reaches the disk and its checksum. */
+/**
+ * Reads the files of a new snapshot and returns the first that fails. They are not in the page cache, so every read
+ * reaches the disk and verifies the checksum.
+ */
 async function firstUnreadableFile(path: string, signal: AbortSignal): Promise<string | undefined> {
   const script = 'cat -- "$@" >/dev/null 2>&1 || for f; do cat -- "$f" >/dev/null 2>&1 || { echo "$f"; break; }; done';
   const find = ["find", path, "-xdev", "-type", "f", "-exec", "sh", "-c", script, "sh", "{}", "+"];

@@ -1,4 +1,7 @@
-/** Scrubs the pool's volumes, and tracks which of their subvolumes the damage applies to. */
+/**
+ * Runs btrfs scrubs (checksum verification) on the node's replicated volumes, and tracks which of a volume's subvolumes
+ * are affected by the damage that a scrub found.
+ */
 import type { PoolDamage, Snapshot } from "../pool.ts";
 import { type Subvolume, showSubvolume } from "./btrfs.ts";
 import { exists, listNames } from "./files.ts";
@@ -64,7 +67,7 @@ export class Scrubber {
     return (await showSubvolume(path)).number <= damage.lastSubvolume ? damage : undefined;
   }
 
-  /** Extends the volume's damage, if it has any, to all of its subvolumes up to the one at `path`. */
+  /** If the volume is damaged, marks all of its subvolumes up to the one at `path` as damaged too. */
   async passDamageOn(volume: string, part: Damage["part"], path: string): Promise<void> {
     const damage = await this.#damageOf(volume);
     if (damage === undefined) return;

@@ -1,4 +1,7 @@
-/** Measures the pool, and grows and shrinks its image as `budget.ts` plans. */
+/**
+ * Measures the space in the pool (the node's btrfs file system for replicated volumes), and grows or shrinks its image
+ * file by the amounts that ../budget.ts computes.
+ */
 import { type BudgetInput, checkNotNearlyFull, planBudget, planGrowth, planShrink } from "../budget.ts";
 import type { Budget, LiveVolume, PoolSpace } from "../pool.ts";
 import { btrfs, syncFileSystem } from "./btrfs.ts";
@@ -7,7 +10,10 @@ import { Incoming } from "./incoming.ts";
 import type { Subvolumes } from "./subvolumes.ts";
 import type { VolumeQuotas } from "./volume_quotas.ts";
 
-/** An image keeps a surplus this long, because a volume that was emptied often fills again. */
+/**
+ * The image file is shrunk only after it has had surplus space for this long, because a volume that was emptied often
+ * fills again.
+ */
 const surplusDelayMs = 30_000;
 
 export class Space {

@@ -1,4 +1,6 @@
-/** Deletes a volume's directory, whose read-only snapshots an ordinary recursive delete cannot remove. */
+/**
+ * Deletes a directory that contains btrfs subvolumes. An ordinary recursive delete cannot remove read-only snapshots.
+ */
 import { removeUnlessMounted } from "../../../../env/real/fs/mount_safe_remove.ts";
 import { btrfs, execute } from "./btrfs.ts";
 import { listNames, statIfExists } from "./files.ts";
@@ -6,7 +8,10 @@ import { listNames, statIfExists } from "./files.ts";
 /** The inode number of every subvolume's root directory. */
 const subvolumeInode = 256;
 
-/** Never follows a symbolic link. It is not an error if the path does not exist. No pod may be using it. */
+/**
+ * Deletes `path` recursively without following symbolic links. It does nothing if the path does not exist. The caller
+ * must ensure that no pod is using it.
+ */
 export async function removeWithSubvolumes(path: string): Promise<void> {
   const stats = await statIfExists(path);
   if (stats === undefined) return;

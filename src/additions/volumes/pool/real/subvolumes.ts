@@ -1,4 +1,7 @@
-/** The subvolumes of the pool's volumes: their paths, their locks, and the steps that change them atomically. */
+/**
+ * Manages the btrfs subvolumes that store each replicated volume's data and snapshots: their paths, their locks, and
+ * the steps that change them atomically.
+ */
 import { mkdir, rename } from "node:fs/promises";
 import { KeyedMutex } from "../../../../node/csi/keyed_mutex.ts";
 import { checkPoolName, PoolError, type Snapshot, snapshotPrefixes } from "../pool.ts";
@@ -17,9 +20,12 @@ export const isReplicationCopy = (name: string) => name.startsWith(snapshotPrefi
 export class Subvolumes {
   readonly root: string;
   readonly fileSystem: PoolFileSystem;
-  /** Keys: a volume's name, "receive VOLUME", and "" for the file system. */
+  /** The lock keys are a volume's name, "receive VOLUME" for an incoming copy, and "" for the whole file system. */
   readonly locks = new KeyedMutex();
-  /** Caches the snapshots by volume and name, because they never change. `stamp` detects a reused name. */
+  /**
+   * Caches snapshot details by volume and name, because a snapshot never changes. `stamp` detects that a name has been
+   * reused for a new snapshot.
+   */
   readonly #snapshotCache = new Map<string, Map<string, { stamp: string; subvolume: Subvolume }>>();
 
   constructor(fileSystem: PoolFileSystem) {
@@ -129,7 +135,10 @@ export class Subvolumes {
     return children.map((path) => path.split(`${volume}/data/`).at(-1) ?? path);
   }
 
-  /** Makes sure that the snapshot `keepAs` equals the data. Resolves to false if there is no data. */
+  /**
+   * Preserves the volume's current data as the snapshot `keepAs`, unless that snapshot already equals it. Returns false
+   * if the volume has no data.
+   */
   async keep(volume: string, keepAs: string): Promise<boolean> {
     if (!(await exists(this.dataPath(volume)))) return false;
     const nested = await this.nested(volume);
@@ -152,14 +161,14 @@ export class Subvolumes {
     return found.sort(([, one], [, other]) => one.number - other.number);
   }
 
-  /** The path of the volume's data, or of its newest copy. */
+  /** Returns the path of the volume's data, or of its newest replication snapshot. */
   async pathOf(volume: string, part: "data" | "copy"): Promise<string | undefined> {
     if (part === "data") return (await exists(this.dataPath(volume))) ? this.dataPath(volume) : undefined;
     const [name] = (await this.list(volume)).findLast(([each]) => isReplicationCopy(each)) ?? [];
     return name === undefined ? undefined : this.snapshotPath(volume, name);
   }
 
-  /** Drops what is cached of one snapshot, or of all of the volume's. */
+  /** Removes one snapshot, or all snapshots of the volume, from the cache. */
   forget(volume: string, snapshot?: string): void {
     if (snapshot === undefined) this.#snapshotCache.delete(volume);
     else this.#snapshotCache.get(volume)?.delete(snapshot);

@@ -1,4 +1,6 @@
-/** Measures the volumes that this node holds, and applies ../quota.ts. */
+/**
+ * Measures the replicated volumes that this node serves, and sets the btrfs quotas that ../quota.ts computes for them.
+ */
 import type { LiveVolume } from "../pool.ts";
 import { needsSlack, planQuota } from "../quota.ts";
 import { btrfs, run, showQuota, showSubvolume, syncFileSystem } from "./btrfs.ts";
@@ -13,7 +15,7 @@ const digLimitSeconds = 20;
 
 interface Entry {
   readonly subvolume: number;
-  /** Undefined after a restart, because only the quota is stored. */
+  /** The volume's size. It is undefined after a restart, because btrfs stores only the quota. */
   sizeBytes: number | undefined;
   quotaBytes: number;
   overheadBytes: number;
@@ -38,8 +40,8 @@ export class VolumeQuotas {
   /** Sets the size of a subvolume that is, or is about to become, the volume's data. */
   async limit(volume: string, path: string, sizeBytes: number): Promise<void> {
     const { usedBytes } = await showQuota(path);
-    // Leave room above the current usage, so that data that fitted on the former holder stays writable until `planFit`
-    // has measured it.
+    // Leave room above the current usage, so that data that fitted on the volume's previous node stays writable until
+    // `planFit` has measured it.
     const quotaBytes = Math.ceil(Math.max(sizeBytes, usedBytes + sizeBytes / 10));
     await btrfs("qgroup", "limit", String(quotaBytes), path);
     const { number } = await showSubvolume(path);
@@ -47,18 +49,19 @@ export class VolumeQuotas {
   }
 
   /**
-   * Punches holes in a clone that exceeds its size, because an earlier release or an old btrfs-progs may have received
-   * its holes as zeros.
+   * Makes the files of a clone sparse again if the clone exceeds its size. An older Wherry release or an old
+   * btrfs-progs may have received the holes in them as zeros.
    */
   async restoreHoles(path: string, sizeBytes: number): Promise<void> {
     if ((await showQuota(path)).usedBytes <= sizeBytes) return;
-    // Skip this if the files fit and only partly overwritten extents exceed the size. It would only delay the takeover.
+    // Do nothing if the files fit and only partly overwritten extents exceed the size. Punching holes would only delay
+    // the failover.
     if ((await fileBytesOf(path).catch(() => 0)) <= sizeBytes) return;
     await digHoles(path, digLimitSeconds);
     await syncFileSystem(path);
   }
 
-  /** Call it when the volume's data is gone. */
+  /** Removes the volume's cached measurements. Call it after the volume's data has been deleted. */
   forget(volume: string): void {
     this.#entries.delete(volume);
   }

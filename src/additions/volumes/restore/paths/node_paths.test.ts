@@ -30,7 +30,7 @@ afterEach(() => rmSync(top, { recursive: true, force: true }));
 
 type Tree = Record<string, string>;
 
-/** The key "" makes `root` a file. */
+/** Writes the files of `tree` below `root`. The key "" makes `root` itself a file. */
 function write(root: string, tree: Tree): void {
   for (const [name, text] of Object.entries(tree)) {
     const path = name === "" ? root : `${root}/${name}`;
@@ -104,7 +104,7 @@ test("a path whose parents are missing is created, and nothing else is left", as
   expect(readdirSync(top)).toEqual(["shop"]);
 });
 
-test("excluded files, other bind mounts, mount points and the backups' destination stay", async () => {
+test("a restore leaves excluded files, other bind mounts, mount points and the backup destination unchanged", async () => {
   const path = `${top}/data`;
   const staying = { "videos/a": "1", "app/x.log": "2", "app/inner/b": "3", "disk/c": "4", "backups/d": "5" };
   write(path, staying);
@@ -154,7 +154,7 @@ test("a mount point keeps its directory, also with names that are not UTF-8 and 
   expect([read(path), statSync(path).ino]).toEqual([{ a: "saved" }, ino]);
 });
 
-test("Wherry's own directory and system paths are refused, also behind a link", async () => {
+test("refuses to restore into Wherry's own directory or a system path, even through a symbolic link", async () => {
   symlinkSync(`${top}/wherry/store`, `${top}/link`);
   const resolve = async (path: string) => (path === `${top}/system` ? "/usr/bin" : realRestoreFiles.resolve(path));
   const { node } = nodeWith({}, { resolve });

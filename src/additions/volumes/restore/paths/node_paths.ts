@@ -1,4 +1,7 @@
-/** The node's side of the restore of a bind mount or host path. See DESIGN.md. */
+/**
+ * Restores a bind mount or host path on a node, in two steps. "Stage" writes the data to a work directory on the same
+ * file system. "Commit" moves it into place, and moves the replaced data to the trash. See DESIGN.md.
+ */
 
 import type { Clock } from "../../../../env/clock.ts";
 import { describeError, type Log } from "../../../../env/log.ts";
@@ -43,7 +46,10 @@ export interface NodePathsOptions {
   readonly log: Log;
 }
 
-/** A stage is known only in memory, so data that was staged before a crash is never committed. */
+/**
+ * Restored data that is waiting to be committed. It is recorded only in memory, so data that was staged before a crash
+ * is never committed.
+ */
 interface Stage {
   readonly id: string;
   readonly scope: PathScope;
@@ -54,7 +60,7 @@ interface Stage {
   readonly root: string;
 }
 
-/** Contains the stage and the trash. Backups exclude this name. */
+/** The name of the work directory, which contains the staged data and the trash. Backups exclude this name. */
 const workName = ".wherry-restore";
 /** Entries that a new file system or a fresh Git clone has. They do not count as a workload's data. */
 export const placeholders = ["lost+found", ".gitkeep", ".keep", ".gitignore"];
@@ -70,7 +76,7 @@ export function servePaths(handlers: OperationHandlers, options: NodePathsOption
   handlers.handle(inspectHostPath, (scope) => node.inspect(scope));
   handlers.handle(hostPathUse, ({ path }) => options.findUse(path));
   handlers.handle(stageHostPath, (request, context) => node.stage(request, context));
-  // A commit is not aborted with its caller, because half of one leaves the path unusable.
+  // A commit is not aborted when its caller disconnects, because a partial commit leaves the path unusable.
   handlers.handle(commitHostPath, async (request) => ({ trashPaths: await node.commit(request) }));
   handlers.handle(discardHostPath, ({ path, stageId }) => node.discard(path, stageId).then(() => ({})));
 }

@@ -29,7 +29,7 @@ const PathState = z.object({
 });
 export type PathState = z.infer<typeof PathState>;
 
-/** Rejects with 403 if a restore must not write to the path. */
+/** Reports what a host path contains. The node responds with 403 if a restore must not write to the path. */
 export const inspectHostPath = operation("restore-path-inspect", PathScope, PathState);
 
 export const hostPathUse = operation(
@@ -72,7 +72,10 @@ const CommitPath = StageName.extend({
 });
 export type CommitPath = z.infer<typeof CommitPath>;
 
-/** The path must be held and unused. The result says where the replaced data is, oldest first. */
+/**
+ * Replaces the path's contents with the staged data. The path must have a hold, and no pod may be using it. The result
+ * says where the replaced data is, oldest first.
+ */
 export const commitHostPath = operation(
   "restore-path-commit",
   CommitPath,

@@ -1,4 +1,7 @@
-/** Takes and releases the hold on a host path, and stops its pods. Every function can be repeated after a crash. */
+/**
+ * Takes and releases the hold on a host path, and stops the pods that use the path. A hold is a ConfigMap entry that
+ * keeps pods from mounting the path while its data is being replaced. Every function is safe to repeat after a crash.
+ */
 import { createHash } from "node:crypto";
 import type { Client } from "../../../../client/client.ts";
 import { configMapKind } from "../../../../kinds/core/config_map.ts";
@@ -70,7 +73,7 @@ export async function updatePathHold(
   }
 }
 
-/** The pods of all namespaces that mount the path. Rejects with 409 if one of them must not be stopped. */
+/** Returns the pods of all namespaces that mount the path. Throws 409 if one of them must not be stopped. */
 export async function stoppablePodsOf({ client, caller }: VolumeCluster, target: NodePath, force = false) {
   const { nodeName, path } = target;
   const { podUids } = await caller.call(nodeName, hostPathUse, { path });
@@ -82,8 +85,8 @@ export async function stoppablePodsOf({ client, caller }: VolumeCluster, target:
 }
 
 /**
- * The path must be held. When this resolves, no container uses the path until `releasePathHold`. `podUids` are the pods
- * that used it just after the hold was taken. Later pods wait for the hold, so they need not be stopped.
+ * Stops the pods that use a held path. Once it returns, no container uses the path until `releasePathHold`. `podUids`
+ * are the pods that used it just after the hold was taken. Later pods wait for the hold, so they need not be stopped.
  */
 export async function stopPathPods(
   cluster: VolumeCluster,

@@ -13,7 +13,7 @@ function useWith(uid: string) {
   return findPathUse(options as unknown as PathUseOptions, "/srv/db");
 }
 
-test("a static pod is not taken for a deleted pod, whose mounts are unknown", async () => {
+test("a static pod is not mistaken for a deleted pod, whose mounts are unknown", async () => {
   expect(await useWith("static")).toEqual({ podUids: [], running: undefined, orphaned: undefined });
   expect(await useWith("deleted")).toEqual({ podUids: [], running: "a/b", orphaned: "a/b" });
 });

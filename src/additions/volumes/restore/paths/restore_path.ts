@@ -1,4 +1,7 @@
-/** Restores a bind mount or host path as a member of a group. See DESIGN.md. */
+/**
+ * Restores a bind mount or host path, as one step in restoring all the data that a workload uses. While the data is
+ * replaced, the path has a hold that keeps pods from mounting it. See DESIGN.md.
+ */
 import { rfc3339 } from "../../../../env/clock.ts";
 import type { VolumeCluster } from "../../cluster.ts";
 import type { Replacement } from "../../trash/trash.ts";
@@ -23,7 +26,7 @@ export type PathRestore = PathTarget &
     readonly finish: string;
     /** The inventory's ID of the path. */
     readonly itemId: string;
-    /** These two are as in `TrashItem`. */
+    /** This field and the next have the same meaning as in `TrashItem`. */
     readonly group?: string | undefined;
     readonly replacement?: Replacement | undefined;
     /** The path had no data, so the restore can be repeated without --in-place. */
@@ -34,7 +37,7 @@ export type PathRestore = PathTarget &
 
 export interface StagedPath {
   readonly bytes: number;
-  /** Resolves to false if an earlier restore had left its hold. */
+  /** Puts a hold on the path. Returns false if an interrupted restore had already left one. */
   hold(): Promise<boolean>;
   stop(): Promise<void>;
   commit(): Promise<{ readonly trashPath?: string | undefined }>;
@@ -42,7 +45,10 @@ export interface StagedPath {
   release(): Promise<void>;
 }
 
-/** Changes nothing. Rejects if the node refuses the path, or if a pod that uses it must not be stopped. */
+/**
+ * Checks the path without changing anything. Throws if the node refuses the path, or if a pod that uses it must not be
+ * stopped.
+ */
 export async function inspectPath(cluster: VolumeCluster, target: PathTarget): Promise<PathState> {
   const { nodeName, path, excludes, keep } = target;
   const state = await cluster.caller.call(nodeName, inspectHostPath, { path, excludes, keep });

@@ -1,4 +1,7 @@
-/** Replaces the entries of a directory that cannot be renamed, because it is a mount point or has entries that stay. */
+/**
+ * Replaces a directory's contents entry by entry during a restore. This is needed if the directory itself cannot be
+ * renamed, because it is a mount point or has entries that must stay.
+ */
 import { StatusError } from "../../../../kinds/meta/status_error.ts";
 import type { RestoreFiles } from "../files.ts";
 import { unsafePathReason } from "../replace_path.ts";
@@ -13,8 +16,8 @@ export interface DirectorySwap {
 }
 
 /**
- * Changes nothing. `kept` are the entries that stay, relative to `target`. Parents come before their children. Without
- * `staged`, the result lists what a restore would replace.
+ * Plans the replacement without changing anything. `kept` are the entries that stay, relative to `target`. In the
+ * result, parents come before their children. Without `staged`, the result lists what a restore would replace.
  */
 export async function planSwap(
   files: RestoreFiles,
