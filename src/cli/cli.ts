@@ -73,7 +73,8 @@ export interface LocalNode {
   /** If undefined, DOCKER_HOST is used, or else the local socket. */
   readonly dockerHost: string | undefined;
   /**
-   * If true, also remove this host's witness (a vote-only cluster member), and the binary if install.sh installed it.
+   * If true, also remove the Wherry binary (if install.sh installed it) and this host's witness (a vote-only cluster
+   * member).
    */
   readonly program: boolean;
 }

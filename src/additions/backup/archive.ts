@@ -117,8 +117,8 @@ export async function* writeArchive(
 
 /**
  * Reads and verifies a backup. `name` is used in error messages. With `versions: "check"`, the whole snapshot is
- * verified, but only its first frame is kept in memory. Throws BackupError if the input is not a backup, is damaged, or
- * has a newer format.
+ * verified, but the stored objects are not kept in memory. Throws BackupError if the input is not a backup, is damaged,
+ * or has a newer format.
  */
 export async function readArchive(
   name: string,

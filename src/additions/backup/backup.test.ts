@@ -93,7 +93,7 @@ describe("a restored data directory", () => {
     expect(await errorMessageOf(later)).toBe("--revision 6 is not in this backup, which has revisions 1 to 5");
   });
 
-  test("never overwrites an existing cluster, but can overwrite an interrupted restore", async () => {
+  test("is never overwritten by a second restore, unless the first restore was interrupted", async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(3) });
     await restoreBackup(await read(), { dataDir: "/b" }, envOf(disk));
     const again = restoreBackup(await read(), { dataDir: "/b" }, envOf(disk));

@@ -1,4 +1,4 @@
-/** The result of the last backups, as recorded in the schedule's ConfigMap. */
+/** The outcome of recent scheduled backups, as recorded in the backup schedule's ConfigMap. */
 export interface BackupView {
   /** When the next backup is due, in RFC 3339 format. */
   readonly due: string;

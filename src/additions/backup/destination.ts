@@ -13,7 +13,10 @@ export interface Destination {
   /** Streams a file's content. Throws BackupError if the file does not exist. */
   read(file: string): AsyncIterable<Uint8Array>;
   remove(file: string): Promise<void>;
-  /** Deletes the partial files of interrupted writes, but only for file names for which `isOwn` returns true. */
+  /**
+   * Deletes the partial files that interrupted writes left behind. A file is deleted only if `isOwn` returns true for
+   * its name.
+   */
   removeIncomplete?(isOwn: (file: string) => boolean): Promise<void>;
 }
 

@@ -32,7 +32,8 @@ export function directoryDestination(disk: Disk, path: string): Destination {
 
     contains: (file) =>
       disk.exists(pathOf(file)).catch((error: unknown) => {
-        // Only root can read a restic repository. For other users, check only that its directory exists.
+        // The file may be inside the restic repository for volume data, which only root can read. If access is denied,
+        // check only that the file's top-level directory exists.
         if (error instanceof DiskError && error.code === "EACCES") return disk.exists(pathOf(file.replace(/\/.*/, "")));
         throw error;
       }),

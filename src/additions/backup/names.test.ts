@@ -3,7 +3,7 @@ import { backupName, backupOfSidecar, keyFileName, ownerOf, parseBackupName } fr
 
 const archives = [backupName(0), backupName(0, ownerOf("cluster", "incarnation", "schedule"))];
 
-test.each(archives)("the key file of %s maps back to the archive", (archive) => {
+test.each(archives)("the name of the key file for %s can be converted back to the archive's name", (archive) => {
   expect(backupOfSidecar(keyFileName(archive))).toBe(archive);
   expect(backupOfSidecar(archive)).toBeUndefined();
 });

@@ -20,7 +20,10 @@ const pattern = /^wherry-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z(?:-([0-9a-f]{8}
 
 const tagOf = (text: string) => createHash("sha256").update(text).digest("hex").slice(0, 8);
 
-/** Returns the owner of a schedule's backups. `incarnation` is the store's cluster ID, which every restore replaces. */
+/**
+ * Returns the cluster and schedule hashes that appear in the names of a schedule's backups. `incarnation` is the
+ * store's cluster ID, which changes with every restore.
+ */
 export function ownerOf(clusterUid: string, incarnation: string, scheduleId: string): Owner {
   return { cluster: tagOf(clusterUid), writer: tagOf(`${incarnation}/${scheduleId}`) };
 }
@@ -58,7 +61,9 @@ export const keyFileName = (backup: string): string => `${backup.replace(/\.tar\
  */
 export const manifestFileName = (backup: string): string => `${backup.replace(/\.tar\.gz\.age$/, "")}.manifest`;
 
-/** The inverse of `keyFileName` and `manifestFileName`. Returns undefined for any other name. */
+/**
+ * Returns the name of the archive that a key file or manifest file belongs to. Returns undefined for any other file.
+ */
 export function backupOfSidecar(name: string): string | undefined {
   const backup = name.replace(/\.(restic-key|manifest)$/, ".tar.gz.age");
   return backup === name ? undefined : backup;

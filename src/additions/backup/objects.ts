@@ -69,7 +69,8 @@ export function namesIn(backup: Backup, plural: "nodes" | "namespaces", revision
 }
 
 /**
- * The names of the agents that were registered in the store as of `revision`, whether or not they had a Node object.
+ * Returns the names of the agents (worker nodes) that had joined the cluster as of `revision`, whether or not they had
+ * a Node object.
  */
 export function agentsIn(backup: Backup, revision?: number): string[] {
   return namesUnder(backup, "/wherry/agents/members/", revision);

@@ -1,4 +1,4 @@
-/** Retention: which backups a schedule may delete, and deleting them. */
+/** Decides which old backups a schedule may delete under its retention policy, and deletes them. */
 import { describeError } from "../../env/log.ts";
 import type { Destination } from "./destination.ts";
 import { backupOfSidecar, isWrittenBy, type Owner, parseBackupName } from "./names.ts";
@@ -7,6 +7,7 @@ import type { BackupSchedule } from "./schedule.ts";
 
 export interface Retention {
   readonly schedule: Pick<BackupSchedule, "keep" | "retention" | "adopted" | "released">;
+  /** The cluster and schedule hashes in the names of this schedule's backups. */
   readonly owner: Owner;
   /** The store's cluster ID, which every restore replaces. */
   readonly incarnation: string;
@@ -22,8 +23,8 @@ export interface Retention {
 export interface PrunePlan {
   readonly remove: readonly string[];
   /**
-   * The number of this cluster's backups that are never pruned, because an earlier schedule wrote them or they predate
-   * a restore, and the current schedule has not adopted them.
+   * The number of this cluster's backups that the schedule may not prune. They were written by an earlier schedule or
+   * before a restore, and the user has not handed them to this schedule with `wherry backup adopt`.
    */
   readonly unadopted: number;
 }
@@ -66,11 +67,11 @@ export async function prune(destination: Destination, retention: Retention, sign
   const recordProblem = (error: unknown) => void problems.push(describeError(error));
   const names = (await destination.list().catch(recordProblem))?.map(({ name }) => name) ?? [];
   const { remove, unadopted } = planPrune(names, retention);
-  // One locked file must not keep the others from being deleted.
+  // Continue after a failure, so that one locked backup does not prevent the deletion of the other backups.
   const remaining = new Set(names);
   for (const name of remove)
     if (!signal.aborted) await destination.remove(name).then(() => remaining.delete(name), recordProblem);
-  // A key file or manifest is deleted only after its archive, which may be locked.
+  // Delete a key file or manifest only if its archive is gone. An archive that could not be deleted still needs them.
   for (const name of names) {
     const backup = backupOfSidecar(name);
     if (backup !== undefined && !remaining.has(backup) && isManaged(backup, retention) && !signal.aborted)

@@ -21,7 +21,7 @@ export interface RestoreOptions {
   readonly dataDir: string;
   /** Default: the newest revision in the backup. */
   readonly revision?: number | undefined;
-  /** Additional files to write to the data directory, by name. They are made durable before the store is. */
+  /** Additional files to write to the data directory, by name. They are synced to disk before the store is created. */
   readonly files?: Readonly<Record<string, Uint8Array>>;
 }
 
@@ -74,7 +74,7 @@ export async function restoreBackup(backup: Backup, options: RestoreOptions, env
       await disk.writeFileAtomic(`${dataDir}/pki/${file}`, credentials[file], { mode: 0o600 });
     for (const [name, content] of Object.entries(options.files ?? {}))
       await disk.writeFileAtomic(`${dataDir}/${name}`, content, { mode: 0o600 });
-    // Use a new peer identity, because the original server may still be running.
+    // Generate a new key pair for Raft peer connections, because the original server may still be running.
     const identity = await loadPeerIdentity(env.pki, "restored", { ...env, dataDir });
     const [staging, directory] = [`${dataDir}/store.restoring`, `${dataDir}/store`];
     for (const path of [staging, `${staging}/wal`])

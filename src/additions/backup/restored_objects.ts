@@ -8,7 +8,7 @@ export interface RestorableObject {
   readonly object: AnyRecord;
 }
 
-/** Resources that the cluster generates itself, or that were valid only when they were written. */
+/** Resources that are not restored, because the cluster regenerates them or because they are quickly outdated. */
 const transientResources = new Set([
   "events",
   "endpointslices",
@@ -18,7 +18,10 @@ const transientResources = new Set([
   "podcertificaterequests",
 ]);
 const defaultObjects: Readonly<Record<string, string>> = { serviceaccounts: "default", configmaps: "kube-root-ca.crt" };
-/** The creation order: resources that others depend on come first, and resources that restrict others come last. */
+/**
+ * The creation order. Dependencies such as Secrets come first. LimitRanges and ResourceQuotas come last, because they
+ * could block the creation of other objects.
+ */
 const createdFirst = ["namespaces", "serviceaccounts", "secrets", "configmaps", "persistentvolumeclaims", "services"];
 const createdLast = ["pods", "limitranges", "resourcequotas"];
 
@@ -26,8 +29,8 @@ const jobLabels = ["controller-uid", "job-name", "batch.kubernetes.io/controller
 const claimAnnotations = /^(pv\.kubernetes\.io|volume\.(beta\.)?kubernetes\.io)\//;
 
 /**
- * Whether objects of this resource may hold generated data, such as passwords. They are restored even if they have a
- * controller, because it would generate new passwords that do not match the restored volume data.
+ * Whether objects of this resource may hold generated data, such as passwords. Such objects are restored even if a
+ * controller owns them, because the controller would generate new passwords that do not match the restored volume data.
  */
 export const hasGeneratedData = (plural: string): boolean => plural === "secrets" || plural === "configmaps";
 
@@ -90,8 +93,8 @@ function targetKey({ apiVersion, kind, name }: AnyRecord): string {
 }
 
 /**
- * Sets the replicas of a workload that an autoscaler had scaled to zero. The restored autoscaler has no status, so it
- * would assume that a user had paused the workload, and would never scale it up.
+ * Scales a workload to one replica. Used for a workload that an autoscaler had scaled to zero: the restored autoscaler
+ * has no status, so it would assume that a user had paused the workload, and would never scale it up.
  */
 const withOneReplica = (object: AnyRecord): AnyRecord => ({
   ...object,

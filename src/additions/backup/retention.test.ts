@@ -23,11 +23,11 @@ test("the newest backups and the last one of each day, week and month are retain
   expect(describeRetention(schedule)).toBe("the 2 newest, 3 daily, 2 weekly and 3 monthly backups");
 });
 
-test("a volume's last good backup is kept even if the policy would delete it", () => {
+test("a backup that is marked as needed is kept even if the policy would delete it", () => {
   expect(runSchedule([backupName(Date.parse("2026-08-02T03:00Z"), owner)])[0]).toBe("08-02T03");
 });
 
-test("sets keep so high that an earlier release deletes no monthly backup", () => {
+test("the keep field is set high enough that an earlier release does not delete monthly backups", () => {
   expect(schedule.keep).toBeGreaterThan(100_000);
   expect(retentionFields({ last: 7, daily: 0, weekly: 0, monthly: 0 })).toEqual({ keep: 7 });
 });

@@ -113,9 +113,12 @@ test.each([
   ["https://s3.eu-west-1.amazonaws.com", undefined, "shop", "https://s3.eu-west-1.amazonaws.com/shop"],
   ["https://store.test:9000/s3/", "auto", "shop", "https://store.test:9000/s3/shop"],
   ["https://store.test:9000", "virtual", "shop", "https://shop.store.test:9000"],
-] as const)("%s with style %s addresses %s as %s", (endpoint, addressingStyle, bucket, url) => {
-  expect(bucketUrl({ ...testAccess, endpoint, addressingStyle }, bucket)).toBe(url);
-});
+] as const)(
+  "with endpoint %s and addressing style %s, bucket %s has the URL %s",
+  (endpoint, addressingStyle, bucket, url) => {
+    expect(bucketUrl({ ...testAccess, endpoint, addressingStyle }, bucket)).toBe(url);
+  },
+);
 
 test("requests use the virtual host, and sign the session token", async () => {
   const { bucket, destination } = setUp("s3://harbour", { addressingStyle: "virtual", sessionToken: "token" });

@@ -63,7 +63,8 @@ export function bucketUrl({ endpoint, addressingStyle = "path" }: S3Access, buck
   if (url === undefined || !/^https?:$/.test(url.protocol))
     throw new BackupError(`AWS_ENDPOINT_URL is "${endpoint}": use a URL such as https://s3.example.com`);
   const base = url.pathname.replace(/\/+$/, "");
-  // A wildcard certificate does not cover a name with dots.
+  // In "auto" mode, use path style if the bucket name has dots, because the provider's wildcard certificate would not
+  // match the host name.
   const isLabel = /^[a-z0-9]([a-z0-9-]*[a-z0-9])?$/.test(bucket);
   const isVirtual =
     addressingStyle === "virtual" || (addressingStyle === "auto" && isLabel && virtualHosts.test(url.hostname));

@@ -21,7 +21,10 @@ export const VolumeSettings = z.object({
    * case they are not.
    */
   bindMounts: z.boolean().optional(),
-  /** Upper limits for the duration of a pod's backup command and the size of its dump. Pods cannot raise them. */
+  /**
+   * Upper limits for the duration of a pod's backup command (such as pg_dump) and the size of its output. Pods cannot
+   * raise them.
+   */
   commandLimitMs: z.int().positive().optional(),
   dumpLimitBytes: z.int().positive().optional(),
 });
@@ -51,8 +54,8 @@ export const BackupSchedule = z.object({
   /** The volume settings from before --no-volumes. They apply again after --volumes. */
   pausedVolumes: VolumeSettings.optional(),
   /**
-   * Backups that the user has released with `--release`. They may be pruned even if they are the last good backup of a
-   * volume or other item.
+   * Backups that the user has marked as deletable with `--release`. They may be pruned even if they hold the last good
+   * copy of a volume or other data.
    */
   released: z.array(z.string()).optional(),
   /** Backups in `to` that the schedule did not write but may prune (`wherry backup adopt`). */
@@ -60,7 +63,7 @@ export const BackupSchedule = z.object({
     .object({
       /** The store's cluster ID at the time of the adoption. */
       incarnation: z.string(),
-      /** This cluster's scheduled backups up to this time (RFC 3339) are adopted. */
+      /** All of this cluster's scheduled backups that were taken at or before this time (RFC 3339) are adopted. */
       until: z.string().optional(),
       /** Further adopted backups, by file name. */
       files: z.array(z.string()),
@@ -103,7 +106,7 @@ export const BackupState = z.object({
   tried: z.string().optional(),
   /** Why old backups could not be deleted after the last backup. */
   pruneProblem: z.string().optional(),
-  /** The number of old backups that the schedule has not adopted (`PrunePlan.unadopted`). */
+  /** The number of old backups that the schedule may not prune, because another schedule wrote them. */
   unadopted: z.string().optional(),
   /** A heartbeat timestamp, updated every ten minutes while a long backup is in progress. */
   active: z.string().optional(),
@@ -113,10 +116,11 @@ export const BackupState = z.object({
   bindMounts: z.enum(["on", "off"]).optional(),
   /** The backups that are kept beyond the retention policy: a `KeptBackup[]` as JSON. */
   kept: z.string().optional(),
-  /** The first volume, dump or image that the last backup did not save, or saved inconsistently. */
+  /** Describes the first volume, database dump or image that the last backup did not save, or saved inconsistently. */
   volumeProblem: z.string().optional(),
   /**
-   * Volume data is verified one part at a time. These are the time and the part number of the last successful check.
+   * The time of the last successful integrity check of the volume data, and the part that it checked. Each check reads
+   * only one part of the data.
    */
   checked: z.string().optional(),
   checkedPart: z.string().optional(),
@@ -141,8 +145,8 @@ export function keptBackupsOf(state: BackupState | undefined): KeptBackup[] {
 }
 
 /**
- * Returns the state fields that are copied from the schedule, for users who are not allowed to read the schedule's
- * Secret.
+ * Returns the settings that are copied from the schedule into the ConfigMap, so that users who may not read the
+ * schedule's Secret can see them.
  */
 export function stateOfSchedule({ set, to, volumes }: BackupSchedule) {
   const onOrOff = (isOn: boolean) => (isOn ? ("on" as const) : ("off" as const));

@@ -8,7 +8,10 @@ export type ScheduleSettings = Omit<BackupSchedule, "version" | "id" | "set" | "
 type Optional<T> = { readonly [Key in keyof T]?: T[Key] | undefined };
 type BucketAccess = NonNullable<BackupSchedule["s3"]>;
 
-/** The settings to change. Absent settings keep their current values. */
+/**
+ * The settings to change. Absent settings keep their current values. `seal` is the passphrase or the public keys to
+ * encrypt backups with.
+ */
 export interface ScheduleChange extends Optional<Pick<BackupSchedule, "schedule" | "to" | "seal">> {
   readonly retention?: Optional<RetentionPolicy> | undefined;
   readonly volumes?: boolean | undefined;

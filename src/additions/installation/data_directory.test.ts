@@ -34,12 +34,12 @@ test.each([
   expect((await ownEntriesIn(disk, "/srv/d")).join(" ")).toBe(order);
 });
 
-test("leftover entries in the default data directory are removed", async () => {
+test("entries in the default data directory are always treated as Wherry's", async () => {
   const disk = await diskOf(`upgrade/backups/passphrase ${trashIndexName}`, "/var/lib/wherry");
   expect(await ownEntriesIn(disk, "/var/lib/wherry")).toEqual([trashIndexName, "upgrade"]);
 });
 
-test("uninstall removes a provided CA and an empty store directory, but keeps other existing entries", async () => {
+test("uninstall removes a user-provided CA and a previously empty store directory, but keeps other existing entries", async () => {
   const disk = await diskOf("pki/ca.crt pki/ca.key store/lost+found/1 history/log");
   expect(await protectExistingEntries(disk, "/srv/d")).toContain("already contains history.");
   await disk.writeFileAtomic("/srv/d/cluster-uid", new Uint8Array());
@@ -54,7 +54,7 @@ async function write(disk: Awaited<ReturnType<typeof diskOf>>, paths: string): P
   for (const path of paths.split(" ")) await disk.writeFileAtomic(`/srv/d/${path}`, new Uint8Array());
 }
 
-test("the node's keys and objects are removed from directories that existed before it", async () => {
+test("uninstall removes the node's keys and data from directories that existed before the node's first start", async () => {
   const disk = await diskOf("pki/ca.crt pki/ca.key pki/ca.srl store/.keep");
   await protectExistingEntries(disk, "/srv/d");
   await write(disk, "cluster-uid pki/admin.token pki/peer.key pki/later.key store/snapshot store/notes");

@@ -1,4 +1,7 @@
-/** Decides which entries of a data directory Wherry created. See DESIGN.md. */
+/**
+ * Decides which entries of a data directory Wherry created, so that `wherry uninstall` removes only those entries. See
+ * DESIGN.md.
+ */
 import type { Disk } from "../../env/disk.ts";
 import { agentStateFile } from "../wherry_api/cluster/agent_state.ts";
 import { type DiskReader, readText } from "./files.ts";
@@ -39,8 +42,8 @@ const ownNames = [
 const storeCopy = /^store\.(restoring|recovering|damaged-\d+)$/;
 
 /**
- * By subdirectory, the names of the files that hold the node's keys, objects and Secrets. Uninstall removes these files
- * even if the subdirectory existed before the node.
+ * For each subdirectory, a pattern for the files that hold the node's keys, objects and Secrets. Uninstall removes
+ * these files even if the subdirectory existed before the node's first start.
  */
 const ownChildren: Readonly<Record<string, RegExp>> = {
   kubelet: /^(pods|memory)$/,
@@ -51,8 +54,8 @@ const ownChildren: Readonly<Record<string, RegExp>> = {
 };
 
 /**
- * The file that lists the paths that uninstall must keep: they have names that a node uses, but existed before the
- * node's first start. Uninstall does not remove this file.
+ * The name of the file that lists the paths that uninstall must keep. These paths have names that Wherry uses, but
+ * existed before the node's first start. Uninstall does not remove this file.
  */
 export const keepFile = ".wherry-keep";
 
@@ -94,7 +97,7 @@ async function isDataDirectory(disk: DiskReader, dataDir: string, entries: reado
     const segments = await disk.list(`${dataDir}/${store}/wal`).catch(() => []);
     if (segments.some((name) => /^\d{12}\.wal$/.test(name)) && (await exists(`${store}/snapshot`))) return true;
   }
-  // An earlier release leaves only its key after a failed join.
+  // After a failed join, an earlier release leaves nothing but the node's keys.
   const keys = await disk.list(`${dataDir}/pki`).catch(() => []);
   return (
     keys.length > 0 &&

@@ -43,12 +43,12 @@ test("the node's Docker host takes precedence over the shell's DOCKER_HOST", asy
   expect((await find({ [unitPath]: unit(), [defaults]: "DOCKER_HOST=unix:///b" }, shell)).dockerHost).toBe("unix:///b");
 });
 
-test("another node on the host does not get the service's settings", async () => {
+test("a node with a different data directory does not inherit the systemd service's settings", async () => {
   const node = await find({ [unitPath]: unit("up --docker-host unix:///a") }, { WHERRY_DATA_DIR: "/srv/other" });
   expect(node).toMatchObject({ dataDir: "/srv/other", dockerHost: defaultDockerHost, isService: false });
 });
 
-test("concurrent updates of the record lose neither changes nor unknown fields", async () => {
+test("concurrent updates of installation.json preserve both changes and unknown fields", async () => {
   const disk = await diskWith({ "/data/installation.json": '{"future":1}' });
   await Promise.all([
     updateRecord(disk, "/data", (record) => ({ ...record, role: "agent" })),
@@ -57,7 +57,7 @@ test("concurrent updates of the record lose neither changes nor unknown fields",
   expect(await readRecord(disk, "/data")).toMatchObject({ future: 1, role: "agent", version: "1.0.0" });
 });
 
-test("a damaged record is treated as absent", async () => {
+test("a damaged installation.json is treated as absent", async () => {
   expect(await readRecord(await diskWith({ "/data/installation.json": "{" }), "/data")).toBeUndefined();
 });
 

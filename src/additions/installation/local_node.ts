@@ -20,11 +20,11 @@ export interface InstalledNode {
   /** The node's settings by flag name, such as `settings["write-kubeconfig"]`. A setting at its default is absent. */
   readonly settings: Settings;
   readonly record: InstallationRecord | undefined;
-  /** Whether the host's service runs this node. */
+  /** Whether the host's systemd service runs this node. */
   readonly isService: boolean;
 }
 
-/** A command's own flags, which override everything else. `dataDir` is an absolute path. */
+/** The flags of the current command, which override all other sources of settings. `dataDir` is an absolute path. */
 export interface NodeFlags {
   readonly dataDir?: string | undefined;
   readonly dockerHost?: string | undefined;
@@ -32,7 +32,8 @@ export interface NodeFlags {
 
 /**
  * Finds this host's node from flags, environment variables, the running process and the systemd service. DESIGN.md
- * gives the order of precedence. Pass `witnessService` to find the host's witness instead.
+ * gives the order of precedence. Pass `witnessService` to find the host's witness (a Raft member that only votes)
+ * instead.
  */
 export async function findLocalNode(
   host: LocalHost,

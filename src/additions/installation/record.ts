@@ -9,7 +9,7 @@ const EarlierVersion = z.looseObject({
   version: z.string(),
   /** The version that replaced this one. Absent if an earlier release did not record it. */
   replacedBy: z.string().optional(),
-  /** The path of the saved executable. Only the newest entry has one, and a rollback clears it. */
+  /** The path of the saved executable. Only the newest entry has this field, and a rollback clears it. */
   executable: z.string().optional(),
   /** The cluster backup taken before the upgrade. The node that took it keeps only the last three such backups. */
   backup: z.object({ node: z.string(), path: z.string(), passphraseFile: z.string() }).optional(),
@@ -29,7 +29,7 @@ const InstallationRecord = z.looseObject({
   settings: z.record(z.string(), z.string()).default({}),
   /** The files outside the data directory that start and configure this node. */
   files: z.array(z.string()).default([]),
-  /** True if the node's first start was from a shell, and has not yet saved its flags for the systemd service. */
+  /** True if the node was first started from a shell, and its flags have not yet been saved for the systemd service. */
   isSetupPending: z.boolean().optional(),
   /** The versions that `wherry upgrade` replaced, newest first. See upgrade/DESIGN.md. */
   earlierVersions: z.array(EarlierVersion).optional(),

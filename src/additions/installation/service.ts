@@ -2,13 +2,14 @@
 import { type DiskReader, readText } from "./files.ts";
 import { expandArguments, parseEnvironmentFile, serviceDirectives, splitArguments } from "./systemd_syntax.ts";
 
+/** Describes one of Wherry's two systemd services: the node, or the witness (a Raft member that only votes). */
 export interface ServiceKind {
   readonly unit: string;
   /** The Wherry subcommand that the unit runs. */
   readonly command: string;
   readonly defaultDataDir: string;
   readonly environmentFile: string;
-  /** A file that contains the path of this service's data directory. The installation record is in that directory. */
+  /** The path of the pointer file, which contains the path of this service's data directory. */
   readonly pointer: string;
 }
 
@@ -39,7 +40,7 @@ export interface Service {
   readonly environment: Readonly<Record<string, string>>;
   /** The settings from ExecStart and the environment variables, by flag name. They are not validated. */
   readonly given: Settings;
-  /** The settings in `explicitSettings`, merged over those in the configuration file. */
+  /** The settings from ExecStart and the environment variables, merged over the settings in the configuration file. */
   readonly settings: Settings;
 }
 
@@ -86,7 +87,7 @@ export async function readService(disk: DiskReader, kind: ServiceKind): Promise<
   return { executable, files, environmentFiles, environment, given: explicitSettings, settings };
 }
 
-/** The data directory of the node that the service last ran, or was set up for. */
+/** Reads the pointer file. Returns the data directory that the service last used or was set up to use. */
 export async function readPointer(disk: DiskReader, kind: ServiceKind): Promise<string | undefined> {
   const path = (await readText(disk, kind.pointer))?.trim();
   return path?.startsWith("/") ? path : undefined;

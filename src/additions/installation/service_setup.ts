@@ -1,4 +1,7 @@
-/** Associates a node with the host's service, and removes that association. DESIGN.md has the rules. */
+/**
+ * Configures the host's systemd service to run a node, and undoes that configuration. The service's pointer file
+ * contains the path of the node's data directory. DESIGN.md has the rules.
+ */
 import type { Disk } from "../../env/disk.ts";
 import { agentStateFile } from "../wherry_api/cluster/agent_state.ts";
 import { type DiskReader, readText } from "./files.ts";
@@ -9,7 +12,7 @@ import { formatAssignment } from "./systemd_syntax.ts";
 const savedHeading = "# Saved from the node's first start.";
 const encode = (text: string) => new TextEncoder().encode(text);
 
-/** Whether a server, an agent or a witness has been set up in the directory. */
+/** Whether a server, an agent or a witness (a Raft member that only votes) has been set up in the directory. */
 export async function containsNode(disk: DiskReader, dataDir: string): Promise<boolean> {
   for (const entry of ["store", "cluster-uid", agentStateFile, "witness"])
     if (await disk.exists(`${dataDir}/${entry}`)) return true;

@@ -1,6 +1,7 @@
 /**
- * The backup status of each inventory item. A volume's status is an annotation on its PersistentVolume. All other items
- * have no object that outlives their pods, so their statuses are stored together in one ConfigMap.
+ * The backup status of each inventory item: a volume, host path, database dump or local image. A volume's status is an
+ * annotation on its PersistentVolume. The other items have no Kubernetes object that outlives their pods, so their
+ * statuses are stored together in one ConfigMap.
  */
 import * as z from "zod/mini";
 import { backupStatusOf, VolumeBackupStatus } from "../wherry_api/storage/volume_backup.ts";
@@ -12,8 +13,8 @@ export const itemStatusObject = { namespace: "kube-system", name: "wherry-backup
 export const itemStatusKey = "items.json";
 
 /**
- * The backup statuses by item ID. `title` is stored too, because the list of local images is only known during a
- * backup.
+ * The backup statuses by item ID. Each status includes the item's display title, because the titles of local images
+ * cannot be looked up outside a backup.
  */
 export const ItemStatuses = z.record(z.string(), z.object({ ...VolumeBackupStatus.shape, title: z.string() }));
 export type ItemStatuses = z.infer<typeof ItemStatuses>;
@@ -32,8 +33,8 @@ export function backupStatusOfItem({ id, volume }: Item, statuses: ItemStatuses)
 }
 
 /**
- * The objects that are needed only to diagnose backup problems. If they are omitted, workloads that have no pod are not
- * checked.
+ * Optional cluster objects that are used only to diagnose backup problems. If they are omitted, workloads that
+ * currently have no pod are not checked.
  */
 export interface BackupObjects
   extends Pick<InventoryInput, "deployments" | "statefulSets" | "daemonSets" | "cronJobs" | "namespaces"> {

@@ -12,9 +12,14 @@ export interface PlannedDeletion {
   readonly target: DataCopy;
   /** The other copies of the same data that are known to exist afterwards. */
   readonly remaining: readonly DataCopy[];
-  /** The data that replaces the target. `descends` is true only if that data is known to be derived from the target. */
+  /**
+   * The data that replaces the target. `descends` is true only if the replacement is known to be derived from the
+   * target.
+   */
   readonly replacement?: (DataCopy & { readonly descends: boolean }) | undefined;
-  /** True if a user asked for exactly this data to be deleted, by deleting its claim or purging it. */
+  /**
+   * True if a user explicitly requested the deletion of this data, by deleting its PersistentVolumeClaim or purging it.
+   */
   readonly isReleased?: boolean | undefined;
 }
 

@@ -11,7 +11,8 @@ import { pinnedNodeOf, type Workload } from "./workloads.ts";
  */
 export const includeMountsAnnotation = "wherry.io/backup-mounts";
 /**
- * A pod annotation that lists the host paths and bind mounts to exclude from backups. Its entries have the same form.
+ * A pod annotation that lists the host paths and bind mounts to exclude from backups. Its entries have the same form as
+ * those of `includeMountsAnnotation`.
  */
 export const skipMountsAnnotation = "wherry.io/backup-skip-mounts";
 
@@ -105,7 +106,8 @@ export function mountAnnotationProblems(workload: Workload): string[] {
   const { namespace, name, annotations, spec } = workload;
   const writable = writableMounts(workload).flatMap(({ names }) => names);
   const mounts = [...spec.containers, ...(spec.initContainers ?? [])].flatMap(({ volumeMounts = [] }) => volumeMounts);
-  // It is redundant, but not an error, to include a claim (always saved) or to skip a read-only mount (never saved).
+  // Accept redundant entries: including a PVC, which is saved anyway, or skipping a read-only mount, which is never
+  // saved.
   const namesOf = (isHostPath: boolean) =>
     (spec.volumes ?? [])
       .filter(({ hostPath, persistentVolumeClaim }) => (isHostPath ? hostPath : persistentVolumeClaim) !== undefined)

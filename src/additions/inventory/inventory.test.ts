@@ -43,7 +43,7 @@ test("only the claim named in a volume's claimRef owns the volume", () => {
   expect(coverage({ volumes: [retained], claims: [recreated] })).toEqual({ "volume/pv-data": "save" });
 });
 
-test("an image volume's ID does not depend on its generated names", () => {
+test("the ID of a volume for an image's VOLUME path does not depend on generated names", () => {
   const idOf = (slot: string) => {
     const record = {
       namespace: "shop",
@@ -60,7 +60,7 @@ test("an image volume's ID does not depend on its generated names", () => {
   expect([idOf("abc"), idOf("xyz")]).toEqual(["image-volume/shop/shop/db/state", "image-volume/shop/shop/db/state"]);
 });
 
-test("saves Compose bind mounts by default, other host paths only on request, and system paths never", () => {
+test("saves Compose bind mounts by default, saves other host paths on request, and skips system paths", () => {
   const paths = ["/srv/pg", "/srv/media/", "/var/run/docker.sock", "/etc", "/opt/x.sock"];
   const pinned = podSpec(paths, { nodeSelector: { "kubernetes.io/hostname": "n1" } });
   const skip = { "wherry.io/backup-skip-mounts": "/mnt/1" };
@@ -108,7 +108,7 @@ test("a database dump keeps its ID across pod replacements and requires a runnin
   expect(coverage({ deployments: [deployment("db", podSpec([]), { annotations }, 0)] })).toEqual({ [id]: "excluded" });
 });
 
-test("whyKeep protects a copy unless a good copy supersedes it or the user released it", () => {
+test("a copy of data is kept unless a good copy supersedes it or the user requested its deletion", () => {
   const [good, bad] = [(timeMs: number) => ({ timeMs, isGood: true }), (timeMs: number) => ({ timeMs, isGood: false })];
   expect(whyKeep({ target: good(2), remaining: [good(1), bad(3)] })).toBe("last-good-copy");
   expect(whyKeep({ target: good(2), remaining: [good(3)] })).toBeUndefined();

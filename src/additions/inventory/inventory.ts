@@ -25,7 +25,9 @@ export interface InventoryInput extends WorkloadObjects {
   readonly localImages?: readonly LocalImageOnNode[] | undefined;
 }
 
-/** The items that are captured, copied, moved and restored together. */
+/**
+ * A set of items that must be backed up, copied, moved and restored together, such as a database's data and its log.
+ */
 export interface Group {
   readonly id: string;
   readonly items: readonly Item[];
@@ -82,15 +84,16 @@ function assignGroups(items: readonly UngroupedItem[]): Item[] {
       join(id, lastItems.get(workload) ?? id);
       lastItems.set(workload, id);
     }
-  // A directory's backup includes the mounts inside it, so group them to capture them at the same instant.
+  // A directory's backup includes the mounts inside it. Put the directory and these mounts in one group, so that they
+  // are captured at the same instant.
   const paths = members.filter(({ volume, coverage }) => volume === undefined && coverage.action !== "excluded");
   for (const outer of paths) for (const inner of paths) if (isNestedIn(inner, outer)) join(inner.id, outer.id);
   return items.map((item) => ({ ...item, group: rootOf(item.id) }));
 }
 
 /**
- * Returns an item for each workload that has a dump command. If a controller has several replicas, they are sorted by
- * name, and all but the first get an ID suffix: #1, #2 and so on.
+ * Returns an item for each workload that has a dump command, such as pg_dumpall. If a controller has several replicas,
+ * they are sorted by name, and all but the first get an ID suffix: #1, #2 and so on.
  */
 function dumpItems(input: InventoryInput): UngroupedItem[] {
   // Ignore terminating pods. The controller's template represents the workload instead.

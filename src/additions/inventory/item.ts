@@ -4,7 +4,11 @@ import type { PersistentVolumeClaim } from "../../kinds/core/persistent_volume_c
 import type { Observed } from "../../kinds/kind.ts";
 import type { Workload } from "./workloads.ts";
 
-/** "volume" is a PersistentVolume without a bound claim, such as a retained one. */
+/**
+ * The kinds of items. "claim" is a bound PVC, and "volume" is a PersistentVolume without a bound PVC, such as a
+ * retained one. "image-volume" holds a VOLUME path of a Compose service's image. "dump" is the output of a command such
+ * as pg_dumpall.
+ */
 export const itemKinds = ["claim", "volume", "image-volume", "bind-mount", "host-path", "dump", "image"] as const;
 export type ItemKind = (typeof itemKinds)[number];
 

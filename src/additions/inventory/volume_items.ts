@@ -1,4 +1,7 @@
-/** Inventory items for PersistentVolumes, and the rule that decides which claim owns a volume. */
+/**
+ * Converts PersistentVolumes to items of the backup inventory, and decides which PVC a volume is bound to. An "image
+ * volume" holds a VOLUME path of a Compose service's image.
+ */
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { PersistentVolumeClaim } from "../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -26,7 +29,7 @@ export function isOwner({ metadata }: Claim, { spec: { claimRef } }: Volume): bo
   return claimRef.uid === metadata.uid;
 }
 
-/** Whether the volume has no owner yet, and only a claim of this name can bind it. */
+/** Whether the volume is not bound yet, but its `claimRef` reserves it for a PVC with this namespace and name. */
 export function isReservedFor(
   { spec: { claimRef } }: Volume,
   { namespace, name }: { readonly namespace?: string | undefined; readonly name: string },

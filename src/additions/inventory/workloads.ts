@@ -37,11 +37,11 @@ export interface Workload {
   readonly service: ComposeService | undefined;
   /** The node that the pod runs on, or else the node that its node selector names. */
   readonly node: string | undefined;
-  /** The `nodeName` in its controller's template, which bypasses the scheduler. */
+  /** The `nodeName` in the controller's pod template, if set. It bypasses the scheduler. */
   readonly boundNode?: string | undefined;
   /** Absent for a template. */
   readonly pod?: Observed<Pod>;
-  /** True if the controller is not expected to have a pod now: it is scaled to zero, or is a CronJob or a DaemonSet. */
+  /** True if it is normal for the controller to have no pod: it is scaled to zero, or is a CronJob or a DaemonSet. */
   readonly isIdle: boolean;
 }
 

@@ -7,8 +7,8 @@ import type { Clock } from "../../env/clock.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 
 /**
- * The signed parts of a request. The path and query specify the node and the purpose, which binds the credential to
- * both.
+ * The signed parts of a request. The path and query contain the target node and the operation, so a credential cannot
+ * be reused for another node or operation.
  */
 export interface SignedRequest {
   readonly method: string;

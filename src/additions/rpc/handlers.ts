@@ -32,8 +32,8 @@ export class NodeOperations implements OperationHandlers {
   }
 
   /**
-   * Makes requests fail with 503 and this reason, except for always-available operations. Used on a server that has no
-   * volumes.
+   * Makes requests fail with 503 and this reason, unless the operation is marked `isAlwaysAvailable`. Used on a server
+   * that runs no kubelet and therefore has no volumes.
    */
   disable(reason: string): void {
     this.#unavailable = reason;

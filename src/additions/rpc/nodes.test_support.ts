@@ -34,7 +34,10 @@ export class FakeNodes {
     return operations;
   }
 
-  /** Aborts the node's running operations and forgets its handlers. Calls fail with 503 until `node` is called. */
+  /**
+   * Aborts the node's running operations and removes its handlers. Calls to the node fail with 503 until `node()`
+   * starts it again.
+   */
   stop(name: string): void {
     this.#nodes.get(name)?.power.abort();
     this.#nodes.delete(name);

@@ -94,7 +94,7 @@ test("a download throws if it is truncated at any offset", async () => {
   }
 });
 
-test("a slow download applies backpressure and delivers the handler's error", async () => {
+test("a download is not read ahead of a slow caller, and ends with the handler's error", async () => {
   const { clock, nodes, n1, failure: errorOfCall } = setUp();
   let produced = 0;
   n1.serve(bytes, async () =>

@@ -5,22 +5,23 @@ import type { NodeProgress, Upgrade } from "./status.ts";
 
 export type UpgradeNode = Pick<NodeProgress, "name" | "role">;
 
-/** The access to the cluster that the upgrade service and the coordinator need. The server they run on provides it. */
+/**
+ * The cluster operations that the upgrade API and the upgrade coordinator use. Implemented by the server that runs
+ * them.
+ */
 export interface UpgradeCluster {
   readonly nodeName: string;
   readonly client: Client;
   readonly clock: Clock;
   clusterId(): string;
-  /** Lists all servers, witnesses and agents. */
+  /** Lists all servers, witnesses (vote-only Raft members) and agents (worker nodes). */
   nodes(): Promise<UpgradeNode[]>;
   /**
    * Sends a request to a node. Throws StatusError: 422 means that the node rejected the request, and any other code may
    * be temporary.
    */
   call(node: UpgradeNode, request: NodeRequest): Promise<NodeStatus>;
-  /**
-   * Whether the node is connected to this server as a store member. Always true for a node that is not a store member.
-   */
+  /** Whether the node has a Raft connection to this server. Always true for a node that is not a Raft member. */
   isConnected(node: UpgradeNode): boolean;
   load(): Promise<{ readonly upgrade: Upgrade | undefined; readonly revision: number }>;
   /** Stores the upgrade's state. Resolves to false if the state has changed since `revision`. */

@@ -28,7 +28,11 @@ interface FakeNode extends UpgradeNode {
   fault?: "crashes" | "crashes after 15 s" | "shares its executable" | "vanishes" | "full disk" | undefined;
 }
 
-/** A cluster of fake nodes that implement the upgrade protocol. Each restart takes two seconds. */
+/**
+ * A cluster of fake nodes that implement the upgrade protocol. Each restart takes two seconds. A node's name gives its
+ * role: s1 is a server, w1 a witness (a vote-only Raft member) and a1 an agent. The soak time is how long an upgraded
+ * node must stay ready before the upgrade continues.
+ */
 class FakeCluster {
   readonly restarts: string[] = [];
   /** When each node last received each type of request, keyed by "TYPE NODE". */

@@ -1,4 +1,8 @@
-/** Performs an upgrade on the leader. Each step follows from the stored state, so any new leader can continue. */
+/**
+ * Coordinates a cluster upgrade on the leader. It first stages (copies and unpacks) the new executable on every node,
+ * and then restarts the nodes one at a time. Each step is derived from the stored state, so a new leader can continue
+ * the upgrade.
+ */
 import { pinFormats, unpinFormats } from "../../client/stored_formats.ts";
 import { rfc3339, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
@@ -30,8 +34,8 @@ class TimedOut extends UpgradeFailed {}
 export async function runUpgrade(cluster: UpgradeCluster, log: Log, signal: AbortSignal): Promise<void> {
   while (!signal.aborted) {
     const { upgrade, revision } = await cluster.load();
-    // Unpin the storage formats even without an upgrade, because a cluster that was restored from a backup may still
-    // have the pin.
+    // During an upgrade, storage formats are pinned to those that the oldest release can read. Remove the pin even if
+    // no upgrade is stored, because a cluster that was restored from a backup may still have it.
     if (upgrade === undefined || !isRunning(upgrade)) return unpinFormats(cluster.client);
     const next = await new Step(cluster, upgrade, signal).run();
     if (signal.aborted) return;
@@ -159,7 +163,9 @@ class Step {
     return this.#withNodeState(node, "unchanged", { skipped: error.message });
   }
 
-  /** Checks the upgraded nodes again, so that a release that fails after its soak does not reach more nodes. */
+  /**
+   * Checks the upgraded nodes again, so that a release that fails after its soak time is not installed on more nodes.
+   */
   async #checkUpgradedNodes(): Promise<void> {
     const { id, archive, nodes } = this.#upgrade;
     if (archive === undefined) return;
@@ -232,7 +238,7 @@ class Step {
         await cluster.call(node, { type: "try", id, version: node.to, timeoutMs: this.#timeoutMs + soakMs });
         throw new Error("it is restarting");
       }
-      // Until the node runs the new version, any crashes belong to the old one.
+      // Until the node runs the new version, ignore its crash count, which refers to the old version.
       throwIfFailed(id, version === node.to ? status : { ...status, crashes: 0 });
       if (version !== node.to || !isReady || !cluster.isConnected(node)) throw new Error("it is not ready");
       readySinceMs = sinceMs;

@@ -1,6 +1,6 @@
 /**
- * The upgrade requests that a server sends to one node. The two may run different releases, so fields may only be
- * added.
+ * The upgrade requests that a server sends to one node. The server and the node may run different releases, so fields
+ * may be added but never changed or removed.
  */
 import { z } from "zod";
 import { ArchiveChunk, ArchiveInfo, Sha256, UpgradeBackup } from "./status.ts";
@@ -14,13 +14,17 @@ export const NodeRequest = z.discriminatedUnion("type", [
    * Reads the architecture of an archive. Only nodes that report `architecture` in their status support this request.
    */
   z.object({ type: z.literal("inspect"), sha256: Sha256 }),
-  /** Verifies and unpacks the archive. Without an archive, stages the previous executable. */
+  /**
+   * Verifies the archive and unpacks its executable, ready for a trial run. Without an archive, prepares the previous
+   * executable for a rollback.
+   */
   z.object({ type: z.literal("stage"), archive: ArchiveInfo.optional() }),
+  /** Restarts the node to run the staged executable on trial, without installing it. */
   z.object({ type: z.literal("try"), id: z.string(), version: z.string(), timeoutMs: z.number() }),
   /**
-   * Tells the node to install the version on trial. `isSoaked` means that the node has stayed ready for the soak time.
-   * Leaders of earlier releases do not wait and omit the field. The node then ignores the request until it has waited
-   * for the soak time itself.
+   * Tells the node to install the version that it is running on trial. `isSoaked` means that the node has stayed ready
+   * for the required time (the soak time). Leaders of earlier releases do not wait and omit the field. The node then
+   * ignores the request until it has waited for the soak time itself.
    */
   z.object({
     type: z.literal("confirm"),
@@ -44,14 +48,15 @@ export const NodeStatus = z.object({
   /** Why this node's executable cannot be replaced, and what to do. */
   blocker: z.string().optional(),
   /**
-   * The version of the executable on disk, if it was replaced while the node was running. `blocker` does not prevent a
-   * change to this version.
+   * The version of the executable on disk, if the file was replaced while the node was running. An upgrade to exactly
+   * this version is allowed even if `blocker` is set.
    */
   replacement: z.string().optional(),
   staged: z.string().optional(),
   previous: z.string().optional(),
   /**
-   * How often this version has crashed since it was installed. Set only during the probation period after an upgrade.
+   * How often this version has crashed since it was installed. Set only shortly after an upgrade, while crashes can
+   * still trigger an automatic rollback.
    */
   crashes: z.number().optional(),
   attempt: z

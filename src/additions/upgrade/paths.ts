@@ -1,4 +1,7 @@
-/** The part of the upgrade API that needs no schemas, so that the console can use it without loading them. */
+/**
+ * The paths and constants of the upgrade API. They are separate from the schemas, so that the web console can import
+ * them without loading the schemas.
+ */
 
 /** GET returns an `UpgradeOverview`. POST takes an `UpgradeRequest` and returns an `Upgrade`. */
 export const upgradePath = "/wherry/v1/upgrade";

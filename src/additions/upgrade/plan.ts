@@ -28,7 +28,7 @@ async function collectStatuses(cluster: UpgradeCluster): Promise<Report[]> {
 
 const architectureOf = (status: NodeStatus) => status.architecture ?? "amd64";
 
-/** Plans an upgrade. `holder` is the name of the server that stores the uploaded archives. */
+/** Plans an upgrade. `archiveServer` is the name of the server that stores the uploaded archives. */
 export async function planUpgrade(
   cluster: UpgradeCluster,
   holder: string,
@@ -54,7 +54,8 @@ export async function planUpgrade(
     `it needs an archive for ${architecture}, but got only ${[...archives.keys()].join(" and ")}; specify wherry-VERSION-linux-${architecture}.tar.xz`;
   const reports = await collectStatuses(cluster);
   const archive = archives.get(architectureOf(sourceStatus));
-  // The version is found by running the executable, so stage the archive for the holder's own architecture.
+  // To find the new version, the executable must be run. Unpack (stage) the archive that matches the architecture of
+  // the server that stores the archives.
   const version = archive && (await cluster.call(source, { type: "stage", archive })).staged;
 
   const problems: string[] = [];
@@ -114,10 +115,7 @@ export async function planRollback(cluster: UpgradeCluster, last: Upgrade | unde
   return { version, nodes };
 }
 
-/**
- * Returns the version that the node ran before it was upgraded to `last.version`, or null if the upgrade did not change
- * the node.
- */
+/** Returns the version that the node ran before `lastUpgrade`, or null if that upgrade did not change the node. */
 function originOf(last: Upgrade, name: string, status: NodeStatus | undefined): string | null {
   const node = last.nodes.find((entry) => entry.name === name);
   if (node === undefined) return null;

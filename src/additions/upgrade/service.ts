@@ -48,7 +48,8 @@ export function upgradeService(cluster: UpgradeCluster, random: Random): Upgrade
         };
         if (await cluster.save(upgrade, revision)) return upgrade;
       } catch (error) {
-        // Another client's upgrade may have started meanwhile, and may need the archive.
+        // Delete the uploaded archive, but only if no upgrade is running: another client may have started one that
+        // needs it.
         if (archive !== undefined)
           await loadIdle()
             .then(() => cluster.call({ name: archive.node, role: "server" }, { type: "discard" }))

@@ -38,8 +38,8 @@ const UploadedArchive = ArchiveInfo.extend({ node: z.string() });
 export const defaultSoakSeconds = 20;
 
 /**
- * Returns the soak period (how long a node must stay ready) for an upgrade started by an older release. Such an upgrade
- * does not add time for soaking, so the period must fit within the timeout.
+ * Returns the soak time (how long an upgraded node must stay ready) for an upgrade that an older release started. Older
+ * releases do not extend the timeout by the soak time, so the soak time must fit within `timeoutMs`.
  */
 export const soakWithinMs = (timeoutMs: number): number => Math.min(defaultSoakSeconds * 1000, timeoutMs / 3);
 
@@ -88,7 +88,7 @@ export const Upgrade = z.looseObject({
   id: z.string(),
   /** The store's cluster ID, which changes when a backup is restored. */
   clusterId: z.string(),
-  /** The archive's version. In a rollback, this is the version that the nodes leave. */
+  /** The version to upgrade to. In a rollback, this is the version to roll back from. */
   version: z.string(),
   /** Absent in a rollback. */
   archive: UploadedArchive.optional(),

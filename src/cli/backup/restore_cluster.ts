@@ -145,7 +145,7 @@ const totalBytes = (items: readonly (PendingVolume | PendingPath)[]) =>
   items.reduce((sum, { bytes = 0 }) => sum + bytes, 0);
 
 /**
- * Returns true if the data of `node` is restored on this host. This is the case unless --map-node maps it to another
+ * Returns true if the data of `node` is restored on this host, that is, if --map-node does not map `node` to another
  * node.
  */
 const isRestoredHere = ({ nodeMap }: ClusterPlan, node: string | undefined) =>
@@ -159,7 +159,9 @@ async function hasData({ env }: Cli, path: string): Promise<boolean> {
   return (await files?.list(target))?.some((name) => !placeholders.includes(name)) === true;
 }
 
-/** Checks the free space on this host. Each node checks again before it writes. */
+/**
+ * Throws if this host has too little free space for the restored data. Each node repeats the check before it writes.
+ */
 async function checkSpace(cli: Cli, plan: ClusterPlan, dataDir: string): Promise<void> {
   const { files } = requireRestoreTools(cli);
   const check = async (subject: string, directory: string, bytes: number) => {
@@ -177,7 +179,7 @@ async function checkSpace(cli: Cli, plan: ClusterPlan, dataDir: string): Promise
     ({ volume, oldNode }) =>
       !isReplicated(volume) && imageVolumeOf(volume) === undefined && isRestoredHere(plan, oldNode),
   );
-  // Data that survived on this host is kept, and needs no space.
+  // If this host still has volume directories, they are kept instead of restored, so skip the check.
   if ((await files.list(storage)).some((name) => name.startsWith("pvc-"))) return;
   await check("the volumes need", storage, totalBytes(local));
   for (const { title, path, oldNode, bytes = 0 } of plan.paths)

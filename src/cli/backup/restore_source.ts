@@ -105,8 +105,8 @@ class Archives implements ArchiveReader {
   }
 
   /**
-   * Checks that the `locked` archives, which the key cannot decrypt, belong to other clusters. Throws if any of them
-   * belongs to the same cluster as `chosen`.
+   * Throws if the key cannot decrypt a backup of the same cluster as `chosen`. `locked` lists the archives that the key
+   * cannot decrypt. An archive is from the same cluster if the restic password in `chosen` opens its manifest.
    */
   async checkForeign(locked: readonly string[], chosen: string): Promise<void> {
     if (locked.length === 0) return;

@@ -1,5 +1,5 @@
 /**
- * Builds the `wherry backup list` table that shows when each volume, host path and dump was last backed up
+ * Builds the `wherry backup list` table that shows when each volume, host path and database dump was last backed up
  * successfully.
  */
 

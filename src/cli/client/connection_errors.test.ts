@@ -24,7 +24,7 @@ test.each([
   ["Bun", process.execPath, [program]],
   ["Deno", deno, ["run", "--allow-all", "--config", join(root, "deno.json"), program]],
 ])(
-  "on %s, every transport uses the TLS server name and explains connection errors",
+  "on %s, every transport reports each kind of connection error with a specific message",
   async (_, runtime, args) => {
     const outcomes = JSON.parse((await promisify(execFile)(runtime, args, { timeout: 50_000 })).stdout);
     const unexpected = Object.entries(expected).flatMap(([fault, pattern]) =>

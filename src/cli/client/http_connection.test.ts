@@ -51,7 +51,7 @@ const request = { method: "GET", path: "/api/v1/pods" } as const;
 const timeoutMessage = "error: the server https://boat:6443 did not finish responding within 2s (--request-timeout)";
 
 describe("--request-timeout", () => {
-  test("aborts only a request that gets no response in time", async () => {
+  test("aborts a request that gets no response, and cancels the timer after a response", async () => {
     const { clock, timers, fireTimers } = manualClock();
     const silent = connection((_url, init) => rejectOnAbort(init?.signal), clock).json(request);
     fireTimers();

@@ -18,9 +18,9 @@ export interface CommandEntry {
   /** The example in the `--help` of a command that only groups subcommands. */
   readonly example?: string;
   /**
-   * For a command group: the flags with a value that may come before the subcommand, as in `compose -f FILE up`. Maps
-   * each flag to its long name. The subcommand receives the long name, because it may use the short flag for another
-   * option.
+   * For a command group: the flags that may come before the subcommand, as in `compose -f FILE up`. Each takes a value.
+   * The record maps each flag to its long name. The subcommand receives the long name, because it may use the short
+   * flag for another option.
    */
   readonly leadingFlags?: Readonly<Record<string, string>>;
   /** For a command group that imitates another tool: maps each unsupported subcommand to the command to use instead. */

@@ -1,6 +1,6 @@
 /**
- * Implements `compose up --renew-anon-volumes` (-V). Unlike Docker Compose, Wherry keeps anonymous volumes after
- * `down`, because they may hold a database.
+ * Implements `compose up --renew-anon-volumes` (-V), which replaces the services' anonymous volumes with empty ones.
+ * Without this flag, Wherry reuses anonymous volumes even after `down`, because they may hold a database.
  */
 import { refOf } from "../../additions/deploy/manifest.ts";
 import type { RemovalRequest } from "../../additions/deploy/plan/plan.ts";
@@ -11,8 +11,8 @@ import { checkRemoval, deletedBy, isClaim } from "./take_down.ts";
 import { listObjects, workloadKinds } from "./target.ts";
 
 /**
- * Builds a request that removes the named workloads' anonymous volumes, together with the workloads that use them.
- * Returns undefined if no workload has an anonymous volume.
+ * Builds a request to remove the anonymous volumes of the workloads in `names`, and the workloads that mount them.
+ * Returns undefined if none of these workloads has an anonymous volume.
  */
 export async function planAnonymousVolumeRenewal(
   cli: Cli,

@@ -23,8 +23,8 @@ export interface ProjectApplyOptions {
   readonly builds: boolean;
   readonly allow: readonly string[] | undefined;
   /**
-   * The objects from the non-Compose files on the command line. The project may depend on them, so `applyOthers`
-   * applies them first.
+   * The objects from the non-Compose files on the command line. `applyOthers` applies them before the Compose project,
+   * because the project may depend on them.
    */
   readonly others: readonly Manifest[];
   applyOthers(): Promise<void>;
@@ -44,8 +44,9 @@ export async function applyProject(cli: Cli, deployment: Deployment, options: Pr
   for (const note of composed.notes) await cli.warn(`note: ${note}`);
   const check = async () => {
     const result = await preview(context, bundle, { only: isSelected, allow });
-    // If the non-Compose files have not been applied yet, fail only for a hazard (a risky change that needs --allow).
-    // Ignore a data hazard if those files define claims, because the claims may supply the missing volume.
+    // This check runs before the non-Compose files are applied, and those files may resolve some of its problems. So if
+    // there are such files, fail only for a hazard (a risky change that needs --allow). Also ignore a data-loss hazard
+    // if the files define PVCs, which may supply the missing volume.
     const hasClaims = others.some(({ kind }) => kind.kind === "PersistentVolumeClaim");
     const isCertain = unconfirmedHazards(result.hazards, allow).some(({ kind }) => kind !== "data" || !hasClaims);
     if (others.length === 0 || isCertain) checkPreview(result, allow);
@@ -76,8 +77,8 @@ export async function applyProject(cli: Cli, deployment: Deployment, options: Pr
     // outdated image, as `up` does.
     const startsPods = result.changes.some(({ object, action }) => isWorkload(object) && action !== "unchanged");
     const checksAll = startsPods && (await cli.env.runningNode()) !== undefined;
-    // Compare the running containers' images too: if the image was built by a node's own Docker, the push cannot tell
-    // that it changed.
+    // Compare the running containers' images too. If the node's own Docker built the image, nothing is pushed, so the
+    // push result does not show that the image changed.
     const hosts = checksAll || built.size > 0 ? await reachableHosts(cli) : [];
     const containers = hosts.length === 0 ? [] : await listContainers(cli, target);
     const checked = containers.filter((container) => checksAll || built.has(specOf(container)?.image ?? ""));

@@ -1,4 +1,4 @@
-/** `up` without -d: prints the logs while the services run, and stops them on Ctrl-C. */
+/** Runs `wherry compose up` without -d: prints the logs while the services run, and stops the services on Ctrl-C. */
 import type { Cli } from "../cli.ts";
 import { ExitError } from "../errors.ts";
 import { type Container, findServices, listContainers } from "./containers.ts";
@@ -8,9 +8,9 @@ import { changeServices } from "./stop_start.ts";
 import type { Target } from "./target.ts";
 
 export interface Attachment {
-  /** The object names of the services to stop when the command ends. */
+  /** The Kubernetes object names of the services to stop when the command ends. */
   readonly services: readonly string[];
-  /** The object names of the services whose logs are printed. */
+  /** The Kubernetes object names of the services whose logs are printed. */
   readonly attached: readonly string[];
   readonly logs: LogOptions;
   readonly abortOn: "exit" | "failure" | undefined;

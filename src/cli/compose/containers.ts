@@ -1,4 +1,6 @@
-/** Presents the containers of a project's pods in the way that Docker Compose presents its containers. */
+/**
+ * Converts the containers of a Compose project's pods to the states and replica numbers that Docker Compose reports.
+ */
 
 import { objectName } from "../../additions/compose/names.ts";
 import { oneOffLabel } from "../../additions/wherry_api/deploy/compose_label.ts";
@@ -17,9 +19,11 @@ export type ContainerState = "created" | "running" | "restarting" | "removing" |
 
 export interface Container {
   readonly pod: Observed<Pod>;
-  /** The container's name in the pod, which is the service's object name. */
+  /** The container's name in the pod, which is the Compose service's name converted to a valid Kubernetes name. */
   readonly name: string;
-  /** The replica number within the service, starting at 1 for the oldest replica. 0 for a one-off container. */
+  /**
+   * The replica number within the service, starting at 1 for the oldest replica. 0 for a container of `compose run`.
+   */
   readonly index: number;
   readonly state: ContainerState;
   /** The Docker container ID of the latest run. Empty if the container has never started. */
@@ -152,7 +156,8 @@ export interface Services {
 
 /**
  * Finds the project's workloads and selects the `wanted` services, or all services if `wanted` is empty. Throws if a
- * service is unknown. With `isLimitedToFile`, "all" excludes orphans and the services of disabled profiles.
+ * service is unknown. With `isLimitedToFile`, an empty `wanted` selects only the services that the Compose file defines
+ * and enables.
  */
 export async function findServices(
   cli: Cli,

@@ -1,4 +1,4 @@
-/** Finds and reads a project's files, by the rules of Docker Compose. */
+/** Finds and reads a Compose project's files, following the same rules as Docker Compose. */
 import { parseEnvFile } from "../../additions/compose/env_file.ts";
 import { normalisedProjectName } from "../../additions/compose/namespace.ts";
 import { type Project, type ProjectOptions, readProject, type Source } from "../../additions/compose/project.ts";
@@ -7,7 +7,7 @@ import { absolutePath, directoryOf } from "../path.ts";
 import { projectFiles } from "./files.ts";
 import type { ProjectFlags } from "./project_flags.ts";
 
-/** The Compose file names to search for. From each of these two lists, the first file that exists is used. */
+/** The default names of the main Compose file and the override file. For each, the first name that exists is used. */
 const defaultNames = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
 const overrideNames = ["compose", "docker-compose"].flatMap((base) => [
   `${base}.override.yml`,
@@ -16,9 +16,11 @@ const overrideNames = ["compose", "docker-compose"].flatMap((base) => [
 
 export interface Definition {
   readonly name: string;
-  /** The name before Compose's normalisation, such as My.App. `wherry apply` gives a new project this name. */
+  /**
+   * The project name before Compose's normalisation, such as My.App. `wherry apply` uses this name for a new project.
+   */
   readonly givenName: string;
-  /** The file's `name`, if COMPOSE_PROJECT_NAME in .env overrides it. */
+  /** The `name` in the Compose file. Set only if COMPOSE_PROJECT_NAME in .env overrides it. */
   readonly overriddenName: string | undefined;
   readonly paths: readonly string[];
   /** The project with the services of all profiles. */

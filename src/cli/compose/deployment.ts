@@ -1,4 +1,7 @@
-/** Hands some or all of a project's services to the apply engine. Shared by `up`, `run`, `import` and `apply -f`. */
+/**
+ * Plans and applies all or some of a Compose project's services. Used by `up`, `run`, `import` and `apply -f`. A
+ * `Deployment` in this file is such a plan, not the Kubernetes kind.
+ */
 
 import { objectName } from "../../additions/compose/names.ts";
 import { namespaceProject } from "../../additions/compose/namespace.ts";
@@ -34,7 +37,7 @@ export interface Deployment {
   readonly bundle: Bundle;
   /** The workloads of the services to apply. */
   readonly workloads: readonly Manifest[];
-  /** Objects to apply besides those of `workloads`. */
+  /** Selects additional objects to apply, besides the objects that `workloads` use. */
   readonly alsoApplies?: (manifest: Manifest) => boolean;
 }
 
@@ -58,7 +61,8 @@ export async function planDeployment(
   const running = hasGuests ? await runningServices((await cli.session()).api, target.name, target.namespace) : [];
   const composed = await convert(cli, withRunningGuests(project, running), leniency);
   const source = target.definition.paths.join(", ");
-  // The commands print the notes themselves, before they build images or ask for confirmation.
+  // Leave the bundle's notes empty. Each command prints the notes itself, before it builds images or asks for
+  // confirmation.
   const bundle = {
     ...composeBundle(composed, target.namespace, source),
     projectName: target.name,
@@ -94,7 +98,10 @@ export function manifestFilter({ bundle, workloads, alsoApplies }: Deployment): 
     belongsToAny(manifest.object, chosen) || !belongsToAny(manifest.object, all) || alsoApplies?.(manifest) === true;
 }
 
-/** Throws if an import or Docker Compose is using the project's data. The apply engine cannot detect either case. */
+/**
+ * Throws if an unfinished `wherry compose import` or a Docker Compose container on this host is using the project's
+ * data. The checks through the API cannot detect either case.
+ */
 export async function checkHost(cli: Cli, { target, composed, workloads }: Deployment): Promise<void> {
   await checkNoImportInProgress(cli, target);
   const directories = composed.services
@@ -104,7 +111,7 @@ export async function checkHost(cli: Cli, { target, composed, workloads }: Deplo
   await checkNotWrittenByDocker(cli, target.name, directories);
 }
 
-/** Throws if the project is new and the namespace with its name is already used for something else. */
+/** Throws if the project is new and the namespace that is named after it is already used for something else. */
 async function checkOwnNamespace(cli: Cli, target: DefinedTarget): Promise<void> {
   const { name, namespace } = target;
   const { api } = await cli.session();

@@ -1,4 +1,4 @@
-/** Unpacks a container's files by the rules of `docker cp`. */
+/** Extracts files that were copied from a container to a local path, following the same rules as `docker cp`. */
 import type { LocalFiles } from "../../env/local_files.ts";
 import { type CopiedEntry, contentOf } from "../commands/pods/cp.ts";
 import { absolutePath, baseName, directoryOf } from "../path.ts";
@@ -47,7 +47,7 @@ export async function unpackDownload(
 interface Destination {
   /** An existing directory. Symbolic links in this path are followed, because the user specified it. */
   readonly directory: string;
-  /** The copy's name in `directory`. Empty if only the contents are copied. */
+  /** The copy's name in `directory`, as a one-element array. Empty if only the source's contents are copied. */
   readonly parts: readonly string[];
 }
 

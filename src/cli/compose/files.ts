@@ -21,8 +21,8 @@ export function projectFiles({ env }: Cli): ProjectFiles {
 }
 
 /**
- * The maximum total size of a local directory whose files are embedded in an object. The last applied configuration is
- * also stored in an annotation, and annotations are limited to 256 KiB in total.
+ * The maximum total size of a local directory whose files are embedded in a Kubernetes object. The limit is low because
+ * the last-applied annotation holds a second copy of the files, and annotations are limited to 256 KiB.
  */
 const maxBytes = 150_000;
 const maxFiles = 500;

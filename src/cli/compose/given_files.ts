@@ -13,15 +13,18 @@ export interface ComposeOptions {
   readonly profiles: readonly string[];
   /** The name of a flag on the command line that works only with manifests. If set, Compose files are rejected. */
   readonly manifestOnlyFlag?: string | undefined;
-  /** Tolerate differences from Docker Compose's behaviour. For commands that do not apply the objects. */
+  /**
+   * If true, accept Compose settings that Wherry would handle differently from Docker Compose. Used by commands that do
+   * not apply the objects.
+   */
   readonly isLenient?: boolean;
   /** Only convert the project, without looking it up in the cluster. */
   readonly isOffline?: boolean;
   /** Called with each object if the project is converted without a cluster lookup. */
   readonly onConverted?: (object: ComposedObject) => void;
   /**
-   * If set, receives the planned deployment for the caller to handle, and the project's objects are omitted from the
-   * result.
+   * If set, this callback receives the deployment plan, and the caller handles the project itself. The project's
+   * objects are then omitted from the result.
    */
   readonly onLocated?: (deployment: Deployment) => void;
 }
@@ -55,7 +58,7 @@ export async function readComposeObjects(
       return { objects, namespace };
     }
     const located = await locate(cli, definition, namespace);
-    // Only a deploy stores generated values.
+    // Generate values such as SERVICE_PASSWORD_DB only when deploying, because other commands would not store them.
     const target = onLocated && !isLenient ? await withGeneratedValues(cli, located) : located;
     const project = await target.definition.enabled();
     const deployment = await planDeployment(cli, target, project, Object.keys(project.services), { isLenient });

@@ -1,6 +1,6 @@
 /**
- * Shows hazards, and lets the user accept them with --allow. A hazard is a possible loss, such as of data, that blocks
- * a deploy until it is accepted.
+ * Reports hazards, and lets the user accept them with --allow. A hazard is a risky change, such as one that could lose
+ * data. It blocks a deployment until the user accepts it.
  */
 import { Option } from "@commander-js/extra-typings";
 import { DeployError, HazardError } from "../../additions/deploy/context.ts";
@@ -34,8 +34,8 @@ export function checkPreview({ problems, hazards }: Preview, allow: readonly str
 }
 
 /**
- * Adds the --allow hint to a hazard error of the apply engine. For a hazard, Compose commands exit with 1 and `apply`
- * exits with 2.
+ * Awaits `work`, and adds the --allow hint if it fails with a HazardError. `hazardCode` is the exit code in that case:
+ * 1 for the Compose commands, and 2 for `apply`.
  */
 export async function withHazardHints<T>(work: Promise<T>, hazardCode: 1 | 2 = 1): Promise<T> {
   try {
@@ -47,7 +47,10 @@ export async function withHazardHints<T>(work: Promise<T>, hazardCode: 1 | 2 = 1
   }
 }
 
-/** Logs what each --allow matched, because a script may keep the flag after the original hazard is gone. */
+/**
+ * Prints the hazard that each --allow flag matched, or a note if it matched none. This reveals outdated flags in
+ * scripts.
+ */
 export async function reportConfirmed(cli: Cli, { hazards }: Pick<Preview, "hazards">, allow: readonly string[] = []) {
   for (const id of allow) {
     const hazard = hazards.find((candidate) => candidate.id === id);

@@ -93,7 +93,7 @@ export class LogPrinter {
         await sleep(clock, 4 * pollMs, signal);
       }
     }
-    // The streams of exited containers end by themselves.
+    // Wait up to ten seconds for the remaining log lines of exited containers.
     const exited = containers.filter(({ state }) => state !== "running");
     await Promise.race([Promise.all(exited.map(({ id }) => this.#streams.get(id))), sleep(clock, 10_000, signal)]);
   }
@@ -102,7 +102,8 @@ export class LogPrinter {
     const { id, state, exitCode } = container;
     if (id === "" || this.#streams.has(id) || this.#finished.has(id)) return;
     const hasExited = state === "exited" || state === "restarting";
-    // Track the position, so that lines skipped by --tail do not appear when the stream is reopened.
+    // With --tail 0, record the current time as the resume position, so that older lines are not printed if the stream
+    // is reopened.
     const isResumed = this.#lastLine.has(id);
     if (tail === 0) this.#lastLine.set(id, new Date(this.#cli.env.clock.now()).toISOString().replace("Z", "000000Z"));
     const stream = this.#copy(container, { tail: isResumed ? undefined : tail, follow: !hasExited }, signal)

@@ -43,8 +43,8 @@ export async function reachableHosts(cli: Cli): Promise<DockerHost[]> {
 }
 
 /**
- * Returns Docker's ID for the container's image. The status of an injected sidecar may contain a registry digest
- * instead, so the ID is then looked up in Docker.
+ * Returns Docker's ID for the container's image. If the pod status has a registry digest instead of an ID, as it may
+ * for an injected sidecar, the ID is looked up in Docker.
  */
 export async function localImageId(host: DockerHost, { id, imageId }: Container): Promise<string | undefined> {
   if (!imageId.includes("@")) return imageId;
@@ -99,7 +99,8 @@ export async function pullImages(
       await report("Pulling");
       try {
         await readOutput(host.docker(["image", "pull", "--quiet", "--", image]), `pull ${image} on ${host.name}`);
-        // If the pull cannot be recorded, the image is treated as locally built, so it is retained and backed up.
+        // Ignore a failure to record the pull. The node then treats the image as locally built, which only means that
+        // the image is kept and backed up.
         await notePull(cli, host, image).catch(() => {});
         await report("Pulled");
       } catch (error) {

@@ -1,6 +1,6 @@
 /**
- * Finds the images to pin (see deploy/execute/pinned_images.ts), using the nodes' Docker daemons and the project's
- * current containers.
+ * Finds the images that a Compose project's workloads currently run, so that restarting them does not switch to a newer
+ * image with the same tag (see deploy/execute/pinned_images.ts).
  */
 import { type InspectImage, inspectThroughApi, pinnedImages } from "../../additions/deploy/execute/pinned_images.ts";
 import type { LiveObject } from "../../additions/deploy/plan/plan.ts";
@@ -19,7 +19,7 @@ export async function imagesToKeep(cli: Cli, target: Target, workloads: readonly
   const [containers, hosts] = [await listContainers(cli, target), await reachableHosts(cli)];
   const context = await deployContext(cli);
   const inspect: InspectImage = async (node, reference) => {
-    // Only the node can report the registry digest of an image that it received from another node.
+    // Query the node's API first, because Docker has no registry digest for an image that was copied from another node.
     const reported = await inspectThroughApi(context)(node, reference);
     if (reported !== "unknown") return reported;
     const host = hosts.find(({ name }) => name === node);

@@ -14,13 +14,20 @@ export interface ProjectFlags {
 /** Maps each unsupported Docker Compose flag, such as "--rmi <type>", to the reason why it is not supported. */
 export type Unsupported = Readonly<Record<string, string>>;
 
-/** A hidden output flag that accepts only `values`, because progress is always printed as plain text. */
+/**
+ * Builds a hidden option for --ansi or --progress. It accepts only `values`, because Wherry always prints progress as
+ * plain text.
+ */
 const onlyOneOf = <Flags extends string>(flags: Flags, values: readonly string[]) =>
   new Option(flags).hideHelp().argParser((value: string) => {
     if (values.includes(value)) return value;
     throw new InvalidArgumentError(`Wherry prints plain text, so it must be ${values.join(" or ")}.`);
   });
 
+/**
+ * Creates a `wherry compose` subcommand with the shared flags. Set `hasOwnF` or `hasOwnP` if the subcommand uses -f or
+ * -p for another option.
+ */
 export function composeCommand(
   description: string,
   unsupported: Unsupported = {},

@@ -127,7 +127,8 @@ export async function linkOrCopy(from: string, to: string): Promise<void> {
  * is written.
  */
 export async function replace(executable: string, source: string, beforeRename = async () => {}): Promise<void> {
-  // Nodes that share an executable must not share the temporary file.
+  // Several nodes on one host may share the executable. Put the inode number of this node's upgrade directory in the
+  // temporary file's name, so that the nodes use different files.
   const owner = (await stat(dirname(dirname(source)))).ino;
   const temporary = join(dirname(executable), `.${basename(executable)}.${owner}.new`);
   try {

@@ -27,20 +27,23 @@ const Executable = z.object({ version: z.string(), source: z.string().optional()
 type Executable = z.infer<typeof Executable>;
 
 /**
- * The free space required in addition to the archive. It holds the new and the previous executable, and leaves space
- * for the store.
+ * The free space that an upgrade requires in addition to the archive's size: enough for the new and the previous
+ * executable, plus a margin for the store.
  */
 const reserveBytes = 512 * 1024 * 1024;
 const retainedVersions = 10;
 
 export class UpgradeFiles {
   readonly directory: string;
-  /** The staged executable. It is named "wherry", because that name appears in process lists. */
+  /**
+   * The path of the staged executable: the unpacked version that the node will run next. The file is named "wherry",
+   * because that name appears in process lists.
+   */
   readonly next: string;
   readonly #previous: string;
   /**
-   * A copy of the running executable. It is needed because another node on this host may replace the original before
-   * this node is upgraded.
+   * The path of a copy of the running executable. The copy is needed because another node on this host may replace the
+   * original before this node is upgraded.
    */
   readonly #outgoing: string;
   readonly #archives: string;

@@ -1,4 +1,8 @@
-/** Tests `NodeInstallation` with real files, tar and child processes. Shell scripts replace the Wherry executables. */
+/**
+ * Tests `NodeInstallation` with real files, tar and child processes. Shell scripts stand in for the Wherry executables.
+ * A new version first runs on trial, and is installed when the leader confirms it. It is then on probation: if it keeps
+ * crashing, the node rolls back.
+ */
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
@@ -319,7 +323,7 @@ test("an agent rejects a local rollback to a release that does not support every
   await expect(rollBackLocally(dataDir(), noLock)).rejects.toThrow("an agent cannot tell whether the cluster uses it");
 });
 
-test("an executable saved by an older release is available for rollback until a manual installation", async () => {
+test("an executable that an older release saved can be rolled back to, but not after a manual installation", async () => {
   chmodSync(executable, 0o750);
   upgradeByEarlierRelease("0.2.0");
   expect((await statusOf((await boot("0.3.0")).node)).previous).toBe("0.2.0");
@@ -331,7 +335,7 @@ test("an executable saved by an older release is available for rollback until a 
   expect((await statusOf((await boot("0.4.0")).node)).previous).toBeUndefined();
 });
 
-test("a trial run waits for the soak period itself if the leader runs an older release", async () => {
+test("a node on trial ignores an early confirmation from a leader that runs an older release", async () => {
   await requestTrial("");
   cutPowerIn("trying");
   const clock = { ...realClock, schedule: () => ({ cancel() {} }) };

@@ -174,8 +174,8 @@ export class NodeInstallation implements Installation {
   }
 
   /**
-   * Stops the trial if its parent exits. Otherwise it would keep the data directory locked, and the installed
-   * executable could not start.
+   * Stops this process, which is a trial run, if its parent exits. Otherwise it would keep the data directory locked,
+   * and the installed executable could not start.
    */
   #stopWithParent(parent: number): void {
     this.#options.clock.schedule(500, () => {

@@ -1,4 +1,7 @@
-/** Returns a node to its previous version if a new one keeps crashing. DESIGN.md describes the rules. */
+/**
+ * Rolls a node back to its previous version if a newly installed version keeps crashing. The period in which crashes
+ * are counted is called probation. DESIGN.md describes the rules.
+ */
 import { rmSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
@@ -17,7 +20,10 @@ import { runTrial } from "./trial.ts";
  */
 export const probationMs = 600_000;
 const crashLimit = 3;
-/** Before a rollback, the previous version must run this much longer than the new version's longest run. */
+/**
+ * A rollback first runs the previous version on trial. To pass, it must stay up this much longer than the new version's
+ * longest run.
+ */
 const marginMs = 5000;
 const readyTimeoutMs = 180_000;
 
@@ -87,7 +93,7 @@ export class Probation {
     return this.#state !== undefined;
   }
 
-  /** Counts a crash of the last run, and rolls back after too many. */
+  /** Records a crash if the last run did not stop cleanly, and rolls back after `crashLimit` crashes. */
   async beforeStart(): Promise<NextAction> {
     const { dataDir, lock, uptimeMs } = this.#options;
     const unlock = await lock(dataDir).catch(() => undefined);
@@ -169,7 +175,7 @@ export class Probation {
   async #saveRun(run: RunMarker): Promise<void> {
     this.#run = run;
     await writeJson(this.#runPath, run).catch(() => undefined);
-    // The node was stopped during the write.
+    // If the node was stopped while the marker was being written, delete the marker again.
     if (this.#run === undefined) this.#removeRun();
   }
 

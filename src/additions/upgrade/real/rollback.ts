@@ -9,8 +9,8 @@ import { versionOf, whyIrreplaceable } from "./executable.ts";
 import { UpgradeFiles } from "./files.ts";
 
 /**
- * Stages the executable that `version` replaced, and returns its version. Throws if that executable is missing or too
- * old for the stored data.
+ * Stages (prepares for installation) the executable that `version` replaced, and returns its version. Throws if that
+ * executable is missing or too old for the stored data.
  */
 export async function stagePrevious(files: UpgradeFiles, dataDir: string, version: string): Promise<string> {
   const previous = (await files.previous(version))?.version;
@@ -31,7 +31,8 @@ async function throwIfTooOld(files: UpgradeFiles, dataDir: string, version: stri
   const backupHint =
     backup === undefined ? "" : `. The backup from before the upgrade is ${backup.path} on ${backup.node}`;
   if (tooOld !== undefined) throw new Error(tooOld + backupHint);
-  // Only servers record which formats the cluster has used.
+  // Only servers record which storage formats the cluster has used, so an agent must assume that every format is in
+  // use.
   const [unsupportedFormat] =
     Object.entries(storedFormats).find(([, release]) => isOlderRelease(previous, release)) ?? [];
   if (unsupportedFormat !== undefined && (await realDisk.exists(`${dataDir}/${agentStateFile}`)))
@@ -52,10 +53,11 @@ interface Rollback {
 export async function installPrevious(files: UpgradeFiles, { dataDir, version, executable, reason }: Rollback) {
   // Check again, because a server that has run since the staging may have recorded a newer stored format.
   await throwIfTooOld(files, dataDir, version);
-  // Stage again: older releases delete the staged file when the leader requests it, even while running from that file.
+  // Stage the executable again, because it may be gone: during a trial run, an older release deletes the staged file if
+  // the leader sends a "discard" request.
   await files.stage(undefined);
   await files.install(executable, version);
-  // The rollback has happened, so a full disk must not make it look failed.
+  // Ignore cleanup errors, such as a full disk, because the rollback has already succeeded.
   await files.discard().catch(() => undefined);
   const attempt = await files.attempt();
   if (attempt !== undefined)

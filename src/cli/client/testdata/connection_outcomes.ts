@@ -1,4 +1,7 @@
-/** Prints, as JSON, what each transport of the CLI reports for servers with various faults. Runs on Bun and Deno. */
+/**
+ * Connects to several misconfigured test servers with each of the CLI's transports (request, watch, WebSocket and
+ * relay), and prints the resulting error messages as JSON. Runs on Bun and Deno.
+ */
 import { once } from "node:events";
 import { createServer as createHttpsServer } from "node:https";
 import { createServer, type Server, type Socket } from "node:net";

@@ -177,7 +177,7 @@ describe("doctor finds", () => {
     });
 });
 
-test("doctor reports a down app once in text output, and also reports its pod in JSON", async () => {
+test("doctor reports a down app once in text output, but lists both the app and its pod in JSON output", async () => {
   const down = withFault({ lists: { pods: [pod({ status: { phase: "Running", conditions: [ready("False")] } })] } });
   const { out, code } = await wherry(["doctor", "-o", "json"], down);
   const command = "wherry why pod/web-1 -n shop";
@@ -293,7 +293,7 @@ test("doctor -o json also emits severity and autoFixable under their legacy name
   ]);
 });
 
-test("doctor reports the memory that shared containerd shims would save, without failing", async () => {
+test("doctor suggests shared containerd shims on an old Docker version, and still exits with 0", async () => {
   const check = (version: string) => {
     const docker = { version, liveRestore: true, runningContainers: 200, rootDir: "/", storageDriver: "" };
     return wherry(["doctor", "-o", "json"], withFault({ host: { docker } }));
@@ -337,7 +337,7 @@ test("doctor --before-install --fix applies the fixes, and then checks the host 
   expect((await fix({ missingPrograms: ["nft"] })).code).toBe(1);
 });
 
-test("doctor --before-install lowers Docker's GOGC, and restarts Docker only if no container is running", async () => {
+test("doctor --before-install --fix lowers Docker's GOGC without restarting running containers", async () => {
   const fixes = async (runningContainers: number, dockerSetsGogc: boolean | undefined) => {
     const executedCommands: string[] = [];
     const hostInspector = {

@@ -110,7 +110,7 @@ async function checkBeforeInstall(
   };
   let found = await check();
   for (const finding of found) await cli.print(`\n${findingText(finding, textWidth(cli.env.terminal))}`);
-  // A command that succeeded may not have solved its problem, so the host is checked again.
+  // Check the host again, because a fix command can succeed without solving the problem.
   if (fix === true && (await applyFixes(cli, found, yes === true)).length < found.length) found = await check();
   if (found.some(({ severity }) => severity === "high")) throw new ExitError(1);
   await cli.print(`${found.length === 0 ? "" : "\n"}Wherry can run on this host.`);

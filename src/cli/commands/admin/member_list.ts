@@ -16,7 +16,8 @@ export function define(cli: Cli) {
         throw new UsageError(`--output "${output}" must be json; omit the flag to print a table`);
       const { api } = await cli.session();
       const agents = await readAgents(api);
-      // With an external etcd, the cluster has agents but no members of its own.
+      // With an external etcd, the cluster has no Raft members, so the request fails with 409. List only the agents in
+      // that case.
       const found = await readMembers(api).catch((error: unknown) => {
         if (agents.length > 0 && isConflict(error)) return undefined;
         throw error;

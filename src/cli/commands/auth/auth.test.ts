@@ -127,7 +127,7 @@ describe("auth reconcile", () => {
     expect([writes, body]).toEqual([["POST", "POST"], role(rule("get", "list"))]);
   });
 
-  test("adds missing rules, and removes extra rules only with --remove-extra-permissions", async () => {
+  test("adds missing rules and keeps extra rules unless --remove-extra-permissions is given", async () => {
     const existing = role(rule("list", "watch"));
     const merged = await runReconcile(role(rule("get", "list")), existing);
     expect([merged.writes, merged.body]).toEqual([["PUT"], role(rule("list", "watch"), rule("get"))]);

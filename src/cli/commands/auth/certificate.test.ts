@@ -34,7 +34,7 @@ test("approves or denies a CSR through its approval subresource", async () => {
   }
 });
 
-test("rejects denying an approved CSR, and approves it again only with --force", async () => {
+test("an approved CSR cannot be denied, and is updated again only with --force", async () => {
   const approved = request([condition("Approved")]);
   expect((await run("approve", approved)).requests).toHaveLength(1);
   const again = await run("approve", approved, "--force");

@@ -7,7 +7,10 @@ import { findSchedule, writeSchedule } from "../../backup/schedule.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 
-/** The part of the members response that identifies the cluster's current incarnation. A restore starts a new one. */
+/**
+ * The store's cluster ID from the members response. Every restore changes this ID, so an adoption that is recorded with
+ * it does not apply to a restored cluster.
+ */
 const Incarnation = z.object({ clusterId: z.string() });
 
 export function define(cli: Cli) {

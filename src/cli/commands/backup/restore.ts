@@ -145,8 +145,8 @@ interface DataFlags {
 }
 
 /**
- * Opens the volume data of a backup. If the namespace or claim was deleted before that backup was taken, warns and, if
- * possible, switches to the last backup that contains its data.
+ * Opens the volume data of a backup. If the namespace or PVC was deleted before the backup was taken, prints a warning
+ * and switches to the last backup that contains the data, if possible.
  */
 async function openData(
   context: RestoreContext,

@@ -45,7 +45,7 @@ test("a schedule keeps its ID when changed, and gets a new ID after --off", asyn
   expect(schedule().id).toMatch(/^[\da-f-]{36}$/);
 });
 
-test("backup adopt applies only to the current cluster incarnation and destination", async () => {
+test("backup adopt is tied to the current cluster ID and backup destination", async () => {
   const { run, schedule } = cluster({ ...legacySchedule, adopted: { incarnation: "c0", files: ["inherited"] } });
   expect((await run(["adopt", `/elsewhere/${manualBackup}`])).err).toContain("is not in the schedule's destination");
   expect((await run(["adopt", "notes.txt"])).err).toContain("is not the name of a backup");
@@ -129,7 +129,7 @@ test.each<[string, object]>([
   expect(schedule()).toEqual({ ...fullSchedule, ...changed, set: expect.any(String) });
 });
 
-test("volume settings are restored after --no-volumes and --volumes", async () => {
+test("volume settings are preserved when volume backups are turned off and on again", async () => {
   const { run, schedule } = cluster(fullSchedule);
   for (const flag of ["--no-volumes", "--keep=2", "--volumes"]) await run(["schedule", flag]);
   expect(schedule().volumes).toEqual(volumes);

@@ -161,9 +161,9 @@ async function checkedBucketAccess(cli: Cli, to: string, previous: BackupSchedul
 }
 
 /**
- * Returns the new encryption key, or undefined to keep the current key. WHERRY_BACKUP_PASSPHRASE may have been set for
- * other commands. So it replaces the key only if the current key is a passphrase and the command line gives both the
- * schedule and the destination (`isRestated`).
+ * Returns the new encryption key, or undefined to keep the current key.
+ * WHERRY_BACKUP_PASSPHRASE may have been set for other commands, so it replaces the key only if the current key is a
+ * passphrase and `hasScheduleAndDestination` is true, meaning that the command line specifies both.
  */
 async function newKey(cli: Cli, flags: EncryptionFlags, previous: BackupSchedule | undefined, isRestated: boolean) {
   const hasFlag = flags.passphraseFile !== undefined || flags.recipient !== undefined;

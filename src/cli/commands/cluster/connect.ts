@@ -71,8 +71,8 @@ async function connectionTo({ env }: Cli, path: string, content: Kubeconfig): Pr
 }
 
 /**
- * Returns the first address that reaches the API server. If the servers' certificates do not cover its hostname, adds
- * the hostname to them.
+ * Returns the first address that reaches the API server. If the API server's certificate is not valid for that
+ * address's hostname, asks the cluster to add the hostname to the certificate.
  */
 async function chooseAddress(
   cli: Cli,
@@ -85,8 +85,8 @@ async function chooseAddress(
       .then(() => undefined, describeError);
   let failure: string | undefined;
   for (const address of addresses) {
-    // Every server certificate is valid for "kubernetes". With that TLS server name, the connection can be verified
-    // against the CA even if the certificate does not cover the host yet.
+    // Every API server certificate is valid for "kubernetes". With that TLS server name, the connection can be verified
+    // against the CA even if the certificate does not include the hostname yet.
     const withKubernetesName = { ...address, serverName: "kubernetes" };
     const failures = await Promise.all([failureOf(address), failureOf(withKubernetesName)]);
     failure = failures[0];

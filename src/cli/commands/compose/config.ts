@@ -22,7 +22,10 @@ const unsupported = {
   "--lock-image-digests": "this command does not contact registries",
 };
 
-/** Pretends that all mounted files exist, because `compose config` needs neither those files nor a cluster. */
+/**
+ * A stub that reports every mounted file as existing, because `compose config` must work without those files and
+ * without a cluster.
+ */
 const anyFiles: LocalDirectories = {
   read: async () => ({ kind: "file", files: [{ path: "", mode: 0o644, bytes: new Uint8Array() }] }),
   node: async () => "local",

@@ -175,8 +175,8 @@ async function finishImport(
 }
 
 /**
- * Throws if services were started on the partially copied volumes. This can happen because `wherry apply` does not
- * check for an unfinished import.
+ * Throws if services were started in Wherry while an interrupted import had copied their volumes only partly. This can
+ * happen because `wherry apply` does not check for an unfinished import.
  */
 async function checkUnused(cli: Cli, target: Target, { phase }: ImportRecord): Promise<void> {
   if (phase === "copying" && (await listObjects(cli, target, workloadKinds)).length > 0)

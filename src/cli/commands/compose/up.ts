@@ -164,8 +164,8 @@ export function define(cli: Cli) {
         );
     };
     await checkHost(cli, deployment);
-    // With --no-recreate, existing workloads are not applied, so the apply does not start those that are stopped.
-    // Resume them separately.
+    // With --no-recreate, existing workloads are left out of the apply request, so stopped workloads would stay
+    // stopped. Resume them separately.
     const stopped = existingWorkloads.filter(
       ({ name, object }) => names.includes(name) && isKept(name) && isStopped(object),
     );

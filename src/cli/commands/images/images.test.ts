@@ -81,7 +81,7 @@ contexts: [{name: work, context: {cluster: work, user: work, namespace: mine}}]
 clusters: [{name: work, cluster: {server: "https://work"}}]
 users: [{name: work, user: {token: w}}]
 `;
-/** A kubeconfig as `connect` writes it. */
+/** A kubeconfig as `wherry connect` writes it, with the server's SSH address in a context extension. */
 const connectedKubeconfig = `
 current-context: boat
 contexts: [{name: boat, context: {cluster: boat, user: boat, extensions: [{name: wherry.io/ssh, extension: {target: root@boat}}]}}]
@@ -124,16 +124,19 @@ test("push sends a node only the layers that it lacks", async () => {
 test.each([
   ["has the omitted layer", `${blobOf("low")}\n${blobOf("top")}\n`, [false]],
   ["has it only with another compression", `${blobOf("top")}\n`, [false, true]],
-])("push loads a complete image if the node's containerd store %s", async (_, listing, sendsLowerLayer) => {
-  const { started, programs } = fakeDockers([
-    [/^docker image save/, tarOf(ociFiles("shop:2", { amd64: ["low", "top"] }))],
-    [/^ssh .*'info'/, containerdInfo],
-    [/^ssh .*tar -tf/, listing],
-  ]);
-  expect(await wherry(["push", "shop:2", "--to", "root@boat"], { programs })).toMatchObject({ code: 0 });
-  const loads = started.filter(({ line }) => line.includes("'load'"));
-  expect(loads.map(({ files }) => files.includes(blobOf("low")))).toEqual(sendsLowerLayer);
-});
+])(
+  "push resends an omitted layer only if needed: the node's containerd store %s",
+  async (_, listing, sendsLowerLayer) => {
+    const { started, programs } = fakeDockers([
+      [/^docker image save/, tarOf(ociFiles("shop:2", { amd64: ["low", "top"] }))],
+      [/^ssh .*'info'/, containerdInfo],
+      [/^ssh .*tar -tf/, listing],
+    ]);
+    expect(await wherry(["push", "shop:2", "--to", "root@boat"], { programs })).toMatchObject({ code: 0 });
+    const loads = started.filter(({ line }) => line.includes("'load'"));
+    expect(loads.map(({ files }) => files.includes(blobOf("low")))).toEqual(sendsLowerLayer);
+  },
+);
 
 const push = (programs: CommandRunner, name = "shop:2") => wherry(["push", name, "--to", "root@boat"], { programs });
 const linesWith = (started: readonly StartedCommand[], text: string) =>

@@ -56,8 +56,8 @@ export function define(cli: Cli) {
 }
 
 /**
- * Removes an image by its tags, and returns true. Keeps the image and returns false if Docker has a tag for it that the
- * node did not report.
+ * Removes an image by its tags. Returns false, without removing the image, if Docker has a tag for it that the node did
+ * not report.
  */
 async function remove(host: DockerHost, { id, names }: NodeImage): Promise<boolean> {
   const tags = (await inspectImage(host, id))?.RepoTags.filter((tag) => !tag.includes("@"));

@@ -98,7 +98,7 @@ test("a client dry run of ordinary manifests still requires a kubeconfig", async
   expect([code, err]).toEqual([2, expect.stringContaining("error: no kubeconfig at ")]);
 });
 
-test("a Compose file in a directory of manifests is not treated as a project", async () => {
+test("a Compose file in a directory of manifests is not deployed as a Compose project", async () => {
   const directoryFiles = {
     "/home/me/k8s/a.yaml": "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\n",
     "/home/me/k8s/docker-compose.yml": text,
@@ -160,7 +160,7 @@ test("COMPOSE_PROJECT_NAME does not take over a project deployed under another n
   expect(JSON.stringify([...old.stored])).toBe(before);
 });
 
-test("a service keeps the Recreate strategy while it still has image volumes", async () => {
+test("a service keeps the Recreate strategy while it has volumes for its image's VOLUME paths", async () => {
   const record = { namespace: "default", project: "shop", service: "db", slot: "s", path: "/var/lib/db", node: "n1" };
   const annotations = { "compose.wherry.io/image-volume": JSON.stringify({ ...record, dockerVolume: "v" }) };
   const { respond: stored } = cluster({
@@ -186,7 +186,7 @@ test("apply reports a missing namespace once, and changes nothing", async () => 
   expect([code, err.match(/does not exist/g)?.length, stored.size]).toEqual([1, 1, 0]);
 });
 
-test("compose and apply commands find each other's projects", async () => {
+test("a project deployed by compose or apply can be updated and removed by either command", async () => {
   const commands = ["compose up -d", "apply -f compose.yaml"];
   for (const [first = "", second = ""] of [commands, commands.toReversed()])
     for (const removal of ["compose down -v", "delete -f compose.yaml --volumes"]) {
@@ -228,7 +228,7 @@ test("up and apply reject a risky change until the suggested --allow flag is giv
   }
 });
 
-test("start and restart reject a stopped service if its renamed copy uses the same volume", async () => {
+test("start and restart fail for a stopped service whose volume is now used by a renamed service", async () => {
   const filesWithService = (name: string) => ({
     "/home/me/compose.yaml": `{name: shop, services: {${name}: {image: db, volumes: ["data:/data"]}}, volumes: {data: }}`,
   });

@@ -108,7 +108,10 @@ async function dryRunApply(
   return anyObject(await api.json({ method: "PATCH", path, query: search, contentType: patchType(kind), body: patch }));
 }
 
-/** Masks a Secret's values. A key whose value differs in `other` is marked "(before)" or "(after)". */
+/**
+ * Masks a Secret's values. `other` is the Secret on the other side of the diff. If a value differs between the two, its
+ * mask includes "(before)" or "(after)".
+ */
 function maskSecret(object: AnyObject, other: AnyObject | undefined, side: "before" | "after"): AnyObject {
   const { data, metadata } = object;
   const otherData = isRecord(other?.data) ? other.data : {};

@@ -175,7 +175,10 @@ function sortedBy<T>(items: readonly T[], path: string, objectOf: (item: T) => u
   });
 }
 
-/** Runs every request and collects the failures. `finish` prints them after the results, and fails the command. */
+/**
+ * Runs every request and collects the failures. The returned `finish` function prints the failures and fails the
+ * command; call it after printing the results.
+ */
 async function readEach<T>(
   cli: Cli,
   requests: readonly GetRequest[],

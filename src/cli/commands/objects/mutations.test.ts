@@ -116,7 +116,7 @@ describe("create", () => {
     expect(requests[0]?.body).toMatchObject({ data: { p: "w6k=" } });
   });
 
-  test("--dry-run=client -o yaml prints empty fields only for generated objects, as kubectl does", async () => {
+  test("--dry-run=client -o yaml prints empty fields for objects built from flags, but not for objects from files", async () => {
     const dryRunOutput = async (...argv: string[]) => (await wherry([...argv, "--dry-run=client", "-o", "yaml"])).out;
     expect(await dryRunOutput("create", "ns", "x")).toBe(
       "apiVersion: v1\nkind: Namespace\nmetadata:\n  name: x\nspec: {}\nstatus: {}\n",
@@ -366,7 +366,7 @@ describe("delete", () => {
     expect(requests.at(-1)?.path).toContain("fieldSelector=metadata.name=web&resourceVersion=7&watch=true");
   });
 
-  test("does not wait for a new object with the same name, or if --wait=false is given", async () => {
+  test("does not wait if the object was re-created or --wait=false is given", async () => {
     const respond: Responder = ({ method }) =>
       method === "DELETE" ? { kind: "Status", details: { uid: "old" } } : { metadata: { name: "web", uid: "new" } };
     expect((await wherry(["delete", "pod", "web"], { respond })).requests).toHaveLength(2);

@@ -75,7 +75,7 @@ describe("apply --prune", () => {
     ]);
   });
 
-  test("prunes only cluster-scoped objects and objects in the applied or -n namespaces", async () => {
+  test("limits pruning to cluster-scoped objects, the applied objects' namespaces and the -n namespace", async () => {
     const objects = { ...mixed, ...applied("/api/v1/persistentvolumes", "disk") };
     const inOther = yaml(configMap("kept", { namespace: "other" }));
     expect((await apply("--prune --all", objects, inOther)).deleted).toEqual(["elsewhere", "disk"]);
@@ -127,7 +127,7 @@ describe("apply --prune", () => {
     ["the Compose project shop", { labels: { "compose.wherry.io/project": "shop" } }],
     ["a Git source", { managedFields: [{ manager: "shop (Git)", fieldsV1: gitFields }] }],
     ["the Git source or console deployment shop", { annotations: { ...annotations, "wherry.io/applied-by": "shop" } }],
-  ])("skips the objects of %s and their namespace, with a warning", async (owner, metadata) => {
+  ])("does not prune objects that belong to %s, or their namespace", async (owner, metadata) => {
     const { code, err, deleted } = await apply("--prune --all", {
       ...applied(configMaps(), "owned", metadata),
       ...applied(configMaps("shop"), "owned", metadata),
@@ -193,7 +193,7 @@ test.each(["--build", "--profile=debug", "--allow=x"])(
   },
 );
 
-test("does not prune the items of a list that has the kind of its items", async () => {
+test("prunes nothing if a manifest has items but its kind is not List", async () => {
   const list = { ...configMap("list", { labels: {} }), items: [configMap("old")] };
   const { code, err, requests } = await wherry(["apply", "-f", "-", "--prune", "-l", "app=web"], {
     input: yaml(configMap("kept"), list),

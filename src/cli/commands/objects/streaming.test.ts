@@ -157,7 +157,7 @@ describe("rollout history and undo", () => {
     ]);
   });
 
-  test("undo warns that a Compose service's changed secrets are not rolled back", async () => {
+  test("undo warns that changes to a Compose service's secret files are not rolled back", async () => {
     const metadata = { annotations: { "compose.wherry.io/files": "earlier" } };
     const earlier = { ...replicaSet(2, "b"), spec: { template: { ...template("b"), metadata } } };
     const withFiles: Responder = (request) =>
@@ -166,7 +166,7 @@ describe("rollout history and undo", () => {
     expect([await undo(respond), await undo(withFiles)]).toEqual(["", expect.stringContaining("are not rolled back")]);
   });
 
-  test("undo skips the current revision, and fails for an unknown revision", async () => {
+  test("undo does nothing for the current revision, and fails for an unknown revision", async () => {
     const undo = (revision: number) =>
       wherry(["rollout", "undo", "deployment/web", `--to-revision=${revision}`], { respond });
     expect((await undo(3)).out).toBe(

@@ -99,7 +99,7 @@ const entry = (path: string, text: string) => [
 ];
 
 describe("cp", () => {
-  test("copies into an existing directory, or else renames the source", async () => {
+  test("copies into the destination if it is a directory, and otherwise uses it as the new name", async () => {
     const { files: localFiles } = fakeFiles();
     const existing = container(["/srv"]);
     const kept = await wherry(["cp", "ship", "web:/srv"], { respond, localFiles, webSocket: existing.webSocket });

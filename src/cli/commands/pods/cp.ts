@@ -151,7 +151,8 @@ export async function copyOut(
     ...terminal,
     write: (bytes) => writer.write(typeof bytes === "string" ? new TextEncoder().encode(bytes) : bytes),
   }).finally(() => writer.close().catch(() => undefined));
-  // A failure is rethrown below, after the entries received so far have been written.
+  // Suppress the unhandled rejection for now. If tar fails, its error is thrown below, after the entries received so
+  // far have been written.
   packing.catch(() => undefined);
   try {
     await unpack(entriesWithin(bodyChunks(archive.readable), path));

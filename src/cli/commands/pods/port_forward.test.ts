@@ -22,9 +22,9 @@ const respond: Responder = ({ path }) => {
 };
 
 /**
- * Fakes a local TCP server and a pod. A client connects twice to the first port that is opened, and sends `request`.
- * The pod responds to the first connection with `frames`, and is gone by the second. If `clientDisconnects` is set,
- * writes to the client fail.
+ * Fakes a local TCP server and a pod. A client connects twice to the first port that is opened, and sends `request`. On
+ * the first connection, the pod responds with `frames`. The second connection fails with 404, as if the pod had been
+ * deleted. If `clientDisconnects` is set, writes to the client fail.
  */
 function fakeNetwork(
   request: string,

@@ -3,7 +3,10 @@ import { UsageError } from "../../errors.ts";
 import { reportSync, requestSource } from "../../sources/source_api.ts";
 import { commandWithSettings, settingsOf } from "../../sources/source_flags.ts";
 
-/** Settings that do not affect what is deployed, so they take effect even if a commit is waiting for approval. */
+/**
+ * The settings of a Git source that do not affect what is deployed. They take effect even if a commit is waiting for
+ * the user's approval.
+ */
 const nonDeploymentSettings: readonly string[] = ["intervalSeconds", "credentials", "keepCredentials", "takeOver"];
 
 export function define(cli: Cli) {

@@ -68,7 +68,7 @@ function describeConsequences(
   if (node !== holder && members.some((member) => holdOf(member.volume)?.operation === "rollback"))
     lines.push("The unfinished rollback is cancelled.");
   if (state === "Behind" && reason !== undefined) lines.push(`The volume is Behind: ${reason}`);
-  // Drop the end of the reason, which only advises the user to run this command.
+  // Omit the last sentence of `reason` ("Compare ..."), because it only advises the user to run this command.
   if (state === "Conflict" && reason !== undefined) lines.push(`The copies disagree: ${reason.split(". Compare")[0]}.`);
   if (!holderResponds && !armed)
     lines.push(`Make sure that ${holder} is off. If it is only cut off, its pods keep writing to their own copy.`);

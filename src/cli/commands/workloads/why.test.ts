@@ -71,7 +71,7 @@ const respond: Responder = ({ path }) => {
   if (path.endsWith("/deployments/shop")) return deployment;
   if (path.includes("/pods/shop-7-x/log?")) return new Response("starting\n\u001b[2Jsh: shopd: not found\n");
   if (path.endsWith("/secrets/login")) return { metadata: metadata("login") };
-  // The user may read the application but not the nodes.
+  // Simulate a user who may read the application's objects, but not Nodes.
   if (path.startsWith("/api/v1/nodes")) {
     const forbidden = {
       kind: "Status",

@@ -154,7 +154,7 @@ describe("set env", () => {
 });
 
 describe("set resources", () => {
-  test("changes the given resources, and keeps the others", async () => {
+  test("changes the specified requests and limits, and keeps the rest unchanged", async () => {
     expect(await set("resources", "deploy/web", "--limits=cpu=2", "-c=nginx")).toEqual({
       code: 0,
       output: "deployment.apps/web resource requirements updated\n",

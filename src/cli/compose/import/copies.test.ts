@@ -57,6 +57,6 @@ test.each([
     [`a 1 ${first} /d`, `a 2 ${second} /d`],
     "one volume",
   ],
-])("%s is a problem, because its data would be left behind", async (_, service, containers, text) => {
+])("reports a problem for %s, because data would be lost", async (_, service, containers, text) => {
   expect((await plan(`services: {a: ${service}}`, ...containers)).problems).toEqual([expect.stringContaining(text)]);
 });

@@ -1,4 +1,4 @@
-/** Decides, without I/O, where the data of each Docker volume goes. */
+/** Plans `wherry compose import`: decides which Wherry volume receives the data of each Docker volume. Does no I/O. */
 
 import { objectName } from "../../../additions/compose/names.ts";
 import type { AnyObject } from "../../../client/rest/object.ts";
@@ -6,10 +6,7 @@ import { podSpecOf } from "../../objects/pod_owner.ts";
 import { containersIn } from "../workload_fields.ts";
 import type { DockerContainer } from "./docker_project.ts";
 
-/**
- * The target of a copy: either a PersistentVolumeClaim in the pod spec, or the volume that backs an image's VOLUME for
- * one replica.
- */
+/** The target of a copy: either a PersistentVolumeClaim, or one replica's volume for a VOLUME path of the image. */
 export type Destination =
   | { readonly claim: string }
   | { readonly workload: string; readonly path: string; readonly replica: number };

@@ -11,7 +11,7 @@ test("import uses the node's Docker daemon and ignores the shell's DOCKER_HOST",
       return { output: (async function* () {})(), ended: Promise.resolve({ code: 0, errors: "" }) };
     },
   };
-  // The test's clock lets the first request time out at once.
+  // The command fails after its first Docker call, because the fake clock fires the call's timeout immediately.
   await wherry(["compose", "import", "shop", "--dry-run"], {
     programs,
     respond: storedObjects({ "/api/v1/nodes/n1": { metadata: { name: "n1" } } }).respond,

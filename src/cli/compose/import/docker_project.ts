@@ -84,8 +84,8 @@ const Volume = z.object({
 export type DockerVolume = z.infer<typeof Volume>;
 
 /**
- * Runs a command without a shell, and resolves to its output. `docker` uses the node's daemon. Only `docker` has a
- * timeout, because the other commands work on local files.
+ * Runs a program without a shell, and returns its output. If `program` is "docker", it connects to the node's Docker
+ * daemon and has a timeout. Other programs have no timeout, because they only work on local files.
  */
 export async function run(cli: Cli, action: string, program: string, ...args: readonly string[]): Promise<string> {
   if (program !== "docker") return readOutput(cli.env.programs.start(program, args), action);
@@ -144,7 +144,10 @@ export const projectVolumeNames = async (cli: Cli, project: string) =>
     ),
   );
 
-/** Warns on a project's first `up` if Docker Compose has the same project, because its data would appear to be lost. */
+/**
+ * Warns if Docker Compose has a project of the same name on this host. Called on the first `wherry compose up`, which
+ * starts with new volumes, so the existing data would appear to be lost.
+ */
 export async function noteDockerProject(cli: Cli, project: string): Promise<void> {
   if ((await cli.env.runningNode()) === undefined) return;
   const volumes = await projectVolumeNames(cli, project).catch(() => []);
@@ -165,7 +168,7 @@ export async function checkNotWrittenByDocker(
   directories: readonly string[],
 ): Promise<void> {
   if (directories.length === 0 || (await cli.env.runningNode()) === undefined) return;
-  // Check both daemons, because any daemon on this host can mount the directories.
+  // Check the node's Docker daemon and the shell's, because any daemon on this host can mount the directories.
   const hosts = [await localDockerHost(cli), shellDockerHost(cli)];
   const lists = await Promise.all(hosts.map((host) => projectContainers(cli, project, host).catch(() => [])));
   for (const { name, isRunning, mounts } of lists.flat()) {

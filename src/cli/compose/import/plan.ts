@@ -1,4 +1,7 @@
-/** Checks everything that an import needs, without changing anything. */
+/**
+ * Plans `wherry compose import`, which moves a project from Docker Compose to Wherry. Runs all checks, and changes
+ * nothing.
+ */
 
 import { imageOf } from "../../../additions/compose/container.ts";
 import { projectLabel } from "../../../additions/compose/context.ts";
@@ -45,8 +48,8 @@ export interface PlanOptions {
   readonly host: Host;
   readonly allow: readonly string[] | undefined;
   /**
-   * The record of an earlier import of the same containers. That import overwrote their restart policies, and the
-   * record has the originals.
+   * The record of an earlier import of the same containers. That import changed the containers' restart policies, and
+   * the record has the original policies.
    */
   readonly earlier: ImportRecord | undefined;
 }
@@ -159,7 +162,8 @@ export async function planImport(
     throw new Error(
       `cannot import ${target.name}, and nothing was changed:\n  ${problems.join("\n  ")}${allowHint(remainingHazards)}`,
     );
-  // The claims for external volumes do not exist yet, but the import creates them, so allow the hazards about them.
+  // The PVCs for external volumes do not exist yet, which the check reports as a risk of data loss. Allow that, because
+  // the import creates them.
   const toBeCopied = deployment.composed.services.flatMap(({ name, mounts }) =>
     mounts
       .filter(
@@ -268,7 +272,7 @@ async function checkSettings(
         });
     const imageVariables = image.Env ?? [];
     const entries = wanted.flatMap(([key, value]) => (value === null ? [] : `${key}=${value}`));
-    // Docker's client adds its proxy settings.
+    // Ignore variables that come from the image, and the proxy settings that the Docker CLI adds.
     const isExplained = (item: string) =>
       !item.includes("=") || imageVariables.includes(item) || /^\w+_proxy=/i.test(item);
     const differing = [
@@ -310,7 +314,10 @@ async function checkNetworks(cli: Cli, project: Project, containers: readonly Do
   }
 }
 
-/** Reports a hazard for a volume that another project shares, because the import would split it into two. */
+/**
+ * Reports a problem for each volume that another project also uses, because after the import the two projects would
+ * have separate copies.
+ */
 async function checkSharedVolumes(cli: Cli, target: DefinedTarget, copies: readonly Copy[], findings: Findings) {
   const { api } = await cli.session();
   const records = (await listRecords(api)).filter(({ id }) => id.name !== target.name);
@@ -361,7 +368,7 @@ async function checkVolumes(
       problems.push(
         `${name} also uses the volume ${copy.volume}, and would not see the copy. Stop it first, or use a bind mount`,
       );
-    // du fails if a file vanishes while it counts, but still prints the total.
+    // Ignore the exit code of du: it fails if a file disappears during the scan, but still prints the total.
     const counting = cli.env.programs.start("du", ["--summarize", "--block-size=1", "--", volume.Mountpoint]);
     const output = await readOutput({ ...counting, ended: counting.ended.then(() => ({ code: 0, errors: "" })) }, "");
     const { errors } = await counting.ended;

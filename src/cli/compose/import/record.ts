@@ -1,4 +1,7 @@
-/** The progress of an import. It is stored in the cluster, so that it survives a power failure. See ../DESIGN.md. */
+/**
+ * Records the progress of `wherry compose import` in a ConfigMap, so that it survives a power failure. See
+ * ../DESIGN.md.
+ */
 import { z } from "zod";
 import { objectName } from "../../../additions/compose/names.ts";
 import { resourcePath } from "../../../client/rest/api_connection.ts";
@@ -22,9 +25,9 @@ const ImportRecord = z.object({
       startedAt: z.string(),
     }),
   ),
-  /** The claims of named volumes that the import creates. */
+  /** The names of the PVCs that the import creates for Compose's named volumes. */
   claims: z.array(z.string()),
-  /** The number of volumes to copy, including image volumes. */
+  /** The number of volumes to copy, including the anonymous volumes for the images' VOLUME paths. */
   copies: z.number(),
   /** The workloads that must be healthy after the import, because their containers were healthy before it. */
   expected: z.array(z.string()),

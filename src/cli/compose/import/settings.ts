@@ -1,6 +1,6 @@
 /**
- * Compares a container with its service in the Compose files, which may have been interpolated with different
- * variables. Does no I/O.
+ * Compares a Docker container's settings with its service in the Compose files. They can differ if the files or their
+ * variables have changed since the container was created. Does no I/O.
  */
 import { z } from "zod";
 import type { Project } from "../../../additions/compose/project.ts";
@@ -57,8 +57,8 @@ const capabilities = (list: Maybe<readonly string[]>) =>
   setOf(list?.map((entry) => entry.toUpperCase().replace("CAP_", "")));
 const pathOf = (path: string) => path.replaceAll(/\/+/g, "/").replace(/(?<=.)\/$/, "");
 /**
- * Normalizes a network, PID or IPC mode for comparison. Docker does not store the file's value, but the other
- * container's ID or its own default.
+ * Normalizes a network, PID or IPC mode for comparison. Docker stores a container ID where the file has "service:NAME",
+ * and its own default where the file has no value.
  */
 const modeOf = (mode: Maybe<string>) =>
   /^(service|container):/.test(mode ?? "") ? "shared" : mode === "host" ? mode : "";
@@ -69,7 +69,7 @@ const modeOf = (mode: Maybe<string>) =>
 const portOf = (ip: Maybe<string>, published: Maybe<string | number>, target: string) =>
   `${ip || "0.0.0.0"}:${Number.parseInt(String(published), 10) || "any"}->${target}`;
 /**
- * Normalizes security options for comparison. Docker stores the contents of a seccomp profile, and adds options for
+ * Normalizes security options for comparison: unifies their syntax, and drops "label=disable", which Docker adds to
  * privileged containers.
  */
 const securityOptions = (list: Maybe<readonly string[]>) =>
@@ -162,7 +162,7 @@ export function differencesOf(
     mem_limit: [host.Memory ?? 0, byteCount(limits?.memory ?? spec.mem_limit ?? 0, "mem_limit")],
     cpus: [Math.round((host.NanoCpus ?? 0) / 1e6) / 1000, Number(Number(limits?.cpus ?? spec.cpus ?? 0).toFixed(3))],
     pids_limit: [Math.max(0, host.PidsLimit ?? 0), Math.max(0, limits?.pids ?? spec.pids_limit ?? 0)],
-    // Compare these two only if the file sets them, because the daemon's defaults apply otherwise.
+    // Compare shm_size and ulimits only if the file sets them, because the daemon's defaults apply otherwise.
     shm_size: spec.shm_size !== undefined && [host.ShmSize, byteCount(spec.shm_size, "shm_size")],
     ulimits: spec.ulimits !== undefined && [
       setOf(

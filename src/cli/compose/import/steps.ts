@@ -1,5 +1,6 @@
 /**
- * Performs, finishes or reverts an import. ../DESIGN.md describes whether Docker or Wherry owns the data in each phase.
+ * Performs, finishes or reverts `wherry compose import`, which moves a project from Docker Compose to Wherry.
+ * ../DESIGN.md describes whether Docker or Wherry has the current data in each phase.
  */
 import { describeError } from "../../../env/log.ts";
 import { isConflict } from "../../../kinds/meta/status_error.ts";
@@ -142,12 +143,14 @@ export async function startServices(
 
 /** Removes what the import created, and puts the original containers back as they were. */
 export async function revertImport(cli: Cli, store: RecordStore, target: Target, record: ImportRecord): Promise<void> {
-  // During the copy there are no pods, so the containers can start even if the cluster is down.
+  // In the "copying" phase Wherry has no pods to remove, so the Docker containers can be restarted even if the cluster
+  // is down.
   const hasPods = record.phase !== "copying";
   await store.write({ ...record, phase: "reverting" }).catch((error: unknown) => {
     if (hasPods || isConflict(error)) throw error;
   });
-  // Remove one-off pods too: they may write to the bind mounts, and they block the removal of the copies.
+  // Also remove the pods of `compose run`: they may write to the bind mounts, and they block the removal of the copied
+  // volumes.
   if (hasPods) await removeOneOffs(cli, await listOneOffs(cli, target));
   if (hasPods) await remove(await composeContext(cli), { namespace: target.namespace, project: target.name });
   const present = await projectContainers(cli, target.name);
@@ -163,8 +166,8 @@ export async function revertImport(cli: Cli, store: RecordStore, target: Target,
       failures.push(error);
     }
   if (failures.length > 0) throw failures[0];
-  // This write fails if another import has taken over the record. The failure prevents discarding that import's volumes
-  // below.
+  // Write the record again as a check. The write fails if another import has taken over the record, so that import's
+  // volumes are not discarded below.
   await store.write({ ...record, phase: "reverting" });
   await discardVolumes(cli, target, record.claims);
   await store.delete();

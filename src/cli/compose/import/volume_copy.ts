@@ -1,4 +1,7 @@
-/** Creates the volumes of an import on this node, and fills them. */
+/**
+ * Creates the target volumes of `wherry compose import` on this node, and copies the data of the Docker volumes into
+ * them.
+ */
 
 import { objectName } from "../../../additions/compose/names.ts";
 import { removeAndWait } from "../../../additions/deploy/objects.ts";
@@ -108,8 +111,8 @@ export async function fillVolume(cli: Cli, { copy, directory }: EmptyVolume): Pr
 }
 
 /**
- * Lists the existing claims that the import created: the claims in `named`, plus every claim with the project's label,
- * because the project had no claims before the import.
+ * Lists the existing PVCs that the import created: those in `named`, and every PVC with the project's label. All
+ * labelled PVCs come from the import, because the project did not exist in Wherry before.
  */
 export async function importedClaims(cli: Cli, target: Target, named: readonly string[]): Promise<string[]> {
   const labelled = await listObjects(cli, target, [persistentVolumeClaimKind]);
@@ -125,14 +128,13 @@ export async function discardVolumes(cli: Cli, target: Target, named: readonly s
   const { api } = await cli.session();
   const context = await composeContext(cli);
   await remove(context, { namespace, project: target.name, volumes: true });
-  // The apply engine does not delete external volumes. Delete them here, because they are copies that this import
-  // created.
+  // `remove` skips external volumes. Delete them here, because they are only copies that this import created.
   for (const name of await importedClaims(cli, target, named)) {
     await removeAndWait(context, { kind: persistentVolumeClaimKind, namespace, name });
     await reportStep(cli, "Volume", name, "Removed");
   }
-  // Delete volumes that were never bound to a claim. They are empty, and the node would use them instead of a later
-  // import's copy.
+  // Delete the PersistentVolumes for image VOLUME paths that were never bound to a PVC. They are empty, and the node
+  // would otherwise mount them instead of the copies from a later import.
   for (const volume of await readList(api, persistentVolumeKind, undefined, {
     labelSelector: projectSelector(target.name),
   })) {
