@@ -1,7 +1,10 @@
 import type { DeployContext, DeployEvent } from "../additions/deploy/context.ts";
 import type { Cli } from "./cli.ts";
 
-/** Connects the apply engine to the command's cluster and terminal. */
+/**
+ * Builds the context for applying or removing objects. It uses the command's API connection, and prints progress to the
+ * terminal.
+ */
 export async function deployContext(cli: Cli): Promise<DeployContext> {
   const { api } = await cli.session();
   return { api, clock: cli.env.clock, report: (event) => printEvent(cli, event) };

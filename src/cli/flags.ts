@@ -98,7 +98,10 @@ export const validateOption = new Option(
     return chosen;
   });
 
-/** kubectl has Kustomize built in. Wherry rejects the flag and suggests an alternative. */
+/**
+ * The -k flag, which always fails with a suggested alternative, because Wherry does not include Kustomize as kubectl
+ * does.
+ */
 export const kustomizeOption = new Option("-k, --kustomize <dir>").hideHelp().argParser((directory: string): string => {
   throw new UsageError(
     `wherry does not include Kustomize. Build ${directory} with kustomize or kubectl and pipe the result: kustomize build ${directory} | wherry apply -f -`,

@@ -52,7 +52,8 @@ export async function runCommandLine(argv: readonly string[], env: CliEnv): Prom
     try {
       await execute(path, define, resolved, env, kinds);
     } catch (error) {
-      // Retry now that custom resources are known. That is safe, because commands parse arguments before they write.
+      // Run the command again, now that custom resources have been discovered. This is safe, because commands resolve
+      // their resource types before they change anything.
       if (!(error instanceof CustomKindsDiscovered)) throw error;
       await execute(path, define, resolved, env, kinds);
     }
@@ -153,12 +154,13 @@ function resolveCommand(argv: readonly string[]): ResolvedCommand {
         throw new UsageError(
           `wherry ${path.join(" ")} has no "${arg}" command. Instead, use: ${entry.unsupportedSubcommands[arg]}`,
         );
-      // If the command has no subcommands in Wherry, check the next argument too, because it may be a subcommand in
-      // kubectl.
+      // Detect commands that only kubectl has. If the Wherry command has no subcommands, include the next argument in
+      // the check, because it may be a kubectl subcommand, as in `apply view-last-applied`.
       const typed = found === undefined ? [arg] : found.subcommands ? [] : [found.name, argv[position + 1] ?? ""];
       const onlyInKubectl = missingCommandError([...path, ...typed]);
       if (onlyInKubectl !== undefined) throw onlyInKubectl;
-      // The argument may be the value of a global flag that only kubectl has.
+      // For an unknown command, first check whether the argument is really the value of a global flag that only kubectl
+      // has.
       if (found === undefined) throw missingFlagError([], argv[position - 1] ?? "") ?? unknownCommand(arg, path, table);
       entry = found;
       path.push(found.name);

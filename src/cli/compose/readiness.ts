@@ -81,7 +81,7 @@ function verdictOf(
   const verdicts = containers.map((container): Verdict => {
     const { state, exitCode, restarts, sinceMs } = container;
     if (state === "exited" && exitCode === 0) return "met";
-    // One or two failures are usual for a service that starts before its database is up.
+    // Tolerate one restart, because a service often fails at first if it starts before its database is up.
     if (state !== "running") return restarts >= 2 ? { problem: `${container.name} exited (${exitCode})` } : "pending";
     const health = healthOf(container, nowMs, startPeriodMs(target, container.name));
     if (health === "unhealthy" && !goal.toleratesUnhealthy) return { problem: `${container.name} is unhealthy` };

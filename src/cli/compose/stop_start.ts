@@ -1,4 +1,4 @@
-/** Runs `stop`, `start` and `restart` through the apply engine, and prints progress in Compose's format. */
+/** Implements `compose stop`, `start` and `restart`, and prints progress in Docker Compose's format. */
 import type { DeployContext } from "../../additions/deploy/context.ts";
 import type { RunRequest } from "../../additions/deploy/plan/run_state.ts";
 import { servicesOf } from "../../additions/deploy/record/services.ts";
@@ -23,7 +23,10 @@ const requestOf = ({ name: project, namespace }: Target, request: ServiceRequest
   workloads: request.workloads.map(({ name }) => name),
 });
 
-/** Throws if Docker Compose is running the project again, which the apply engine cannot detect. */
+/**
+ * Throws if a Docker Compose container on this host writes to the services' bind mounts. The checks through the API
+ * cannot detect that.
+ */
 async function checkDocker(cli: Cli, { name }: Target, { action, workloads }: ServiceRequest): Promise<void> {
   if (action === "stop") return;
   const directories = workloads
@@ -48,7 +51,8 @@ export async function changeServices(cli: Cli, target: Target, request: ServiceR
   const report: DeployContext["report"] = (event) => (event.type === "object" ? undefined : context.report(event));
   const options: RunOptions = {
     isDeploy: request.action === "resume",
-    // `up` uses "resume", which takes the newest images instead of pinning them.
+    // Restart services with the images that they last ran. The exception is "resume", the action of `up`, which uses
+    // the newest images.
     imagesFor: request.action === "resume" ? undefined : (starting) => imagesToKeep(cli, target, starting),
     async around({ type, target: { name } }, perform, signal) {
       await reportStep(cli, "Service", name, type === "stop" ? "Stopping" : "Starting");

@@ -1,4 +1,4 @@
-/** Removes a project through the apply engine. Shared by `down`, `wait`, `up -V`, `import` and `delete -f`. */
+/** Removes a Compose project or some of its services. Used by `down`, `wait`, `up -V`, `import` and `delete -f`. */
 import { objectName } from "../../additions/compose/names.ts";
 import type { Project } from "../../additions/compose/project.ts";
 import type { DeployContext } from "../../additions/deploy/context.ts";
@@ -100,7 +100,10 @@ export async function checkRemoval(cli: Cli, request: RemovalRequest): Promise<P
   return preview;
 }
 
-/** Performs the removal. Throws ExitError if a step fails, because the apply engine has already printed the reason. */
+/**
+ * Performs the removal. If a step fails, throws ExitError without a message, because the reason has already been
+ * printed.
+ */
 export async function remove(context: DeployContext, request: RemovalRequest, graceSeconds?: number): Promise<Preview> {
   const { isOk, preview } = await withHazardHints(applyRemoval(context, request, { graceSeconds }));
   if (!isOk) throw new ExitError(1);

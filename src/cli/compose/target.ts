@@ -91,7 +91,7 @@ export async function withGeneratedValues(cli: Cli, target: DefinedTarget): Prom
     cli.env.random,
     given,
   );
-  // Pass only the variables that are not set yet, because generated values would override .env.
+  // Add only the variables that are still unset, so that generated values do not override those in .env.
   const missing = Object.fromEntries(Object.entries(values).filter(([variable]) => !given[variable]));
   return { ...target, definition: await definition.withGenerated(missing) };
 }
@@ -106,7 +106,8 @@ export async function findTarget(cli: Cli, flags: ProjectFlags): Promise<Target>
   if (definition !== undefined) return locate(cli, definition);
   const name = flags.projectName ?? cli.env.environment.COMPOSE_PROJECT_NAME;
   if (name === undefined) throw noFileError();
-  // Also match a project such as My.App by its label value, because -p does not accept its exact name.
+  // The -p flag accepts only normalised names. So also accept a project whose real name is not normalised, such as
+  // My.App, if its label value matches.
   const matchesName = (exact: string) => exact === name || exact !== normalisedProjectName(exact);
   const [found] = await findDeployments(cli, checkedProjectName(name), cli.flags.namespace, matchesName);
   const exact = found?.name ?? name;
@@ -138,13 +139,13 @@ async function findDeployments(
 
 /**
  * Determines the name and namespace of the project that the Compose files define. An existing project keeps its name
- * and namespace, because its data is there. `fallback` is the current namespace of a kubectl-style command, and is used
- * for a new project.
+ * and namespace, because its data is stored under them. `fallback` is set by kubectl-style commands to their current
+ * namespace, which a new project then uses.
  */
 export async function locate(cli: Cli, given: Definition, fallback?: string): Promise<DefinedTarget> {
   const chosenNamespace = cli.flags.namespace ?? (fallback === "default" ? undefined : fallback);
-  // Finds a project that `wherry apply` deployed under another name. Ignores projects created by `up`, because `up`
-  // follows Compose's naming rules, so a different name means a different project.
+  // Finds the project if `wherry apply` deployed it under `name`, an alternative to its Compose name. Ignores a project
+  // that `up` created under `name`: `up` follows Compose's naming rules, so that is a different project.
   const findApplied = async (name: string | undefined) => {
     if (name === undefined || name === given.name) return [];
     const namespaceObject = await readNamespace(cli, projectNamespace(name));

@@ -21,8 +21,8 @@ export interface ImageFlags {
   readonly pull?: string | undefined;
   readonly quietPull?: boolean | undefined;
   /**
-   * Also pull missing images now. Needed if the services are removed first, because the apply engine would pull the
-   * images only after that.
+   * Also pull missing images now, instead of leaving that to the nodes. Set if the services are about to be removed and
+   * re-created, so that they are not down during the pull.
    */
   readonly pullsMissing?: boolean | undefined;
 }

@@ -8,7 +8,10 @@ import type { AnyObject } from "../../client/rest/object.ts";
 import { fieldOf, isRecord } from "../../lib/record.ts";
 import { podSpecOf } from "../objects/pod_owner.ts";
 
-/** Returns the object names of the services that run in the workload's pods. Excludes containers that a user added. */
+/**
+ * Returns the Compose services that run in the workload's pods, by their Kubernetes names. Excludes containers that a
+ * user added to the pod template.
+ */
 export function serviceNamesIn(workload: AnyObject): string[] {
   const template = fieldOf(workload, "spec", "template");
   const names = Object.keys((isRecord(template) ? composeSettingsOf(template) : undefined)?.containers ?? {});

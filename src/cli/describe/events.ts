@@ -9,7 +9,7 @@ interface InvolvedObject {
   readonly kind: string;
   readonly namespace: string | undefined;
   readonly name: string;
-  /** The UIDs to match. A node has two, because some events use its name as the UID. */
+  /** The UIDs to match. A Node has two entries, its UID and its name, because some events use the name as the UID. */
   readonly uids: readonly string[];
 }
 

@@ -1,4 +1,6 @@
-/** Computes the `wherry doctor` findings on an agent node, which has no access to the rest of the cluster's state. */
+/**
+ * Computes the `wherry doctor` findings on an agent (a worker node), which cannot read the rest of the cluster's state.
+ */
 import type { Finding } from "../../additions/diagnosis/finding.ts";
 import type { LocalAgent } from "../status/agents.ts";
 

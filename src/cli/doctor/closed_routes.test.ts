@@ -51,18 +51,18 @@ async function closedFindings(respond: Responder): Promise<Finding[]> {
   return findings.filter(({ id }) => id === "RouteClosed");
 }
 
-test("doctor lists routes that are closed to traffic, with the cause and a fix", async () => {
+test("doctor lists the Ingresses whose access control cannot be enforced, with the cause and a fix", async () => {
   expect(await closedFindings(cluster())).toMatchObject([
     { about: "default/jwt", finding: expect.stringContaining("wherry.io/serve-without=nginx.com/jwt-key") },
     { about: "default/no-secret", finding: expect.stringContaining("missing") },
   ]);
 });
 
-test("doctor lists no closed routes if the ingress proxy is disabled", async () => {
+test("doctor does not report such Ingresses if the ingress proxy is disabled", async () => {
   expect(await closedFindings(cluster([]))).toEqual([]);
 });
 
-test("`wherry why` reports that a Service's Ingress is closed to traffic", async () => {
+test("`wherry why` reports that a Service's Ingress is not served because its access control cannot be enforced", async () => {
   const causes = async (name: string) => {
     const { out } = await wherry(["why", `service/${name}`, "-o", "json"], { respond: cluster() });
     const diagnosis: Diagnosis = JSON.parse(out);

@@ -21,8 +21,8 @@ export async function readNodeStorage(cli: Cli, nodes: ClusterSnapshot["nodes"],
 const trashTimeoutMs = 3000;
 
 /**
- * Lists the deleted volumes that stay in the trash indefinitely. Sizes are measured in a second request, and only if
- * there are such volumes.
+ * Lists the deleted volumes that never expire from the trash, for example because they are the last good copy of their
+ * data. Measuring sizes is slow, so sizes are requested in a second call, and only if there are such volumes.
  */
 export async function readKeptData(cli: Cli): Promise<KeptData[]> {
   const cluster = await volumeCluster(cli);

@@ -53,10 +53,7 @@ function paragraph(text: string, width: number): string[] {
   return text === "" ? [] : text.split("\n").flatMap((line) => wrapText(line, width));
 }
 
-/**
- * Formats a section. The description column is aligned across all flag sections of the page, and separately across all
- * other sections.
- */
+/** Formats a section. All sections that list flags share one column width, and all other sections share another. */
 function sectionLines({ title, items }: HelpSection, all: readonly HelpSection[], width: number): string[] {
   const hasFlags = (list: readonly HelpItem[]) => list.some(({ term }) => term.startsWith("-"));
   const similarSections = all.filter((section) => hasFlags(section.items) === hasFlags(items));

@@ -28,7 +28,8 @@ const Endpoint = z.object({ dockerHost: z.string(), nodeName: z.string().optiona
 
 /**
  * Returns a node's Docker daemon, reached over SSH. Falls back to root's default daemon if the node cannot report its
- * Docker endpoint, which happens if it runs an earlier release or `wherry` is not on the PATH.
+ * Docker endpoint, which happens if it runs an earlier release or `wherry` is not on the PATH. In the remote commands,
+ * `$S` expands to sudo unless the SSH user is root.
  */
 async function remoteDockerHost(cli: Cli, target: string, node?: string): Promise<DockerHost> {
   const name = node ?? target;
@@ -82,7 +83,8 @@ export async function nodeDockerHosts(cli: Cli, sshTargets: readonly string[] = 
     );
   for (const { metadata, status } of nodes.filter((node) => !isNotReady(node))) {
     const address = status.addresses?.find(({ type }) => type === "InternalIP")?.address ?? metadata.name;
-    // Use the target as the user typed it, because the SSH configuration may have settings for that name.
+    // For the server that `wherry connect` used, keep the SSH target as the user typed it, because the SSH
+    // configuration may have settings for that name.
     const login = address === connected || nodes.length === 1 ? target : user + address;
     hosts.push(await remoteDockerHost(cli, login, metadata.name));
   }

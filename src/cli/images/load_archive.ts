@@ -40,9 +40,9 @@ export interface Destination extends Daemon {
 }
 
 /**
- * Checks the archive against every node before changing any, and returns the nodes to load it into. A node with an
- * incompatible architecture is skipped. That is an error if `--to` named the node, or if no node at all would have the
- * images.
+ * Returns the nodes to load the archive into, without changing any node. A node whose architecture does not match the
+ * images is skipped with a warning. Throws instead if that node was named with `--to`, or if no node would end up with
+ * the images.
  */
 export async function destinationsOf(
   cli: Cli,

@@ -36,7 +36,7 @@ export async function pushImage(cli: Cli, name: string, hosts: readonly DockerHo
   for (const host of hosts) {
     const daemon = await describeDaemon(host);
     before.set(host, await inspectImage(host, image));
-    // Cloned hosts can have the same daemon ID.
+    // Compare the image IDs too, because cloned hosts can have the same daemon ID.
     const isSource = daemon.id === source.id && before.get(host)?.Id === found.Id;
     if (isSource && canRun(daemon.architecture, platform))
       await cli.print(`${image} is on ${host.name}: nothing to send`);
@@ -90,8 +90,8 @@ async function send(cli: Cli, destination: Destination, { image, contents, save 
   const startMs = cli.env.clock.monotonicMs();
   let bytes = 0;
   const load = async (common: number) => {
-    // An image can contain the same layer twice. Omit the layer only if all of its occurrences are among the common
-    // layers.
+    // `common` is the number of base layers that the node already has. Omit those layers, unless the same layer occurs
+    // again higher up in the image.
     const needed = layers.slice(common).flatMap((layer) => [layer, contents.links.get(layer)]);
     const omitted = new Set(layers.slice(0, common).filter((layer) => !needed.includes(layer)));
     const total = [...contents.sizes].reduce((sum, [path, size]) => (omitted.has(path) ? sum : sum + size), 0);

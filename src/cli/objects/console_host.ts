@@ -1,4 +1,7 @@
-/** `wherry console --host` and `--remove-host`. console/DESIGN.md describes what the hostname exposes. */
+/**
+ * Implements `wherry console --host` and `--remove-host`, which create and delete an Ingress for the web console. See
+ * console/DESIGN.md.
+ */
 
 import { lastSeenMs } from "../../additions/diagnosis/pod_view.ts";
 import { consoleBackend, consoleHosts, consoleIngress } from "../../additions/wherry_api/networking/console_ingress.ts";
@@ -128,7 +131,7 @@ async function waitUntilServed(cli: Cli, host: string, tls: HostTls, timeoutMs: 
     const addresses = status?.loadBalancer?.ingress?.flatMap(({ ip }) => ip ?? []) ?? [];
     const hasCertificate = (await certificateProblem(api, host, tls, clock.now())) === undefined;
     if (hasCertificate && addresses.length > 0) return addresses;
-    // Ignore events for the first few rounds, because warnings from an earlier attempt would be misleading if this
+    // Ignore events during the first three polls, because warnings from an earlier attempt would be misleading if this
     // attempt succeeds quickly.
     const hasTimedOut = clock.monotonicMs() >= deadlineMs;
     if (round >= 3 || hasTimedOut) {

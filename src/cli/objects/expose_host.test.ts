@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { httpPort } from "./expose_host.ts";
 
-test("httpPort picks the only TCP port, the HTTP port or the requested port, and otherwise throws", () => {
+test("httpPort chooses the port for an Ingress, and throws if the choice is ambiguous or invalid", () => {
   const [database, web] = [{ port: 5432 }, { port: 8080 }];
   const pick = (ports: Parameters<typeof httpPort>[1], wanted?: number) => httpPort("Service web", ports, wanted);
   expect(pick([{ port: 53, protocol: "UDP" }, web])).toBe(8080);

@@ -157,7 +157,10 @@ export const trustInternalCa = `To trust the certificate, install the cluster's 
 type EventFilter = (event: Observed<Event>) => boolean;
 const anyEvent: EventFilter = () => true;
 
-/** Requests a certificate for an existing Ingress, unless that would affect other hosts or a user-managed Secret. */
+/**
+ * Requests a certificate for an existing Ingress. Throws if that would affect the Ingress's other hosts or replace a
+ * user-managed Secret.
+ */
 async function addTls(cli: Cli, name: string, host: string, { tls, port, output, dryRun = "none" }: HostFlags) {
   const { api, namespace } = await cli.session();
   const existing = await readObject(api, ingressKind, namespace, name);

@@ -18,11 +18,12 @@ export const manifestSelectorOption = new Option(
 });
 
 /**
- * Throws if the labels or annotations are malformed. The server never sees an object that -l skips, so without this
- * check an unquoted number in a label would make --prune delete the object.
+ * Throws if an object's labels or annotations are malformed. Without this check, a label with an unquoted number would
+ * not match -l. The object would be skipped without an error, and --prune would then delete it from the cluster.
  */
 export function checkFilterable({ source, kind, name, object }: Manifest): void {
-  // kubectl treats any object with `items` as a list, and does not prune those items.
+  // Reject an object that has `items` but is not a List. kubectl would apply its items, whereas Wherry would prune
+  // them.
   if (Array.isArray(object.items) && kind.custom === undefined)
     throw new Error(`error validating "${source}": ${kind.kind} "${name}" has items. For a list, write kind: List`);
   const isText = (value: unknown) => value === null || typeof value === "string";

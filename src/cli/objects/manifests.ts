@@ -117,7 +117,7 @@ export async function readManifestsAndErrors(
   return { manifests, broken };
 }
 
-/** Formats errors for `forEachManifest`: "error when creating "web.yaml": ..." */
+/** Returns an error formatter for `forEachManifest`. Its messages have the form: error when creating "web.yaml": ... */
 export const errorWhen = (action: string) => (error: unknown, source: string) =>
   formatError(error, `error when ${action} "${source}"`);
 

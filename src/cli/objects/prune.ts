@@ -96,8 +96,8 @@ export async function* objectsToPrune(
 }
 
 /**
- * Describes the Compose project, Git source or console deployment that owns the object, if any. These owners also write
- * the last-applied annotation, but prune their objects themselves.
+ * Describes the Compose project, Git source or web console deployment that manages the object, if any. Their objects
+ * also have the last-applied annotation, but `apply --prune` must not delete them.
  */
 function ownerOf(object: AnyObject): string | undefined {
   const { labels, annotations } = object.metadata ?? {};

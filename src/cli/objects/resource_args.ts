@@ -26,7 +26,10 @@ export function kindOf(kinds: KindRegistry, resourceType: string): AnyKind {
   );
 }
 
-/** Parses "pods", "pod web db", "pods,services", "pod/web service/db" or "all". A category takes no names. */
+/**
+ * Parses arguments such as "pods", "pod web db", "pods,services" or "pod/web service/db". A category such as "all" is
+ * accepted only without object names.
+ */
 export function parseTargets(kinds: KindRegistry, args: readonly string[], verb: string): Target[] {
   const [first, ...names] = args;
   if (first === undefined)

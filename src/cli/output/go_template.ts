@@ -1,8 +1,8 @@
 /**
- * Go's text/template, as used by `kubectl -o go-template`. Supports paths (.a.b, $.a, $item.a), variables, pipelines,
- * if, else if, with, range (also with $index, $item), break, continue, comments, trimming with {{- -}}, and the
- * functions in `go_template_functions.ts`. A missing key prints "<no value>". Throws a UsageError that names the action
- * if it cannot be parsed.
+ * Implements Go's text/template, as used by `kubectl -o go-template`. Supports paths (.a.b, $.a, $item.a), variables,
+ * pipelines, if, else if, with, range (also with $index, $item), break, continue, comments, trimming with {{- -}}, and
+ * the functions in `go_template_functions.ts`. A missing key prints "<no value>". A syntax error throws a UsageError
+ * that quotes the offending {{...}} action.
  */
 
 import { isRecord } from "../../lib/record.ts";
@@ -13,7 +13,8 @@ import { formatGoValue } from "./go_value.ts";
 type Operand =
   | { readonly type: "value"; readonly value: unknown }
   /**
-   * `variable` is undefined for a path that starts at the dot, and "" for a path that starts at $ (the root object).
+   * `variable` is undefined for a path such as .a.b, which starts at the current value, and "" for a path such as $.a,
+   * which starts at the root object.
    */
   | { readonly type: "path"; readonly variable: string | undefined; readonly path: readonly string[] }
   | { readonly type: "function"; readonly name: string }
@@ -141,7 +142,7 @@ function parseBinding(action: string): Binding {
   return { names: names.map((name) => name.slice(1)), pipeline, assigns: all[operatorIndex] === "=" };
 }
 
-/** Consumes tokens from the front of `rest`, up to a ")" or the end. */
+/** Parses a pipeline. Consumes tokens from the front of `rest`, up to a ")" or the end. */
 function readPipeline(rest: string[], action: string): Pipeline {
   const commands: Operand[][] = [[]];
   while (rest.length > 0 && rest[0] !== ")") {

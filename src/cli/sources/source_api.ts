@@ -1,4 +1,7 @@
-/** Sends API requests for Git sources, and waits for the leader to apply them. */
+/**
+ * Sends API requests for Git sources (repositories that the cluster deploys from), and waits for the leader to apply
+ * their commits.
+ */
 import { Option } from "@commander-js/extra-typings";
 import { Source, SourceList, sourcesPath } from "../../additions/sources/source.ts";
 import { shortCommit } from "../../additions/sources/source_text.ts";
@@ -46,7 +49,10 @@ interface SyncOptions {
   readonly mayWait?: boolean;
 }
 
-/** Waits until the leader has applied the source's revision and its pods run. Exits with 1 if that failed. */
+/**
+ * Waits until the leader has applied the source's current revision and the pods are running. Prints the result, and
+ * exits with 1 if the apply failed.
+ */
 export async function reportSync(
   cli: Cli,
   requested: Source,

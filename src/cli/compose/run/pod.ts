@@ -17,7 +17,7 @@ const runLabel = "compose.wherry.io/run";
 export interface ExtraMount {
   readonly path: string;
   readonly isReadOnly: boolean;
-  /** The source of a pod's volume, such as `{ hostPath }`. */
+  /** The volume source for the pod spec, such as `{ hostPath }`. */
   readonly source: Readonly<Record<string, unknown>>;
 }
 
@@ -53,7 +53,8 @@ export function oneOffPod(workload: AnyObject, service: string, overrides: Overr
     throw new Error(`the service ${service} has no container`);
   const metadata = fieldOf(workload, "spec", "template", "metadata");
   const stored = composeSettingsOf(isRecord(metadata) ? { metadata } : {});
-  // Drop `ownHosts`, because the service's hostnames must resolve to the service and not to this pod.
+  // Drop `ownHosts` (hostnames that resolve to the pod itself), because the service's hostnames must still resolve to
+  // the service.
   const { ownHosts: _ownHosts, containers: containerSettings = {}, ...hosts } = stored ?? {};
   const { staysExited: _stays, imageHealthCheck: _check, ...serviceSettings } = containerSettings[service] ?? {};
   const { readinessProbe: _ready, startupProbe: _startup, restartPolicy: _sidecar, ...container } = serviceContainer;
@@ -73,7 +74,8 @@ export function oneOffPod(workload: AnyObject, service: string, overrides: Overr
     ...(container.volumeMounts ?? []).filter(({ mountPath }) => !extra.some(({ path }) => path === mountPath)),
     ...extra.map(({ name, path, isReadOnly }) => ({ name, mountPath: path, readOnly: isReadOnly })),
   ];
-  // Drop only the unused claims. An unused hostPath volume stays, so that Pod Security still checks it.
+  // Drop the PVC volumes that the container does not mount. Keep unmounted hostPath volumes, so that Pod Security
+  // admission still checks them.
   const volumes = (template.spec.volumes ?? []).filter(
     ({ name, persistentVolumeClaim }) => !persistentVolumeClaim || volumeMounts.some((item) => item.name === name),
   );
@@ -149,8 +151,8 @@ export function oneOffPod(workload: AnyObject, service: string, overrides: Overr
 }
 
 /**
- * Builds a NetworkPolicy for the one-off pod, because the service's policy does not select it. Only published ports are
- * open to all sources.
+ * Builds a NetworkPolicy for the `compose run` pod from the service's policy, which does not select that pod. Only
+ * published ports are open to all sources.
  */
 export function oneOffPolicy(policy: AnyObject, { name, ports }: Pick<Overrides, "name" | "ports">): AnyObject {
   const rules = [fieldOf(policy, "spec", "ingress") ?? []].flat().filter((rule) => fieldOf(rule, "from"));

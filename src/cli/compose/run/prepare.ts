@@ -1,4 +1,4 @@
-/** Deploys what a one-off container needs: its dependencies, and the volumes, Secrets and ConfigMaps of its service. */
+/** Deploys what a `compose run` container needs: the service's dependencies, volumes, Secrets and ConfigMaps. */
 
 import { objectName } from "../../../additions/compose/names.ts";
 import { hasHostIp } from "../../../additions/compose/ports.ts";
@@ -29,7 +29,7 @@ import type { ExtraMount } from "./pod.ts";
 export interface RunRequest extends ImageFlags {
   readonly service: string;
   readonly startsDependencies: boolean;
-  /** True if the container runs the service's normal command, and so is a second copy of the service. */
+  /** True if the container runs the service's normal command, and is therefore a second instance of the service. */
   readonly isCopy: boolean;
   readonly volumes: readonly VolumeSpec[];
   readonly ports: readonly PortSpec[];
@@ -50,7 +50,7 @@ export async function prepareRun(cli: Cli, target: DefinedTarget, project: Proje
   const services = request.startsDependencies ? withDependencies(project, [service]) : [service];
   const fullDeployment = await planDeployment(cli, target, project, services);
   await checkHost(cli, fullDeployment);
-  // Plan the deployment as `up` would, to find the claims that hold the service's data.
+  // Plan the deployment as `up` would, to find the PVCs that hold the service's data.
   const options = { only: manifestFilter(fullDeployment), prunes: request.prunes, allow };
   const { api } = await cli.session();
   const observed = await observe(api, fullDeployment.bundle, options);
@@ -88,7 +88,8 @@ export async function prepareRun(cli: Cli, target: DefinedTarget, project: Proje
     );
   const needsThisHost = request.volumes.some(({ type }) => type === "bind") || ports.some(hasHostIp);
   const node = needsThisHost ? await localNodeName(cli) : undefined;
-  // Combine both sources: the deploy record lists only deployed services, and the bundle lists only enabled services.
+  // Collect the project's mounts from both the Compose file and the record of the last deployment. The file omits
+  // disabled services, and the record omits services that were never deployed.
   const knownMounts = [
     ...keepData(observed, fullDeployment.bundle).bundle.services,
     ...(plan.record?.services ?? []),

@@ -1,4 +1,4 @@
-/** Creates a one-off pod, connects it to the terminal and removes it. */
+/** Creates the one-off pod of `compose run`, connects it to the terminal and removes it. */
 
 import type { Target } from "../../../additions/deploy/manifest.ts";
 import { deleteObject, removeAndWait } from "../../../additions/deploy/objects.ts";
@@ -26,8 +26,8 @@ const [pollMs, confirmMs, transientMs, startTimeoutMs] = [150, 2000, 30_000, 30 
 const statusChannel = 3;
 
 /**
- * Creates the pod and its NetworkPolicy. The policy is created first. The pod then becomes its owner, so that both are
- * garbage-collected together.
+ * Creates the pod and its NetworkPolicy. The policy is created first, so that the pod never runs without it. It then
+ * gets an ownerReference to the pod, so that it is garbage-collected with the pod.
  */
 export async function createOneOff(cli: Cli, namespace: string, pod: AnyObject, policy: AnyObject | undefined) {
   const { api } = await cli.session();
@@ -94,9 +94,9 @@ export const awaitStarted = (cli: Cli, oneOff: OneOff, signal: AbortSignal) =>
   untilStarted(cli, oneOff, signal, async (container) => (container.state === "created" ? undefined : container));
 
 /**
- * Attaches to the container, or returns undefined if that is not possible yet. The node reports such a failure as a
- * message in the stream, so this function waits briefly for the first message. Otherwise a failed attempt would consume
- * stdin, which can be read only once.
+ * Attaches to the container, or returns undefined if the container is not ready for that yet. The node reports that
+ * case in the first message of the stream, so this function briefly waits for that message. Returning a failed
+ * connection would waste stdin, which can be read only once.
  */
 async function tryAttach(cli: Cli, { namespace, name, container }: OneOff, options: StreamOptions) {
   const { api } = await cli.session();
