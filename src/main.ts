@@ -31,7 +31,10 @@ async function run(): Promise<number> {
   }
 }
 
-/** Hidden: the data plane process. `wherry up` starts it, and it keeps running after `wherry up` exits. */
+/**
+ * Runs the hidden `data-plane` command, the process that proxies Service and Ingress traffic. `wherry up` starts it,
+ * and it keeps running after `wherry up` exits.
+ */
 async function dataPlane([flag, directory]: readonly string[]): Promise<number> {
   if (flag !== "--directory" || directory === undefined) {
     process.stderr.write(
@@ -56,7 +59,10 @@ async function dataPlane([flag, directory]: readonly string[]): Promise<number> 
   return 0;
 }
 
-/** Hidden: a helper that runs in a pod's network namespace while a port is forwarded to the pod's loopback address. */
+/**
+ * Runs the hidden `inner-door` command. This helper runs in a pod's network namespace, so that port forwarding can
+ * reach the pod's loopback address.
+ */
 async function netnsHelper([path]: readonly string[]): Promise<number> {
   if (path === undefined) {
     process.stderr.write(
@@ -69,7 +75,10 @@ async function netnsHelper([path]: readonly string[]): Promise<number> {
   return 0;
 }
 
-/** Hidden: a backup's watchdog process runs this if Wherry exits or hangs while containers are frozen. */
+/**
+ * Runs the hidden `thaw-containers` command, which resumes containers that were frozen for a backup. A watchdog process
+ * runs it if Wherry exits or hangs during the backup.
+ */
 async function thaw([dockerHost, ...containerIds]: readonly string[]): Promise<number> {
   if (dockerHost === undefined) {
     process.stderr.write("error: wherry thaw-containers is an internal command that wherry up starts\n");
@@ -99,7 +108,8 @@ async function commandLine(): Promise<number> {
   const { realCommandRunner } = await import("./env/real/host/command_runner.ts");
   const { realTerminal } = await import("./env/real/terminal.ts");
   const { formatError } = await import("./cli/errors.ts");
-  // Handle errors outside the command's promise. Otherwise, the runtime would print a stack trace and source code.
+  // Handle errors that are thrown outside the command's promise chain. Otherwise, the runtime would print a stack trace
+  // and source code.
   for (const event of ["uncaughtException", "unhandledRejection"] as const)
     process.on(event, (error: unknown) => {
       process.stderr.write(`${formatError(error)}\n`);

@@ -8,7 +8,10 @@ import { UsageError } from "./errors.ts";
  */
 const sudoPrefix = 'S=; [ "$(id -u)" = 0 ] || S="sudo -n"; ';
 
-/** Runs a shell command on a server as root. `target` is "USER@HOST" or a host alias from the SSH configuration. */
+/**
+ * Runs the shell command `line` on a server. The command can prefix a program with $S to run it as root. `target` is
+ * "USER@HOST" or a host alias from the SSH configuration.
+ */
 export function runOverSsh(
   { env }: Cli,
   target: string,

@@ -130,7 +130,7 @@ test("a work queue gives each key to one worker at a time, and deduplicates keys
     expect(await queue.next()).toBeUndefined();
   }));
 
-test("a controller warns about a failure unless the namespace is terminating", () =>
+test("a controller logs a warning when a reconcile fails, but not in a terminating namespace", () =>
   simulate(5, async (sim) => {
     const queue = new WorkQueue(sim.clock);
     const warnings: unknown[] = [];

@@ -243,7 +243,10 @@ export class Client {
     });
   }
 
-  /** Requests a ServiceAccount token, bound as `spec` specifies. It expires at `expirationTimestamp`. */
+  /**
+   * Requests a ServiceAccount token with the audiences, lifetime and bound object given in `spec`. The result includes
+   * the token's `expirationTimestamp`.
+   */
   async requestToken(account: ObjectName, spec: TokenRequest["spec"]): Promise<TokenRequestStatus> {
     const response = await this.#transport.send({
       verb: "create",
@@ -284,7 +287,10 @@ function scope(kind: { readonly namespaced: boolean }, { namespace, name }: Obje
   return kind.namespaced ? { namespace, name } : { name };
 }
 
-/** Safe cast: the server returns an object of the requested kind, validated against its schema. */
+/**
+ * Types a response as an object of kind T. Safe cast: the server returns an object of the requested kind, validated
+ * against its schema.
+ */
 function asObserved<T extends KubeObject>(object: unknown): Observed<T> {
   return object as Observed<T>;
 }

@@ -15,7 +15,7 @@ export interface ControllerOptions {
   readonly log: Log;
   /** Event handlers add keys to this queue. */
   readonly queue: WorkQueue;
-  /** If absent, no metrics are recorded. */
+  /** Where to record the queue's metrics. If absent, no metrics are recorded. */
   readonly meters?: ControllerMetrics | undefined;
   /** Promises that resolve when the caches read by `reconcile` have synced. No key is processed before then. */
   readonly synced: readonly Promise<unknown>[];

@@ -28,7 +28,10 @@ export const methods: Readonly<Record<ApiCall["verb"], "GET" | "POST" | "PUT" | 
   deletecollection: "DELETE",
 };
 
-/** A transport to another server's API over HTTPS. The CLI has a separate connection, for Tables and streams. */
+/**
+ * Creates a transport that calls another server's API over HTTPS. The CLI uses `ApiConnection` instead, because it also
+ * needs Table responses and streams.
+ */
 export function httpTransport(options: HttpTransportOptions): Transport {
   const request = (path: string, init: RequestInit): Promise<Response> => {
     const headers = new Headers(init.headers);

@@ -1,4 +1,4 @@
-/** Metrics for the API requests of this process's components, counted as client-go counts them. */
+/** Records metrics for the API requests that this process's components make. The metrics match those of client-go. */
 import type { Clock } from "../env/clock.ts";
 import { StatusError } from "../kinds/meta/status_error.ts";
 import { Counter, Histogram } from "../lib/prometheus_metrics.ts";

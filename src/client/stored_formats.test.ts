@@ -19,7 +19,7 @@ async function clusterOf(...versions: string[]) {
   return { api, client };
 }
 
-test("rejects a format while a node is too old for it", async () => {
+test("rejects a stored data format while any node runs a release that does not support it", async () => {
   const { client } = await clusterOf("v1.35.0+wherry.0.2.0.g1a2b3c4d", "v1.35.0+wherry.0.1.0");
   await expect(useFormat(client, "volume-holds")).rejects.toThrow('node "n1" runs 0.1.0');
   expect(await requiredRelease(client)).toBeUndefined();

@@ -11,13 +11,19 @@ import type { Client } from "./client.ts";
 
 /** The first release that understands each format. The names are stored, and appear in messages. */
 export const storedFormats = {
-  /** An older kubelet ignores a hold, and would start a pod on data that is being replaced. */
+  /**
+   * A hold keeps pods from using a volume while its data is replaced. An older kubelet would ignore the hold and start
+   * the pod.
+   */
   "volume-holds": "0.2.0",
   /** An older leader does not replicate or fail over, and an older kubelet cannot mount the volume. */
   "replicated-volumes": "0.2.0",
-  /** An older server ignores the role, and would give the CA key to the holder of the token. */
+  /**
+   * Join tokens that are valid for only one node role. An older server would ignore the role, and give the CA key to
+   * anyone with the token.
+   */
   "role-bound-tokens": "0.2.0",
-  /** An older server rejects agents, and an older leader cannot reach them. */
+  /** Agents are nodes that run no API server. An older server rejects them, and an older leader cannot reach them. */
   agents: "0.2.0",
 } as const;
 
@@ -54,8 +60,8 @@ export async function useFormat(client: Client, format: keyof typeof storedForma
 }
 
 /**
- * Returns the minimum release that supports all formats in use. The record may list formats that are unknown to this
- * release.
+ * Returns the minimum release that supports all formats in use, or undefined if none is in use. The ConfigMap stores
+ * each format's release, so this also works for formats that this release does not know.
  */
 export async function requiredRelease(client: Client): Promise<Requirement | undefined> {
   return requirementOf(await readRecord(client));
@@ -68,7 +74,7 @@ export async function checkVersion(client: Client, version: string): Promise<voi
 
 /**
  * Like `checkVersion`, but also blocks formats newer than `version` until `unpinFormats` is called. This function and
- * `useFormat` write the same ConfigMap, so they cannot both succeed in a race.
+ * `useFormat` write the same ConfigMap, so if they race, one of them gets a conflict and checks again.
  */
 export function pinFormats(client: Client, version: string): Promise<void> {
   return updateRecord(client, async (stored) => {

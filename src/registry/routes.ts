@@ -1,6 +1,9 @@
 /** The registry of all HTTP routes that Wherry serves. `scripts/tidy.ts` rejects any route that is not listed here. */
 
-/** The identities that can call a route with the default roles. The access matrix test checks that no others can. */
+/**
+ * The identities that can call a route with the default roles. The access matrix test, which calls every route as every
+ * kind of identity, checks that no others can.
+ */
 export type Callers =
   | "anyone"
   | "signed-in"
@@ -13,7 +16,10 @@ export type Callers =
   | "admins";
 
 export interface Route {
-  /** "api" is the API port. "kubelet" is the kubelet port, and `/api/v1/nodes/NAME/proxy`. */
+  /**
+   * The port that serves the route: the API port or the kubelet port. Kubelet routes are also reachable through
+   * `/api/v1/nodes/NAME/proxy`.
+   */
   readonly listener: "api" | "kubelet";
   readonly method: string;
   /** `:name` matches one segment, and a trailing `*` matches the rest. */
@@ -171,7 +177,10 @@ export interface Dispatcher {
   /** The pattern that is registered with the router. */
   readonly mount: string;
   readonly file: string;
-  /** A pattern that finds the routes in the file. Its groups are `path` and, optionally, `method`. */
+  /**
+   * A regular expression that finds the routes in the source of `file`. It has a named group `path` and, optionally, a
+   * group `method`.
+   */
   readonly cases: RegExp;
   /** The prefix to add to each matched `path`. */
   readonly prefix: string;
@@ -198,7 +207,10 @@ export const dispatchers: readonly Dispatcher[] = [
   },
 ];
 
-/** The mounts of the resource API. The access matrix has a row for each kind. */
+/**
+ * The patterns at which the Kubernetes resource API is mounted. Its routes are not listed here, because the access
+ * matrix test checks each kind separately.
+ */
 const resourceMounts = ["/api/*", "/apis/*"];
 
 /** Normalizes a route pattern for comparison, by removing parameter names and a trailing slash. */

@@ -1,4 +1,7 @@
-/** The text of `wherry source list` and `wherry source show`. */
+/**
+ * Formats Git sources for `wherry source list` and `wherry source show`. A Git source is a repository that the cluster
+ * polls and deploys from.
+ */
 
 import type { Commit } from "../../additions/sources/git/git.ts";
 import type { Source } from "../../additions/sources/source.ts";
@@ -11,12 +14,14 @@ import { printable } from "../output/table.ts";
 /** Removes control characters from each line, because text from a repository is untrusted. */
 export const printableLines = (text: string): string => text.split("\n").map(printable).join("\n");
 
+/** Lists the objects that have been removed from the repository. */
 export const removedText = ({ status, namespace }: Source): string =>
   status.removed.map((object) => objectText(object, namespace)).join(", ");
 
 export const rolloutLines = ({ status, namespace }: Source): string[] =>
   (status.rollouts ?? []).map(({ object, message }) => `${objectText(object, namespace)}: ${message}`);
 
+/** Describes each setting in the cluster that overrides the repository, with the command that reverts it. */
 export const overrideLines = ({ status, namespace }: Source): string[] =>
   status.drift.flatMap(({ object, override }) =>
     override ? `${objectText(object, namespace)}: ${override.message}. To revert that, run: ${override.command}` : [],

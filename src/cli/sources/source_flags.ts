@@ -35,7 +35,10 @@ export function commandWithSettings() {
 
 type SettingFlags = ReturnType<ReturnType<typeof commandWithSettings>["opts"]>;
 
-/** Converts the flags to a source change. Settings without a flag are left undefined. */
+/**
+ * Converts the flags to a request that changes a Git source's settings. A setting is undefined if its flag was not
+ * given.
+ */
 export async function settingsOf(cli: Cli, flags: SettingFlags): Promise<SourceChange> {
   const read = async (file: string) =>
     new TextDecoder().decode(await readNamedFile(cli.env.disk, absolutePath(cli.env.workingDirectory, file)));

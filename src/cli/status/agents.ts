@@ -1,4 +1,7 @@
-/** Reads the status of agent nodes: all agents as reported by a server, or the agent on this host. */
+/**
+ * Reads the status of agents, which are nodes that run pods but no API server. The status comes either from a server,
+ * which reports all agents, or from the agent on this host.
+ */
 
 import { z } from "zod";
 import { findLocalNode } from "../../additions/installation/local_node.ts";
@@ -46,7 +49,7 @@ export interface LocalAgent {
   readonly nodeName: string;
   /** `problem` is undefined if the server responds and accepts the agent's certificate. */
   readonly servers: readonly { readonly url: string; readonly problem: string | undefined }[];
-  /** The Node's Ready condition; undefined if no server responds, or if the Node has none. */
+  /** The Node's Ready condition. Undefined if no server responds, or if the Node has no such condition. */
   readonly ready: { readonly status: string; readonly message?: string | undefined } | undefined;
 }
 
@@ -100,7 +103,7 @@ export async function agentWithoutKubeconfig(cli: Cli, dataDir?: string): Promis
   return inspectLocalAgent(cli, (await findLocalNode(cli.env, { dataDir })).dataDir);
 }
 
-/** Lines for `wherry status`. */
+/** Formats the status of the agent on this host for `wherry status`. */
 export function localAgentLines({ nodeName, servers, ready }: LocalAgent): string[] {
   const notReady = ready === undefined ? "unknown" : `NotReady (${ready.message || "no status reported"})`;
   return [

@@ -7,7 +7,7 @@ import { isRecord } from "../../lib/record.ts";
 
 const path = resourcePath(configMapKind, alertsObject.namespace, alertsObject.name);
 
-/** The state of alerting; undefined if alerts are not configured. */
+/** Reads the state of alerting from its ConfigMap. Returns undefined if alerts are not configured. */
 export async function findAlertReport(api: ApiConnection) {
   const found = await findObject(api, path);
   if (!isRecord(found?.data)) return undefined;

@@ -1,4 +1,6 @@
-/** Reads the health of all apps and the disk forecast, for `wherry status` and `wherry doctor`. */
+/**
+ * Reads the health of all apps and the forecast of when disks will fill up, for `wherry status` and `wherry doctor`.
+ */
 
 import { type ClusterApp, clusterApps } from "../../additions/diagnosis/apps.ts";
 import type { ProbeCache } from "../../additions/diagnosis/closed_ports.ts";
@@ -70,7 +72,10 @@ export async function readApps(
   }
 }
 
-/** Reads the findings of the disk forecast. Empty if the server has no forecast, or the user may not read it. */
+/**
+ * Returns findings about disks that are predicted to fill up. Returns an empty list if the server has no forecast, or
+ * if the user may not read it.
+ */
 export async function readDiskFindings(cli: Cli): Promise<Finding[]> {
   const { api } = await cli.session();
   const forecast = await api.json({ method: "GET", path: legacyForecastPath }).catch(() => undefined);
@@ -103,7 +108,10 @@ export const appStatus = ({ namespace, kind, name, status: { state, ready, wante
 
 const maxFindingsShown = 10;
 
-/** Formats the findings, with problems before warnings. */
+/**
+ * Formats the findings. High-severity findings are labelled "Problem" and come first; the others are labelled
+ * "Warning".
+ */
 export function findingLines(findings: readonly Finding[]): string[] {
   const sorted = findings.toSorted((a, b) => Number(b.severity === "high") - Number(a.severity === "high"));
   const hiddenCount = sorted.length - maxFindingsShown;

@@ -6,7 +6,7 @@ import { humanDuration } from "../../lib/duration.ts";
 /** The backup status, as printed by `-o json`. */
 export interface BackupStatus {
   readonly result: BackupResult;
-  /** The time of the last good backup, in RFC 3339 format. */
+  /** The time of the last successful backup, in RFC 3339 format. */
   readonly lastGood?: string | undefined;
   readonly ageSeconds?: number | undefined;
 }

@@ -1,4 +1,7 @@
-/** Reports the hosts that were rejected because they are clones of a running node. */
+/**
+ * Reports hosts that the cluster rejected as clones. A clone is a second host that uses the key of a running node, such
+ * as a copy of its virtual machine.
+ */
 import { ageOf } from "../../lib/duration.ts";
 
 /**

@@ -19,7 +19,10 @@ const pollMs = 500;
  */
 const redrawMs = 5000;
 
-/** Shows `status`, failing pods and recent warnings on one screen, and redraws on changes until q or Ctrl-C. */
+/**
+ * Shows the output of `status`, the failing pods and recent warnings on one screen. Redraws the screen when the cluster
+ * changes, until the user presses q or Ctrl-C.
+ */
 export async function watchStatus(cli: Cli, status: (capturingCli: Cli) => Promise<unknown>): Promise<void> {
   const { terminal, clock } = cli.env;
   if (!terminal.outputIsTerminal)
@@ -44,6 +47,7 @@ export async function watchStatus(cli: Cli, status: (capturingCli: Cli) => Promi
 
 async function waitForQuitKey({ env: { terminal } }: Cli, quit: AbortController): Promise<void> {
   terminal.setRaw(true);
+  // 3 is Ctrl-C, and 113 is "q".
   for await (const keys of terminal.input()) if (keys.includes(3) || keys.includes(113)) break;
   quit.abort();
 }

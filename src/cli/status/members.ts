@@ -23,7 +23,7 @@ const Members = z.object({
 });
 export type Members = z.infer<typeof Members>;
 
-/** The members of the cluster, as seen by the server that handles the request. */
+/** Reads the cluster's Raft members, as seen by the server that handles the request. */
 export async function readMembers(api: ApiConnection): Promise<Members> {
   return Members.parse(await api.json({ method: "GET", path: "/wherry/v1/members" }));
 }
@@ -44,8 +44,8 @@ export function faultToleranceText({ members, tolerates, hasQuorum }: Members): 
 }
 
 /**
- * Lists the unreachable members and their downtime, or returns "" if there are none. Includes witnesses, which have no
- * Node object.
+ * Lists the unreachable members and their downtime, or returns "" if there are none. This includes witnesses, which are
+ * members that vote but run no pods, and so have no Node object.
  */
 export function unreachableMembersText({ members }: Members, nowMs: number): string {
   const lost = members.filter(({ connected }) => !connected);

@@ -1,4 +1,7 @@
-/** The lines of `wherry status` about data outside bound volumes: bind mounts, host paths, dumps and images. */
+/**
+ * Formats the "Other data" section of `wherry status`. It shows the backup status of data that is not in a bound
+ * volume: bind mounts, host paths, dumps and images.
+ */
 import type { Finding } from "../../additions/diagnosis/finding.ts";
 import { isLeftOut, volumeBackupFindings } from "../../additions/diagnosis/storage/volume_backup_findings.ts";
 import { itemProtection, type ProtectionInput } from "../../additions/diagnosis/storage/volume_protection.ts";
@@ -27,8 +30,8 @@ export function otherDataReport(input: ProtectionInput & { readonly nowMs: numbe
 }
 
 /**
- * Formats the "Other data" lines. Omits backed-up images and skipped host paths, because there can be many. Skipped
- * host paths are counted in a separate note.
+ * Formats the "Other data" lines. Omits images that are backed up and host paths that backups skip, because there can
+ * be many of each. A separate note gives the number of skipped host paths.
  */
 export function otherDataLines({ otherData }: OtherDataReport): string[] {
   const shown = otherData.filter(({ kind, backup: { result } }) =>
@@ -44,5 +47,6 @@ export function otherDataLines({ otherData }: OtherDataReport): string[] {
   });
 }
 
+/** Formats the notes about data that is not backed up. */
 export const leftOutLines = ({ backupNotes }: OtherDataReport): string[] =>
   backupNotes.flatMap(({ finding, command }) => [`Note:\t${printable(finding)}`, `\t  ${printable(command)}`]);

@@ -1,4 +1,7 @@
-/** The volume lines of `wherry status`: the age of each volume's last good backup and of its standby copy. */
+/**
+ * Formats the "Volumes" section of `wherry status`. For each volume, it shows the age of the last successful backup.
+ * For a replicated volume, it also shows the age of the copy on the standby node.
+ */
 
 import type { Finding } from "../../additions/diagnosis/finding.ts";
 import type { ClusterSnapshot } from "../../additions/diagnosis/findings/cluster_findings.ts";
@@ -73,8 +76,8 @@ function volumeStatus(row: VolumeProtection, copyAgeMs: number | undefined, nowM
 }
 
 /**
- * Formats the volumes, then the `otherData` lines, then the problems. The problems come last, because they can concern
- * either.
+ * Formats the volumes, then the `otherData` lines, then the problems. The problems come last, because they can be about
+ * volumes or about the other data.
  */
 export function volumeLines({ volumes, volumeProblems }: VolumesReport, otherData: readonly string[] = []): string[] {
   const width = Math.max(0, ...volumes.map(({ namespace, claim }) => `${namespace}/${claim}`.length));

@@ -7,6 +7,7 @@ import { isRecord } from "../../lib/record.ts";
 /** Only v5 is supported, because earlier subprotocols cannot half-close standard input. */
 export const channelProtocols = ["v5.channel.k8s.io"];
 
+/** The channel numbers. The first byte of each WebSocket message identifies its channel. */
 const [stdin, stdout, stderr, statusChannel, resize, halfClose] = [0, 1, 2, 3, 4, 255];
 
 export interface StreamOptions {

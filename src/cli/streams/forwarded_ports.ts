@@ -4,7 +4,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { UsageError } from "../errors.ts";
 
 export interface ForwardedPort {
-  /** 0 selects a free port. */
+  /** The port on this host. If it is 0, any free port is used. */
   readonly local: number;
   readonly remote: number;
 }

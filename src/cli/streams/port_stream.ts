@@ -18,6 +18,7 @@ export async function streamPort(local: RawConnection, pod: WebSocketClientConne
       frame.set(bytes, 1);
       await pod.send(frame);
     }
+    // In v5, a message on channel 255 half-closes the channel given in its second byte.
     if (pod.protocol === v5Protocol) await pod.send(Uint8Array.of(255, dataChannel));
     else pod.close(1000);
   })();

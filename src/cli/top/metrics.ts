@@ -11,9 +11,9 @@ const Usage = z.record(z.string(), z.string()).transform((texts): Quantities => 
 /** The response of metrics.k8s.io/v1beta1. */
 const Metrics = z.object({
   metadata: z.object({ name: z.string(), namespace: z.string().default("") }),
-  /** Set for a node. */
+  /** Present only in the metrics of a node. */
   usage: Usage.optional(),
-  /** Set for a pod. */
+  /** Present only in the metrics of a pod. */
   containers: z.array(z.object({ name: z.string(), usage: Usage })).optional(),
 });
 export type Metrics = z.infer<typeof Metrics>;

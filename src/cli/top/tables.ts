@@ -1,4 +1,4 @@
-/** The tables of `wherry top`: current or past usage. */
+/** Prints the tables of `wherry top`, which show either current or past resource usage. */
 import { Option } from "@commander-js/extra-typings";
 import { readList } from "../../client/rest/object.ts";
 import { nodeKind } from "../../kinds/core/node.ts";

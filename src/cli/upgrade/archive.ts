@@ -13,8 +13,8 @@ export interface LocalArchive extends ArchiveInfo {
 }
 
 /**
- * Streams a file, following symlinks. Avoids `Disk`, which would need write permission or load the whole file into
- * memory.
+ * Streams a file, following symlinks. This does not use the `Disk` interface, because `Disk` can only open a file for
+ * writing or load all of it into memory.
  */
 async function* read(cli: Cli, path: string): AsyncGenerator<Uint8Array> {
   const directory = path.slice(0, path.lastIndexOf("/")) || "/";
@@ -77,7 +77,7 @@ async function listedChecksum({ env }: Cli, path: string): Promise<string> {
   );
 }
 
-/** Uploads the archives in order, and resolves to the node that stores them. */
+/** Uploads the archives in order, and resolves to the name of the node that stores them. */
 export async function uploadArchives(cli: Cli, archives: readonly LocalArchive[]): Promise<string> {
   let node: string | undefined;
   for (const [index, archive] of archives.entries()) node = await upload(cli, archive, node, archives.slice(0, index));

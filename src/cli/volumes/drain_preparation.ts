@@ -31,9 +31,9 @@ import { describeHold, holdOf } from "../../kinds/storage/volume_hold.ts";
 import type { Cli } from "../cli.ts";
 import { volumeCluster } from "./volume_cluster.ts";
 
-/** How long to wait for a lagging standby to catch up. */
+/** How long to wait for an out-of-date standby copy to catch up. */
 const catchUpMs = 60_000;
-/** How long to then wait for the holder to record that the volume is protected. */
+/** How long to wait, after the standby has caught up, for the holder to set the volume's state to Protected. */
 const recordMs = 3000;
 const dayMs = 86_400_000;
 
@@ -112,6 +112,7 @@ const isAvailableServer = ({ metadata, status }: Observed<Node>): boolean =>
   metadata.labels?.[controlPlaneLabel] !== undefined &&
   (status.conditions ?? []).some(({ type, status }) => type === "Ready" && status === "True");
 
+/** Prepares an up-to-date copy of a group on one of the `available` servers. Returns the reason if that fails. */
 async function prepareGroup(
   cluster: VolumeCluster,
   group: ReplicaGroup,
@@ -142,8 +143,9 @@ async function prepareGroup(
 }
 
 /**
- * Waits for the volumes to become Protected, and returns the reason if they do not. A successful replication round is
- * not enough, because it can omit files, such as those in a nested subvolume.
+ * Waits for the volumes to reach the Protected state, in which the standby has a complete copy. Returns the reason if
+ * they do not. It is not enough that the last transfer to the standby succeeded, because a transfer can omit files,
+ * such as those in a nested Btrfs subvolume.
  */
 async function whyNotProtected(
   { client, clock }: VolumeCluster,

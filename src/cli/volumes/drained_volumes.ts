@@ -1,4 +1,7 @@
-/** The last step of `wherry drain`: waits while the leader moves replicated volumes off the drained node. */
+/**
+ * The last step of `wherry drain`: waits while the cluster's leader moves replicated volumes off the drained node. Each
+ * volume moves to its "standby", the node that has a copy of it. The "holder" is the node with the live data.
+ */
 import { sleep } from "../../env/clock.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
@@ -9,8 +12,8 @@ import { volumeCluster } from "./volume_cluster.ts";
 
 const pollMs = 200;
 /**
- * How long a volume may make no progress before it is considered stuck. The leader starts a move immediately if a move
- * is possible.
+ * How long a volume may make no progress before it is considered stuck. This can be short, because the leader starts a
+ * move as soon as one is possible.
  */
 const startTimeoutMs = 15_000;
 const movingStates: readonly string[] = ["Switching", "Promoting", "Copying"];

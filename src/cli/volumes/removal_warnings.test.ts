@@ -19,7 +19,7 @@ function warning(change: Partial<ReplicaRecord>, node: string, copies: Remaining
   )[1];
 }
 
-test("the warning differs for a lost volume, a promotable copy and a lost standby", () => {
+test("the warning depends on whether the removed node has the only copy, the live data or the standby copy", () => {
   expect(warning({}, "a")).toContain("shop/db has no complete copy on a reachable node, so the cluster loses it");
   const behind = { standby: "b", state: "Behind" } as const;
   const copy = { node: "b", volume: "pv-db", ageMs: 300_000 };
@@ -28,7 +28,7 @@ test("the warning differs for a lost volume, a promotable copy and a lost standb
   expect(warning(behind, "c")).toBeUndefined();
 });
 
-test("suggests a copy that a node actually has, regardless of the replica record", () => {
+test("suggests promoting only a copy that exists on a node, even if the volume's annotation names another standby", () => {
   expect(warning({ standby: "b", state: "Protected" }, "a")).toContain("has no complete copy");
   const former = { node: "c", volume: "pv-db", ageMs: 5000 };
   expect(warning({ standby: "b", state: "Copying" }, "a", [former])).toEndWith("wherry volume promote pv-db --to c");
@@ -39,7 +39,7 @@ test("warns that the node's host paths are lost", () => {
   expect(removalWarnings(items, "n1", []).slice(1, -1)).toEqual(["  shop (host path)  unknown size  /srv/pg"]);
 });
 
-test("warns about frozen pods and about copies from different points in time", () => {
+test("warns that pods will freeze under automatic failover, and that copies are from different points in time", () => {
   const record = { standby: "b", state: "Protected" } as const;
   const copy = { node: "b", volume: "pv-db", ageMs: 5000 };
   expect(warning({ ...record, armed: true }, "a", [copy])).toMatch(/pods there freeze.*only if three votes remain/);

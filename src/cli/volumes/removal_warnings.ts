@@ -1,4 +1,4 @@
-/** The warnings of `wherry member remove` about the data on the node. */
+/** Builds the warnings that `wherry member remove` prints about data on the node that is being removed. */
 import type { Item } from "../../additions/inventory/item.ts";
 import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../lib/duration.ts";
@@ -9,7 +9,7 @@ export interface RemainingCopy {
   readonly node: string;
   readonly volume: string;
   readonly ageMs: number;
-  /** True if the node does not have copies of the workload's other volumes from the same point in time. */
+  /** True if this copy is not from the same point in time as the node's copies of the workload's other volumes. */
   readonly isMixed?: boolean;
 }
 

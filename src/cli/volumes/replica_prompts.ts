@@ -1,4 +1,7 @@
-/** Argument lookup for `wherry volume promote` and `wherry volume copies`, and a shared confirmation prompt. */
+/**
+ * Helpers that `wherry volume promote` and `wherry volume copies` share: resolving the volume argument, and asking for
+ * confirmation.
+ */
 
 import { volumeOfClaim } from "../../additions/inventory/volume_items.ts";
 import type { Client } from "../../client/client.ts";
@@ -26,8 +29,8 @@ export async function volumeNameOf(cli: Cli, client: Client, argument: string): 
   const volume = await client.get(persistentVolumeKind, { name: volumeName }).catch((error) => {
     if (!isNotFound(error)) throw error;
   });
-  // A deleted PersistentVolume can still have copies. In that case rely on the claim's phase, which only the volume
-  // binder sets.
+  // Copies of a volume can still exist after its PersistentVolume is deleted. In that case, use the claim's phase to
+  // tell whether it was bound. The phase can be trusted, because only the volume binder sets it.
   if (volume === undefined ? claim.status.phase === "Pending" : !volumeOfClaim(claim, [volume]))
     throw new Error(
       `claim "${namespace}/${name}" is not bound to the volume ${volumeName}; see "wherry describe pvc ${name}"`,

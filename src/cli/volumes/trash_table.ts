@@ -1,4 +1,7 @@
-/** Shows the contents of the trash, for `wherry undelete --list` and `wherry volume purge`. */
+/**
+ * Formats the contents of the trash, for `wherry undelete --list` and `wherry volume purge`. The trash keeps deleted
+ * volumes and namespaces for a while, so that they can be restored.
+ */
 
 import { describeKeepReason } from "../../additions/inventory/gate.ts";
 import {
@@ -15,8 +18,8 @@ import { UsageError } from "../errors.ts";
 import { alignTabs, describeStops } from "../output/tab_writer.ts";
 
 /**
- * Parses the arguments that name a deleted item: "TYPE NAME" or "TYPE/NAME", with kubectl's type names, or "path
- * /DIRECTORY".
+ * Parses the arguments that name a deleted item. Accepts "TYPE NAME" and "TYPE/NAME" for a namespace or a PVC, and
+ * "path DIRECTORY" for an absolute host path.
  */
 export async function parseSubject(cli: Cli, first: string, second: string | undefined) {
   if (first === "path") {

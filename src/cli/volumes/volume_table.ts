@@ -1,4 +1,4 @@
-/** The text of `wherry volume list`. */
+/** Formats the table that `wherry volume list` prints. */
 
 import type { VolumeRow } from "../../additions/volumes/listing/volume_rows.ts";
 import { formatBytes } from "../../lib/byte_size.ts";

@@ -4,9 +4,9 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { portProtocols } from "../streams/port_stream.ts";
 
 /**
- * The probe timeout. It is long because the node retries a refused connection from a helper process inside the pod,
- * which can take seconds on a busy host. Probing an open port rarely takes this long, because most servers close the
- * connection once the client has half-closed it.
+ * The probe timeout. It is long because a closed port can take seconds to detect on a busy host: after a refused
+ * connection, the node tries again from a helper process inside the pod. An open port rarely reaches the timeout,
+ * because most servers close the connection once the client has half-closed it.
  */
 const timeoutMs = 3000;
 const [v5Protocol] = portProtocols;
@@ -22,6 +22,7 @@ export async function isPortClosed(
   const connection = await api.webSocket(path, [["ports", String(port)]], portProtocols);
   const timer = clock.schedule(timeoutMs, () => connection.close(1000));
   try {
+    // Half-close the data channel (0) by sending its number on channel 255.
     if (connection.protocol === v5Protocol) await connection.send(Uint8Array.of(255, 0)).catch(() => undefined);
     let errorText = "";
     for await (const message of connection.messages)

@@ -1,6 +1,6 @@
 /**
- * Checks whether an app is reachable, using data beyond its Service and Ingress objects: events, TLS Secrets and port
- * probes.
+ * Collects the data that shows whether an app is reachable and that its Service and Ingress objects do not contain:
+ * events, TLS Secrets and the results of port probes.
  */
 
 import {

@@ -53,7 +53,7 @@ export async function findTarget(cli: Cli, args: readonly string[]): Promise<Dia
     if (found !== undefined) return found;
     throw new Error(`there is no ${kind.singular} "${name}"${kind.namespaced ? ` in the namespace ${namespace}` : ""}`);
   }
-  // A user who may not read nodes may still diagnose an application.
+  // Ignore Forbidden errors, so that a user who may not read nodes can still diagnose an application.
   const found = await Promise.all(supportedKinds.map((kind) => read(kind, argument).catch(ignoreForbidden)));
   const first = found.find((match) => match !== undefined);
   if (first !== undefined) return first;

@@ -91,7 +91,7 @@ export async function workloadView(
   };
 }
 
-/** The time of the last write by a field manager of the pod template. */
+/** Returns when the pod template was last written, according to the object's `managedFields`. */
 function templateWrittenMs({ metadata }: AnyObject): number | undefined {
   const entries: readonly unknown[] = Array.isArray(metadata?.managedFields) ? metadata.managedFields : [];
   const times = entries.filter(isRecord).flatMap(({ fieldsV1, time }) => {

@@ -1,7 +1,7 @@
 import type { RelayedRequest, RelayedResponse, WebSocketClientConnection } from "../../env/http.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 
-/** Untyped API access: any kind, any path, Tables and streams. */
+/** Untyped access to any path of the API, including Table responses and streams. */
 export interface RestClient {
   /** Sends one request and parses the JSON response. Throws StatusError or ConnectionFailed. */
   json(request: ApiRequest, signal?: AbortSignal): Promise<unknown>;
@@ -23,7 +23,7 @@ export interface ApiConnection extends RestClient {
 
 export type Query = readonly (readonly [name: string, value: string])[];
 
-/** `path` includes the query string. */
+/** A request to forward to the API server. `path` includes the query string. */
 export type RelayedApiRequest = { readonly path: string } & Pick<
   RelayedRequest,
   "method" | "headers" | "body" | "signal"
@@ -33,7 +33,7 @@ export interface ApiRequest {
   readonly method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
   readonly path: string;
   readonly query?: Query;
-  /** Default: JSON. */
+  /** The Accept header. Default: JSON. */
   readonly accept?: string;
   readonly contentType?: string;
   /** Sent as JSON. */
