@@ -56,7 +56,7 @@ test.each([307, 308])("a %d redirect is followed, and the message is sent again"
   ]);
 });
 
-test("a 200 whose body never arrives counts as delivered", async () => {
+test("a 200 response counts as delivered even if its body never arrives", async () => {
   await send("/no-body");
   expect(requestsTo("/no-body")).toHaveLength(1);
 });
@@ -67,7 +67,7 @@ test("a message is resent after a 429, but not after a 500", async () => {
   expect([requestsTo("/busy").length, requestsTo("/broken").length]).toEqual([2, 1]);
 });
 
-test("Teams gets an Adaptive Card", async () => {
+test("a Microsoft Teams webhook receives an Adaptive Card", async () => {
   await send("/teams", "teams");
   const body = ["Title", "one", "two"].map((text) => ({ inlines: [{ text }] }));
   expect(JSON.parse(requestsTo("/teams")[0]?.body ?? "")).toMatchObject({

@@ -1,4 +1,4 @@
-/** Sends one message to one target. */
+/** Sends an alert message to one target: an ntfy topic, a webhook or an email address. */
 import type { Clock } from "../../env/clock.ts";
 import { type HttpClient, ResponseTooLarge } from "../../env/http.ts";
 import type { Mailer } from "../../env/mailer.ts";
@@ -46,7 +46,9 @@ const [ntfyMaxLength, discordMaxLength, teamsMaxLength] = [3500, 1900, 10_000];
 const truncate = (text: string, maxLength: number) =>
   text.length > maxLength ? `${text.slice(0, maxLength)}...` : text;
 
-/** Errors name the target's host, but never the rest of its URL, which may be secret. */
+/**
+ * Sends the message to the target. Errors include only the host of the target's URL, because the path may be secret.
+ */
 export async function deliver(target: Target, message: AlertPayload, context: DeliveryContext): Promise<void> {
   if ("mail" in target) {
     const { mail, from, server, user, password, ca, plain } = target;
@@ -88,7 +90,8 @@ async function sendRequest(
   init: RequestInit,
 ): Promise<void> {
   const { host } = new URL(url);
-  // A 2xx status is the acknowledgement, so its body is not awaited. A POST is resent only if it was not processed.
+  // A 2xx status confirms delivery, so do not wait for the response body. Retry a POST only if the target did not
+  // process it.
   const retry = init.method === "GET" ? "always" : "unprocessed";
   const limits = { totalMs: limitMs, attempts: 3, maxBytes: 1 << 20, stream: true, retry } as const;
   const response = await httpClient.fetch(url, { ...init, isOutside: true, limits }).catch((error: unknown) => {
@@ -134,7 +137,10 @@ function webhookRequest({ webhook, format, headers }: WebhookTarget, message: Al
   return [webhook, headers, { version: 1, ...fields, text }];
 }
 
-/** Teams Workflows accept only Adaptive Cards. A TextRun, unlike a TextBlock, is not interpreted as Markdown. */
+/**
+ * Builds an Adaptive Card, the only payload that Microsoft Teams Workflows accept. It uses TextRun elements, because
+ * Teams would interpret a TextBlock as Markdown.
+ */
 function teamsCard({ title, body }: AlertPayload): unknown {
   const lines = truncate(body, teamsMaxLength)
     .split("\n")

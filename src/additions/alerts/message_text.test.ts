@@ -28,7 +28,7 @@ test("a message has the problem, its start time, its impact and a command to run
   );
 });
 
-test("a resolution includes the duration, and alerts beyond the first few are only counted", () => {
+test("a resolved message gives the duration, and a long list of alerts is truncated", () => {
   const cleared = { ...web, sinceMs: nowMs - 2 * 3_600_000, goneMs: nowMs - 3_600_000 };
   const resolved = messageText({ firing: [], reminders: [], resolved: [cleared] }, context);
   expect(resolved.title).toBe("harbour: resolved: shop/web is down");

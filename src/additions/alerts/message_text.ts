@@ -15,7 +15,7 @@ export interface MessageContext {
   readonly timeZone: string;
 }
 
-/** Alerts beyond this number are only counted. */
+/** The maximum number of alerts that a message lists. For further alerts, it gives only a count. */
 const maxListed = 8;
 
 const capitalize = (text: string) => text.slice(0, 1).toUpperCase() + text.slice(1);

@@ -20,8 +20,9 @@ function finding(id: Finding["id"], about?: string, severity: Severity = "high")
 }
 
 /**
- * Simulates alerting and returns the messages that a target receives, in `said`. Each starts with its minute: in "3
- * +NodeLost n1", "+" marks a new alert, "-" a resolved one and "=" a reminder.
+ * Simulates alerting minute by minute. Returns the final state, and one line for each message that the target received.
+ * A line starts with the minute, as in "3 +NodeLost n1". "+" marks a new alert, "-" a resolved alert and "=" a
+ * reminder.
  */
 function notifications(
   minutes: number,
@@ -63,7 +64,7 @@ function notifications(
   return { said: sentMessages, state: currentState };
 }
 
-test("a lasting problem is sent once, and so is its resolution", () => {
+test("a lasting problem sends one alert and one resolution", () => {
   const lost = [finding("NodeNotReady", "n2")];
   expect(notifications(600, (minute) => (minute >= 10 && minute < 300 ? lost : [])).said).toEqual([
     "13 +NodeNotReady n2",
@@ -102,7 +103,7 @@ test("an alert is sent again if its severity rises", () => {
   expect(said).toEqual(["3 +DiskFull n1", "30 +DiskFull n1"]);
 });
 
-test("during quiet hours only high-severity alerts are sent, and the rest follow afterwards", () => {
+test("quiet hours delay all alerts except high-severity alerts", () => {
   const findings = [finding("AppDown", "shop/web"), finding("AppDegraded", "shop/db", "medium")];
   const temporaryFinding = finding("AppDegraded", "shop/x", "medium");
   const { said } = notifications(120, (minute) => [...findings, ...(minute < 30 ? [temporaryFinding] : [])], {
@@ -111,7 +112,7 @@ test("during quiet hours only high-severity alerts are sent, and the rest follow
   expect(said).toEqual(["3 +AppDown shop/web", "60 +AppDegraded shop/db"]);
 });
 
-test("a target that was unreachable gets the current problems, and ignored findings are never sent", () => {
+test("a target that becomes reachable again receives only the current problems that are not ignored", () => {
   const findings = (minute: number) => [
     finding(minute < 30 ? "ClockFree" : "SwapFull"),
     finding("NoBackup"),
@@ -130,7 +131,7 @@ test("a new leader continues from the stored state", () => {
   expect(notifications(10, () => [], { state, from: -365 * 24 * 60 }).said).toEqual([
     `${-365 * 24 * 60 + 3} -AppDown shop/web`,
   ]);
-  // An alert does not wait to send its resolution to a target that was removed.
+  // If the notified target has been removed from the settings, the resolved alert is dropped immediately.
   const stateWithoutTarget = withTargets(state, ["others"]);
   expect(observed(stateWithoutTarget, [], AlertSettings.parse({}), startMs).alerts).toEqual([]);
 });

@@ -1,4 +1,7 @@
-/** Decides which alerts to send to which target, and when. Pure. DESIGN.md lists the guarantees. */
+/**
+ * Pure functions that decide which alerts to send to which target (such as a webhook), and when. An alert's `told`
+ * field records when each target was last notified, and `gravity` is its severity. DESIGN.md lists the guarantees.
+ */
 import { type Finding, type Severity, severities } from "../diagnosis/finding.ts";
 import type { AlertSettings } from "./settings.ts";
 import type { Alert, AlertState } from "./state.ts";
@@ -11,7 +14,8 @@ export interface Message {
 }
 
 /**
- * The minimum age at which an alert is added to a message that is being sent anyway. A younger alert may be transient.
+ * When a message is sent, alerts that are not due yet are included if they are at least this old. A younger alert may
+ * be transient.
  */
 const minGroupAgeMs = 30_000;
 

@@ -1,8 +1,11 @@
-/** The data of the ConfigMap wherry-alerts: delivery state for the next leader, `wherry status` and operators. */
+/**
+ * Reads and writes the data of the ConfigMap wherry-alerts, which holds the delivery state of alerts. The next leader,
+ * `wherry status` and administrators read it.
+ */
 import { z } from "zod";
 import { AlertState } from "./state.ts";
 
-/** Set on the Secret to request a test message. Its value is echoed in the report. */
+/** An annotation on the wherry-alerts Secret that requests a test message. Its value is copied into the report. */
 export const testAlertAnnotation = "wherry.io/alerts-trial";
 
 /** The result of a test message. `asked` is the value of the annotation that requested it. */
@@ -16,6 +19,7 @@ export interface AlertReport {
   readonly state: AlertState | undefined;
   /** Why messages cannot be sent. */
   readonly problem: string | undefined;
+  /** The result of the last test message. */
   readonly trial: TestAlert | undefined;
 }
 

@@ -74,7 +74,7 @@ for (const [key, oldKey, value, other] of renamedKeys)
     );
   });
 
-test("a webhook's format is also accepted as form, but not with a different value", () => {
+test("`form` is accepted as an alias of a webhook's `format`, unless their values differ", () => {
   const targetWith = (keys: string) => read(`to: [{webhook: https://example.com, ${keys}}]`).to[0];
   expect(targetWith("")).toMatchObject({ format: "json" });
   for (const keys of ["format: teams", "form: teams", "format: teams, form: teams"])
@@ -82,6 +82,6 @@ test("a webhook's format is also accepted as form, but not with a different valu
   expect(() => targetWith("format: teams, form: slack")).toThrow('to[0].format: conflicts with "form"');
 });
 
-test("two spellings of one duration do not conflict", () => {
+test("a key and its old name do not conflict if their durations are equal", () => {
   expect(read("for: 1m\nwait: 60s").for).toBe(60_000);
 });

@@ -131,7 +131,7 @@ export const AlertSettings = AlertsFile.transform(({ alive, least, wait, pause, 
 }));
 export type AlertSettings = z.infer<typeof AlertSettings>;
 
-/** Names the invalid key, but never its value, which may be secret. */
+/** An error in alerts.yaml. The message names the invalid key but never its value, which may be secret. */
 export class InvalidSettingsError extends Error {
   override readonly name = "InvalidSettingsError";
 }

@@ -1,6 +1,9 @@
 import { z } from "zod";
 
-/** A problem, tracked from its detection until every target that was notified of it has been sent its resolution. */
+/**
+ * An alert for one problem. It is stored from when the problem is detected until all notified targets (such as
+ * webhooks) have been told that it is resolved.
+ */
 export const Alert = z.object({
   /** The finding's ID and subject, such as "NodeNotReady n2". */
   key: z.string(),
@@ -12,16 +15,16 @@ export const Alert = z.object({
   sinceMs: z.number(),
   /** When the problem was first observed to be gone. */
   goneMs: z.number().optional(),
-  /** By target: when the alert was last sent, and its severity at that time. */
+  /** For each target: when this alert was last sent to it, and the severity at that time. */
   told: z.record(z.string(), z.object({ atMs: z.number(), gravity: z.enum(["high", "medium", "low"]) })),
 });
 export type Alert = z.infer<typeof Alert>;
 
-/** The state that the next leader needs. It is stored in the ConfigMap wherry-alerts. */
+/** The alerting state. It is stored in the ConfigMap wherry-alerts, so that a new leader can continue from it. */
 export const AlertState = z.object({
   version: z.literal(1),
   alerts: z.array(Alert),
-  /** By target: when the last message was sent. */
+  /** For each target: when the last message was sent to it. */
   lastMs: z.record(z.string(), z.number()),
 });
 export type AlertState = z.infer<typeof AlertState>;

@@ -19,10 +19,11 @@ export interface ContainerParts {
   readonly environment: Environment;
   readonly mounts: readonly Fields[];
   readonly hostPorts: readonly PortSpec[];
-  /** Other containers of the pod wait until this one is healthy. */
+  /** True if the pod's other containers must not start until this container is healthy. */
   readonly gatesStart: boolean;
 }
 
+/** Converts a Compose service to a Kubernetes container spec. */
 export async function containerOf(
   context: Context,
   service: string,
@@ -30,7 +31,7 @@ export async function containerOf(
   { environment, mounts, hostPorts, gatesStart }: ContainerParts,
 ): Promise<Fields> {
   const toArguments = (list: readonly string[] | null | undefined) => list?.map((word) => environment.argument(word));
-  // An empty entrypoint also replaces the image's, so the command is all that runs.
+  // An empty entrypoint clears the image's entrypoint, so only the service's command runs.
   const command =
     spec.entrypoint?.join("") === ""
       ? fieldIfSet("command", toArguments(spec.command))
@@ -62,8 +63,8 @@ const normalizedSignal = (signal: string) =>
 const isNumber = (text: string | undefined): text is string => text !== undefined && /^\d+$/.test(text);
 
 /**
- * The container's settings that the node applies, except for volumes and the restart policy. `isAlone` is true if the
- * pod has no other service.
+ * Returns the Compose settings that a container spec cannot express, which the node applies directly. Volumes and the
+ * restart policy are handled elsewhere. `isAlone` is true if the pod has no other service.
  */
 export function settingsOf(service: string, spec: ServiceSpec, isAlone: boolean): ContainerSettings {
   const { user = "", group_add: addedGroups = [], healthcheck } = spec;
@@ -86,8 +87,8 @@ export function settingsOf(service: string, spec: ServiceSpec, isAlone: boolean)
 }
 
 /**
- * Converts a numeric or root `user` to runAsUser and runAsGroup. Undefined for a name, which only the image can
- * resolve.
+ * Converts a numeric or root `user` to runAsUser and runAsGroup. Returns undefined for any other user name, because
+ * resolving it requires the image.
  */
 function numericUser(user: string): Fields | undefined {
   const [uid, gid] = user.split(":").map((part) => (part === "root" ? "0" : part));

@@ -2,7 +2,7 @@ import { composeProjectLabel } from "../wherry_api/storage/image_volumes.ts";
 import type { Project } from "./project.ts";
 import type { ServiceSpec } from "./service_spec.ts";
 
-/** An object that is to be applied. */
+/** A Kubernetes object that was generated from a Compose file. */
 export interface ComposedObject {
   readonly apiVersion: string;
   readonly kind: string;
@@ -15,7 +15,7 @@ export interface ComposedObject {
 }
 
 export interface LocalFile {
-  /** Relative to the requested directory. Empty if the requested path is a file. */
+  /** The path relative to the directory that was passed to `LocalDirectories.read`. Empty if a single file was read. */
   readonly path: string;
   readonly mode: number;
   readonly bytes: Uint8Array;
@@ -23,7 +23,10 @@ export interface LocalFile {
 
 /** Reads files on the host where the command runs. */
 export interface LocalDirectories {
-  /** Returns undefined if the path does not exist. `files` is "large" if they do not fit in a ConfigMap or Secret. */
+  /**
+   * Reads a file, or all files in a directory. Returns undefined if the path does not exist. `files` is "large" if the
+   * files do not fit in a ConfigMap or Secret.
+   */
   read(
     path: string,
   ): Promise<{ readonly kind: "file" | "directory"; readonly files: readonly LocalFile[] | "large" } | undefined>;
@@ -31,22 +34,27 @@ export interface LocalDirectories {
   node(): Promise<string | undefined>;
 }
 
-/** State shared by the parts of the conversion. */
+/** The state shared by all steps that convert a Compose project to Kubernetes objects. */
 export interface Context {
   readonly project: Project;
   readonly directories: LocalDirectories;
   readonly specs: ReadonlyMap<string, ServiceSpec>;
+  /** The Kubernetes object name of each service. */
   readonly names: ReadonlyMap<string, string>;
   /** The labels on every generated object, which identify the project. */
   readonly labels: Readonly<Record<string, string>>;
   /** Adds a supporting object, such as a Secret. It replaces an earlier object of the same kind and name. */
   readonly add: (object: ComposedObject) => void;
-  /** The Compose name that each claim, Secret and ConfigMap was named after, by "KIND/NAME". It detects collisions. */
+  /**
+   * Maps the "KIND/NAME" of each generated PVC, Secret and ConfigMap to its name in the Compose file. Used to detect
+   * name collisions.
+   */
   readonly origins: Map<string, string>;
+  /** Adds a note for the user about a difference from Docker Compose. */
   readonly note: (text: string) => void;
   /** Adds a note about a difference from Compose that nearly every project has. */
   readonly generalNote: (text: string) => void;
-  /** Reports a difference that would lose data or remove a protection, so the project must not be applied. */
+  /** Reports a difference from Compose that would lose data or remove a protection. The project is then not applied. */
   readonly reject: (text: string) => void;
 }
 
@@ -62,6 +70,6 @@ export function selectorOf(context: Context, service: string): Readonly<Record<s
   return { ...context.labels, "app.kubernetes.io/name": context.names.get(service) ?? service };
 }
 
-/** An argument that contains a credential is kept in a variable with this prefix. */
+/** A command argument that contains a credential is moved to a Secret-backed environment variable with this prefix. */
 export const hiddenArgumentPrefix = "WHERRY_SECRET_";
 export const isHiddenArgument = (variable: string): boolean => variable.startsWith(hiddenArgumentPrefix);

@@ -1,9 +1,13 @@
-/** Coolify's extensions of Compose: variables that get generated values or declare domains, and implicit volumes. */
+/**
+ * Supports the Compose extensions of Coolify, a self-hosted deployment platform: variables with generated values,
+ * variables that declare domains, and undeclared volumes.
+ */
 import { isRecord } from "../../lib/record.ts";
 import type { Tree } from "./short_syntax.ts";
 
 type Values = Readonly<Record<string, string | undefined>>;
 
+/** Describes how to generate the value of a variable such as SERVICE_PASSWORD_DB. */
 export interface Generator {
   readonly type: "secret" | "user";
   readonly encoding: "alphanumeric" | "symbols" | "lowercase" | "hex" | "base64";
@@ -34,7 +38,10 @@ const namesIn = (text: string) => text.match(/\bSERVICE_\w+/g) ?? [];
 /** Maps SERVICE_FQDN_APP, SERVICE_URL_APP and SERVICE_URL_APP_3000 to one ID. Other names are returned unchanged. */
 export const domainId = (variable: string) => variable.replace(domainVariable, "domain $2");
 
-/** Whether the text has a generated secret, or an entry of `environment` that is only a domain variable. */
+/**
+ * Whether a Compose file was written for Coolify: it uses a generated secret, or lists a domain variable without a
+ * value.
+ */
 export function isCoolifyTemplate(text: string): boolean {
   return (
     namesIn(text).some((name) => generatorOf(name)?.type === "secret") ||
@@ -47,14 +54,15 @@ export function declaredDomain(service: string, variable: string, value: string 
   const [, form, id = "", port] = domainVariable.exec(variable) ?? [];
   if (form === undefined || (value !== null && !value.startsWith("/"))) return undefined;
   const letters = (text: string) => text.toUpperCase().replaceAll(/[^A-Z0-9]/g, "");
-  // Other projects pass on variables such as SERVICE_URL_PAYMENTS, which must not publish the service.
+  // Projects that were not written for Coolify may pass through a variable such as SERVICE_URL_PAYMENTS. Such a
+  // variable must not publish the service.
   const isCertain = isCoolify || form === "FQDN" || port !== undefined || letters(id) === letters(service);
   return isCertain ? { port: port === undefined ? undefined : Number(port), path: value ?? "" } : undefined;
 }
 
 export interface Domain {
   readonly hosts: readonly string[];
-  /** Empty, or without a trailing slash. */
+  /** The URL path, without a trailing slash. May be empty. */
   readonly path: string;
   /** True if the domain is served over plain HTTP. */
   readonly isPlain: boolean;

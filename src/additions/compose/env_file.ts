@@ -1,4 +1,7 @@
-/** `.env` and `env_file`, read as Docker Compose reads them. test/e2e/compose_values.test.ts compares the two. */
+/**
+ * Parses `.env` and `env_file` files as Docker Compose does. test/e2e/compose_values.test.ts compares the results with
+ * Docker Compose.
+ */
 import { ComposeError } from "./compose_error.ts";
 import { interpolate, lookUp, type Variables } from "./interpolation.ts";
 
@@ -21,8 +24,9 @@ const quotedValue = /'((?:[^'\\]|\\[\s\S])*)'|"((?:[^"\\]|\\[\s\S])*)"/y;
 const restOfLine = /[^\n]*/y;
 
 /**
- * Parses an env file. Quoted values may span lines. Variables are substituted except in single quotes, and those in
- * `outer` take precedence over the file's own. A name without a value gets its value from `outer`.
+ * Parses an env file. Quoted values may span lines. Variables are substituted everywhere except in single quotes.
+ * `outer` holds the variables from outside the file, such as the shell's. They take precedence in substitutions, and
+ * supply the value of a name that is listed without one.
  */
 export function parseEnvFile(
   rawText: string,
@@ -65,7 +69,7 @@ export function parseEnvFile(
   return Object.fromEntries(values);
 }
 
-/** With `format: raw`, the value is everything after the equals sign, unchanged. */
+/** Parses an env file with `format: raw`. A value is everything after the equals sign, unchanged. */
 export function parseRawEnvFile(rawText: string, path: string, outer: Values): Record<string, string> {
   const values = new Map<string, string>();
   for (const [index, raw] of normalized(rawText, path).split("\n").entries()) {
@@ -82,7 +86,8 @@ export function parseRawEnvFile(rawText: string, path: string, outer: Values): R
 
 function normalized(text: string, path: string): string {
   if (text.includes("\0")) throw new ComposeError(`${path} is UTF-16 or binary: save it as UTF-8`);
-  // Unlike in Compose, this also applies inside quotes, so that a value does not depend on the file's line endings.
+  // Normalize line endings. Unlike Compose, do so inside quotes too, so that a value does not depend on the file's line
+  // endings.
   return text.replaceAll(/\r\n?/g, "\n").replace(/^\uFEFF/, "");
 }
 

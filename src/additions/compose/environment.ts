@@ -105,12 +105,12 @@ export class Environment {
     );
   }
 
-  /** All values as one text, which is searched for references to the ports of other services. */
+  /** All values, joined with newlines. The caller searches this text for references to the ports of other services. */
   get text(): string {
     return [...this.#values.values()].map(({ value }) => value).join("\n");
   }
 
-  /** Keeps `value` in the Secret, and returns the name of the variable that holds it. */
+  /** Stores `value` in the service's Secret, and returns the name of the environment variable that holds it. */
   hide(value: string): string {
     const name = `${hiddenArgumentPrefix}${++this.#hiddenCount}`;
     this.#values.set(name, { value, isSecret: true });

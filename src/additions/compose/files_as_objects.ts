@@ -11,7 +11,7 @@ export interface FileVolume {
   readonly digest: string;
 }
 
-/** Copies local files into a ConfigMap, or into a Secret if only their owner may read them. */
+/** Copies local files into a ConfigMap. Uses a Secret instead if any file is readable only by its Unix owner. */
 export function filesToObject(
   context: Context,
   name: string,
@@ -30,6 +30,9 @@ interface FileTarget {
   readonly keepsMode?: boolean;
 }
 
+/**
+ * Copies local files into a Secret or a ConfigMap, depending on `isSecret`, and returns the volume that mounts them.
+ */
 export function filesToKind(
   { add, labels }: Context,
   { name, volumeName, isSecret, keepsMode = false }: FileTarget,
@@ -68,7 +71,7 @@ export function filesToKind(
   };
 }
 
-/** A ConfigMap or Secret key may contain only letters, digits, "-", "_" and ".". */
+/** Converts a file path to a ConfigMap or Secret key, which may contain only letters, digits, "-", "_" and ".". */
 function keyOf(path: string, at: number): string {
   if (path === "") return "content";
   const key = path.replaceAll(/[^\w.-]+/g, "_");

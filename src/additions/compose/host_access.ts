@@ -1,11 +1,11 @@
-/** Ulimits, GPUs and device rules: settings that the node passes to Docker as they are. */
+/** Converts a service's ulimits, GPUs and device rules to settings that the node passes to Docker unchanged. */
 import type { ContainerSettings, DeviceRequest } from "../wherry_api/deploy/compose_settings.ts";
 import { ComposeError } from "./compose_error.ts";
 import type { DeviceRequestSpec, ServiceSpec } from "./service_spec.ts";
 
 /**
- * A volume that is never mounted. It is added if the settings need access to the host, so that Pod Security can deny
- * the pod.
+ * A placeholder hostPath volume that is never mounted. It is added to a pod whose settings need host access, so that
+ * Pod Security admission can detect that and deny the pod.
  */
 export const hostAccessVolume = { name: "raised-ulimits-or-devices", hostPath: { path: "/dev/null" } };
 

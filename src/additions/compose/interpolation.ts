@@ -1,13 +1,15 @@
 import { ComposeError } from "./compose_error.ts";
 import { YamlNumber } from "./yaml_scalars.ts";
 
-/** The result of a variable reference: the variable's value, a default from the file, or an empty string. */
+/**
+ * How a variable reference was resolved: to the variable's value, to a default from the file, or to an empty string.
+ */
 export type Use = "value" | "default" | "blank";
 const byStrength: readonly Use[] = ["blank", "default", "value"];
 
 /**
- * Records how each variable was resolved. If it is used several times, "blank" wins over "default", and that over
- * "value".
+ * Records how each variable was resolved. If a variable is referenced several times, the worst result is kept: "blank"
+ * is worse than "default", which is worse than "value".
  */
 export class Uses extends Map<string, Use> {
   readonly add = (name: string, use: Use): void => {
@@ -31,7 +33,10 @@ export interface Variables {
   readonly rewritten?: (where: string, number: YamlNumber) => void;
 }
 
-/** Reads only own properties, so that `$constructor` is a variable like any other. */
+/**
+ * Returns a variable's value. Reads only own properties, so that `$constructor` does not resolve to Object's
+ * constructor.
+ */
 export const lookUp = (values: Variables["values"], name: string) =>
   Object.hasOwn(values, name) ? values[name] : undefined;
 
@@ -67,8 +72,8 @@ export function interpolate(text: string, variables: Variables, where: string): 
 }
 
 /**
- * Finds the brace that closes an expression. A default may contain braces. If they are unbalanced, the last one is
- * used.
+ * Returns the index of the brace that closes an expression, whose default value may contain braces too. If the braces
+ * are unbalanced, returns the index of the last closing brace.
  */
 function closingBraceIndex(text: string, from: number): number {
   let depth = 1;

@@ -4,7 +4,10 @@ import type { Tree } from "./short_syntax.ts";
 /** Lists that a later file replaces instead of extending. */
 const replacedLists = new Set(["command", "entrypoint", "test"]);
 
-/** The merge key of each list. Entries with the same key are merged, and other entries are appended. */
+/**
+ * For each list setting, a function that returns an entry's merge key. Entries with the same key are merged, and other
+ * entries are appended.
+ */
 const mergeKeys: Readonly<Record<string, (entry: Tree) => string>> = {
   ports: ({ host_ip, target, published, protocol }) => [host_ip, target, published, protocol ?? "tcp"].join(" "),
   volumes: ({ target }) => String(target),

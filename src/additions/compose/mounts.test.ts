@@ -4,10 +4,13 @@ import { type Project, readProject } from "./project.ts";
 import { withRunningTemplate } from "./running_template.ts";
 import { withServices } from "./selection.ts";
 
+/** Describes the host on which the Compose file is converted. */
 interface Host {
   readonly directory?: string;
   readonly node?: string;
+  /** The contents of the host's files, by path. */
   readonly texts?: Readonly<Record<string, string>>;
+  /** The paths that are too large to copy into a ConfigMap. */
   readonly large?: Readonly<Record<string, "file" | "directory">>;
   readonly environment?: Readonly<Record<string, string>>;
   readonly profiles?: readonly string[];
@@ -33,7 +36,7 @@ async function convert(text: string, host: Host = {}) {
 const dbFile = (volumes: string, rest = "") => `{services: {db: {image: a, volumes: [${volumes}]}}, ${rest}}`;
 const withPod = (spec: object) => ({ spec: { template: { spec } } });
 
-test("a volume is identified by its Docker name, regardless of its key and its claim's name", async () => {
+test("a volume is identified by its Docker name, not by its key or its PVC name", async () => {
   const volumes = "volumes: {a: {}, b: {name: shop_c}, c_d: {external: true}, e: {external: {name: old}}}";
   const { mounts } = await convert(dbFile("'a:/a/', 'b:/b:ro', 'c_d:/c', 'e:/e', /f/, /dev/x:/x", volumes));
   expect(mounts).toMatchObject([
@@ -45,7 +48,7 @@ test("a volume is identified by its Docker name, regardless of its key and its c
   ]);
 });
 
-test("a path has the same identity on a node and in any checkout", async () => {
+test("a bind mount has the same identity wherever the project is checked out", async () => {
   const file = dbFile("./data/:/a, ../shared:/b, .:/c, /mnt/disk:/d");
   const [onNode, onLaptop] = [await convert(file, { node: "n1" }), await convert(file, { directory: "/home/me/x" })];
   for (const { mounts } of [onNode, onLaptop])
@@ -69,7 +72,7 @@ test("reports which mounts are copied, and which leave out files that are too la
   ]);
 });
 
-test("services that mount one directory share its claim", async () => {
+test("services that mount the same directory share a PVC", async () => {
   const shared = await convert("services: {a: {image: a, volumes: [./d:/x]}, b: {image: b, volumes: ['./d:/y:ro']}}");
   expect(shared.mounts.map(({ backing }) => backing)).toEqual(Array(2).fill({ type: "claim", name: "a-x" }));
   const twice = await convert(dbFile("./d:/x, ./d:/y"));
@@ -84,7 +87,7 @@ const bindOptionsFile = (device: string, service = "") =>
 const server = { node: "n1", large: { "/srv/shop/disk": "directory" } } as const;
 const pinned = { nodeSelector: { "kubernetes.io/hostname": "n1" } };
 
-test("a volume with bind options needs its directory, stays on its node and has one writer", async () => {
+test("a volume with bind options requires an existing directory and pins the pod to its node", async () => {
   const { workload } = await convert(bindOptionsFile("./disk"), server);
   const volumes = [{ hostPath: { path: "/srv/shop/disk", type: "Directory" } }];
   expect(workload).toMatchObject({
@@ -94,7 +97,7 @@ test("a volume with bind options needs its directory, stays on its node and has 
   await expect(convert(bindOptionsFile("./disk"))).rejects.toThrow("is relative");
 });
 
-test("a running template with bind options is kept until the service changes, and stays on its node", async () => {
+test("an unchanged service with a bind-option volume keeps its running pod template and node", async () => {
   const adjusted = async (text: string, host: Host, applied: string) => {
     const { workload, mounts } = await convert(text, host);
     return withRunningTemplate(workload, JSON.parse(applied), mounts);
@@ -136,7 +139,7 @@ configs: {c: {content: $C}}`;
   ]);
 });
 
-test("a service of an inactive profile that shares a pod gives the same pod if it is enabled by name", async () => {
+test("enabling a pod-sharing service by name produces the same objects as enabling its profile", async () => {
   const guest = (name: string, more = "") => `${name}: {image: b, network_mode: 'service:app', ${more}}`;
   const text = `services: {${guest("my_debug", "profiles: [x]")}, app: {image: a}, ${guest("log")}}`;
   expect((await convert(text)).declared).toEqual(["app", "log", "my-debug"]);

@@ -1,4 +1,7 @@
-/** A service's mounts, in the form that the conversion reports and a deployment's record stores. */
+/**
+ * Describes a Compose service's mounts. The conversion to Kubernetes objects reports them, and each deploy stores them
+ * in the cluster for comparison with the next deploy.
+ */
 import * as z from "zod/mini";
 
 /**
@@ -8,7 +11,10 @@ import * as z from "zod/mini";
 export const DataIdentity = z.union([
   /** A named volume. `name` is Docker's name for it: PROJECT_KEY, unless the volume has a `name` or is external. */
   z.object({ type: z.literal("volume"), name: z.string() }),
-  /** A bind mount. `source` is "./data" for a path that the file gives relative to the project, or else absolute. */
+  /**
+   * A bind mount. `source` is relative, such as "./data", if the Compose file gives a relative path. Otherwise it is
+   * absolute.
+   */
   z.object({ type: z.literal("path"), source: z.string() }),
   /** An anonymous volume, or a VOLUME of the image. */
   z.object({ type: z.literal("anonymous"), service: z.string(), path: z.string() }),
@@ -34,7 +40,7 @@ export const Mount = z.object({
   path: z.string(),
   subPath: z.optional(z.string()),
   isWritable: z.boolean(),
-  /** Undefined only in a record that was derived from running objects, if those do not reveal it. */
+  /** Undefined only if the mount was reconstructed from running objects that do not show where the data came from. */
   identity: z.optional(DataIdentity),
   backing: Backing,
   /** True if the source directory or file is too large to copy, so its content is missing in the cluster. */
@@ -51,8 +57,8 @@ export interface ServiceInfo {
   /** All mounts except tmpfs mounts, devices and system paths such as /etc/localtime. */
   readonly mounts: readonly Mount[];
   /**
-   * The variables that its definition interpolates or passes on, and whether each one has a value that is not empty. A
-   * default counts as a value, except for a credential.
+   * Maps each variable that the service interpolates or passes through to whether it has a non-empty value. A default
+   * counts as a value, unless the variable is a credential.
    */
   readonly variables: Readonly<Record<string, boolean>>;
   /** The variables that get a value from an `env_file`. Undefined if the service has no `env_file`. */

@@ -10,12 +10,12 @@ test.each([
   ["kube_system", "compose-kube-system"],
   ["wherry-system", "compose-wherry-system"],
   [`kube-${"a".repeat(70)}`, `compose-kube-${"a".repeat(50)}`],
-])("the project %s gets the namespace %s, whether its name or its label value is given", (project, namespace) => {
+])("maps the project %s to the namespace %s", (project, namespace) => {
   expect(projectNamespace(project)).toBe(namespace);
   expect(projectNamespace(objectName(project))).toBe(namespace);
 });
 
-test("a namespace records its project, so that two projects with one namespace name can be told apart", () => {
+test("a namespace records the exact project name", () => {
   expect(namespaceProject(projectNamespaceObject("my_app").metadata)).toBe("my_app");
   expect(namespaceProject(projectNamespaceObject("my-app").metadata)).toBe("my-app");
   expect(namespaceProject({ labels: { team: "shop" } })).toBeUndefined();

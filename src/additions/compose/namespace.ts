@@ -1,4 +1,4 @@
-/** The namespace that a project gets unless the user chooses one. */
+/** Derives the default namespace of a Compose project. */
 import { projectLabel } from "./context.ts";
 import { objectName } from "./names.ts";
 
@@ -10,7 +10,10 @@ export const projectNameAnnotation = "compose.wherry.io/project-name";
 
 const reserved = /^(default$|kube-|wherry-|wherry$)/;
 
-/** The name that Compose derives from a directory or from `name:`. Empty if no character is allowed. */
+/**
+ * Normalises a directory name or `name:` to a project name, as Compose does. The result is empty if the text has no
+ * valid characters.
+ */
 export function normalisedProjectName(text: string): string {
   return text
     .toLowerCase()
@@ -19,9 +22,9 @@ export function normalisedProjectName(text: string): string {
 }
 
 /**
- * The project's namespace: `shop` for shop, `my-app` for my_app, and `compose-default` for default, which the cluster
- * reserves. Passing the project's label value gives the same result as passing its name. Throws ComposeError if the
- * name has no letter or digit.
+ * Returns the project's namespace: `shop` for shop, and `my-app` for my_app. A reserved name gets a prefix, as in
+ * `compose-default`. Accepts either the project's name or its label value. Throws ComposeError if the name has no
+ * letter or digit.
  */
 export function projectNamespace(project: string): string {
   const name = objectName(project);
@@ -29,8 +32,8 @@ export function projectNamespace(project: string): string {
 }
 
 /**
- * The Namespace to create if it does not exist. Never apply it to an existing namespace, because that would mark the
- * namespace as the project's.
+ * Returns the Namespace object for a project. Use it only to create a missing namespace. Applying it to an existing
+ * namespace would mark that namespace as belonging to the project.
  */
 export function projectNamespaceObject(project: string) {
   return {

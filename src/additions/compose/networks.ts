@@ -1,4 +1,4 @@
-/** Compose networks as pod labels and NetworkPolicies. */
+/** Converts Compose networks to pod labels and NetworkPolicies. */
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
 import { isRecord } from "../../lib/record.ts";
@@ -7,8 +7,8 @@ import type { ComposedObject, Context } from "./context.ts";
 import type { ServiceSpec } from "./service_spec.ts";
 
 /**
- * Labels every pod whose Compose networks are known. The policies allow traffic from pods without this label, just as
- * Docker allows traffic from the host.
+ * A label on every pod that was generated from a Compose file. The NetworkPolicies allow traffic from pods without this
+ * label, just as Docker allows traffic from the host.
  */
 const memberLabel = "compose.wherry.io/networks";
 /** The label prefix for a network that belongs to a project in the pod's namespace. */
@@ -32,7 +32,9 @@ function labelName(name: string): string {
   return bytesToHex(sha256(new TextEncoder().encode(name))).slice(0, 20);
 }
 
-/** Options of Docker's bridge driver whose values restrict access. */
+/**
+ * Options of Docker's bridge driver that can restrict access. Each function returns whether the given value does so.
+ */
 const restrictions: Readonly<Record<string, (value: string) => boolean>> = {
   "com.docker.network.bridge.enable_icc": (value) => value === "false",
   "com.docker.network.bridge.enable_ip_masquerade": (value) => value === "false",

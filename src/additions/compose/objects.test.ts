@@ -127,7 +127,7 @@ describe("a service's ClusterIP Service", () => {
     const { spec } = object;
     return isRecord(spec) && Array.isArray(spec.ports) ? spec.ports.map(({ port }: { port: number }) => port) : spec;
   };
-  test("lists the ports that are declared, or mentioned in other services' settings and mounted files", async () => {
+  test("lists the declared ports and the ports that other services refer to", async () => {
     const { find } = await convertFile(
       `
 services:
@@ -170,7 +170,7 @@ secrets: {password: {file: ./password.txt}}
   const files = { "/app/conf/a/b.conf": "x", "/app/init.sql": "select 1", "/app/password.txt": "swordfish" };
   const sources = (pod: Tree) => (pod.volumes as Tree[]).map(({ name: _, ...source }) => source);
 
-  test("volumes become claims and copied files if the host is not a node", async () => {
+  test("volumes become PVCs and copied files if the host is not a node", async () => {
     const { pod, find, container } = await convertFile(text, { files });
     expect(sources(pod("db"))).toEqual([
       { persistentVolumeClaim: { claimName: "data" } },
@@ -284,7 +284,7 @@ services:
   expect(one.objects[0]?.metadata.name).not.toBe(other.objects[0]?.metadata.name);
 });
 
-test("a difference that would lose data or a protection is rejected", async () => {
+test("rejects a setting if ignoring it would lose data or remove a protection", async () => {
   for (const [service, rest, key] of [
     ["network_mode: 'container:vpn'", "", "network_mode"],
     ["security_opt: ['seccomp=strict.json']", "", "security_opt"],
@@ -319,7 +319,7 @@ networks: {back: {internal: true}}
   expect(objects.filter(({ kind }) => kind === "Service").map(({ metadata }) => metadata.name)).toEqual(["db"]);
 });
 
-test("routing labels become an Ingress, unless that would leave out a restriction", async () => {
+test("routing labels become an Ingress, unless they use an unsupported access restriction", async () => {
   const { find, objects, notes } = await convertFile(`
 services:
   page:
@@ -375,7 +375,7 @@ networks: {back: {driver: bridge, ipam: {}}}
   expect(notes.filter((note) => note.endsWith("the key is unknown"))).toHaveLength(2);
 });
 
-test("a container gets the values that Docker would give it, and no others", async () => {
+test("a container gets the same environment and command as in Docker", async () => {
   const { container, pod, objects } = await convertFile(
     `
 name: shop
@@ -408,7 +408,7 @@ test("a port that is listed for several addresses is published once", async () =
   expect(find("Service", "web-published").spec).toMatchObject({ ports: [{ port: 80 }] });
 });
 
-test("a health check that is infrequent, or uses the service's own name, does not block traffic", async () => {
+test("an infrequent or self-addressed health check does not block traffic", async () => {
   const { container, find } = await convertFile(`
 services:
   my_web: {image: a, healthcheck: {test: "curl http://my_web/", interval: 5m}}
@@ -429,7 +429,7 @@ test("an invalid value is reported with its path", async () => {
   expect(await errorForReplicas("two")).toContain('services.web.deploy.replicas cannot be "two"');
 });
 
-test("ulimits and GPUs are passed on, with a hostPath volume for Pod Security if they need host access", async () => {
+test("converts ulimits and GPUs, and adds a hostPath volume if they need host access", async () => {
   const { settings, pod } = await convertFile(`
 services:
   web: {image: a, ulimits: {nofile: {soft: 20000, hard: 65536}, nproc: 9}}
@@ -459,7 +459,7 @@ test("a privileged service gets no-new-privileges from its settings annotation, 
   expect([container("a").securityContext, settings("a")?.noNewPrivileges]).toEqual([{ privileged: true }, true]);
 });
 
-test("an external volume is never created, however the file marks it", async () => {
+test("an external volume is never created, in either syntax", async () => {
   const { objects, pod } = await convertFile(`
 services: {db: {image: a, volumes: ["one:/one", "two:/two"]}}
 volumes: {one: {external: {name: old_data}}, two: {external: "true"}}
@@ -470,7 +470,7 @@ volumes: {one: {external: {name: old_data}}, two: {external: "true"}}
   );
 });
 
-test("a private secret file keeps its owner on a server, and a note reports a copy that all users can read", async () => {
+test("a private secret file is mounted in place on a node, and copied with a warning elsewhere", async () => {
   const text = "services: {db: {image: a, secrets: [key]}}\nsecrets: {key: {file: key}}";
   const given = { files: { "/app/key": "oar" }, mode: 0o600 };
   const onServer = await convertFile(text, { ...given, node: "n1" });

@@ -14,11 +14,12 @@ import { networkObjectsOf } from "./services.ts";
 import { ignoredProjectKeyNotes } from "./unsupported.ts";
 import { type Workload, workloadOf } from "./workload.ts";
 
+/** The result of converting a Compose project to Kubernetes objects. */
 export interface Composed {
   readonly project: string;
   /** The project's dedicated namespace, if it uses one. The objects themselves do not specify a namespace. */
   readonly ownNamespace: string;
-  /** In the order in which to apply them: a service's dependencies come before it. */
+  /** The objects, in the order in which to apply them: a service's dependencies come first. */
   readonly objects: readonly ComposedObject[];
   readonly services: readonly ServiceInfo[];
   /** The object names of all services of the files, including those of inactive profiles. */
@@ -32,8 +33,9 @@ export interface Composed {
 }
 
 /**
- * Converts a project to Kubernetes objects. Rejects with ComposeError, also if the result would lose data or lack a
- * protection that the file asks for. `isLenient` allows that, for callers that do not apply the objects.
+ * Converts a project to Kubernetes objects. Throws ComposeError if the project is invalid, or if the result would lose
+ * data or lack a protection that the file specifies. `isLenient` skips the second check, for callers that do not apply
+ * the objects.
  */
 export async function composedObjects(
   originalProject: Project,
@@ -120,7 +122,7 @@ function textIn(object: ComposedObject): string {
   return isRecord(object.data) && object.kind === "ConfigMap" ? Object.values(object.data).join("\n") : "";
 }
 
-/** The services that have a pod, in dependency order. Throws ComposeError for a dependency cycle. */
+/** Returns the services that have their own pod, in dependency order. Throws ComposeError for a dependency cycle. */
 function inDependencyOrder(specs: ReadonlyMap<string, ServiceSpec>): [string, ServiceSpec][] {
   const ordered = new Map<string, ServiceSpec>();
   const visit = (name: string, path: readonly string[]) => {
@@ -131,7 +133,7 @@ function inDependencyOrder(specs: ReadonlyMap<string, ServiceSpec>): [string, Se
     ordered.set(name, spec);
   };
   for (const name of specs.keys()) visit(name, []);
-  // A pod with several services takes the position of the service that comes last.
+  // If several services share a pod, sort the pod by whichever of them comes last.
   const owners = [...ordered.keys()].map((service) => ownerOf(specs, service));
   return [...ordered]
     .filter(([service]) => owners.includes(service))

@@ -1,10 +1,16 @@
-/** Services with `network_mode: service:NAME` run in the pod of that service. */
+/**
+ * Groups Compose services into pods. A service with `network_mode: service:NAME` runs in the pod of the service NAME,
+ * which is called the pod's owner here.
+ */
 import { ComposeError } from "./compose_error.ts";
 import type { ServiceSpec } from "./service_spec.ts";
 
 type Specs = ReadonlyMap<string, ServiceSpec>;
 
-/** The service whose network, and therefore whose pod, `service` uses. That is usually the service itself. */
+/**
+ * Returns the owner of the pod that `service` runs in. That is `service` itself unless it uses another service's
+ * network.
+ */
 export function ownerOf(specs: Specs, service: string, path: readonly string[] = []): string {
   const other = /^service:(.*)$/.exec(specs.get(service)?.network_mode ?? "")?.[1];
   if (other === undefined) return service;

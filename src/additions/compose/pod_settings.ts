@@ -1,4 +1,4 @@
-/** The settings that apply to a whole pod: its namespaces, hostname, DNS and sysctls. */
+/** Converts the Compose settings that apply to a whole pod: Linux namespaces, hostname, DNS and sysctls. */
 
 import { isDnsAlias } from "../../kinds/core/service/annotations.ts";
 import type { ComposeSettings } from "../wherry_api/deploy/compose_settings.ts";

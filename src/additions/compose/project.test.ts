@@ -124,7 +124,7 @@ test("CRLF and CR line endings are accepted", async () => {
   }
 });
 
-test("an included file has its own variables, which the including project overrides", async () => {
+test("an included file has its own .env, but the including project's variables take precedence", async () => {
   const { services } = await project({
     "compose.yaml": "include: [a/one.yaml, {path: a/two.yaml, env_file: other.env}]",
     ".env": "TAG=outer",
@@ -144,7 +144,7 @@ test.each([
   ['A=${SET:-{"a":1}}', "set"],
   ["A=$constructor", ""],
   ["\uFEFFA=1 # comment\r\n", "1"],
-])("the line %s gives %s", (line, value) => {
+])("parses the .env line %s as %s", (line, value) => {
   expect(parseEnvFile(line, ".env", { SET: "set" })).toEqual({ A: value });
 });
 
@@ -156,7 +156,7 @@ test("an env file in another encoding is rejected, unless only its comments are 
   expect(read("# größe\nA=1", "latin1")).toEqual({ A: "1" });
 });
 
-test("unquoted values lose no digits, and a number that YAML rewrites is pointed out", async () => {
+test("unquoted numbers keep all their digits, and a note reports a number that YAML rewrites", async () => {
   const { services, notes } = await project({
     ".env": "PASSWORD=pa$word",
     "compose.yaml": `

@@ -25,14 +25,19 @@ export interface ProjectOptions {
   readonly files: ProjectFiles;
   /** `--project-directory`, absolute (default: the directory of the first file). */
   readonly directory?: string | undefined;
-  /** `--env-file`, absolute. They are read in place of .env, and later ones override earlier ones. */
+  /**
+   * The absolute paths from `--env-file`. These files are read instead of .env, and later files override earlier ones.
+   */
   readonly envFiles?: readonly string[] | undefined;
 }
 
-/** All files merged, in the long syntax, without the services of inactive profiles. */
+/** A Compose project: all of its files, merged and converted to the long syntax. */
 export interface Project {
   readonly name: string;
-  /** The file's `name`, if COMPOSE_PROJECT_NAME in .env overrides it. Earlier releases used this name. */
+  /**
+   * The `name` from the Compose file. Set only if COMPOSE_PROJECT_NAME in .env overrides it, because earlier releases
+   * used `name` in that case.
+   */
   readonly formerName?: string | undefined;
   /** The project directory (default: the directory of the first file). */
   readonly directory: string;
@@ -49,15 +54,17 @@ export interface Project {
   readonly otherKeys: readonly string[];
   /** The variables from the shell and from .env. */
   readonly environment: Readonly<Record<string, string | undefined>>;
-  /** The strings of the files that contain the value of a variable. */
+  /** The strings in the Compose files into which a variable's value was substituted. */
   readonly substituted?: ReadonlySet<string>;
   /** The values of the substituted variables whose names suggest a password or a key. */
   readonly credentials?: readonly string[];
-  /** The variables of each service and config, by a key such as "services.web". */
+  /** The variables that each service and config references, by a key such as "services.web". */
   readonly uses?: ReadonlyMap<string, Uses>;
-  /** The resolved paths that the files give relative to a directory. */
+  /** The absolute form of each path that is relative in the Compose files. */
   readonly relativePaths?: ReadonlySet<string>;
-  /** The files use Coolify's variables, so Coolify's other extensions apply too. */
+  /**
+   * True if the files use the variables of Coolify (a deployment platform), so its other Compose extensions apply too.
+   */
   readonly isCoolify?: boolean;
   readonly notes: readonly string[];
 }
@@ -65,7 +72,7 @@ export interface Project {
 export const credentialName = /PASS|SECRET|TOKEN|KEY|AUTH|CREDENTIAL|_PWD?$|DSN|(DATABASE|DB|REDIS)_UR[LI]/i;
 const sectionNames = ["services", "volumes", "configs", "secrets", "networks"] as const;
 
-/** Reads and merges the files that were given with -f. Rejects with ComposeError. */
+/** Reads and merges the files that were given with -f. Throws ComposeError if they are invalid. */
 export async function readProject(sources: readonly Source[], options: ProjectOptions): Promise<Project> {
   const [first] = sources;
   if (first === undefined) throw new ComposeError("no Compose file was given");
@@ -230,7 +237,7 @@ class Reader {
   readonly #home: string | undefined;
   readonly #includeStack: string[];
   readonly #references: References;
-  /** The variables of each service and config, by its tree after interpolation. */
+  /** Maps the interpolated definition of each service and config to the variables that it references. */
   readonly #usesOf = new Map<unknown, Uses>();
 
   constructor(files: ProjectFiles, variables: Variables, references: References, includeStack: string[] = []) {
@@ -304,7 +311,7 @@ class Reader {
     return interpolated;
   }
 
-  /** Records the variables that `entry` uses under `key`, in addition to those from other files. */
+  /** Adds the variables that `entry` references to the set stored under `key`, and returns that set. */
   #usesIn(key: string, entry: unknown): Uses {
     const uses = this.#references.uses.get(key) ?? new Uses();
     this.#references.uses.set(key, uses);
@@ -375,7 +382,10 @@ class Reader {
   }
 }
 
-/** High enough for files that use YAML aliases heavily, but rejects a "billion laughs" file. */
+/**
+ * The limit on YAML alias expansions. It is high enough for files that use aliases heavily, but rejects a "billion
+ * laughs" attack.
+ */
 const maxAliasCount = 1_000_000;
 
 async function parse(path: string, text: string): Promise<{ value: unknown; directives: Directive[] }> {

@@ -124,7 +124,10 @@ function coolifyRoutes({ project, note }: Context, service: string, { environmen
   });
 }
 
-/** The service's routes that become Ingresses. A note reports each of the others. */
+/**
+ * Returns the service's routes that become Ingresses. If any route is unsupported, adds a note about it and returns no
+ * routes.
+ */
 export function routesOf(context: Context, service: string, spec: ServiceSpec): Route[] {
   const { specs, names, note } = context;
   const labels = labelsOf(spec);
@@ -139,7 +142,7 @@ export function routesOf(context: Context, service: string, spec: ServiceSpec): 
     ...(spec.ports ?? []).map(({ target }) => target),
     ...(spec.expose ?? []).map((text) => Number.parseInt(text, 10)),
   ]);
-  // Nodes report the image's ports only for the service whose pod it is.
+  // Nodes report an image's exposed ports only for a pod's main service, not for services that share its network.
   const canUseImagePort = ownerOf(specs, service) === service;
   const routes = all.map((route) => {
     const port = route.port ?? (declared.size > 0 ? Math.min(...declared) : undefined);
@@ -164,10 +167,13 @@ export function routesOf(context: Context, service: string, spec: ServiceSpec): 
   return [];
 }
 
-/** The Service for routes without a port. Its port 80 is forwarded to the port of the image. */
+/**
+ * Returns the name of the Service for routes that specify no port. It forwards port 80 to the port that the image
+ * exposes.
+ */
 export const imagePortService = (backend: string) => `${backend.slice(0, 52).replace(/-+$/, "")}-image-port`;
 
-/** One Ingress for each TLS mode. If any route of a host uses TLS, all routes of that host do. */
+/** Builds one Ingress for each TLS mode. If any route of a host uses TLS, all routes of that host do. */
 export function ingressesOf(
   { labels }: Context,
   service: string,

@@ -1,4 +1,7 @@
-/** Avoids moving or restarting a running service that mounts a volume with bind options. The planner calls this. */
+/**
+ * Adjusts a newly converted pod template, so that a redeploy does not move or restart a running service that mounts a
+ * volume with bind options (`driver_opts: {o: bind}`).
+ */
 import { goJson } from "../../lib/json/go_json.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Mount } from "./mounts.ts";
@@ -25,9 +28,9 @@ function withTemplate<T extends object>(workload: T, template: Template): T {
 
 /**
  * Adjusts a workload that mounts a volume with bind options, so that it stays on its node even if it is applied from a
- * laptop. A template that was applied with DirectoryOrCreate and without a node is kept until something else in it
- * changes, so that an unchanged project does not restart. `applied` is the last applied workload, and `mounts` are the
- * mounts of its services.
+ * laptop. If the running template is in the legacy form (DirectoryOrCreate, no node selector) and nothing else has
+ * changed, that form is kept, so that the pods do not restart. `applied` is the last applied workload, and `mounts` are
+ * the mounts of its services.
  */
 export function withRunningTemplate<T extends object>(workload: T, applied: unknown, mounts: readonly Mount[]): T {
   const next = templateOf(workload);

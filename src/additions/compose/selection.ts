@@ -1,4 +1,4 @@
-/** Which services of a project are converted, besides those of its active profiles. */
+/** Selects additional Compose services to convert, beyond those in the active profiles. */
 import { isRecord } from "../../lib/record.ts";
 import { objectName } from "./names.ts";
 import type { Project } from "./project.ts";
@@ -20,14 +20,14 @@ export function withDependencies({ services }: Pick<Project, "services">, wanted
   return [...ordered];
 }
 
-/** The services of inactive profiles that are guests, which means that they run in another service's pod. */
+/** Returns the guest services of inactive profiles. A guest is a service that runs in another service's pod. */
 export function inactiveGuests({ inactive = {} }: Project): string[] {
   return Object.keys(inactive).filter((name) => String(inactive[name]?.network_mode).startsWith("service:"));
 }
 
 /**
- * Enables the inactive guests that are among the `running` containers. Compose would leave them running, but here their
- * pod would otherwise be replaced by one without them.
+ * Enables each inactive guest whose container is listed in `running`. Docker Compose would leave such a container
+ * running. Without this step, its pod would be replaced by a pod that lacks the container.
  */
 export function withRunningGuests(project: Project, running: readonly string[]): Project {
   const guests = inactiveGuests(project).filter((name) => running.includes(objectName(name)));
@@ -35,7 +35,7 @@ export function withRunningGuests(project: Project, running: readonly string[]):
   return withServices(project, withDependencies({ services: { ...project.services, ...project.inactive } }, guests));
 }
 
-/** Also enables these services of inactive profiles, but not their dependencies. */
+/** Returns the project with the named inactive services enabled. Their dependencies are not enabled. */
 export function withServices(project: Project, names: readonly string[]): Project {
   const entries = Object.entries(project.inactive ?? {});
   const all = { ...project.services, ...Object.fromEntries(entries.filter(([name]) => names.includes(name))) };

@@ -3,7 +3,9 @@ import { ComposeError } from "./compose_error.ts";
 import type { Tree } from "./short_syntax.ts";
 import { ignoredKeyNotes, unsupportedKeys } from "./unsupported.ts";
 
-/** After YAML parsing and interpolation, a number or a boolean may also be a string. */
+/**
+ * Lenient scalar schemas. After YAML parsing and interpolation, a number or a boolean may be a string, and vice versa.
+ */
 const text = z.union([z.string(), z.number(), z.boolean()]).transform(String);
 const number = z.union([z.number(), z.string().regex(/^-?\d+(\.\d+)?$/)]).transform(Number);
 const boolean = z.union([z.boolean(), z.enum(["true", "false"]).transform((word) => word === "true")]);
@@ -196,8 +198,8 @@ const ServiceSpec = z.object(fields);
 export type ServiceSpec = z.infer<typeof ServiceSpec>;
 
 /**
- * Calls `note` for each unsupported key, with the reason. Throws ComposeError for a key that is not in the Compose
- * specification.
+ * Validates a service's definition and returns its spec. Calls `note` with the reason for each unsupported key. Throws
+ * ComposeError for an invalid value, or for a key that is not in the Compose specification.
  */
 export function readService(name: string, service: Tree, note: (text: string) => void): ServiceSpec {
   for (const key of Object.keys(service)) {

@@ -16,7 +16,9 @@ import { imagePortService, ingressesOf, routesOf } from "./routes.ts";
 import type { ServiceSpec } from "./service_spec.ts";
 import { range } from "./short_syntax.ts";
 
-/** Default ports of well-known images. Other services often refer to these by hostname only. */
+/**
+ * The default ports of well-known images. Clients often connect to these services by hostname, without naming the port.
+ */
 const wellKnownPorts: readonly (readonly [RegExp, readonly number[]])[] = [
   [/postgres|postgis|pgvector|timescale/, [5432]],
   [/mysql|mariadb|percona/, [3306]],
@@ -34,9 +36,9 @@ interface ExposedPort {
 }
 
 /**
- * The Services, the NetworkPolicy and the Ingresses of one pod. As in a Compose network, all ports are reachable. Known
- * ports are also listed, for Ingresses and `port-forward`. A port is known if the file declares it or `configText`
- * refers to it.
+ * Builds the Services, the NetworkPolicy and the Ingresses of one pod. As in a Compose network, all ports are
+ * reachable. The Services also list the known ports, for Ingresses and `port-forward`. A port is known if the Compose
+ * file declares it or if it appears in `configText`, the text of the project's settings and configuration files.
  */
 export function networkObjectsOf(
   context: Context,

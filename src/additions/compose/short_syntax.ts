@@ -6,7 +6,10 @@ import { shellSplit } from "./shell_split.ts";
 
 export type Tree = Readonly<Record<string, unknown>>;
 
-/** `where` is the location for messages, such as "services.web". `resolve` makes a relative path absolute. */
+/**
+ * Converts a service's definition to the long syntax. `where` is its location for error messages, such as
+ * "services.web". `resolve` makes a relative path absolute.
+ */
 export function longForm(service: Tree, where: string, resolve: (path: string) => string): Tree {
   const out: Record<string, unknown> = { ...service };
   const convertKey = (key: string, convert: (value: unknown, at: string) => unknown) => {
@@ -91,7 +94,7 @@ function names(value: unknown, where: string): Tree {
 function port(value: unknown, where: string): Tree[] {
   if (isRecord(value)) {
     if (value.published === undefined) return [value];
-    // Docker picks a free port from a range. Use the first port.
+    // Docker would pick any free port from a published range. Wherry uses the first port of the range.
     return [{ ...value, published: value.published === "" ? undefined : range(String(value.published), where)[0] }];
   }
   const text = String(value);

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { storageClassOf } from "./storage_class.ts";
 
-test("driver options select the class, and a mistake in them is an error", () => {
+test("driver_opts select the StorageClass, and invalid options are rejected", () => {
   expect(storageClassOf("db", { size: "5G" })).toBeUndefined();
   expect(storageClassOf("db", { class: "replicated", failover: "false" })).toBe("replicated");
   expect(storageClassOf("db", { class: "replicated", failover: "true" })).toBe("replicated-failover");

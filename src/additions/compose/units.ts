@@ -22,7 +22,7 @@ const unitBytes: readonly (readonly [RegExp, string])[] = [
   [/^t(i?b)?$/, "Ti"],
 ];
 
-/** Converts "512m" to 512Mi, because Compose uses powers of 1024. */
+/** Converts a Compose size to a Kubernetes quantity, such as "512m" to "512Mi". Compose uses powers of 1024. */
 export function bytes(text: string | number, where: string): string {
   const [, amount, unit = ""] = /^(\d+(?:\.\d+)?)\s*([a-z]*)$/i.exec(String(text).trim()) ?? [];
   const suffix = unitBytes.find(([pattern]) => pattern.test(unit.toLowerCase()))?.[1];

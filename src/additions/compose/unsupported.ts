@@ -40,7 +40,10 @@ export const unsupportedKeys: Readonly<Record<string, string>> = {
 
 const singleNetworkAdvice = "all pods use the cluster network and get their IP addresses from it";
 
-/** Advice for nested keys, matched by their path without entry names and indexes. The first match applies. */
+/**
+ * Advice for unsupported nested keys. Each pattern is matched against the key's path, with entry names and list indexes
+ * removed. The first match applies.
+ */
 const nestedKeys: readonly (readonly [RegExp, string])[] = [
   [
     /^build\./,
@@ -66,7 +69,10 @@ const nestedKeys: readonly (readonly [RegExp, string])[] = [
 const unknown = "the key is unknown";
 const isSet = (key: string, value: unknown) => value !== null && value !== undefined && !key.startsWith("x-");
 
-/** Returns a note for each nested key that is in the file (`original`), but that the schema dropped from `parsed`. */
+/**
+ * Returns a note for each nested key that schema validation dropped, that is, each key in `original` but not in
+ * `parsed`.
+ */
 export function ignoredKeyNotes(original: unknown, parsed: unknown, path: readonly string[] = []): string[] {
   if (Array.isArray(original) && Array.isArray(parsed))
     return original.flatMap((one, at) => ignoredKeyNotes(one, parsed[at], path));

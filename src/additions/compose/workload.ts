@@ -43,8 +43,8 @@ export async function workloadOf(
   const isJob = members.length === 1 && runsToCompletion(context, service, spec);
   const volumes = new PodVolumes();
   const { onHost } = portsOf(context, service, spec);
-  // If another service in the pod waits for this one to be healthy, run it as a sidecar. The node starts containers in
-  // order, but waits only for a sidecar to become healthy.
+  // If another service in the pod waits for this service to be healthy, run this service as a sidecar (a restartable
+  // init container). The node waits for a sidecar to become healthy before it starts the next container.
   const isSidecar = members.some(([, own]) => own.depends_on?.[service]?.condition === "service_healthy");
   const containers: Fields[] = [];
   const settings: ComposeSettings["containers"] = {};
@@ -105,7 +105,8 @@ export async function workloadOf(
     metadata: { labels: { ...labels, ...networkLabels(context, service, spec) }, annotations },
     spec: {
       ...(isJob ? { restartPolicy: spec.restart?.startsWith("on-failure") ? "OnFailure" : "Never" } : {}),
-      // Otherwise a service "db" gives every container DB_PORT=tcp://..., which applications misread as a setting.
+      // With service links, a service named "db" would set DB_PORT=tcp://... in every container, which applications
+      // misread as their own setting.
       enableServiceLinks: false,
       // The token would be mounted below /run/secrets, where the Compose file's secrets are.
       automountServiceAccountToken: false,
@@ -131,9 +132,10 @@ export async function workloadOf(
   }
   const selector = { matchLabels: labels };
   if (spec.deploy?.mode === "global") return workload("apps/v1", "DaemonSet", { selector });
-  // Two pods at once would write to one volume, or need the same port of the host.
+  // Two pods must not overlap if they would write to the same volume or need the same host port.
   const isExclusive = volumes.isSingle || onHost.length > 0 || spec.network_mode === "host";
-  // Compose stops a container before it starts its replacement, whether or not that becomes healthy.
+  // By default, stop the old pod of a single replica first, as Compose stops a container before it starts the
+  // replacement.
   const order = spec.deploy?.update_config?.order ?? (replicas > 1 ? "start-first" : "stop-first");
   if (isExclusive && spec.deploy?.update_config?.order === "start-first")
     context.note(
@@ -143,7 +145,10 @@ export async function workloadOf(
   return workload("apps/v1", "Deployment", { replicas, selector, ...strategy });
 }
 
-/** Maps each workload that this one depends on to its `depends_on` condition. */
+/**
+ * Returns the workloads that the pod's services depend on, each with its `depends_on` condition. `owner` is the pod's
+ * main service.
+ */
 function dependenciesOf(context: Context, owner: string, members: readonly [string, ServiceSpec][]) {
   const { specs, names, reject, note } = context;
   const conditions = new Map<string | undefined, string>();
@@ -204,7 +209,10 @@ function annotationsOf(labels: Readonly<Record<string, string | null>> | undefin
   );
 }
 
-/** True if another service waits for it to complete, or if it specifies that it is never restarted. */
+/**
+ * Whether the service should run as a Job: another service waits for it to complete, or it is configured never to
+ * restart.
+ */
 function runsToCompletion({ specs }: Context, service: string, { restart, deploy }: ServiceSpec): boolean {
   if (deploy?.mode?.endsWith("-job") === true || deploy?.restart_policy?.condition === "none") return true;
   if (restart === "no" || restart === "false") return true;

@@ -19,7 +19,10 @@ export class YamlNumber {
 const integer = /^([-+]?)(0[xX][\da-fA-F]+|0[bB][01]+|0[oO]?[0-7]+|0|[1-9]\d*)$/;
 const float = /^[-+]?(\.\d+|\d+(\.\d*)?)([eE][-+]?\d+)?$/;
 
-/** Returns undefined for a scalar that is text. That includes integers beyond 64 bits, which Compose would round. */
+/**
+ * Parses an unquoted scalar as a number. Returns undefined if it should stay text. Integers beyond 64 bits stay text,
+ * because Compose would round them.
+ */
 export function yamlNumber(source: string): YamlNumber | undefined {
   if (!/^[-+.\d]/.test(source)) return undefined;
   if (source.startsWith(".") && /(?<!\d)_|_(?!\d)/.test(source)) return undefined;
@@ -35,7 +38,10 @@ export function yamlNumber(source: string): YamlNumber | undefined {
   return Number.isFinite(value) ? new YamlNumber(source, goFloat(value)) : undefined;
 }
 
-/** Formats a float as Go does: with the fewest digits, and with an exponent below 0.0001 and from a million up. */
+/**
+ * Formats a float as Go does, with the fewest digits. Values below 0.0001, or of a million and above, use exponent
+ * notation.
+ */
 function goFloat(value: number): string {
   if (Object.is(value, -0)) return "-0";
   const [digits = "", exponent = ""] = value.toExponential().split("e");

@@ -13,7 +13,10 @@ interface Credentials {
 const formEncoded = (text: string) => new URLSearchParams({ _: text }).toString().slice(2);
 const basic = (id: string, secret: string) => btoa(`${formEncoded(id)}:${formEncoded(secret)}`);
 
-/** The credentials in the order in which to try them. Empty if none of the issuer's `methods` accepts the secret. */
+/**
+ * Returns the client credentials for each authentication method that the issuer supports, in the order in which to try
+ * them. The result is empty if none of the `methods` uses a client secret.
+ */
 export function clientCredentials({ clientId, clientSecret }: OAuthClient, methods: readonly string[]): Credentials[] {
   if (clientSecret === undefined) return [{ fields: { client_id: clientId } }];
   const byMethod = {

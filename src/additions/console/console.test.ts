@@ -53,7 +53,7 @@ async function sessionOf(instance: ReturnType<typeof server>) {
 
 const cookieOf = async (instance: ReturnType<typeof server>) => (await sessionOf(instance)).cookie;
 
-test("the cookie is useless without its own key, and no response to the cookie reveals the key", async () => {
+test("the session cookie works only with its session key, which the page never reveals", async () => {
   const instance = server();
   const [{ cookie, key, own }, other] = [await sessionOf(instance), await sessionOf(instance)];
   for (const guess of ["1", "", "null", other.key, key.slice(1), `${key}0`]) {
@@ -66,7 +66,7 @@ test("the cookie is useless without its own key, and no response to the cookie r
   expect(await (await instance.send("GET", "/console/", { cookie })).text()).not.toContain(key);
 });
 
-test("the API receives neither the cookie nor the key", async () => {
+test("the API handler receives neither the session cookie nor the session key", async () => {
   const instance = server();
   const { cookie, key, own, socket } = await sessionOf(instance);
   await instance.send("GET", "/api/v1/namespaces/a/pods/b/proxy/", { cookie, ...own });
@@ -76,7 +76,7 @@ test("the API receives neither the cookie nor the key", async () => {
   expect(instance.received[1]?.get("sec-websocket-protocol")).toBe("v5.channel.k8s.io");
 });
 
-test("a link signs in once, and not after two minutes", async () => {
+test("a sign-in link works once and expires after two minutes", async () => {
   const instance = server();
   const createCode = async () => {
     const response = await instance.send("POST", "/console/code", { authorization: "Bearer good" });
@@ -101,7 +101,7 @@ test("a link signs in once, and not after two minutes", async () => {
   expect((await instance.send("POST", "/console/code")).status).toBe(400);
 });
 
-test("a session is valid only for the page's own requests, on every server of the cluster, for twelve hours", async () => {
+test("a session authenticates the page's requests on every server for twelve hours", async () => {
   const instance = server();
   const { cookie, own, socket } = await sessionOf(instance);
   await instance.send("GET", "/api/v1/pods", { cookie, ...own });
@@ -158,7 +158,7 @@ test("the page has a strict content security policy, and other paths go to the A
   expect(await (await instance.send("GET", "/consoles")).text()).toBe("from the API");
 });
 
-test("the app is served compressed, and with 304 if it is unchanged", async () => {
+test("static files are served compressed, or with 304 if they are unchanged", async () => {
   const instance = server();
   const first = await instance.send("GET", "/console/app.js", { "accept-encoding": "gzip, br" });
   expect(first.headers.get("content-encoding")).toBe("gzip");
@@ -180,7 +180,7 @@ test("the page indicates whether the request had a session", async () => {
   expect(await page({ cookie: await cookieOf(instance) })).toContain('name="session" content="true"');
 });
 
-test("a signed-in user's page is compressed, and shows its frame before any script has loaded", async () => {
+test("a signed-in user's page is compressed and includes a placeholder layout", async () => {
   const instance = server();
   const response = await instance.send("GET", "/console/", {
     cookie: await cookieOf(instance),

@@ -20,15 +20,15 @@ import { SignInCodes } from "./sign_in_codes.ts";
 
 export interface ConsoleOptions extends CookieKeyOptions {
   readonly api: HttpHandler;
-  /** Whether the API authenticates this token. */
+  /** Returns whether the API server accepts the token. */
   readonly isValidToken: (token: string) => Promise<boolean>;
-  /** This server's address, such as "192.0.2.11:6443". Its sign-in codes are valid only there. */
+  /** This server's address, such as "192.0.2.11:6443". A sign-in code is valid only on the server that issued it. */
   readonly address: string;
-  /** The console's hostname, if it has one with a valid certificate. */
+  /** Returns the console's public hostname, if one is configured and has a valid certificate. */
   readonly publicHost?: () => Promise<string | undefined>;
   /** The OpenID Connect issuer, if users can also sign in through one. */
   readonly issuer?: Issuer | undefined;
-  /** Loads the console's static files. Rejects if they cannot be bundled. */
+  /** Loads the console's static files. Throws if they cannot be bundled. */
   readonly app: () => Promise<AppFiles>;
 }
 
@@ -123,7 +123,10 @@ class ConsoleRoutes {
     }
   }
 
-  /** Creates a sign-in code for the token in the kubeconfig of `wherry console`. */
+  /**
+   * Handles a request from `wherry console`: exchanges the bearer token from its kubeconfig for a one-time sign-in
+   * code.
+   */
   async #createCode(request: Request): Promise<Response> {
     const token = /^Bearer +(\S+) *$/i.exec(request.headers.get("authorization") ?? "")?.[1];
     if (token === undefined)
@@ -135,8 +138,8 @@ class ConsoleRoutes {
     const { address, publicHost } = this.#options;
     const host = await publicHost?.();
     const code = this.#codes.create(token);
-    // The code's suffix is this server's address. The page passes it on to the proxy, which then routes the sign-in
-    // here.
+    // Append this server's IP address to the code. The page passes that address to the ingress proxy, which then routes
+    // the sign-in request to this server.
     const link = host && `https://${host}/console/#code=${code}_${address.replace(/:\d+$/, "").replaceAll(".", "_")}`;
     return Response.json({ code, address, link });
   }

@@ -5,16 +5,21 @@ import type { Clock } from "../../env/clock.ts";
 import type { Random } from "../../env/random.ts";
 
 export interface CookieKeyOptions {
-  /** The CA's private key in PEM format, which is the same on all servers. */
+  /**
+   * The cluster CA's private key in PEM format. The encryption key is derived from it, because all servers share it.
+   */
   readonly caKeyPem: string;
   readonly clock: Clock;
   readonly random: Random;
 }
 
 export interface CookieSpec<T> {
-  /** Browsers accept a cookie with the `__Host-` prefix only from the host itself, and only over HTTPS. */
+  /**
+   * The cookie's name. Browsers accept a cookie with the `__Host-` prefix only from the host itself, and only over
+   * HTTPS.
+   */
   readonly name: `__Host-${string}`;
-  /** A separate encryption key is derived for each purpose. */
+  /** A label for key derivation, so that each kind of cookie has a separate encryption key. */
   readonly purpose: string;
   readonly maxAgeSeconds: number;
   readonly sameSite: "Strict" | "Lax";
@@ -51,7 +56,7 @@ export class EncryptedCookie<T extends object> {
     return this.#setCookie("", 0);
   }
 
-  /** Returns undefined if the cookie is missing, invalid or expired. */
+  /** Returns the cookie's decrypted content, or undefined if the cookie is missing, invalid or expired. */
   read(request: Request): T | undefined {
     const { name, content } = this.#spec;
     const header = request.headers.get("cookie") ?? "";

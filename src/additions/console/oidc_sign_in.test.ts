@@ -14,7 +14,10 @@ const cookiesOf = (response: Response) =>
     .map((cookie) => cookie.split(";")[0])
     .join("; ");
 
-/** `accepts` is the method and the credentials that the issuer requires. */
+/**
+ * Sets up a sign-in against a fake issuer. `client.accepts` is the authentication method and credentials that the
+ * issuer requires, such as "post SECRET".
+ */
 function setUp(discovery: object = {}, client?: { readonly secret: string; readonly accepts: string }) {
   const keyOptions = { caKeyPem: "key", clock: new VirtualClock(), random: new SeededRandom(1) };
   const session = sessionCookie(keyOptions);
@@ -83,7 +86,7 @@ test("the code is redeemed with its PKCE verifier, and the token is stored only 
   ]);
 });
 
-test("a callback is rejected if this browser did not start the sign-in, or if it has expired", async () => {
+test("rejects an expired callback or a callback for another browser's sign-in", async () => {
   const { begin, issuer, clock } = setUp();
   const [own, other] = [await begin(), await begin()];
   const responses = [
@@ -125,19 +128,16 @@ test.each([
   [both, "basic wherry:s%3A%2B+%C3%A9", 1],
   [["client_secret_post"], "post s:+ é", 1],
   [both, "post s:+ é", 2],
-])(
-  "with the methods %j, an issuer that requires %j gets the secret and the PKCE verifier",
-  async (methods, accepts, requests) => {
-    const { begin, issuer } = setUp({ token_endpoint_auth_methods_supported: methods }, { secret: "s:+ é", accepts });
-    const { location, finish } = await begin();
-    expect(location).not.toContain("secret");
-    expect((await finish()).headers.get("location")).toStartWith("/console/#key=");
-    expect(issuer.redeemed.map((form) => form.has("code_verifier"))).toEqual(Array(requests).fill(true));
-  },
-);
+])("authenticates to an issuer that lists the methods %j and requires %j", async (methods, accepts, requests) => {
+  const { begin, issuer } = setUp({ token_endpoint_auth_methods_supported: methods }, { secret: "s:+ é", accepts });
+  const { location, finish } = await begin();
+  expect(location).not.toContain("secret");
+  expect((await finish()).headers.get("location")).toStartWith("/console/#key=");
+  expect(issuer.redeemed.map((form) => form.has("code_verifier"))).toEqual(Array(requests).fill(true));
+});
 
 test.each([[both], [["private_key_jwt"]]])(
-  "a secret that fails with the methods %j is reported, but not logged",
+  "reports failed client authentication with the methods %j without logging the secret",
   async (methods) => {
     const { begin, issuer } = setUp(
       { token_endpoint_auth_methods_supported: methods },

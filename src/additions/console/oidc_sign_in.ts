@@ -47,11 +47,13 @@ const Claims = z.object({ nonce: z.string() });
 const Attempt = z.object({ state: z.string(), nonce: z.string(), verifier: z.string(), redirectUri: z.string() });
 
 /**
- * Requests to the issuer have short limits, because a browser is waiting. The POST that redeems a code is never resent.
+ * The limits for requests to the issuer. They are short, because a browser is waiting. The POST that redeems a code is
+ * never retried.
  */
 const limits = { totalMs: 10_000, attempts: 2, maxBytes: 1 << 20 };
 /**
- * The discovery document is cached, so that unauthenticated clients cannot trigger a request to the issuer each time.
+ * How long the discovery document is cached, so that unauthenticated clients cannot cause a flood of requests to the
+ * issuer.
  */
 const discoveryCacheMs = 10_000;
 
@@ -115,8 +117,8 @@ export class OidcSignIn {
   }
 
   /**
-   * Exchanges the code for tokens. Each client authentication method is tried in turn, because an issuer may list both
-   * but accept only the registered one. A rejected attempt does not use up the code.
+   * Exchanges the code for tokens. Tries each client authentication method in turn, because an issuer may list several
+   * methods but accept only the one that this client is registered with. A rejected attempt does not use up the code.
    */
   async #redeem(discovery: z.infer<typeof Discovery>, grant: Readonly<Record<string, string>>) {
     const { issuer } = this.#options;
@@ -157,8 +159,8 @@ export class OidcSignIn {
   }
 
   /**
-   * Sends a request to the issuer. On failure, logs the cause and returns "client" if the client was rejected, or else
-   * "refused".
+   * Sends a request to the issuer and parses the response. On failure, logs the cause and returns "client" if the
+   * issuer rejected the client credentials, or "refused" for any other error.
    */
   async #request<T extends object>(
     url: string,

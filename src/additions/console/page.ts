@@ -3,7 +3,8 @@ import { keyHeader, keyItem } from "./app/model/session_key.ts";
 import { strings } from "./app/strings.ts";
 
 /**
- * Reloads the page if a script fails to load, for example after a network change. The page would stay empty otherwise.
+ * An inline script that reloads the page if another script fails to load, for example after a network change. The page
+ * would otherwise stay empty.
  */
 const reloader = `addEventListener("error", ({ target }) => target === window || setTimeout(() => location.reload(), 1000), true)`;
 
@@ -24,9 +25,9 @@ export interface PageOptions {
   readonly nonce: string;
   /** The host of the OIDC issuer, or "" if there is none. */
   readonly issuerHost: string;
-  /** If the request had a session, the page requests the cluster's data immediately. */
+  /** Whether the request had a session cookie. If so, the page requests the cluster's data immediately. */
   readonly hasSession: boolean;
-  /** The imports of app.js, which are preloaded in parallel with it. */
+  /** The names of the chunks that app.js imports. They are preloaded in parallel with it. */
   readonly parts: readonly string[];
   /** The stylesheet. It is inlined, so that the browser can paint before it has loaded anything else. */
   readonly style: string;
@@ -34,7 +35,7 @@ export interface PageOptions {
 
 const favicon = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 24 24"><rect width="24" height="24" rx="5" fill="#1a62d6"/><path d="M4 16h16l-3 4H7zM11 14V3l8 11zM9 14H5l4-7z" fill="#fff"/></svg>`;
 
-/** Displayed until the app has loaded. */
+/** The placeholder layout that is displayed until the app has loaded. */
 const frame = `<header class="sidebar"><b class="brand">${strings.product}</b></header><main><p class="loading">${strings.home.wait}</p></main>`;
 
 export const page = ({ nonce, issuerHost, hasSession, parts, style }: PageOptions) => `<!doctype html>

@@ -43,7 +43,7 @@ function server() {
   };
 }
 
-test("without a session, the hostname serves only the console's page", async () => {
+test("without a session, the public hostname serves only the console's page", async () => {
   const { status, seen, cookie } = server();
   expect([await status("/"), await status("/console/"), await status("/console/app.js")]).toEqual([302, 200, 200]);
   for (const path of ["/version", "/healthz", "/cacerts", "/api/v1/pods", "/console/../version"])
@@ -57,7 +57,7 @@ test("without a session, the hostname serves only the console's page", async () 
   expect(seen).toEqual([]);
 });
 
-test("a session acts as its user, never as the proxy's certificate, and the client's address is recorded", async () => {
+test("a proxied request carries the session's token and the client's address, but not the proxy's certificate", async () => {
   const { status, seen, page } = server();
   expect(await status("/wherry/v1/agents", { ...page, authorization: "Bearer other" })).toBe(200);
   expect(seen).toEqual([
@@ -65,7 +65,7 @@ test("a session acts as its user, never as the proxy's certificate, and the clie
   ]);
 });
 
-test("the routes for nodes are not served even with a session", async () => {
+test("node join routes are blocked even with a session", async () => {
   const { status, page } = server();
   for (const path of ["/wherry/v1/join", "/wherry/v1/%6Aoin/", "/wherry/v1/agent/join"])
     expect(await status(path, page)).toBe(404);
@@ -85,7 +85,7 @@ test("only the console's own origin can open a WebSocket", async () => {
   expect(seen.map(({ authorization }) => authorization)).toEqual(["Bearer ada"]);
 });
 
-test("the sign-in link under the hostname names the server that created its code", async () => {
+test("a sign-in link for the public hostname includes the issuing server's address", async () => {
   const request = new Request("https://192.0.2.11:6443/console/code", {
     method: "POST",
     headers: { authorization: "Bearer ada" },

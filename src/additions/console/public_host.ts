@@ -5,10 +5,15 @@ import { consoleHostHeader } from "../wherry_api/networking/console_ingress.ts";
 import { isConsolePath, messageResponse, pathOf, requestKey, socketKey } from "./requests.ts";
 import type { SessionCookie } from "./session_cookie.ts";
 
-/** The routes that nodes use. They are blocked explicitly, because a join token can sign in and so get a session. */
+/**
+ * The routes that nodes use. They are blocked even with a session, because a node's join token can be used to sign in.
+ */
 const nodeRoutes = /\/wherry\/+v1\/+(join|agent)\b/;
 
-/** Wraps the port's handler, and must be the outermost one. Requests for other hostnames pass through unchanged. */
+/**
+ * Wraps the API port's HTTP handler, and must be the outermost wrapper. Requests for other hostnames pass through
+ * unchanged.
+ */
 export function withPublicHost(inner: HttpHandler, cookie: SessionCookie): HttpHandler {
   const rejection = (request: Request, key: string | undefined): Response | undefined => {
     request.headers.delete("authorization");

@@ -1,4 +1,7 @@
-/** How the console classifies a request, and the form of its own responses. */
+/**
+ * HTTP helpers for the console's server side: reading the session key from a request, checking its path and origin, and
+ * building responses.
+ */
 import { keyHeader, keyProtocol } from "./app/model/session_key.ts";
 
 const protocolsHeader = "sec-websocket-protocol";
@@ -15,7 +18,8 @@ export function socketKey(request: Request): string | undefined {
 export function removeSession(request: Request): void {
   const { headers } = request;
   headers.delete("cookie");
-  // Keep the header with a dummy value, because the API compresses more responses for requests that have it.
+  // Keep the header with a dummy value, because the API server uses its presence to recognise console requests and
+  // compress more of their responses.
   if (headers.has(keyHeader)) headers.set(keyHeader, "1");
   const protocols = protocolsOf(request).filter((protocol) => !protocol.startsWith(keyProtocol));
   if (protocols.length === 0) headers.delete(protocolsHeader);
@@ -31,7 +35,10 @@ export function pathOf(url: string): string {
 
 export const isConsolePath = (path: string): boolean => path === "/console" || path.startsWith("/console/");
 
-/** Checks the Origin header. SameSite cookies are not enough, because an app on a sibling subdomain is same-site. */
+/**
+ * Whether the request's Origin header matches its host. SameSite cookies are not enough against CSRF, because an app on
+ * a sibling subdomain counts as same-site.
+ */
 export function isSameOrigin({ headers, url }: Request): boolean {
   const origin = URL.parse(headers.get("origin") ?? "");
   return origin?.protocol === "https:" && origin.host === (headers.get("host") ?? new URL(url).host);

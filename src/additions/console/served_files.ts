@@ -1,4 +1,4 @@
-/** Serves the app's files compressed, and sends a file again only if it has changed. */
+/** Serves the console's static files with gzip compression and ETags. */
 import { promisify } from "node:util";
 import { gzip } from "node:zlib";
 import { sha256 } from "@noble/hashes/sha2.js";
@@ -21,14 +21,17 @@ export class ServedFiles {
     this.#app = () => (files ??= app());
   }
 
-  /** The chunks that app.js imports, and the stylesheet. Empty if bundling fails; app.js then reports the error. */
+  /**
+   * Returns the chunks that app.js imports, and the stylesheet. Both are empty if bundling fails. The request for
+   * app.js then returns the error.
+   */
   async forPage(): Promise<Pick<PageOptions, "parts" | "style">> {
     const files = await this.#app().catch(() => undefined);
     const imports = (files?.["app.js"] ?? "").matchAll(/(?:from|import)"\.\/(part-\w+\.js)"/g);
     return { parts: [...imports].map(([, name = ""]) => name), style: files?.["app.css"] ?? "" };
   }
 
-  /** Resolves with undefined if there is no such file. Rejects if the app cannot be bundled. */
+  /** Returns the response for a file, or undefined if there is no such file. Throws if the app cannot be bundled. */
   async serve(name: string, requestHeaders: Headers): Promise<Response | undefined> {
     const text = new Map(Object.entries(await this.#app())).get(name);
     if (text === undefined) return undefined;

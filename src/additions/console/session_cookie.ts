@@ -1,6 +1,7 @@
 /**
- * The session of a signed-in user. Cookies ignore ports, so every HTTPS application at the console's address receives
- * the cookie. It is therefore valid only together with a key that the page keeps in its origin's storage.
+ * The session cookie of a signed-in user. Browsers send a cookie to every port of a host, so any other HTTPS
+ * application at the console's address receives it too. The cookie is therefore valid only together with a session key,
+ * which the page keeps in localStorage.
  */
 import { timingSafeEqual } from "node:crypto";
 import { z } from "zod";
@@ -14,7 +15,8 @@ export class SessionCookie {
   readonly #random: Random;
 
   constructor(options: CookieKeyOptions) {
-    // Earlier releases accept a cookie without its key. They use another purpose, so they cannot decrypt this cookie.
+    // Earlier releases would accept a cookie without its session key. They derive their encryption key from a different
+    // `purpose`, so they cannot decrypt this cookie.
     const spec = { purpose: "wherry console session 2", maxAgeSeconds: 12 * 3600, content: Session };
     this.#cookie = new EncryptedCookie({ ...spec, name: "__Host-wherry", sameSite: "Strict" }, options);
     this.#random = options.random;
@@ -31,7 +33,10 @@ export class SessionCookie {
     return this.#cookie.cleared;
   }
 
-  /** Whether the request has a valid cookie. This does not authenticate it. */
+  /**
+   * Whether the request has a valid cookie. That alone does not authenticate the request, which also needs the session
+   * key.
+   */
   isPresent(request: Request): boolean {
     return this.#cookie.read(request) !== undefined;
   }

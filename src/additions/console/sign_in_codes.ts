@@ -2,7 +2,7 @@ import type { Clock } from "../../env/clock.ts";
 import type { Random } from "../../env/random.ts";
 
 const lifetimeMs = 120_000;
-/** A limit well above normal use. Each code takes a few hundred bytes. */
+/** The maximum number of stored codes. It is well above normal use, and each code takes only a few hundred bytes. */
 const maxCodes = 1000;
 
 interface IssuedCode {
@@ -18,7 +18,7 @@ interface IssuedCode {
 export class SignInCodes {
   readonly #clock: Clock;
   readonly #random: Random;
-  /** Oldest first. */
+  /** The issued codes, oldest first. */
   readonly #tokens = new Map<string, IssuedCode>();
 
   constructor(clock: Clock, random: Random) {

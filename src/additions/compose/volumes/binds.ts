@@ -1,4 +1,4 @@
-/** Bind mounts: a path of the node, a copy of the files, or a claim. */
+/** Converts a Compose bind mount to a hostPath volume, a copy of the files in a ConfigMap or Secret, or a PVC. */
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
 import type { Context } from "../context.ts";
@@ -16,8 +16,8 @@ const hostPaths =
   /^\/(?:dev|proc|run|sys|var\/run|lib\/modules|usr\/src|etc\/(?:localtime|timezone|machine-id))(?:\/|$)|^\/$/;
 
 /**
- * Converts a bind mount. If the file is applied on a node, files and directories are mounted in place. From another
- * host, they are copied if they are small, and an empty directory becomes a claim.
+ * Converts a bind mount. If the Compose file is applied on a node, files and directories are usually mounted in place.
+ * If it is applied from another host, small files are copied, and an empty or large directory becomes a PVC.
  */
 export async function bind(
   context: Context,
@@ -47,7 +47,7 @@ export async function bind(
   for (const file of files ?? []) noteDockerDns(context, where, file.bytes);
   const isFile = local?.kind === "file";
   if (local === undefined && options?.create_host_path === false) context.reject(`${where} does not exist`);
-  // A writable file that is not text is a program's data, such as an SQLite database.
+  // Treat a writable binary file as application data, such as an SQLite database.
   const isData = readOnly !== true && files?.some((one) => one.bytes.includes(0)) === true;
   // The source is a socket, a pipe or a symbolic link.
   const isSpecial = isFile && files?.length === 0;
@@ -55,8 +55,8 @@ export async function bind(
   if (node !== undefined && mustMountInPlace) {
     collected.pod.node = node;
     collected.pod.isSingle ||= readOnly !== true;
-    // Add the file's digest so that a change restarts the pod, because editors replace a file and the mount would keep
-    // the old one. Writable files are exempt, because the container itself changes them.
+    // Record the file's digest, so that a change restarts the pod. Editors replace a file when they save it, and the
+    // mount would keep showing the old file. Writable files are exempt, because the container itself changes them.
     const content = isFile && readOnly === true ? files?.[0]?.bytes : undefined;
     if (content !== undefined) collected.pod.digests.push(await slowDigest(content, target));
     const type = isSpecial ? {} : { type: isFile ? "File" : "DirectoryOrCreate" };
@@ -94,7 +94,10 @@ export function propagationOf({ specs, note }: Context, service: string, { bind,
   return { mountPropagation: "HostToContainer" };
 }
 
-/** The claim that replaces a directory. All services that mount it share the claim, which is named after the first. */
+/**
+ * Chooses the PVC that replaces a bind-mounted directory. All services that mount the directory share one PVC, which is
+ * named after the first of these services.
+ */
 function claimForSource(context: Context, { service }: ServiceNames, { source = "", target }: VolumeSpec) {
   const where = `services.${service}.volumes: ${source}`;
   const binds = [...context.specs].flatMap(([owner, { volumes = [] }]) =>
@@ -109,8 +112,8 @@ function claimForSource(context: Context, { service }: ServiceNames, { source = 
       );
   const sameSourceBinds = binds.filter(({ path }) => path === source);
   const [first = { owner: service, target }] = sameSourceBinds;
-  // If a single service mounts the directory at several paths, each path gets its own claim, because projects that are
-  // already deployed have such claims.
+  // If a single service mounts the directory at several paths, each path gets its own PVC. This keeps compatibility
+  // with projects that are already deployed.
   const isSeparate = first.target !== target && sameSourceBinds.every(({ owner }) => owner === service);
   if (isSeparate)
     context.note(
@@ -121,7 +124,10 @@ function claimForSource(context: Context, { service }: ServiceNames, { source = 
   return { name, isSeparate };
 }
 
-/** Names the object after the path in the project, so that services that mount the same files share one object. */
+/**
+ * Returns the name of the ConfigMap or Secret for copied files. The name is derived from the path within the project,
+ * so that services that mount the same files share one object.
+ */
 function copiedName({ project: { name, directory } }: Context, path: string): string {
   const relativePath = path.startsWith(`${directory}/`) ? path.slice(directory.length + 1) : path;
   const digest = bytesToHex(sha256(new TextEncoder().encode(relativePath))).slice(0, 6);

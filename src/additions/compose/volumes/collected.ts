@@ -1,4 +1,4 @@
-/** The volumes of a pod, and the mounts of a container, while they are collected. */
+/** Accumulates a pod's volumes and a container's mounts while a Compose service is converted. */
 import { slowDigest } from "../environment.ts";
 import type { FileVolume } from "../files_as_objects.ts";
 import type { Backing, DataIdentity, Mount } from "../mounts.ts";
@@ -10,6 +10,7 @@ export type Fields = Readonly<Record<string, unknown>>;
 /** The volumes of one pod, which all of its containers add to. */
 export class PodVolumes {
   readonly volumes: Fields[] = [];
+  /** Digests of the mounted files. They go into a pod annotation, so that a changed file restarts the pod. */
   readonly digests: string[] = [];
   /** The node whose files the pod mounts. The pod must run there. */
   node: string | undefined;
@@ -21,11 +22,15 @@ export class PodVolumes {
 export class Collected {
   readonly pod: PodVolumes;
   readonly mounts: Fields[] = [];
+  /** A description of each mount's data and storage, for the conversion's report. */
   readonly data: Mount[] = [];
+  /** The mount paths of volumes that the node populates with the image's files, as Docker does. */
   readonly fill: string[] = [];
+  /** The tmpfs options, by mount path. */
   readonly tmpfs: Record<string, string[]> = {};
+  /** The device permissions, such as "rwm", by path in the container. */
   readonly devices: Record<string, string> = {};
-  /** True if the service may run on several nodes, so mounting a single file must not pin it to this node. */
+  /** True if the service may run on several nodes. A single-file mount must then not pin it to the local node. */
   isMobile = false;
   /** True if the Compose file sets the placement, with `deploy.placement` or global mode. */
   isPlaced = false;
@@ -34,6 +39,7 @@ export class Collected {
     this.pod = pod;
   }
 
+  /** Returns the name for the pod's next volume. */
   next = () => `v${this.pod.volumes.length}`;
 
   add(source: Fields, mountFields: Fields): void {
@@ -45,6 +51,7 @@ export class Collected {
     this.mounts.push({ name, ...mountFields });
   }
 
+  /** Records in `data` which data a mount holds and where it is stored. */
   report(
     { target, read_only: readOnly, volume }: VolumeSpec,
     identity: DataIdentity,

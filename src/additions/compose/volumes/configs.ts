@@ -1,4 +1,4 @@
-/** A service's `configs` and `secrets`. */
+/** Converts a Compose service's `configs` and `secrets` to mounts. */
 import { ComposeError } from "../compose_error.ts";
 import type { Context } from "../context.ts";
 import { noteDockerDns } from "../docker_dns.ts";
@@ -32,7 +32,8 @@ export async function mountFile(
   const local = typeof file === "string" ? await context.directories.read(file) : undefined;
   const sourceFile = local?.kind === "file" && local.files !== "large" ? local.files[0] : undefined;
   const isPublic = (bits: number) => (bits & 0o004) !== 0;
-  // Compose mounts a file where it is, with its owner and mode. A copy is equivalent only if all users may read it.
+  // Compose mounts the original file, which keeps its Unix owner and mode. A copy is equivalent only if the file is
+  // readable by all users.
   const needsOriginal =
     local !== undefined && (sourceFile === undefined || (!isPublic(sourceFile.mode) && !collected.isMobile));
   if (typeof file === "string" && needsOriginal && (await context.directories.node()) !== undefined) {

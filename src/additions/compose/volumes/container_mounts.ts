@@ -15,7 +15,10 @@ import { mountVolume } from "./docker_volumes.ts";
 import type { ServiceNames } from "./identity.ts";
 import { mountTmpfs } from "./tmpfs.ts";
 
-/** Adds the service's volumes to `pod`. */
+/**
+ * Adds the service's volumes to `pod`. Returns the container's volume mounts, the mount settings that the node applies,
+ * and a description of each mount's data.
+ */
 export async function mountsOf(
   context: Context,
   pod: PodVolumes,
@@ -52,7 +55,10 @@ export async function mountsOf(
   return { mounts, data, settings: Object.fromEntries(settings) };
 }
 
-/** The service's volumes and those of its `volumes_from`, each with the service that declares it. */
+/**
+ * Returns the service's own volumes and the volumes it inherits through `volumes_from`, each with the service that
+ * declares it.
+ */
 function volumesOf(context: Context, service: string, path: readonly string[]): { from: string; volume: VolumeSpec }[] {
   const { volumes = [], volumes_from: others = [] } = context.specs.get(service) ?? {};
   const where = `services.${service}.volumes_from`;

@@ -1,4 +1,4 @@
-/** A service's `devices`. */
+/** Converts a Compose service's `devices` to hostPath mounts. */
 import type { Context } from "../context.ts";
 import { isCdiDevice } from "../host_access.ts";
 import type { ServiceSpec } from "../service_spec.ts";
@@ -11,7 +11,7 @@ export async function mountDevices(context: Context, collected: Collected, servi
       context.note(`services.${service}.devices: ${source} is not supported and is ignored: give the device's path`);
       continue;
     }
-    // Always set the type, because a hostPath without one would create a directory in place of an unplugged device.
+    // Always set the hostPath type. Without a type, a directory would be created at the path of an unplugged device.
     const isDirectory = /^\/dev\/(dri|snd|dvb|input|net|vfio|bus\/usb(\/\d+)?)\/?$/.test(source);
     const isBlock =
       /^\/dev\/(disk\/|mapper\/(?!control)|(sd|vd|xvd|hd)[a-z]|(sr|md|loop|mmcblk|nbd|dm-)\d|nvme\d+n)/.test(source);

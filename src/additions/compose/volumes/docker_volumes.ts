@@ -1,4 +1,7 @@
-/** Named and anonymous volumes. They become claims, unless the driver options specify an NFS share or a directory. */
+/**
+ * Converts named and anonymous Docker volumes to PVCs, or to NFS or hostPath volumes if the driver options specify
+ * that.
+ */
 import { isRecord } from "../../../lib/record.ts";
 import { ComposeError } from "../compose_error.ts";
 import type { Context } from "../context.ts";
@@ -11,8 +14,8 @@ import type { Collected, Fields } from "./collected.ts";
 import { anonymous, cleanPath, givenName, isExternal, nameFor, type ServiceNames } from "./identity.ts";
 
 /**
- * The default size, because a claim must request one. Local volumes use only the space that they need, but other
- * classes allocate it in full.
+ * The default size of a PVC, which must request some size. Local volumes use only the space that they need, but other
+ * storage classes allocate the full size.
  */
 const claimSize = "10Gi";
 
@@ -28,7 +31,7 @@ export async function mountVolume(
   if (volumeOptions?.nocopy !== true && volumeOptions?.subpath === undefined) collected.fill.push(target);
   const subPath = volumeOptions?.subpath === undefined ? {} : { subPath: volumeOptions.subpath };
   if (source === undefined) {
-    // An anonymous volume also outlives its container, so it gets a claim.
+    // An anonymous volume outlives its container, as a named volume does, so it gets a PVC too.
     const claim = nameFor(context, "volume", `${serviceNames.name}${target}`, `${target} of ${service}`);
     claimOf(context, claim);
     const { deploy, scale } = context.specs.get(service) ?? {};
@@ -93,7 +96,7 @@ async function volumeFromDriverOptions(
   const where = `volumes.${volume}.driver_opts.device`;
   const localNode = await directories.node();
   const node = collected.isPlaced ? undefined : localNode;
-  // A directory that cannot be read may belong to another user, so it does not count as missing. The node checks it.
+  // An unreadable directory may just belong to another user, so do not treat it as missing. The node checks it later.
   const isMissing = async () => (await directories.read(path).catch(() => null)) === undefined;
   if (!path.startsWith("/")) reject(`${where} is "${path}", but bind options need a directory. Set it to a path`);
   else if (localNode === undefined && project.relativePaths?.has(path) === true)
@@ -103,8 +106,8 @@ async function volumeFromDriverOptions(
       `${where}: ${path} does not exist on ${node}. Mount its disk or create it. If it is on another node, apply the file there`,
     );
   collected.pod.node ??= node;
-  // Unlike a bind mount's directory, this one is never created, because it may be missing only while its disk is
-  // unmounted.
+  // Unlike a bind mount's directory, this directory is never created, because its absence may mean that its disk is not
+  // mounted.
   const backing = { type: "hostPath", path: cleanPath(path), ...(node === undefined ? {} : { node }) } as const;
   return { source: { hostPath: { path, type: "Directory" } }, backing };
 }

@@ -1,4 +1,4 @@
-/** How Docker identifies data, and the names of the objects that hold it. */
+/** Identifies the data behind a Compose mount as Docker would, and names the Kubernetes objects that hold that data. */
 import { isRecord } from "../../../lib/record.ts";
 import type { Context } from "../context.ts";
 import type { DataIdentity } from "../mounts.ts";
@@ -9,7 +9,9 @@ import type { Tree } from "../short_syntax.ts";
 export const cleanPath = (path: string) => resolvePath("/", path, "~");
 
 export interface ServiceNames {
+  /** The service's name in the Compose file. */
   readonly service: string;
+  /** The service's Kubernetes object name. */
   readonly name: string;
 }
 
@@ -19,7 +21,10 @@ export const anonymous = ({ name }: ServiceNames, target: string): DataIdentity 
   path: cleanPath(target),
 });
 
-/** Identifies a bind mount. A path of the project is made relative to it, so that it is the same in every checkout. */
+/**
+ * Identifies a bind mount by its source path. A path that belongs to the project is made relative to the project
+ * directory, so that it is the same in every checkout.
+ */
 export function pathIdentity({ project: { directory, relativePaths } }: Context, path: string): DataIdentity {
   if (relativePaths?.has(path) !== true && !`${path}/`.startsWith(`${directory}/`))
     return { type: "path", source: path };

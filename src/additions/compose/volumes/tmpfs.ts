@@ -1,4 +1,4 @@
-/** tmpfs mounts. */
+/** Converts a tmpfs mount to a memory-backed emptyDir volume. */
 import { tmpfsOption } from "../../wherry_api/deploy/compose_settings.ts";
 import type { Context } from "../context.ts";
 import { bytes } from "../units.ts";

@@ -1,4 +1,4 @@
-/** Requests to the server that served the page, as the signed-in user. */
+/** Sends the web console's requests to the API server, authenticated as the signed-in user. */
 import { userManager } from "../../deploy/change_author.ts";
 import { takeEarlyResponse } from "./early_responses.ts";
 import type { Change } from "./model/actions.ts";
@@ -33,11 +33,13 @@ export interface Call {
   readonly body?: string;
   readonly contentType?: string;
   readonly signal?: AbortSignal;
-  /** The request changes nothing, so it is repeated if it is aborted (default: true for GET). */
+  /** True if the request changes nothing, so that it can be retried after a network error (default: true for GET). */
   readonly isRead?: boolean;
 }
 
-/** The key is read from storage for each request, because another tab may have signed in again. */
+/**
+ * Returns the session key. It is read from localStorage for each request, because another tab may have signed in again.
+ */
 const sessionKey = () => globalThis.localStorage?.getItem(keyItem) ?? "";
 
 export const openSocket = (path: string, protocol: string): WebSocket =>
@@ -52,7 +54,7 @@ export function whenSignedOut(callback: () => void): () => void {
 }
 
 /**
- * Sends a request. Rejects with an ApiFailure that has the server's message, or the status 0 if the server is
+ * Sends a request. On failure, throws an ApiFailure with the server's message, or with status 0 if the server is
  * unreachable.
  */
 export async function call(path: string, options: Call = {}): Promise<Response> {
@@ -70,8 +72,8 @@ export async function call(path: string, options: Call = {}): Promise<Response> 
   let response: Response;
   try {
     const early = method === "GET" && accept === "application/json" ? takeEarlyResponse(path, signal) : undefined;
-    // A browser aborts all requests when its host's network changes, even if only a container starts. Reads are
-    // retried.
+    // A browser aborts all requests when its host's network changes, which even starting a container can cause. Retry a
+    // read once.
     response = await (early ?? send()).catch((error) =>
       (options.isRead ?? method === "GET") && signal?.aborted !== true ? send() : Promise.reject(error),
     );
@@ -86,8 +88,8 @@ export async function call(path: string, options: Call = {}): Promise<Response> 
 const retryDelayMs = 500;
 
 /**
- * Retries while the server is unreachable or overloaded, such as during a restart, and passes each such failure to
- * `onRetry`. Rejects with any other error.
+ * Calls `send`, and retries while the server is unreachable or overloaded, such as during a restart. Passes each
+ * retried failure to `onRetry`. Throws any other error.
  */
 export async function withRetries<T>(send: () => Promise<T>, onRetry?: (failure: ApiFailure) => void): Promise<T> {
   for (;;) {
@@ -131,7 +133,7 @@ let manager = "console";
 /** The field manager for the page's writes. It contains the user's name. */
 export const fieldManager = () => manager;
 
-/** Returns the user's name, which later changes use as their field manager. */
+/** Fetches and returns the user's name, and sets the field manager for later writes from it. */
 export async function whoAmI(): Promise<string> {
   const body = JSON.stringify({ apiVersion: "authentication.k8s.io/v1", kind: "SelfSubjectReview" });
   const { status } = await read<{ readonly status: { readonly userInfo: { readonly username: string } } }>(
@@ -142,7 +144,7 @@ export async function whoAmI(): Promise<string> {
   return status.userInfo.username;
 }
 
-/** Sends the change with the user's field manager. Rejects with ApiFailure. */
+/** Sends a write request with the user's field manager. Throws ApiFailure if it fails. */
 export async function applyChange({ method, path, contentType, body }: Change): Promise<void> {
   const url = method !== "DELETE" ? withQuery(path, `fieldManager=${encodeURIComponent(manager)}`) : path;
   await (await call(url, { method, contentType, body: JSON.stringify(body) })).arrayBuffer();

@@ -67,11 +67,13 @@ export function useCluster(namespace: string | undefined, nowMs: number): Cluste
     certificatePollMs,
     metadataList,
   );
-  // The events are needed to distinguish a certificate that has just failed from one that is being ordered.
+  // Report the TLS Secrets only once the events have loaded (see `checks` below), because the events distinguish a
+  // failed certificate from one that is still being issued.
   const hasRoutes = [pods, services, ingresses].every(({ loaded, failure }) => loaded || failure !== undefined);
   const routes = { pods: pods.items, services: services.items, ingresses: ingresses.items };
   const closedPorts = useClosedPorts(routes, hasRoutes, nowMs);
   const mayHaveIngresses = ingresses.items.length > 0 || !(ingresses.loaded || ingresses.failure);
+  // A closed route is an Ingress that the ingress proxy refuses to serve.
   const closedRoutePoll = usePolled<List<ClosedRoute>>(
     mayHaveIngresses ? closedRoutesPath : undefined,
     closedRoutesPollMs,

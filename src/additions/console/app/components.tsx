@@ -14,7 +14,7 @@ const healthStyles = {
 
 const degradedStyle = { tone: "warning", icon: "warning" } as const;
 
-/** Shows health as an icon and text as well as colour. */
+/** A badge that shows health with an icon and text, so that it does not rely on colour alone. */
 export function Health({ health }: { readonly health: AppHealth }) {
   const { tone, icon } = healthStyles[health];
   return (
@@ -54,7 +54,7 @@ export function Failure({ failure }: { readonly failure: ApiFailure | undefined 
   );
 }
 
-/** The equivalent command for a terminal, with a copy button. */
+/** Displays a shell command with a copy button. */
 export function Command({ line }: { readonly line: string }) {
   const [copied, setCopied] = useState(false);
   useEffect(() => {
@@ -141,7 +141,7 @@ export function Search({ name, value, set }: SearchProps) {
   );
 }
 
-/** The first items of a long list, and a button that shows more. */
+/** Limits a long list. Returns the items to display, and a "Show more" button if there are more. */
 export function useShowMore<T>(all: readonly T[], initialCount: number): readonly [readonly T[], ComponentChildren] {
   const [count, setCount] = useState(initialCount);
   const more = all.length > count && (

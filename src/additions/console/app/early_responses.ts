@@ -1,4 +1,6 @@
-/** The requests that the HTML page has started before the app was loaded (../page.ts). */
+/**
+ * A request that the HTML page (../page.ts) started before the app's scripts were loaded, to speed up the first render.
+ */
 interface EarlyRequest {
   readonly response: Promise<Response>;
   readonly controller: AbortController;
@@ -9,7 +11,7 @@ const { earlyRequests } = globalThis as { earlyRequests?: Map<string, EarlyReque
 /** Early responses expire, so that a view that is opened later does not display stale data. */
 const expiresAtMs = performance.now() + 10_000;
 
-/** Returns each response at most once. */
+/** Returns the response of the early request for `path`, if there is one. Each response is returned only once. */
 export function takeEarlyResponse(path: string, signal: AbortSignal | undefined): Promise<Response> | undefined {
   if (performance.now() > expiresAtMs) earlyRequests?.clear();
   const early = earlyRequests?.get(path);

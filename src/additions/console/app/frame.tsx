@@ -1,4 +1,4 @@
-/** The navigation, the namespace filter and the cluster-wide alerts around the current page. */
+/** The console's layout: the navigation, the namespace filter and cluster-wide notices around the current page. */
 import { useEffect, useState } from "preact/hooks";
 import { call } from "./api.ts";
 import { useCluster } from "./cluster.ts";
@@ -89,8 +89,8 @@ interface NamespaceFilterProps {
 }
 
 /**
- * The filter is a text input and not a list, because a user may have access to a namespace without the permission to
- * list namespaces.
+ * The namespace filter. It is a text input rather than a list, because a user may have access to a namespace but lack
+ * permission to list namespaces.
  */
 function NamespaceFilter({ namespace, setNamespace }: NamespaceFilterProps) {
   const names = usePolled<{ readonly items: readonly { readonly metadata: { readonly name: string } }[] }>(

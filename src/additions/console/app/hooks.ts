@@ -21,7 +21,7 @@ export interface Polled<T> {
   readonly refresh: () => void;
 }
 
-/** Without a timeout, a request to a disconnected server would hang. */
+/** The timeout of a poll. Without it, a request to a disconnected server would hang. */
 const requestTimeoutMs = 15_000;
 const retryDelayMs = 5000;
 

@@ -19,7 +19,7 @@ export function lazyView<Props extends object>(load: () => Promise<ComponentType
     }, []);
     const View = loaded;
     if (View !== undefined) return <View {...props} />;
-    // Loading fails after an upgrade, because the server no longer has the chunks that this page requests.
+    // Loading can fail after a server upgrade, because the server no longer has the old JavaScript chunks.
     return (
       <p class={state === "failed" ? "failure" : "loading"}>
         {state === "failed" ? strings.loadFailed : strings.loading}

@@ -7,7 +7,7 @@ import { parseTimestamp } from "./model/log_lines.ts";
 import { pathOf, withoutQuorum } from "./model/paths.ts";
 
 export interface LogSource {
-  /** Consists of the pod's UID and the container's name. */
+  /** A unique key, made of the pod's UID and the container's name. */
   readonly key: string;
   /** The prefix that is displayed before each line. */
   readonly label: string;
@@ -16,7 +16,7 @@ export interface LogSource {
   readonly isRunning: boolean;
 }
 
-/** The containers that have started, with the running ones first. */
+/** Returns a log source for each container that has started, with the running containers first. */
 export function sourcesOf(pods: readonly Observed<Pod>[]): LogSource[] {
   return pods
     .flatMap(({ metadata: { uid, namespace, name: pod }, status }) => {
@@ -77,8 +77,8 @@ export class LiveLogs {
         this.#onLine(label, text, Date.parse(time));
       }
     };
-    // The container's restart count when its current log was last read to the end, and when its previous log was last
-    // read.
+    // The container's restart count at the last complete read of its current log, and at the last read of its previous
+    // log. They prevent reading the same log again.
     let [restartsAtCurrentRead, restartsAtPreviousRead] = [-1, 0];
     let lastError = "";
     while (!signal.aborted) {

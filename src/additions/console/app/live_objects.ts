@@ -40,7 +40,7 @@ interface WatchPayload {
   readonly rows?: readonly { readonly cells: readonly unknown[]; readonly object: LiveObject }[];
 }
 
-/** The changes within this time are rendered together. */
+/** The minimum time between renders. Changes within this time are rendered together. */
 const drawEveryMs = 250;
 /** The polling interval for resources that cannot be watched, such as metrics. */
 const pollIntervalMs = 5000;
@@ -66,7 +66,10 @@ export class LiveObjects<T extends LiveObject> {
     this.#path = path;
   }
 
-  /** Returns a function that unsubscribes. */
+  /**
+   * Calls `callback` whenever the list changes, and starts the watch if necessary. Returns a function that
+   * unsubscribes.
+   */
   watch(callback: () => void): () => void {
     this.#watchers.add(callback);
     clearTimeout(this.#idleTimer);
@@ -114,7 +117,7 @@ export class LiveObjects<T extends LiveObject> {
     }
   }
 
-  /** Resolves when the server closes the watch. The caller then lists again. */
+  /** Applies watch events until the server closes the watch. The caller then lists again. */
   async #follow(from: string, signal: AbortSignal): Promise<void> {
     const query = `watch=true&allowWatchBookmarks=true&resourceVersion=${from}`;
     const response = await call(withQuery(this.#path, query), { signal, accept: acceptHeaders[this.#format].watch });
@@ -166,7 +169,7 @@ export async function* linesOf(response: Response): AsyncGenerator<string> {
 
 const lists = new Map<string, LiveObjects<LiveObject>>();
 
-/** All views share one list for each path and format. */
+/** Returns the live list for a path and format, which all views share. */
 export function liveObjects<T extends LiveObject>(path: string, format: ListFormat): LiveObjects<T> {
   const list = lists.get(`${format} ${path}`) ?? new LiveObjects<LiveObject>(path, format);
   lists.set(`${format} ${path}`, list);

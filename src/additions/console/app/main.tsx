@@ -8,12 +8,12 @@ import { addStyleNonces } from "./style_nonce.ts";
 import { issuerFailure, SignIn, signIn } from "./views/sign_in.tsx";
 
 const hasSession = document.querySelector<HTMLMetaElement>("meta[name=session]")?.content === "true";
-/** Set by the link from `wherry console`, or by the redirect after an OIDC sign-in. */
+/** Matches the URL fragment of a sign-in link from `wherry console`, or of the redirect after an OIDC sign-in. */
 const signInFragment = /^#(code|key|failed)=(\w+)$/;
 
 function Console() {
-  // The user's name. It is undefined until the sign-in state is known, "" if only the name is still unknown, and null
-  // if the user is signed out.
+  // The user's name, or undefined until the sign-in state is known. It is "" if the user is signed in but the name has
+  // not loaded yet, and null if the user is signed out.
   const [user, setUser] = useState<string | null | undefined>(
     hasSession && !signInFragment.test(location.hash) ? "" : undefined,
   );

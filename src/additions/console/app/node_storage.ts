@@ -1,4 +1,7 @@
-/** Requests each node's report on restic, its volume pool and its retained data, as `wherry doctor` does. */
+/**
+ * Requests each node's storage report, as `wherry doctor` does. A report covers the backup tool restic, the node's
+ * storage pool, and retained volume data.
+ */
 import { useEffect, useState } from "preact/hooks";
 import type { Node } from "../../../kinds/core/node.ts";
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
@@ -34,7 +37,8 @@ export function useNodeStorage(
 ): readonly NodeStorage[] | undefined {
   const [reports, setReports] = useState<readonly NodeStorage[]>();
   const holders = new Set(volumeProtection({ volumes }).map(({ node }) => node));
-  // Any node may be the former holder of a replicated volume.
+  // If any volume is replicated, query all nodes, because any of them may still have data from when it hosted that
+  // volume.
   const isAnyReplicated = volumes.some(isReplicated);
   const names = nodes
     .filter((node) => !isUnreachable(node) && (isAnyReplicated || holders.has(node.metadata.name)))

@@ -9,7 +9,10 @@ import { pathOf } from "./model/paths.ts";
 
 type RecordObject = LiveObject & { readonly data?: Readonly<Record<string, string>> };
 
-/** The Git sources and the deployment records. Each list is empty if the user may not read it. */
+/**
+ * Loads where apps came from: the Git sources, and the deployment records (ConfigMaps that list what each deploy
+ * applied). Each list is empty if the user may not read it.
+ */
 export function useOrigins(namespace: string | undefined): Origins & { readonly loaded: boolean } {
   const sources = usePolled<{ readonly items: readonly Source[] }>(sourcesPath, 5000);
   const stored = useLive<RecordObject>(`${pathOf("v1", "configmaps", namespace)}?labelSelector=${recordLabel}`);

@@ -1,4 +1,4 @@
-/** Finds closed target ports from the browser, in the same way as the CLI. */
+/** Finds Service target ports on which a pod is not listening, by probing them through port-forward as the CLI does. */
 import { useEffect, useState } from "preact/hooks";
 import { type ProbeCache, probeTargetPorts, type Routes } from "../../diagnosis/closed_ports.ts";
 import type { Named, PodPort } from "../../diagnosis/observation.ts";

@@ -24,7 +24,7 @@ const ObjectView = lazyView(async () => (await yamlPages()).ObjectView);
 
 export const homeRoute: Route = { name: "home", nav: { title: "Overview", icon: "home" }, View: Home };
 
-/** In the order of the navigation. The route "deploy" is shown as the Deploy button. */
+/** All routes, in the order of the navigation menu. The route "deploy" is shown as the Deploy button. */
 export const routes: readonly Route[] = [
   homeRoute,
   { name: "apps", nav: { title: "Apps", icon: "apps" }, View: Apps },

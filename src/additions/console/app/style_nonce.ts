@@ -1,7 +1,7 @@
 /**
- * Adds the page's nonce to every style element that a script creates. The terminal creates such elements, and the
- * content security policy blocks them without the nonce. This is safe because untrusted markup never becomes an
- * element.
+ * Adds the page's CSP nonce to every style element that a script creates. The terminal emulator creates such elements,
+ * and the content security policy would block them without the nonce. This is safe because the console never creates
+ * elements from untrusted markup.
  */
 export function addStyleNonces(): void {
   const nonce = document.querySelector<HTMLScriptElement>("script[nonce]")?.nonce ?? "";

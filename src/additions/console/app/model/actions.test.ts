@@ -20,7 +20,7 @@ test("an action yields one command per namespace, quoted for the shell", () => {
   ]);
 });
 
-test("a deletion cascades to dependents, and spares a newer object with the same name", () => {
+test("a deletion cascades to dependents and has a UID precondition", () => {
   expect(
     changeOf({ verb: "delete" }, { group: "batch/v1", plural: "jobs" }, { name: "a", namespace: "shop", uid: "1" }),
   ).toMatchObject({

@@ -51,13 +51,15 @@ const extraVerbs: Readonly<Record<string, readonly Verb[]>> = {
   nodes: ["cordon", "uncordon"],
 };
 
-/** The actions that the console offers for a resource. `served` are the API verbs that discovery lists for it. */
+/**
+ * Returns the actions that the console offers for a resource. `served` lists the API verbs that the resource supports.
+ */
 export function verbsOf(resource: Resource, served: readonly string[]): Verb[] {
   const patches: readonly Verb[] = served.includes("patch") ? [...(extraVerbs[nameOf(resource)] ?? []), "label"] : [];
   return served.includes("delete") ? [...patches, "delete"] : [...patches];
 }
 
-/** As with kubectl, "tier=web" sets a label and "tier-" removes it. */
+/** Parses a label action in kubectl's syntax: "tier=web" sets a label and "tier-" removes it. */
 export function labelAction(text: string): Action | undefined {
   const [, key, value] = /^([\w./-]*\w)(?:=([\w.-]*)|-)$/.exec(text.trim()) ?? [];
   return key === undefined ? undefined : { verb: "label", key, value: value ?? null };
@@ -73,7 +75,8 @@ export function changeOf(action: Action, { group, plural }: Resource, { name, na
   });
   switch (action.verb) {
     case "delete": {
-      // As with kubectl, a Job's pods are deleted too. The uid protects a newer object of the same name.
+      // As with kubectl, dependents such as a Job's pods are deleted too. The UID precondition protects a newer object
+      // with the same name.
       const body = { kind: "DeleteOptions", apiVersion: "v1", propagationPolicy: "Background", preconditions: { uid } };
       return { method: "DELETE", path, contentType: "application/json", body };
     }
@@ -90,7 +93,7 @@ export function changeOf(action: Action, { group, plural }: Resource, { name, na
   }
 }
 
-/** One command for each namespace. */
+/** Returns the CLI commands that are equivalent to the action, one for each namespace. */
 export function commandsOf(action: Action, resource: Resource, targets: readonly Target[]): string[] {
   return [...Map.groupBy(targets, ({ namespace }) => namespace)].map(([namespace, group]) => {
     const names = group.map(({ name }) => name);

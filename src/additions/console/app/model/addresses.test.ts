@@ -23,13 +23,13 @@ test("a host with TLS gets an HTTPS link, however the TLS is configured", () => 
     expect(urls(plain)).toEqual(["http://a.shop.test"]);
 });
 
-test("a shared Ingress contributes only the app's own path", () => {
+test("a shared Ingress yields only the URL of the app's own path", () => {
   expect(urls(ingress({}, {}, [route("/", "other"), route("/api(/|$)(.*)")]))).toEqual(["http://a.shop.test/api"]);
   expect(urls(ingress({}, {}, [route("/v1.0/.*")]))).toEqual(["http://a.shop.test/v1.0/"]);
   expect(urls(ingress({}, {}, [route("/", "other")]))).toEqual([]);
 });
 
-test("a published port is a link unless it is known not to speak HTTP", () => {
+test("a published port gets a link, except for known non-HTTP ports", () => {
   const ports = [{ port: 8080 }, { port: 4443, targetPort: 443 }, { port: 5432 }, { port: 80, protocol: "UDP" }];
   const status = { loadBalancer: { ingress: [{ ip: "192.0.2.1" }] } };
   expect(urls({ services: [{ ...web, spec: { type: "LoadBalancer", ports }, status }] })).toEqual([

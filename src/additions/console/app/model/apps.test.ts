@@ -78,7 +78,7 @@ test("a Deployment is one app, together with its pods, Services and Ingress host
   ]);
 });
 
-test("a standalone pod is an app, which fails if the pod is not ready after two minutes", () => {
+test("a standalone pod is an app, and counts as failing if it stays unready", () => {
   const young = pod("new", "", false);
   const apps = appsOf(
     objects({

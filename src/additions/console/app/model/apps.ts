@@ -1,4 +1,4 @@
-/** The cluster's apps, with what the console shows about each. Pure. */
+/** Builds the console's list of apps. An app is a workload together with its pods, Services and Ingresses. */
 
 import { type ClusterApp, type ClusterObjects, clusterApps } from "../../../diagnosis/apps.ts";
 import type { HealthState } from "../../../diagnosis/diagnosis.ts";

@@ -2,11 +2,16 @@
 import type { App } from "./apps.ts";
 
 export interface AttachedResource {
-  /** A resource of the core API group. Absent if this is not an API object, such as a hostPath. */
+  /**
+   * The plural resource name in the core API group. Absent for a volume that is not an API object, such as a hostPath.
+   */
   readonly plural?: "persistentvolumeclaims" | "configmaps" | "secrets";
   readonly kind: string;
   readonly name: string;
-  /** Mount paths, "$NAME" for a variable, "$*" for `envFrom`, and "pull" for an image pull secret. */
+  /**
+   * How the app uses the resource: a mount path, "$NAME" for a variable, "$*" for `envFrom`, or "pull" for an image
+   * pull secret.
+   */
   readonly uses: readonly string[];
 }
 
@@ -24,7 +29,7 @@ export function attachedResourcesOf({ template, pods }: Pick<App, "template" | "
   const containers = [...(template.initContainers ?? []), ...template.containers];
   const mounts = containers.flatMap(({ volumeMounts = [] }) => volumeMounts);
   const paths = (volume: string) => mounts.filter(({ name }) => name === volume).map(({ mountPath }) => mountPath);
-  // A StatefulSet's claims appear only in its pods, not in its template.
+  // A StatefulSet's PVCs appear only in its pods, not in its template.
   for (const { volumes = [] } of [template, ...pods.map(({ spec }) => spec)])
     for (const { name, persistentVolumeClaim } of volumes) add(claim, persistentVolumeClaim?.claimName, paths(name));
   for (const volume of template.volumes ?? []) {

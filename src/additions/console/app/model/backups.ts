@@ -1,10 +1,10 @@
-/** The state of the backups at a glance. Pure. */
+/** Helpers for displaying the state of backups. */
 import { command } from "../../../diagnosis/command_text.ts";
 import type { BackupsOverview, ScheduleSummary } from "../../../wherry_api/storage/data_api.ts";
 
 /**
- * The colour of the backups' overall state. It is "info" until the schedule's first backup has finished, because that
- * backup's file may not have the volume data yet.
+ * Returns the colour for the overall state of the backups. It is "info" until the first scheduled backup has finished,
+ * because a backup in progress may not contain the volume data yet.
  */
 export function backupsTone({ problems, warnings, last, backups }: BackupsOverview) {
   if (problems.length > 0) return "bad";

@@ -22,7 +22,7 @@ const changeEvent = (kind: string, minute: number, message: string) =>
     lastTimestamp: atMinute(minute),
   }) as Observed<Event>;
 
-test("a change names its user if it is to a workload, or if it was made in the console", () => {
+test("workload changes and console changes are attributed to a user", () => {
   const changes = appChanges(
     object("Deployment", managedField("kubectl-create", 0, "selector"), managedField("kubectl-set", 3, "template")),
     [

@@ -15,9 +15,9 @@ export interface Changed {
   /** The user, or the tool if the user is unknown. */
   readonly by: string;
   readonly isUser: boolean;
-  /** Undefined for a change through the scale subresource. */
+  /** The time of the change. Undefined for a change through the scale subresource. */
   readonly at: string | undefined;
-  /** Empty for the creation of the object. */
+  /** The changed fields. Empty if the change created the object. */
   readonly fields: readonly string[];
 }
 
@@ -31,8 +31,9 @@ const bookkeeping =
   /^status\b|last-applied-configuration|deployment\.kubernetes\.io\/|\.kubernetes\.io\/(bind|bound|storage-prov|selected)/;
 
 /**
- * The changes to the app and its related objects, newest first. The event history names the user of each change to a
- * workload. Other objects have only managedFields, which name the last writer of each field.
+ * Returns the changes to the app and its related objects, newest first. For a workload, the event history names the
+ * user who made each change. For other objects, only managedFields are available, which name the last writer of each
+ * field.
  */
 export function appChanges(app: Managed, events: readonly Observed<Event>[], related: readonly Managed[]): Changed[] {
   const recorded = events.flatMap((event): Changed[] => {

@@ -19,7 +19,10 @@ const textOf = (value: unknown) =>
     .trimEnd()
     .split("\n");
 
-/** Longest common subsequence. Quadratic time is acceptable, because a template has a few hundred lines. */
+/**
+ * Computes a diff with the longest-common-subsequence algorithm. Its quadratic time is acceptable, because the inputs
+ * are pod templates of a few hundred lines.
+ */
 function diff(from: readonly string[], to: readonly string[]): DiffLine[] {
   const common = Array.from({ length: from.length + 1 }, () => new Uint32Array(to.length + 1));
   const lengthAt = (row: number, column: number) => common[row]?.[column] ?? 0;

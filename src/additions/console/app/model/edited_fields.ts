@@ -1,4 +1,7 @@
-/** A form sends only what its user edited, so that it does not undo changes that were made while it was open. Pure. */
+/**
+ * Helpers that let a form send only the fields that the user edited, so that it does not undo changes that other
+ * clients made while it was open.
+ */
 
 /** The fields of `current` that differ from `initial`. */
 export function editedFields<T extends object>(initial: T, current: T): Partial<T> {
@@ -6,7 +9,7 @@ export function editedFields<T extends object>(initial: T, current: T): Partial<
   const edited = Object.entries(current).filter(
     ([key, value]) => JSON.stringify(value) !== JSON.stringify(before.get(key)),
   );
-  // The cast is safe, because these are entries of a T.
+  // Safe cast: these are entries of a T.
   return Object.fromEntries(edited) as Partial<T>;
 }
 

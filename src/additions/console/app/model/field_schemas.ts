@@ -33,7 +33,7 @@ export class FieldSchemas {
     this.root = Object.values(this.#all).find(describesKind) ?? {};
   }
 
-  /** Returns undefined if there is no such field. */
+  /** Returns the schema of the field `key` in `parent`, or undefined if there is no such field. */
   field(parent: Schema, key: string): Schema | undefined {
     const { properties, additionalProperties: others } = parent;
     if (properties !== undefined && Object.hasOwn(properties, key)) return this.#resolved(properties[key]);
@@ -51,7 +51,10 @@ export class FieldSchemas {
     return parent.type === "array" ? this.entry(this.item(parent)) : parent;
   }
 
-  /** The schema at a path of field names. For a list on the path, the lookup continues in its entries. */
+  /**
+   * Returns the schema at a path of field names. If a field on the path is a list, the lookup continues in the schema
+   * of its items.
+   */
   at(keys: readonly string[]): Schema | undefined {
     return keys.reduce<Schema | undefined>((parent, key) => parent && this.field(this.entry(parent), key), this.root);
   }

@@ -1,4 +1,7 @@
-/** The reads that the overview needs. The HTML page starts them while the scripts are still downloading. */
+/**
+ * The API requests that the console's overview page needs. The HTML page starts them while the scripts are still
+ * downloading.
+ */
 import { mountFailureSelector } from "../../../diagnosis/findings/cluster_findings.ts";
 import { sourcesPath } from "../../../sources/sources_path.ts";
 import { legacyForecastPath } from "../../../wherry_api/metrics/forecast.ts";

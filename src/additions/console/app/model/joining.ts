@@ -1,4 +1,4 @@
-/** The command that joins a node, and the tokens that admit one. Pure. */
+/** Helpers for adding a node: the join command, and summaries of join tokens. */
 import type { JoinRole } from "../../../wherry_api/cluster/bootstrap_token.ts";
 import type { Members } from "./members.ts";
 
@@ -10,8 +10,8 @@ export function joinCommand(role: JoinRole, server: string, token: string): stri
 }
 
 /**
- * The URL of a connected server for the join command. The page's own origin is used only if it is a server's URL or no
- * other is known, because it may be a tunnel or an Ingress.
+ * Returns the URL of a connected server for the join command. The page's origin may be a tunnel or an Ingress, so it is
+ * used only if it matches a server's URL, or as a last resort.
  */
 export function serverUrl(members: Members | undefined, origin: string): string {
   const urls = (members?.members ?? []).flatMap(({ connected, clientUrls = [] }) => (connected ? clientUrls : []));
@@ -25,7 +25,7 @@ export interface TokenSummary {
   readonly description: string;
 }
 
-/** Undefined if the Secret's data is not that of a join token. */
+/** Summarises a join token from its Secret's data. Returns undefined if the Secret is not a join token. */
 export function tokenSummary(data: Readonly<Record<string, string>> = {}): TokenSummary | undefined {
   const field = (key: string) =>
     new TextDecoder().decode(Uint8Array.from(atob(data[key] ?? ""), (byte) => byte.charCodeAt(0)));

@@ -7,7 +7,10 @@ export interface LogLine {
   readonly atMs: number;
 }
 
-/** In characters. Longer lines are truncated, so that megabytes of output without a newline cannot exhaust memory. */
+/**
+ * The maximum length of a line, in characters. Longer lines are truncated, so that output without newlines cannot
+ * exhaust memory.
+ */
 const maxLineLength = 4000;
 
 export class LogLines {

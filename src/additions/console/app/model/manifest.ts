@@ -37,7 +37,7 @@ export function patchOf(from: Json, to: Json): Json {
   );
 }
 
-/** Fields to which two patches give different values. */
+/** Returns the paths of the fields that the two patches set to different values. */
 export function conflictsOf(mine: Json, theirs: Json): string[] {
   return Object.entries(mine).flatMap(([key, value]) => {
     if (!Object.hasOwn(theirs, key)) return [];

@@ -1,4 +1,4 @@
-/** The response of `/wherry/v1/members`. */
+/** The response of `/wherry/v1/members`, which lists the Raft members of the cluster's store. */
 export interface Members {
   readonly members: readonly {
     readonly id: string;

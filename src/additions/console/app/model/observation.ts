@@ -12,14 +12,14 @@ export interface RelatedObjects extends Pick<Observation, "tlsSecrets" | "source
   readonly closedPorts?: Observation["closedPorts"] | undefined;
   readonly closedRoutes?: Observation["closedRoutes"] | undefined;
   readonly events: readonly Observed<Event>[];
-  /** From the event history. */
+  /** Past events, from Wherry's event history. */
   readonly past: readonly Observed<Event>[];
   readonly nodes: readonly Observed<Node>[];
   readonly claims: readonly Observed<PersistentVolumeClaim>[];
   readonly volumes: readonly Observed<PersistentVolume>[];
 }
 
-/** The app as the subject of a diagnosis. */
+/** Converts an app to the `subject` and `workload` fields of a diagnosis input. */
 export function subjectOf(app: App): Pick<Observation, "subject" | "workload"> {
   const { kind, typeName, name, namespace, uid, createdAt, replicas, template, labels, parts } = app;
   const subject = { kind, typeName, name, namespace };

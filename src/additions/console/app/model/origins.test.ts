@@ -3,7 +3,7 @@ import { savedNameOf } from "./origins.ts";
 
 const app = (name: string) => ({ kind: "Deployment", namespace: "shop", name });
 
-test("apps without a record belong to the only saved manifests that list them", () => {
+test("finds the saved manifests that list the apps, if exactly one set does", () => {
   const saved = [
     { name: "site", objects: [app("web"), { ...app("cron"), kind: "Service" }] },
     { name: "tools", objects: [null, app("cron")] },

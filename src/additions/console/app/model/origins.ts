@@ -1,4 +1,7 @@
-/** Where apps come from: a Git source, and the record of a deployment. Pure. */
+/**
+ * Finds where an app came from: a Git source, a deployment record or both. A deployment record is a ConfigMap that
+ * lists the objects that a deploy applied.
+ */
 
 import { fieldOf } from "../../../../lib/record.ts";
 import type { DeploymentRecord } from "../../../deploy/record/record.ts";
@@ -18,7 +21,7 @@ interface Identified {
 export interface Origin {
   readonly source: Source | undefined;
   readonly record: DeploymentRecord | undefined;
-  /** The app is no longer in the files, but still exists. */
+  /** True if the app was removed from the deployed files but still exists in the cluster. */
   readonly isOrphan: boolean;
 }
 
@@ -46,8 +49,8 @@ export function savedNameOf(
 }
 
 /**
- * Parses a deployment record, or returns an empty list if it is malformed. Every editor of a namespace can write its
- * records, so a malformed one must not break the page.
+ * Parses a deployment record. Returns a list with the record, or an empty list if it is malformed. Any user who can
+ * edit the namespace can write records, so a malformed record must not break the page.
  */
 export function parseRecord(text = ""): DeploymentRecord[] {
   try {

@@ -17,7 +17,7 @@ const app = (name: string, state: string) =>
 const findingsFor = (input: Partial<OverviewInput>) =>
   overviewFindings({ ...healthy, ...input }).map((one) => [one.severity, one.id, nextStepOf(one)?.route.join(" ")]);
 
-test("an app that is down comes first, and makes the overall health fail", () => {
+test("an app that is down is a high-severity finding and is listed first", () => {
   expect(findingsFor({ apps: [app("db", "healthy")] })).toEqual([]);
   expect(findingsFor({ apps: [app("cache", "degraded"), app("db", "down")] })).toEqual([
     ["high", "AppDown", "app shop statefulset db"],
@@ -25,14 +25,14 @@ test("an app that is down comes first, and makes the overall health fail", () =>
   ]);
 });
 
-test("a disk that will be full within a day makes the overall health fail, even after a short measurement", () => {
+test("a disk that will be full within a day is a high-severity finding, even after a short measurement", () => {
   const disk = { path: "/", sizeBytes: 100e9, availableBytes: 50e9, inodes: 0, freeInodes: 0, growthBytesPerDay: 60e9 };
   const counters = { ownWrittenBytes: 0, machineWrittenBytes: 0, revision: 1, nowMs: 0, clockAheadMs: 0 };
   const nodes = [{ name: "n1", watchedMinutes: 15, disks: [disk], ...counters }];
   expect(findingsFor({ forecast: { nodes } })).toEqual([["high", "DiskFills", undefined]]);
 });
 
-test("closed routes and the nodes' storage reports are findings, as in doctor", () => {
+test("unserved Ingresses and node storage problems are reported, as in `wherry doctor`", () => {
   const closedRoutes = [{ namespace: "shop", name: "web", services: [], message: "returns 503" }];
   const nodeStorage = [{ node: "n1", kept: [], poolSpace: { totalBytes: 100, freeBytes: 1 } }];
   expect(findingsFor({ closedRoutes, snapshot: { ...healthy.snapshot, nodeStorage, backups: "none" } })).toEqual([
@@ -47,7 +47,7 @@ test("a failing Git source is a warning that links to the source", () => {
   expect(findingsFor({ sources: [source] })).toEqual([["medium", "SourceFails", "sources shop"]]);
 });
 
-test("a long finding gets a headline, and a name keeps its case", () => {
+test("a long finding is split into a headline and details, and object names are not capitalised", () => {
   const detail = " x".repeat(50);
   expect(headlineOf({ finding: `the Ingress shop is closed:${detail}` })).toEqual([
     "The Ingress shop is closed:",

@@ -1,4 +1,7 @@
-/** The overview's findings. They are those of `wherry doctor`, except for its checks of the local host. Pure. */
+/**
+ * Computes the problems (findings) that the overview page shows. They are the same as in `wherry doctor`, without its
+ * checks of the local host.
+ */
 import type { ClusterApp, ClusterObjects } from "../../../diagnosis/apps.ts";
 import { closedRouteFindings } from "../../../diagnosis/closed_routes.ts";
 import { type Finding, severities } from "../../../diagnosis/finding.ts";
@@ -12,7 +15,10 @@ import { forecastFindings } from "./metrics/forecast.ts";
 
 export interface OverviewInput {
   readonly snapshot: ClusterSnapshot;
-  /** Undefined if a list of workloads could not be read, because apps would then seem to have no pods. */
+  /**
+   * The cluster's apps. Undefined if one of the workload lists could not be read, because apps would then seem to have
+   * no pods.
+   */
   readonly apps: readonly ClusterApp[] | undefined;
   readonly objects: Pick<ClusterObjects, "services" | "ingresses">;
   readonly closedRoutes: readonly ClosedRoute[];

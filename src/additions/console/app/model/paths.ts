@@ -10,5 +10,5 @@ export function pathOf(group: string, plural: string, namespace: string | undefi
 
 export const withQuery = (path: string, query: string) => `${path}${path.includes("?") ? "&" : "?"}${query}`;
 
-/** Reads from this server's copy of the store, which also works without a quorum. */
+/** Makes a request read from the server's local copy of the store, so that it also works without quorum. */
 export const withoutQuorum = (path: string) => withQuery(path, "resourceVersion=0");

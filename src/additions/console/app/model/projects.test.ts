@@ -8,7 +8,7 @@ const compose = { "compose.wherry.io/project": "shop" };
 const helm = { "app.kubernetes.io/managed-by": "Helm", "app.kubernetes.io/instance": "wiki" };
 const partOf = { "app.kubernetes.io/part-of": "office" };
 
-test("the project is the Compose project, else the Helm release, else part-of, else the namespace", () => {
+test("the project name comes from Compose, Helm, the part-of label or the namespace, in that order", () => {
   const release = { metadata: { labels: partOf, annotations: { "meta.helm.sh/release-name": "blog" } } };
   const apps = [
     app("a", { ...compose, ...helm, ...partOf }),

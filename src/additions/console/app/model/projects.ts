@@ -30,7 +30,10 @@ export function projectOf({ metadata, labels: podLabels, namespace }: Labelled):
 
 const isFailing = ({ health }: App) => health === "bad";
 
-/** Failing projects come first, as do the failing apps within a project. Otherwise the order of `apps` is retained. */
+/**
+ * Groups apps by project. Failing projects come first, as do the failing apps within a project. Otherwise the order of
+ * `apps` is retained.
+ */
 export function projectsOf(apps: readonly App[]): Project[] {
   const failingFirst = apps.toSorted((a, b) => Number(isFailing(b)) - Number(isFailing(a)));
   return [...Map.groupBy(failingFirst, (app) => `${app.namespace}/${projectOf(app).name}`)].flatMap(

@@ -1,12 +1,16 @@
 /**
- * Where the page stores and sends the session key. The session cookie is valid only together with this key: see
- * ../../session_cookie.ts.
+ * Constants for storing and sending the session key, a secret that the page sends with every request. The session
+ * cookie is valid only together with this key. See ../../session_cookie.ts.
  */
 
-/** The item in localStorage, which is separate for each port and shared by all tabs. */
+/**
+ * The name of the localStorage item that holds the key. localStorage is separate for each port and shared by all tabs.
+ */
 export const keyItem = "wherry-session-key";
 
 export const keyHeader = "x-wherry-console";
 
-/** A WebSocket cannot have headers, so it offers a subprotocol that consists of this prefix and the key. */
+/**
+ * The prefix of the WebSocket subprotocol that carries the key, because a browser cannot set headers on a WebSocket.
+ */
 export const keyProtocol = "wherry-session-key.";

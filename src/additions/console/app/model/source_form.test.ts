@@ -7,7 +7,7 @@ test("variables are read like a .env file, and a malformed line is reported with
   expect(() => parseVariables("A=1\nhunter2")).toThrow("Line 2 of the variables is not NAME=value.");
 });
 
-test("only the credentials that fit the URL are sent", () => {
+test("sends only the credentials that the URL's protocol can use", () => {
   const form = { ...emptyForm, token: "t", sshKey: "k" };
   const sent = (url: string) => newSourceOf({ ...form, url }, undefined).credentials;
   expect(sent("https://example.com/a.git")).toEqual({ token: "t" });

@@ -1,4 +1,6 @@
-/** The form for a Git source, and its conversion into a request. */
+/**
+ * The console's form for a Git source (a repository that the cluster deploys from), and its conversion to a request.
+ */
 import type { Credentials, NewSource, Source, SourceChange } from "../../../sources/source.ts";
 import { editedFields } from "./edited_fields.ts";
 
@@ -75,7 +77,10 @@ function settingsOf(form: SourceForm) {
   };
 }
 
-/** Only the fields that differ from `initial`, because the source may have been changed while the form was open. */
+/**
+ * Builds an update with only the fields that differ from `initial`, because another client may have changed the source
+ * while the form was open.
+ */
 export function changeOf(form: SourceForm, initial: SourceForm): SourceChange {
   const change = editedFields(settingsOf(initial), settingsOf(form));
   return change.url === undefined ? change : { ...change, keepCredentials: form.keepCredentials };

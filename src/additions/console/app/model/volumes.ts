@@ -11,7 +11,7 @@ export interface Rating {
   readonly text: string;
 }
 
-/** A backup is stale after a day more than a weekly schedule's interval. */
+/** The age at which a backup counts as stale: one week plus a day of slack. */
 const staleMs = 8 * 86_400_000;
 
 export function backupRating({ lastGoodBackup, lastBackupResult }: VolumeSummary, nowMs: number): Rating {

@@ -43,7 +43,7 @@ test("valid manifests have no problems, and invalid YAML has exactly one", () =>
 
 const text = "labels:\n  a.io/b: c\nports:\n- number: 80\n- number: 81\n  protocol: TCP\n  pro";
 
-test("a field path from the server is located, and a missing field falls back to its parent", () => {
+test("locates a field path in the text, and falls back to the parent of a missing field", () => {
   const textAtField = (field: string) => text.slice(rangeOfField(text, field).from).split("\n")[0];
   expect(["ports[1].protocol", "ports[0].protocol", "labels[a.io/b]", "nothing", ""].map(textAtField)).toEqual([
     "protocol: TCP",
@@ -54,7 +54,7 @@ test("a field path from the server is located, and a missing field falls back to
   ]);
 });
 
-test("the field at the cursor is found in an incomplete line, and its schema is found through lists", () => {
+test("finds the field at the cursor and its schema, even in an incomplete line", () => {
   expect(cursorAt(text, text.length)).toEqual({ parents: ["ports"], key: "pro", isInValue: false });
   expect(cursorAt(text, text.indexOf("TCP"))).toEqual({ parents: ["ports"], key: "protocol", isInValue: true });
   expect(cursorAt(text, 0)).toEqual({ parents: [], key: "labels", isInValue: false });

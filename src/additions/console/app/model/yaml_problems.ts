@@ -26,7 +26,7 @@ export function problemsOf(text: string, schemas: FieldSchemas): Problem[] {
   return [...check(contents, schemas.root, undefined, schemas)];
 }
 
-/** `keyNode` is the key under which `node` appears. */
+/** Yields the schema violations in `node`. `keyNode` is the key under which `node` appears. */
 function* check(node: unknown, schema: Schema, keyNode: unknown, schemas: FieldSchemas): Generator<Problem> {
   const actualType = typeOf(node);
   if (actualType === undefined) return;
@@ -59,7 +59,7 @@ function* check(node: unknown, schema: Schema, keyNode: unknown, schemas: FieldS
   }
 }
 
-/** Returns undefined for null and for an alias. */
+/** Returns the JSON Schema type of a YAML node, or undefined for null and for an alias. */
 function typeOf(node: unknown): string | undefined {
   if (isMap(node)) return "object";
   if (isSeq(node)) return "array";

@@ -38,8 +38,8 @@ interface QuestionProps extends Confirmation {
 }
 
 /**
- * The dialog's form. The first control, which gets the focus, is the text input or else Cancel, so pressing Enter by
- * accident confirms nothing.
+ * The dialog's form. The initial focus goes to the text input if there is one, and otherwise to Cancel, so pressing
+ * Enter by accident does not confirm the action.
  */
 function Question({ title, text, verb, typeToConfirm, button = "danger", close }: QuestionProps) {
   const [typed, setTyped] = useState("");

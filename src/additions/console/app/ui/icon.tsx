@@ -50,7 +50,7 @@ const paths = {
 
 export type IconName = keyof typeof paths;
 
-/** Decorative: screen readers skip it, so put text or an `aria-label` beside it. */
+/** A decorative icon. Screen readers skip it, so put text or an `aria-label` beside it. */
 export function Icon({ name }: { readonly name: IconName }) {
   return (
     <svg class="icon" viewBox="0 0 24 24" aria-hidden="true">

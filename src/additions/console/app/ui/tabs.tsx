@@ -4,7 +4,7 @@ export interface Tab {
   readonly isCurrent: boolean;
 }
 
-/** Each tab is a link, so it has a URL and works with the back button. */
+/** A row of tabs. Each tab is a link, so it has a URL and works with the back button. */
 export function Tabs({ tabs }: { readonly tabs: readonly Tab[] }) {
   return (
     <div class="tabs">

@@ -2,14 +2,17 @@ import { useRef, useState } from "preact/hooks";
 import { ApiFailure } from "../api.ts";
 
 export interface RunningAction {
-  /** Never rejects: resolves to true on success. A call is ignored while an earlier one is in progress. */
+  /**
+   * Runs the action, and resolves to whether it succeeded. Never throws. A call is ignored while an earlier call is in
+   * progress.
+   */
   readonly run: (action: () => Promise<unknown>) => Promise<boolean>;
   readonly isBusy: boolean;
   /** The last run's error, for `<Failure>`. */
   readonly failure: ApiFailure | undefined;
 }
 
-/** The state of a button or form that changes something. */
+/** Tracks the busy and error state of a button or form that sends a change to the server. */
 export function useAction(): RunningAction {
   const [state, setState] = useState<Omit<RunningAction, "run">>({ isBusy: false, failure: undefined });
   const isRunning = useRef(false);

@@ -139,7 +139,7 @@ export function AddressLink({ address: { text, url, isInternal } }: { readonly a
 
 const [maxProjects, maxApps] = [9, 5];
 
-/** The overview's summary of each project. */
+/** The project summary cards on the overview page. */
 export function ProjectCards({ apps }: { readonly apps: readonly App[] }) {
   const projects = projectsOf(apps);
   return (

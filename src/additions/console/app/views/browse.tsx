@@ -27,7 +27,8 @@ export function Browse({ namespace, group, plural, nowMs }: BrowseProps) {
   const [selector, setSelector] = useState("");
   const chosen = kinds.find((kind) => kind.group === group && kind.plural === plural);
   const isUnknown = chosen === undefined && isLoaded;
-  // Assume that the kind can be created until the kinds are loaded, because the link is already clickable.
+  // While discovery is loading, assume that the kind can be created, because the user can already click the Create
+  // link.
   const isCreatable = chosen?.verbs.includes("create") ?? !isLoaded;
   return (
     <div class="browse">

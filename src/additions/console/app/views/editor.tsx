@@ -18,9 +18,9 @@ export interface EditorProps {
   readonly resource: Resource;
   readonly kind: string;
   readonly initial: string;
-  /** `isValid` is true if the page's own validation found no problems. */
+  /** Called after each edit. `isValid` is true if client-side validation found no problems. */
   readonly changed: (text: string, isValid: boolean) => void;
-  /** Sends the text to the server as a dry run. Rejects with the server's error. */
+  /** Sends the text to the server as a dry run. Throws the server's error. */
   readonly dryRun: (text: string) => Promise<unknown>;
 }
 

@@ -9,7 +9,7 @@ const { home: texts } = strings;
 const tones = { high: "bad", medium: "warning", low: "info" } as const;
 
 interface VerdictProps {
-  /** The most severe first. */
+  /** The problems that were found, the most severe first. */
   readonly findings: readonly Finding[];
   /** Whether every check has finished. Until then, the cluster is never reported as healthy. */
   readonly isComplete: boolean;
@@ -62,7 +62,7 @@ function FindingItem({ finding }: { readonly finding: Finding }) {
       <Icon name={tone} />
       <div>
         <strong>{headline}</strong> {detail && <p class="detail">{detail}</p>}
-        {/* Without a page for the next step, the command is the next step. */}
+        {/* If the console has no page for fixing this finding, expand the details to show the command instead. */}
         <details open={step === undefined}>
           <summary>
             {texts.risk}

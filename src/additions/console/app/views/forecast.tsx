@@ -35,7 +35,7 @@ export function ForecastStats({ forecast: { nodes, certificates }, nowMs }: Fore
   );
 }
 
-/** Each disk and each certificate. */
+/** Tables of all disks with their growth forecast, and of all certificates with their expiry. */
 export function ForecastTables({ forecast: { nodes, silent, certificates }, nowMs }: ForecastProps) {
   const [shownCertificates, more] = useShowMore(
     certificates.toSorted((a, b) => a.notAfterMs - b.notAfterMs),

@@ -53,8 +53,8 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
     nowMs,
     servers: members.value,
     nodes: nodes.items,
-    // Omit the Leases, because they would be compared with the browser's clock. The forecast checks the servers' clocks
-    // instead.
+    // Omit the node Leases, because their times would be compared with the browser's clock, which may be wrong. The
+    // `forecast` response reports clock skew between nodes instead.
     leases: [],
     pods: cluster.objects.pods,
     claims: claims.items,
@@ -91,7 +91,7 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
     cluster.isChecked &&
     members.failure?.status !== 0;
   const active = cluster.apps.filter(({ health }) => health !== "idle");
-  // Without quorum, the Nodes of unreachable servers cannot be marked as not ready.
+  // Count an unreachable server as not ready, because without quorum its Node status cannot be updated.
   const unreachable = new Set(members.value?.members.flatMap(({ name, connected }) => (connected ? [] : [name])));
   const ready = nodes.items.filter((node) => isReady(node) && !unreachable.has(node.metadata.name)).length;
   return (

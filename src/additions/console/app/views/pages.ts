@@ -1,6 +1,6 @@
 /**
- * The pages that need no large library. They are loaded together, because one file compresses much better than many
- * small ones, and because later navigation then needs no request for code.
+ * Bundles the pages that need no large library into one lazily loaded chunk. One file compresses much better than many
+ * small files, and later navigation needs no further download.
  */
 export { AppPage } from "./app/app_page.tsx";
 export { Browse } from "./browse.tsx";

@@ -12,7 +12,10 @@ const issuer = decodeURIComponent(document.querySelector<HTMLMetaElement>("meta[
 
 const reasons: Readonly<Record<OidcFailure, string>> = strings.signIn.failures;
 
-/** Only known reasons are displayed, because anyone can put text into a link. */
+/**
+ * Converts an OIDC failure reason from the URL to an error. Unknown reasons are ignored, because an attacker could put
+ * any text into a link.
+ */
 export function issuerFailure(reason: string): ApiFailure | undefined {
   const text = new Map(Object.entries(reasons)).get(reason);
   return text === undefined ? undefined : new ApiFailure(401, text);
@@ -68,9 +71,10 @@ export function SignIn({
 /** A random ID for this page load. The server lets the same page use a sign-in code again if the response was lost. */
 const page = crypto.randomUUID();
 
-/** Signs in with a token or with a link's code. Rejects with ApiFailure. */
+/** Signs in with a token, or with the one-time code from a sign-in link. Throws ApiFailure. */
 export async function signIn(credential: { readonly token: string } | { readonly code: string }): Promise<void> {
-  // Under the console's hostname, a code ends with the address of the server that created it: "CODE_192_0_2_11".
+  // If the console is served at a public hostname, the code ends with the IP address of the server that issued it, as
+  // in "CODE_192_0_2_11".
   const [code, ...server] = "code" in credential ? credential.code.split("_") : [];
   const query = server.length === 0 ? "" : `?${consoleServerParameter}=${server.join(".")}`;
   const body = JSON.stringify({ ...credential, code, page });

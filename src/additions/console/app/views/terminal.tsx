@@ -17,7 +17,7 @@ interface ShellProps {
 const protocol = "v5.channel.k8s.io";
 /** The channels of the Kubernetes streaming protocol. */
 const [stdin, stdout, stderr, outcome, size] = [0, 1, 2, 3, 4];
-/** Prefers bash if the image has it. */
+/** The command that starts the shell. It uses bash if the image has it. */
 const startShellScript = "command -v bash >/dev/null && exec bash || exec sh";
 
 /** A shell in a container, in the browser. */
@@ -31,7 +31,7 @@ export function TerminalView({ namespace, pod, container }: ShellProps) {
     terminal.open(element.current);
     fit.fit();
     terminal.focus();
-    // The shell uses Tab, so Shift+Tab must move the focus.
+    // Let the browser handle Shift+Tab, so that keyboard users can leave the terminal. Tab itself goes to the shell.
     terminal.attachCustomKeyEventHandler(({ key, shiftKey }) => !(key === "Tab" && shiftKey));
     const query = new URLSearchParams({ container, stdin: "true", stdout: "true", tty: "true" });
     for (const argument of ["sh", "-c", startShellScript]) query.append("command", argument);

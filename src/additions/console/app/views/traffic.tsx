@@ -11,6 +11,7 @@ const { traffic: texts } = strings;
 
 interface TrafficProps {
   readonly apps: readonly App[];
+  /** The key of the app that the user has selected. */
   readonly chosen: string | undefined;
   readonly choose: (key: string | undefined) => void;
 }
@@ -52,6 +53,7 @@ export function Traffic({ apps, chosen, choose }: TrafficProps) {
 
 interface DrawingProps extends Omit<TrafficProps, "apps"> {
   readonly calls: readonly TrafficFlow[];
+  /** The apps, by key. */
   readonly known: ReadonlyMap<string, App>;
 }
 
@@ -123,7 +125,7 @@ function Drawing({ calls, known, chosen, choose }: DrawingProps) {
   );
 }
 
-/** With more lines than this, their labels would be unreadable and are omitted. */
+/** The maximum number of edges that get labels. With more edges the labels would be unreadable, so they are omitted. */
 const maxLabelledLines = 12;
 
 const outsideFirst = (a: string, b: string) => Number(a.includes("/")) - Number(b.includes("/")) || a.localeCompare(b);

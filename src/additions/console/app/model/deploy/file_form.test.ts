@@ -10,7 +10,7 @@ test("an upload keeps its bytes, and replaces the file of the same name", () => 
   expect(compose.text).toStartWith("\uFEFF");
 });
 
-test("a request names the pasted text after its contents, and omits empty and unused variables", () => {
+test("a request derives the pasted file's name from its contents and omits empty or unused variables", () => {
   expect(requestOf(emptyFileForm)).toBeUndefined();
   const form = { ...emptyFileForm, files: [{ path: "", text: "kind: Pod" }], variables: { A: "1", B: "", C: "3" } };
   const request = requestOf(
@@ -20,7 +20,7 @@ test("a request names the pasted text after its contents, and omits empty and un
   expect([request?.paths, request?.variables]).toEqual([["manifest.yaml"], { A: "1" }]);
 });
 
-test("a message's line is found in a file with CRLF", () => {
+test("finds the line that an error message refers to in a CRLF file", () => {
   const files = [
     { path: ".env", text: "" },
     { path: "", text: "services:\r\n  web: 1\r\n" },
@@ -29,7 +29,7 @@ test("a message's line is found in a file with CRLF", () => {
   expect(positionOf(files, "compose.yaml has no services")).toBeUndefined();
 });
 
-test("an edit of saved files keeps what another deployment has changed meanwhile", () => {
+test("editing saved files preserves concurrent changes from another deploy", () => {
   const version = (compose: string, config: string, variables: Record<string, string>) => ({
     ...emptyFileForm,
     files: [

@@ -1,11 +1,12 @@
-/** The files of the Deploy form, and the request that they become. Pure. */
+/** The state of the console's form for deploying files, and its conversion to a deploy request. */
 import type { Preview } from "../../../../deploy/preview.ts";
 import type { DeployRequest, Inspection, RequestFile } from "../../../../deploy/route/protocol.ts";
 import { withEdits } from "../edited_fields.ts";
 
 export interface FileForm {
   /**
-   * The file with the path "" is the pasted text. It is named compose.yaml or manifest.yaml, depending on its contents.
+   * The files to deploy. The file with an empty path holds pasted text, and is named compose.yaml or manifest.yaml
+   * depending on its contents.
    */
   readonly files: readonly RequestFile[];
   readonly variables: Readonly<Record<string, string>>;
@@ -13,7 +14,7 @@ export interface FileForm {
   readonly namespace: string;
   /** The Compose profiles, separated by commas or spaces. */
   readonly profiles: string;
-  /** Also deletes objects that are no longer in the files. This applies to one deployment, and is not saved. */
+  /** Whether to delete objects that are no longer in the files. This option applies to one deploy and is not saved. */
   readonly prune: boolean;
 }
 
@@ -54,16 +55,16 @@ export function uploadedFile(path: string, bytes: Uint8Array): RequestFile {
   return { path, base64: btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join("")), isExecutable };
 }
 
-/** An added file replaces one with the same name. */
+/** Returns `files` plus `added`. An added file replaces an existing file with the same name. */
 export function withFiles(files: readonly RequestFile[], added: readonly RequestFile[]): RequestFile[] {
   const all = [...files.filter((file) => !isBlank(file)), ...added];
   return [...new Map(all.map((file) => [fileName(file), file])).values()];
 }
 
 /**
- * Builds the deploy request, or returns undefined if there are no files. If `usedVariables` is given, other variables
- * are omitted. Those in `saved` are always kept, because a removed service's volume remains, and the saved value may be
- * the only copy of its password.
+ * Builds the deploy request, or returns undefined if there are no files. If `usedVariables` is given, unused variables
+ * are omitted. Variables in `saved` are always kept: a removed service's volume remains, and the saved value may be the
+ * only copy of the password for its data.
  */
 export function requestOf(
   form: FileForm,
@@ -88,7 +89,10 @@ export function requestOf(
   };
 }
 
-/** Whether a deployment of unedited saved files would change what runs. */
+/**
+ * Whether deploying the saved files unchanged would modify existing objects, and so revert changes that were made in
+ * the cluster.
+ */
 export const revertsChanges = (preview: Pick<Preview, "changes"> | undefined): boolean =>
   preview?.changes.some(({ action, fields }) => action !== "create" && fields.length > 0) === true;
 
@@ -96,7 +100,10 @@ export function formOf({ files, variables = {}, name = "", namespace = "", profi
   return { files, variables, name, namespace, profiles: profiles.join(", "), prune: false };
 }
 
-/** Applies the edits from `base` to `form` on top of `latest`. Throws if both have changed the same file. */
+/**
+ * Rebases the user's edits (the difference between `base` and `form`) onto `latest`. Throws if the user and `latest`
+ * have both changed the same file.
+ */
 export function rebaseForm(form: FileForm, base: FileForm, latest: FileForm): FileForm {
   if (JSON.stringify(base) === JSON.stringify(latest)) return form;
   const paths = new Set([...form.files, ...latest.files].map(fileName));

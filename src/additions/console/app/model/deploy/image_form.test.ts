@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { emptyImageForm, imageErrors, imageObjects } from "./image_form.ts";
 
-test("an image with a volume is re-created, and its passwords go into a Secret", () => {
+test("an image with a volume uses the Recreate strategy, and its passwords go into a Secret", () => {
   const environment = "# comment\r\nDB_PASSWORD='a b'\r\nURL=postgres://u:p@db/x\nGREETING=$(HOME)\n";
   const form = { ...emptyImageForm, image: "ghcr.io/acme/my_shop:1", environment, mountPath: "/data" };
   expect(imageErrors(form)).toEqual({});

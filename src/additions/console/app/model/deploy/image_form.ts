@@ -38,7 +38,10 @@ export function appNameOf({ name, image }: Pick<ImageForm, "name" | "image">): s
   return name.trim() || repository.toLowerCase().replaceAll(/[^a-z0-9]+/g, "-");
 }
 
-/** Values are literal, except that quotes around a whole value are removed. A later line overrides an earlier one. */
+/**
+ * Parses NAME=value lines. Values are literal, except that surrounding quotes are removed. A later line overrides an
+ * earlier one.
+ */
 function parseEnvironment(text: string): { readonly values: Map<string, string>; readonly badLine?: number } {
   const values = new Map<string, string>();
   for (const [at, line] of text.split(/\r\n?|\n/).entries()) {
@@ -89,7 +92,7 @@ export function imageObjects(form: ImageForm): object[] {
   const env = values.map(([key, value]) =>
     secrets.has(key)
       ? { name: key, valueFrom: { secretKeyRef: { name: secretName, key } } }
-      : // Kubernetes would expand $(NAME) and $$.
+      : // Escape the value, because Kubernetes would expand $(NAME) and $$.
         { name: key, value: /\$[($]/.test(value) ? value.split("$").join("$$") : value },
   );
   const container = {

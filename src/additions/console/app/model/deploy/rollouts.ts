@@ -14,7 +14,10 @@ export interface Unfinished {
   readonly reason?: string | undefined;
 }
 
-/** The applied workloads that are not running yet. Empty if each runs its new version, has completed, or is stopped. */
+/**
+ * Returns the applied workloads that are not running yet. A workload is finished if it runs its new version, has
+ * completed or is stopped.
+ */
 export function unfinishedOf(applied: readonly ObjectRef[], apps: readonly ObservedApp[]): Unfinished[] {
   return applied.flatMap(({ apiVersion, kind, namespace, name }): Unfinished[] => {
     if (!/^(apps\/v1 (Deployment|StatefulSet|DaemonSet)|batch\/v1 Job)$/.test(`${apiVersion} ${kind}`)) return [];

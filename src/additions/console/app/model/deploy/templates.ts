@@ -1,4 +1,4 @@
-/** The starting point for a new object of each kind. Pure. */
+/** Example manifests that the console's editor starts with when the user creates an object. */
 import type { ServedKind } from "../discovery.ts";
 import { yamlOf } from "../manifest.ts";
 
@@ -52,8 +52,8 @@ const templates: Readonly<Record<string, object>> = {
 export const templateKinds = Object.keys(templates);
 
 /**
- * The YAML for a new object. A kind without a template gets only its metadata, and the editor then lists the required
- * fields.
+ * Returns the example YAML for a new object. For a kind without a template, the YAML has only metadata, and the editor
+ * lists the required fields.
  */
 export function templateOf(
   { group, kind, isNamespaced }: Pick<ServedKind, "group" | "kind" | "isNamespaced">,

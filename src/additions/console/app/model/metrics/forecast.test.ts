@@ -32,7 +32,7 @@ test("clock skew is measured against the server's clock, not the browser's", () 
   ]);
 });
 
-test("a server's lag is its distance from the highest revision", () => {
+test("a server's lag is the number of revisions it is behind the most up-to-date server", () => {
   const nodes = [node(0), { ...node(0), name: "n2", revision: 7 }];
   expect(["n1", "n2", "n3"].map((name) => lagOf({ nodes }, name))).toEqual([0, 3, undefined]);
 });

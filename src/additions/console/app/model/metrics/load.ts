@@ -13,7 +13,7 @@ export interface Load {
   readonly restarts: readonly number[];
 }
 
-/** The chart's time range: a day, or less for a newer app, whose data would otherwise be a dot at the right edge. */
+/** Returns the chart's time range: a day, or less for a recently created app, so that its data fills the chart. */
 export function spanOf(ageMs: number): Omit<TimeSeriesQuery, "namespace"> {
   const minutes = [15, 60, 240].find((span) => ageMs < (span - 1) * 60_000) ?? 1440;
   return { minutes, steps: minutes === 1440 ? 288 : minutes };
@@ -43,7 +43,10 @@ export function loadOf(app: App, allSeries: readonly NodeTimeSeries[], steps: nu
   };
 }
 
-/** Whether the pod belongs to the app. Deleted pods are recognised by the names that their controller generates. */
+/**
+ * Whether the pod belongs to the app. Deleted pods are recognised by their generated names. `parts` holds the names of
+ * the app's ReplicaSets or Jobs.
+ */
 function isPodOf({ name, typeName, parts, pods }: App, pod: string): boolean {
   if (pods.some(({ metadata }) => metadata.name === pod)) return true;
   if (parts.some((part) => pod.startsWith(`${part}-`))) return true;

@@ -5,7 +5,7 @@ const call = (from: string, to: string, bytesPerSecond = 1000) => ({ from, to, b
 const rowsOf = (boxes: ReturnType<typeof trafficGraphOf>["boxes"]) =>
   [...Map.groupBy(boxes, ({ y }) => y)].sort(([a], [b]) => a - b).map(([, row]) => row.map(({ key }) => key));
 
-test("callers are placed above their targets, even with a cycle, and apps without traffic come last", () => {
+test("callers are placed above their targets, and apps without traffic come last", () => {
   const calls = [call("front", "cart"), call("cart", "db"), call("front", "db"), call("db", "cart"), call("db", "db")];
   const { boxes, lines } = trafficGraphOf(["alone", "db", "cart", "front"], calls, 800);
   expect(rowsOf(boxes)).toEqual([["front"], ["cart"], ["db"], ["alone"]]);

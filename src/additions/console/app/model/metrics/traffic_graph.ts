@@ -40,7 +40,7 @@ export function keyOf(peer: TrafficPeer): string {
 export const callsOf = (calls: readonly TrafficFlow[]): Call[] =>
   calls.map(({ from, to, bytesPerSecond }) => ({ from: keyOf(from), to: keyOf(to), bytesPerSecond }));
 
-/** `keys` are all boxes to display. Boxes without any traffic are placed last. */
+/** Computes the layout. `keys` identifies all boxes to display. Boxes without any traffic are placed last. */
 export function trafficGraphOf(keys: readonly string[], calls: readonly Call[], width: number): TrafficGraph {
   const edges = calls.filter(({ from, to }) => from !== to && keys.includes(from) && keys.includes(to));
   const layers = sortLayers(layersOf(keys, edges), edges);
@@ -91,7 +91,10 @@ function lineOf({ from, to, bytesPerSecond }: Call, start: Box, end: Box): Line 
   };
 }
 
-/** Puts each box in the layer given by the longest path to it. Calls that close a cycle are ignored. */
+/**
+ * Assigns boxes to layers. A box's layer is the length of the longest chain of calls that leads to it. Calls that close
+ * a cycle are ignored.
+ */
 function layersOf(keys: readonly string[], calls: readonly Call[]): string[][] {
   const callers = Map.groupBy(withoutCycles(keys, calls), ({ to }) => to);
   const depths = new Map<string, number>();
@@ -127,7 +130,7 @@ function withoutCycles(keys: readonly string[], calls: readonly Call[]): Call[] 
     }
     onCurrentPath.delete(key);
   };
-  // Start at the boxes without callers. A cycle that none of them reaches is entered at its first key.
+  // Start at the boxes without callers. Then visit the remaining boxes, which are reachable only from cycles.
   for (const key of keys) if (!called.has(key)) visit(key);
   for (const key of keys) visit(key);
   return acyclicCalls;

@@ -31,5 +31,5 @@ export function cpuText(milli: number): string {
   return milli < 1000 ? `${Math.round(milli)}m` : `${(milli / 1000).toFixed(1)} cores`;
 }
 
-/** As in `docker stats`, 100% is one core. */
+/** Formats CPU usage as a percentage. As in `docker stats`, 100% is one core. */
 export const cpuPercentText = (milli: number) => `${milli < 100 ? (milli / 10).toFixed(1) : Math.round(milli / 10)}%`;

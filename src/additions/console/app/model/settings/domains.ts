@@ -39,7 +39,9 @@ export function domainsOf(app: Pick<App, "services" | "ingresses">): Domain[] {
   );
 }
 
-/** The ports to offer, and the one to preselect if it is obvious. */
+/**
+ * Returns the app's ports that a domain can be routed to, and the port to preselect if it is obviously the HTTP port.
+ */
 export function portsOf({ services, template, pods }: Pick<App, "services" | "template" | "pods">) {
   // Prefer ClusterIP Services, because a LoadBalancer only repeats their ports under the host's port numbers.
   const clusterIpServices = services.filter(({ spec }) => (spec.type ?? "ClusterIP") === "ClusterIP");
@@ -57,8 +59,8 @@ export function portsOf({ services, template, pods }: Pick<App, "services" | "te
 }
 
 /**
- * Why the host cannot be added, or undefined if it can. A host that another Ingress has is rejected, because a second
- * Ingress would not be served, or would bypass the access control of the first.
+ * Returns why the host cannot be added, or undefined if it can. A host that already belongs to an Ingress is rejected,
+ * because a second Ingress would either not be served or bypass the first Ingress's access control.
  */
 export function domainProblem(host: string, ingresses: readonly Observed<Ingress>[]): string | undefined {
   const problem = hostnameProblem(host);
@@ -114,7 +116,10 @@ export function planDomain(
   };
 }
 
-/** The Ingress's rules and TLS entries without the app's paths on `host`. Undefined if nothing else remains. */
+/**
+ * Returns the Ingress's rules and TLS entries after removing the app's paths on `host`. Returns undefined if the
+ * Ingress would be empty.
+ */
 export function withoutDomain(app: Pick<App, "services">, { spec }: Observed<Ingress>, host: string) {
   const rules = (spec.rules ?? []).flatMap((rule) => {
     if (rule.host !== host) return [rule];

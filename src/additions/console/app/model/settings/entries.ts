@@ -1,4 +1,4 @@
-/** The keys of a Secret or a ConfigMap as text. Pure. */
+/** Reads and edits the values of a Secret or a ConfigMap as text. Both kinds are called a "store" here. */
 import { EditConflict } from "./workload.ts";
 
 export type StoreKind = "Secret" | "ConfigMap";
@@ -44,8 +44,8 @@ export function storedValue({ data = {} }: Store, key: string): string | undefin
 export const isKey = (key: string) => /^[\w.-]{1,253}$/.test(key) && key !== "." && !key.startsWith("..");
 
 /**
- * A merge patch that fails if the object changes after `latest`. An edit of undefined removes the key. Throws
- * EditConflict if an edited key differs between `base` and `latest`.
+ * Builds a merge patch for the edited keys, conditional on the resourceVersion of `latest`. A value of undefined in
+ * `edits` removes the key. Throws EditConflict if an edited key has changed between `base` and `latest`.
  */
 export function keysPatch(kind: StoreKind, base: Store, latest: Store, edits: ReadonlyMap<string, string | undefined>) {
   const conflicts = [...edits.keys()].filter((key) => storedValue(base, key) !== storedValue(latest, key));

@@ -1,9 +1,9 @@
 /**
- * A container's variables, and the changes that an edit makes. Pure.
+ * Lists a container's environment variables, and plans the changes for editing them.
  *
- * A value from a Secret or a ConfigMap is never changed in place. It goes into a new object, so that the pods are
- * replaced, a rollback restores the old value, and other apps are not affected. A variable also keeps its kind,
- * because a later `apply` cannot merge `value` with `valueFrom`.
+ * A value from a Secret or a ConfigMap is never changed in place. The new value goes into a new object, so that the
+ * pods are replaced, a rollback restores the old value, and other apps are not affected. An edit never switches a
+ * variable between `value` and `valueFrom`, because a later `apply` could not merge the two.
  */
 import { composeProjectLabel, environmentLabel } from "../../../../wherry_api/deploy/compose_label.ts";
 import { labelValueOf, valuesLabel } from "../../../../wherry_api/deploy/values_label.ts";
@@ -18,12 +18,16 @@ export interface Variable {
    * An "expanded" value has references such as $(NAME). A "computed" value is set by the node, and cannot be edited.
    */
   readonly kind: "plain" | "expanded" | "computed" | StoreKind;
-  /** Undefined if it is unreadable, missing or binary. */
+  /** The variable's value. Undefined if it is unreadable, missing or binary. */
   readonly value: string | undefined;
   readonly source?: StoreName;
-  /** Undefined for a variable from `envFrom`, which can be overridden but not removed. */
+  /**
+   * The variable's entry in `env`. Undefined for a variable from `envFrom`, which can be overridden but not removed.
+   */
   readonly entry?: EnvVar | undefined;
-  /** The `envFrom` source whose key of the same name this variable overrides. */
+  /**
+   * Set if this variable overrides a variable from `envFrom`. Names the Secret or ConfigMap of the overridden variable.
+   */
   readonly overrides?: StoreName | undefined;
 }
 
@@ -109,8 +113,8 @@ export interface EnvironmentPlan {
 }
 
 /**
- * Plans the edits. `suffix` makes the new objects' name unique. It must be random, because a digest of the values would
- * help to guess a password.
+ * Plans the edits. `suffix` makes the names of the new objects unique. It must be random, because a digest of the
+ * values would help an attacker guess a password.
  */
 export function planEnvironment(
   app: { readonly name: string; readonly labels: Readonly<Record<string, string>> },
@@ -156,7 +160,7 @@ export function planEnvironment(
       const edit = containerEdits.find((one) => one.name === entry.name);
       return edit === undefined ? [entry] : entry === latest(edit) ? entriesOf(edit) : [];
     });
-    // Overrides of `envFrom` come first, because $(NAME) sees only earlier entries.
+    // Put overrides of `envFrom` variables first, because $(NAME) can refer only to earlier entries.
     return { ...container, env: [...added(false), ...existingEntries, ...added(true)] };
   };
   const containers = edits.map(({ container }) => container);

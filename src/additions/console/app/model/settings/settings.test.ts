@@ -26,7 +26,7 @@ const serviceOf = (name: string, ...ports: number[]) =>
 function appOf(name: string, parts: Partial<App> = {}, claims: readonly string[] = []): App {
   const volumes = claims.map((claimName) => ({ name: claimName, persistentVolumeClaim: { claimName } }));
   const base = { name, uid: name, typeName: "deployment", namespace: "shop", metadata: { name, labels: project } };
-  // The cast is safe, because the code under test reads no other field.
+  // Safe cast: the code under test reads no other field.
   return { ...base, template: { containers: [], volumes }, pods: [], services: [], ingresses: [], ...parts } as App;
 }
 
@@ -53,7 +53,7 @@ describe("environment", () => {
     ]);
   });
 
-  test("changed values go into new objects, and an override precedes the variables that refer to it", () => {
+  test("changed values go into new objects, and overrides come first in env", () => {
     const { objects, patch } = plan(
       edit({ name: "PASSWORD", kind: "Secret", entry: password, value: "pé" }),
       edit({ name: "HOST", kind: "ConfigMap", value: "b" }),
@@ -74,7 +74,7 @@ describe("environment", () => {
     expect(variablesOf(changed, () => undefined)).toMatchObject([{ kind: "plain", value }]);
   });
 
-  test("a concurrent change is kept if it affects another variable, and is reported if it affects the same", () => {
+  test("a concurrent change conflicts only if it affects the same variable", () => {
     const { patch } = plan(edit({ name: "URL", entry: url, value: undefined }));
     const other = { name: "OTHER", value: "1" };
     expect(containerIn(patch(workloadOf({ name: "web", env: [url, other] }))).env).toEqual([other]);
@@ -83,7 +83,7 @@ describe("environment", () => {
   });
 });
 
-test("a Secret's keys are patched one by one, unless another client has changed one of them", () => {
+test("a Secret patch contains only the edited keys, and detects concurrent changes to them", () => {
   const base = { metadata: {}, data: { a: "MQ==", b: "Mg==" } };
   const latest = { metadata: { resourceVersion: "7" }, data: { a: "MQ==", b: "Mw==" } };
   expect(
@@ -124,7 +124,7 @@ describe("workload", () => {
     ["limits.memory", "1GB", "Enter a size"],
     ["requests.cpu", "2", "exceed the limit"],
     ["image", "", "Enter an image"],
-  ] as const)("%s of %j is rejected", (field, text, problem) => {
+  ] as const)("rejects the field %s with the value %j", (field, text, problem) => {
     expect(fieldProblem(field, (one: ContainerField) => (one === field ? text : "1"))).toContain(problem);
   });
 
@@ -158,7 +158,7 @@ describe("domains", () => {
       { services, ingresses },
     );
 
-  test("a domain uses the app's Service if that has the port, and otherwise gets a new one", () => {
+  test("a domain reuses the app's Service if it exposes the port, and otherwise gets a new Service", () => {
     expect(plan(8080)).toMatchObject({
       ingress: {
         metadata: { name: "web-2" },
@@ -173,7 +173,7 @@ describe("domains", () => {
     ]);
   });
 
-  test("a Compose service's own Service gets the port", () => {
+  test("a domain for a Compose app adds its port to the app's existing Service", () => {
     const compose = stored<Service>({
       metadata: { name: "web", annotations: { "wherry.io/all-ports": "true" } },
       spec: {},

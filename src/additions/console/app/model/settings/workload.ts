@@ -11,7 +11,7 @@ export type Spec = DeepReadonly<PodSpec>;
 export type Container = Spec["containers"][number];
 export type Patch = { readonly metadata?: object; readonly spec?: object };
 
-/** The fields that the settings need, of any kind of workload. */
+/** The workload fields that the settings page uses, for any kind of workload. */
 export interface Workload extends Scalable {
   readonly spec?: NonNullable<Scalable["spec"]> & {
     readonly jobTemplate?: { readonly spec?: { readonly template?: { readonly spec?: Spec } } };
@@ -43,7 +43,10 @@ export class EditConflict extends Error {
   }
 }
 
-/** Replaces the containers that `edited` names. `change` may throw EditConflict. */
+/**
+ * Builds a patch that applies `change` to each container named in `edited`. Throws EditConflict if a container is
+ * missing or `change` throws it.
+ */
 export function containersPatch(
   { spec }: Workload,
   edited: readonly string[],
@@ -128,7 +131,7 @@ export function volumesAtRisk(workload: Workload): string[] {
 
 export const recreateStrategy = { strategy: { type: "Recreate", rollingUpdate: null } };
 
-/** When a change to the pod template would reach the pods. */
+/** Returns when a change to the pod template would take effect. */
 export function rolloutOf({ spec }: Workload): "now" | "nextStart" | "paused" | "onDelete" {
   if (spec?.jobTemplate !== undefined || isStopped({ ...(spec && { spec }) })) return "nextStart";
   return spec?.paused ? "paused" : spec?.updateStrategy?.type === "OnDelete" ? "onDelete" : "now";

@@ -44,7 +44,8 @@ export function AppPage({ cluster, nowMs, rest: [namespace = "", typeName = "", 
       usesControllerRevisions ? recordedRevisionsOf(controllerRevisions.items, uid) : revisionsOf(replicaSets, uid),
     [controllerRevisions.items, replicaSets, uid],
   );
-  // Refresh the event history when the app changes, because the history records the change and cannot be watched.
+  // Refresh the event history when the app changes. The history gets a new entry for the change, but it cannot be
+  // watched.
   const generation = app?.metadata.generation;
   const seenGeneration = useRef(generation);
   useEffect(() => {

@@ -13,7 +13,10 @@ export interface LogTail extends LastLogLines {
 const tailLines = 10;
 const timeoutMs = 15_000;
 
-/** The end of the log of the app's failing container. Undefined if there is none, or if the user may not read it. */
+/**
+ * Returns the last log lines of the app's failing container. Returns undefined if there are no lines, or if the user
+ * may not read the log.
+ */
 export function useLogTail({ namespace, status }: App, nowMs: number): LogTail | undefined {
   const [tail, setTail] = useState<LogTail>();
   // If the pods are healthy but unreachable, the log often shows on which port they listen.
@@ -41,7 +44,7 @@ export function useLogTail({ namespace, status }: App, nowMs: number): LogTail |
         const lines = text.trim() === "" ? [] : text.trimEnd().split("\n");
         if (isCurrent) setTail({ pod: name, container: container.name, lines, hasExited });
       })
-      // Ignore errors: the cause is displayed without the log, and the next refresh tries again.
+      // Ignore errors. The diagnosis is then displayed without the log, and the next refresh tries again.
       .catch(() => undefined);
     return () => {
       isCurrent = false;

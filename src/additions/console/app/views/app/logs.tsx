@@ -11,7 +11,10 @@ import { type LogLine, LogLines } from "../../model/log_lines.ts";
 import { strings } from "../../strings.ts";
 
 const [maxStoredLines, maxShownLines] = [20_000, 200];
-/** Limits the followed logs, because each is a stream on the page's single connection, which watches also need. */
+/**
+ * The maximum number of logs to follow. Each log uses a stream on the page's single HTTP/2 connection, which watches
+ * also need.
+ */
 const maxFollowed = 50;
 /** New lines are rendered in batches, to limit the work for a container that logs quickly. */
 const drawEveryMs = 200;
@@ -130,7 +133,7 @@ function Lines({ pods, events, choice }: LinesProps) {
 const timeFormat = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
 const dateTimeFormat = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "medium" });
 const timeOf = (atMs: number) => (Date.now() - atMs < 12 * 3_600_000 ? timeFormat : dateTimeFormat).format(atMs);
-/** Reusing a line's vnode lets Preact skip it. */
+/** Caches each line's vnode, so that Preact can skip unchanged lines. */
 const renderedRows = new WeakMap<LogLine, preact.VNode>();
 
 function rowOf(line: LogLine): preact.VNode {

@@ -7,6 +7,7 @@ interface PlotProps {
   /** Seconds since the epoch. */
   readonly times: readonly number[];
   readonly values: readonly (number | null)[];
+  /** Formats a value for the axis and the hover label. */
   readonly text: (value: number) => string;
   readonly marks: readonly PlotMarker[];
   /** Draws bars instead of a line. */
@@ -97,7 +98,10 @@ export function Plot({ name, times, values, text, marks, isCount = false }: Plot
   );
 }
 
-/** A rollout is a dashed line and an event is a wedge, so that they differ in more than colour. */
+/**
+ * Draws the markers: a dashed line for a rollout and a wedge for an event, so that they can be distinguished without
+ * colour.
+ */
 function drawMarks(
   plot: uPlot,
   marks: readonly PlotMarker[],

@@ -17,7 +17,7 @@ interface RevisionsProps {
 
 const { revisions: texts } = strings;
 
-/** Compares any two revisions of a workload, and rolls back to one. */
+/** Shows the diff between two revisions of a workload, and offers a rollback. */
 export function Revisions({ app, revisions, nowMs }: RevisionsProps) {
   const [chosen, choose] = useState<{ readonly from?: number; readonly to?: number }>({});
   const { run, isBusy, failure } = useAction();

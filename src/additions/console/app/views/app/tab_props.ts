@@ -12,8 +12,8 @@ export interface AppTabProps {
   readonly nowMs: number;
   /** The app's events, newest first. */
   readonly events: readonly Observed<Event>[];
-  /** Newest first. */
+  /** The app's revisions, newest first. */
   readonly revisions: readonly Revision[];
-  /** All claims in the app's namespace. */
+  /** All PVCs in the app's namespace. */
   readonly claims: readonly Observed<PersistentVolumeClaim>[];
 }

@@ -15,7 +15,7 @@ export interface AppTab {
   readonly name: string;
   readonly title: string;
   readonly View: ComponentType<AppTabProps>;
-  /** Default: the tab is shown for every app. */
+  /** Whether the tab is shown for the app (default: always). */
   readonly appliesTo?: (app: App) => boolean;
 }
 

@@ -20,7 +20,8 @@ export function Why({ app, observation, canRollBack }: WhyProps) {
   const tail = useLogTail(app, observation.nowMs);
   const diagnosis = diagnose({ ...observation, lastLogLines: tail?.hasExited ? [tail] : [] });
   const [cause, ...others] = diagnosis.causes;
-  // Fall back to a removed container's lines from the history only for a crash. For other causes they would mislead.
+  // If there is no live log, use the last log lines that the event history saved, but only for a crash. For other
+  // causes those lines would be misleading.
   const lines = (tail ?? (cause?.id === "Crash" ? diagnosis.lastLogLines[0] : undefined))?.lines.join("\n");
   const box = useRef<HTMLPreElement>(null);
   useLayoutEffect(() => box.current?.scrollTo(0, box.current.scrollHeight), [lines]);

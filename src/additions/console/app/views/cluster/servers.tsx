@@ -24,7 +24,7 @@ interface ServersProps {
   readonly members: Polled<Members>;
 }
 
-/** The servers: each one's Raft role, its pods and its free capacity. */
+/** The Servers page, which shows each node's Raft role, pods and resource usage. */
 export function Servers({ cluster, members }: ServersProps) {
   const nodes = useNodes();
   const versions = versionsOf(nodes.items);
@@ -108,6 +108,7 @@ export function Servers({ cluster, members }: ServersProps) {
 interface PodsProps {
   readonly apps: readonly App[];
   readonly node: string;
+  /** The key of the app that the user has selected, here or in the traffic graph. */
   readonly chosen: string | undefined;
   readonly choose: (key: string | undefined) => void;
 }

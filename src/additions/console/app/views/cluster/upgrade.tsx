@@ -27,8 +27,8 @@ const start = (request: object) => read<Upgrade>(upgradePath, { method: "POST", 
 export function UpgradePage({ nowMs }: ViewProps) {
   const versions = versionsOf(useNodes().items);
   const { value, failure } = usePolled<UpgradeOverview>(upgradePath, 2000);
-  // Show the upgrade from the start request's response until a poll returns it, because the server may restart before
-  // the next poll.
+  // Until polling returns the new upgrade, display the response of the request that started it, because the server may
+  // restart before the next poll.
   const [started, setStarted] = useState<{ readonly upgrade: Upgrade; readonly replaces: string | undefined }>();
   const upgrade = started !== undefined && started.replaces === value?.upgrade?.id ? started.upgrade : value?.upgrade;
   const begin = async (request: object) => setStarted({ upgrade: await start(request), replaces: value?.upgrade?.id });

@@ -7,7 +7,8 @@ import { strings } from "./strings.ts";
 const text = strings.upgrade;
 
 /**
- * Computes the archive's checksum. Rejects if it differs from the pasted checksum, or from the one that `sums` lists.
+ * Computes and returns the archive's SHA-256 checksum. Throws if it differs from the pasted checksum, or from the
+ * checksum in the SHA256SUMS file `sums`.
  */
 export async function verifyArchive(archive: File, sums: File | undefined, pasted: string): Promise<string> {
   const { name, size } = archive;
@@ -33,7 +34,7 @@ function base64Of(blob: Blob): Promise<string> {
   });
 }
 
-/** Uploads the archives in chunks. Resolves to the fields of the request that starts the upgrade. */
+/** Uploads the archives in chunks. Returns the archive fields for the request that starts the upgrade. */
 export async function uploadArchives(
   archives: readonly { readonly file: File; readonly sha256: string }[],
   onProgress: (fraction: number) => void,

@@ -1,4 +1,7 @@
-/** One backup: its namespaces, and the volumes, files and objects of one of them. */
+/**
+ * The page for browsing one backup. It lists the backup's namespaces, and the volumes, files and objects of the
+ * selected namespace.
+ */
 import { useState } from "preact/hooks";
 import { formatBytes } from "../../../../../lib/byte_size.ts";
 import type { BackupContentsSummary, FileListing } from "../../../../wherry_api/storage/data_api.ts";
@@ -13,7 +16,7 @@ import { RestoreForm, type RestoreScope } from "./restore_form.tsx";
 import { strings } from "./strings.ts";
 
 const text = strings.browse;
-/** The HTTP status that means that the key is missing or wrong. */
+/** The HTTP status that the server returns if the backup's decryption key is missing or wrong. */
 const needsKey = 422;
 
 export function BackupPage({ backup }: { readonly backup: string }) {

@@ -1,7 +1,7 @@
 import type { ComponentChildren } from "preact";
 
 interface ChoiceProps {
-  /** The name of a radio group. Without it, this is a checkbox. */
+  /** The name of the radio group. If it is omitted, the input is a checkbox. */
   readonly group?: string;
   /** If undefined, the input is uncontrolled. */
   readonly checked?: boolean;

@@ -1,4 +1,7 @@
-/** The progress and the result of the backups, restores and undeletes that servers run. */
+/**
+ * Shows the progress and result of data jobs: the backups, restores and undeletes that a server runs. These are not
+ * Kubernetes Jobs.
+ */
 import { useEffect, useState } from "preact/hooks";
 import { ageOf } from "../../../../../lib/duration.ts";
 import { type DataJob, dataPath } from "../../../../wherry_api/storage/data_api.ts";
@@ -11,7 +14,7 @@ const text = strings.jobs;
 const tones = { running: "info", succeeded: "good", incomplete: "warning", failed: "bad", interrupted: "bad" } as const;
 const dayMs = 86_400_000;
 
-/** The jobs of `kinds`, newest first. Calls `finished` when one of them stops running. */
+/** Polls the jobs of the given kinds, newest first. Calls `finished` whenever a job stops running. */
 export function useJobs(kinds: readonly DataJob["kind"][], finished: () => void) {
   const [everyMs, setEveryMs] = useState(10_000);
   const { value, refresh } = usePolled<{ readonly items: readonly DataJob[] }>(`${dataPath}/jobs`, everyMs);

@@ -1,4 +1,7 @@
-/** Lets the user download a new private key, and enter it later. The key exists only in these components' state. */
+/**
+ * Lets the user download a new private key for backup encryption, and enter it later to read a backup. The browser
+ * holds the key only in component state.
+ */
 import { useState } from "preact/hooks";
 import type { ScheduleSummary } from "../../../../wherry_api/storage/data_api.ts";
 import { Card, Failure } from "../../components.tsx";
@@ -14,7 +17,7 @@ export interface NewKey {
   readonly identity: string;
   readonly recipient: string;
   readonly isDownloaded?: boolean;
-  /** Whether the user has confirmed that the key is stored. No schedule uses the key before that. */
+  /** Whether the user has confirmed that they saved the key. The backup schedule cannot use the key until then. */
   readonly isStored?: boolean;
 }
 

@@ -12,8 +12,8 @@ interface Result<T> {
 }
 
 /**
- * Reads with POST, because the request may contain a decryption key. The result is empty until the response to the
- * current request arrives.
+ * Fetches data with a POST request, because the request may contain a backup's decryption key, which must not be in a
+ * URL. The result is empty until the response to the latest request arrives.
  */
 export function useQuery<T>(route: string, request: object): Result<T> {
   const body = JSON.stringify(request);
@@ -31,7 +31,10 @@ export function useQuery<T>(route: string, request: object): Result<T> {
   return result.body === body ? result : {};
 }
 
-/** A backup, and the key that decrypts it unless the cluster has it. */
+/**
+ * A backup's name and its decryption key. The key is undefined if the user has not entered one, which works if the
+ * cluster stores the key.
+ */
 export interface BackupAccess {
   readonly backup: string;
   readonly key: string | undefined;

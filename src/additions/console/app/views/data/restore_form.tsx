@@ -110,7 +110,7 @@ export function RestoreForm({ access, scope, cancel }: RestoreFormProps) {
         )}
         {(["allowMixed", "allowSecondWriter", "allowNewUsers", "fromOtherCluster"] as const).map(
           (name) =>
-            // Offer an override only after an error has named its flag.
+            // Show the checkbox that overrides a safety check only after a server error has suggested its flag.
             (allowed[name] || failure?.message.includes(overrides[name])) && (
               <Choice key={name} checked={allowed[name]} set={() => setAllowed({ ...allowed, [name]: !allowed[name] })}>
                 {text[name]}

@@ -54,7 +54,8 @@ function ScheduleForm({ current: polled, hasVanished }: ScheduleFormProps) {
   const [values, setValues] = useState(initialValues(current));
   const [createDirectory, setCreateDirectory] = useState(false);
   const [volumes, setVolumes] = useState(current?.volumes ?? true);
-  // Undefined until the user clicks it, so that saving does not add this setting to a schedule of an earlier release.
+  // `bindMounts` stays undefined until the user clicks its checkbox, so that saving does not add the setting to a
+  // schedule that an earlier release created.
   const [bindMounts, setBindMounts] = useState<boolean>();
   const [acceptMissing, setAcceptMissing] = useState(false);
   const [key, setKey] = useState<NewKey>();
@@ -76,11 +77,14 @@ function ScheduleForm({ current: polled, hasVanished }: ScheduleFormProps) {
     if (!hasKey || (current !== undefined && !(await confirmAction(question)))) return;
     await change(async () => send("PUT", "backups/schedule", requestOf(await readSchedule())));
   };
-  /** The route replaces the whole schedule, so the fields that were not edited come from its latest version. */
+  /**
+   * Builds the save request. The API replaces the whole schedule, so unedited fields are taken from the latest stored
+   * version.
+   */
   const requestOf = (latest: ScheduleSummary | undefined) => {
     const merged = withEdits(initialValues(latest ?? current), initialValues(current), values);
-    // The fields of a destination are valid only together, and so are those of an interval. If the user edited one of a
-    // group, all come from the form.
+    // The destination fields are valid only as a set, and so are the interval fields. If the user edited any field of a
+    // set, take the whole set from the form.
     const valuesForGroup = (...keys: readonly (keyof typeof values)[]) =>
       keys.some((name) => values[name] !== initialValues(current)[name]) ? values : merged;
     const { type, path, url, endpoint, region, accessKeyId, secret } = valuesForGroup(...destinationFields);

@@ -59,8 +59,9 @@ export function ListState({ listing: { value, failure } }: { readonly listing: P
 
 interface VolumeTableProps {
   readonly volumes: readonly VolumeSummary[];
-  /** If omitted, the table has no App column. */
+  /** Returns the apps that use a volume. If omitted, the table has no App column. */
   readonly appsOf?: (volume: VolumeSummary) => readonly App[];
+  /** The text to show if there are no volumes. */
   readonly none: string;
   readonly nowMs: number;
 }

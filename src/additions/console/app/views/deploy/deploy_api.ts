@@ -31,7 +31,10 @@ export const inspectFiles = (request: DeployRequest) => query<Inspection>("inspe
 
 const idsOf = (preview: Preview | undefined) => preview?.hazards.map(({ id }) => id) ?? [];
 
-/** Previews as if the user had confirmed every hazard, so the remaining problems cannot be overridden. */
+/**
+ * Requests a preview as if the user had confirmed every hazard (a risk, such as data loss, that needs confirmation).
+ * Any problems that remain in the result cannot be overridden.
+ */
 async function previewConfirmed<T>(action: string, request: object, previewOf: (response: T) => Preview | undefined) {
   const response = await query<T>(action, request);
   const allow = idsOf(previewOf(response));
@@ -44,13 +47,16 @@ export const previewFiles = (request: DeployRequest) =>
 export const previewRemoval = (request: RemovalRequest) =>
   previewConfirmed<Preview>("preview-removal", request, (preview) => preview);
 
-/** The fields that bind a request to the preview that the user has confirmed. */
+/** Returns the request fields that tell the server which preview, and which of its hazards, the user has confirmed. */
 export const confirmationOf = (preview: Preview) => ({ digest: preview.digest, allow: idsOf(preview) });
 
 export const applyFiles = async (request: DeployRequest, onEvents: (events: readonly ApplyEvent[]) => void) =>
   followRun("apply", bodyOf(request), onEvents);
 
-/** The path of a project's saved files. The Secret's name has hyphens where the project's name has underscores. */
+/**
+ * Returns the API path of the Secret that stores a project's deployed files. Underscores in the project's name become
+ * hyphens.
+ */
 export const savedPath = (namespace: string, name: string) =>
   pathOf("v1", "secrets", namespace, savedFilesSecret(name.replaceAll("_", "-")));
 

@@ -26,8 +26,9 @@ const { file: texts } = strings;
 const typingPauseMs = 600;
 
 /**
- * The page #/deploy/file. #/deploy/file/NAMESPACE/NAME edits the files of an earlier deployment. If /redeploy follows,
- * the page starts with the preview, and the pods are replaced even if nothing has changed.
+ * The page #/deploy/file, which deploys a Compose file or manifests. With the suffix /NAMESPACE/NAME, it edits the
+ * files that an earlier deploy saved. With the further suffix /redeploy, it starts at the preview, and the pods are
+ * replaced even if nothing has changed.
  */
 export function DeployFile({ rest: [, savedNamespace = "", savedName, step], namespace, nowMs }: ViewProps) {
   const [saved, setSaved] = useState<FileForm>();
@@ -44,7 +45,7 @@ export function DeployFile({ rest: [, savedNamespace = "", savedName, step], nam
 
 interface FileFormProps {
   readonly initial: FileForm;
-  /** Set if the form edits saved files. */
+  /** Reads the latest saved files. Set only if the form edits the files of an earlier deploy. */
   readonly readSaved?: () => Promise<FileForm>;
   readonly isRedeploy?: boolean;
   readonly nowMs: number;
@@ -162,7 +163,9 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, filter }: FileFor
   );
 }
 
-/** Whether the saved files differ from what runs. It is checked each time that `readSaved` becomes defined. */
+/**
+ * Whether the saved files differ from the objects in the cluster. The check runs each time `readSaved` becomes defined.
+ */
 function useIsOutdated(readSaved: (() => Promise<FileForm>) | undefined): boolean {
   const [isOutdated, setOutdated] = useState(false);
   useEffect(() => {
@@ -176,7 +179,10 @@ function useIsOutdated(readSaved: (() => Promise<FileForm>) | undefined): boolea
   return isOutdated;
 }
 
-/** Requests the project's required variables and files when typing pauses, with one request at a time. */
+/**
+ * Asks the server which variables and files the project needs. Sends a request when typing pauses, and only one at a
+ * time.
+ */
 function useInspection(form: FileForm) {
   const [inspection, setInspection] = useState<Inspection>();
   const queue = useRef<Promise<unknown>>(Promise.resolve());

@@ -4,7 +4,10 @@ import { strings } from "./strings.ts";
 
 type Hazards = readonly Omit<Hazard, "kind">[];
 
-/** A checkbox for each hazard. The browser does not submit the enclosing form until all of them are checked. */
+/**
+ * Shows a checkbox for each hazard, which is a risk such as data loss that the user must confirm. The browser does not
+ * submit the enclosing form until all are checked.
+ */
 export function HazardChoices({ hazards }: { readonly hazards: Hazards }) {
   if (hazards.length === 0) return null;
   return (

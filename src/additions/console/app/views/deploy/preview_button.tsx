@@ -7,11 +7,11 @@ import { strings } from "./strings.ts";
 interface PreviewButtonProps {
   readonly action: RunningAction;
   readonly problems: readonly string[];
-  /** Shown after a problem. */
+  /** Renders additional content after each problem, such as a button. */
   readonly extra?: (problem: string) => ComponentChildren;
 }
 
-/** The end of a form: the problems of its last preview, and its submit button. */
+/** The footer of a deploy form: the problems from the last preview, and the Preview button. */
 export function PreviewButton({ action, problems, extra }: PreviewButtonProps) {
   return (
     <>

@@ -13,7 +13,7 @@ import { strings } from "./strings.ts";
 interface ProgressProps {
   readonly preview: Preview;
   readonly events: readonly ApplyEvent[];
-  /** A new preview of what is left to apply. It is set only if the run's result is unknown. */
+  /** A new preview of the changes that are still to be applied. Set only if the result of the deploy is unknown. */
   readonly remaining: Preview | undefined;
   readonly isRunning: boolean;
   readonly nowMs: number;

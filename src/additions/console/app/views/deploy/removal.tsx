@@ -1,4 +1,7 @@
-/** Deletes apps and projects. The server decides what that removes, as it does for `wherry compose down`. */
+/**
+ * The dialog for deleting an app or a project. The server decides which objects to delete, as for `wherry compose
+ * down`.
+ */
 import { useState } from "preact/hooks";
 import type { RemovalRequest } from "../../../../deploy/plan/plan.ts";
 import type { Preview } from "../../../../deploy/preview.ts";
@@ -17,7 +20,7 @@ interface Removal {
   readonly subject: "app" | "project";
   readonly name: string;
   readonly request: RemovalRequest;
-  /** The tools that would create the apps again. */
+  /** The Git source or Helm release that would re-create the apps, if any. */
   readonly source?: string | undefined;
   readonly helm?: string | undefined;
   readonly domains: readonly string[];
@@ -39,7 +42,7 @@ async function previewOption(baseRequest: RemovalRequest, volumes: boolean): Pro
 export async function confirmAndRemove(removal: Removal): Promise<void> {
   const { subject, name, request } = removal;
   const keepVolumes = await previewOption(request, false);
-  // A user who may not delete claims can still delete the app.
+  // If the preview with volumes fails, for example because the user may not delete PVCs, offer to delete only the app.
   const trashVolumes = await previewOption(request, true).catch(() => keepVolumes);
   let chosen = trashVolumes;
   const text = <Effects {...removal} keeping={keepVolumes} trashing={trashVolumes} choose={(one) => (chosen = one)} />;

@@ -10,14 +10,16 @@ import { Progress } from "./progress.tsx";
 import { outcomeOf } from "./run_stream.ts";
 import { strings } from "./strings.ts";
 
-/** A request and its preview. The preview may have hazards, but no other problems. */
+/** A deploy request and its preview. The preview may list hazards (risks that the user must confirm), but no errors. */
 export interface Plan {
   readonly request: DeployRequest;
   readonly preview: Preview;
 }
 
 interface ReviewProps extends Plan {
-  /** The request is based on saved files that differ from what runs. */
+  /**
+   * True if the request is based on saved files that differ from the cluster, so deploying would revert those changes.
+   */
   readonly reverts?: boolean;
   readonly nowMs: number;
   readonly back: () => void;
@@ -42,7 +44,7 @@ export function Review({ request, preview, reverts, nowMs, back }: ReviewProps) 
   const [remaining, setRemaining] = useState<Preview>();
   const { run, isBusy, failure } = useAction();
   const top = useRef<HTMLDivElement>(null);
-  // Move the focus to the top, because the button that had it is gone.
+  // Move the keyboard focus to the top, because the button that was focused is no longer on the page.
   useEffect(() => {
     top.current?.focus({ preventScroll: true });
     scrollTo(0, 0);
@@ -55,7 +57,8 @@ export function Review({ request, preview, reverts, nowMs, back }: ReviewProps) 
     setEvents([]);
     const hasStarted = await run(async () => {
       const all = await applyFiles({ ...request, ...confirmationOf(preview) }, setEvents);
-      // The server has lost the run, so only the cluster's state shows how far it got.
+      // The server reported no result, for example because it restarted. Preview again to find out what is left to
+      // apply.
       if (outcomeOf(all) === undefined) setRemaining((await previewFiles(request).catch(() => undefined))?.preview);
     });
     if (!hasStarted) setEvents(undefined);

@@ -1,7 +1,7 @@
 /**
- * Starts an apply, a removal, a stop or a start, and follows it to its end. Chromium aborts every request when an
- * address of its host changes, which happens on a node whenever a pod starts. The run therefore has an ID, and the page
- * reconnects to it.
+ * Starts a run (a server-side apply, removal, stop or start operation) and streams its events until it ends. Chromium
+ * aborts all requests when its host's IP addresses change, which happens on a node whenever a pod starts. Each run
+ * therefore has an ID, which the page uses to reconnect.
  */
 import { type ApplyEvent, deployPath, runParameter } from "../../../../deploy/route/protocol.ts";
 import { ApiFailure, call } from "../../api.ts";
@@ -13,8 +13,9 @@ const retryMs = 1000;
 const maxRetries = 300;
 
 /**
- * Passes all events so far to `onEvents`, and resolves with them. They lack "done" only if the server has restarted, or
- * stays unreachable for minutes. Rejects if the server rejects the run.
+ * Starts the run. Calls `onEvents` with all events so far whenever one arrives, and returns the final list. The list
+ * ends with a "done" event, unless the server restarted or was unreachable for minutes. Throws if the server rejects
+ * the run.
  */
 export async function followRun(
   action: "apply" | "remove" | "stop" | "start",

@@ -39,7 +39,7 @@ export function Variables({ variables, values, set }: VariablesProps) {
             <Field key={variable.name} label={variable.name} hint={hintOf(variable)}>
               <input
                 {...literal}
-                // A password manager must not fill in the console's own token.
+                // "new-password" keeps a password manager from filling in the user's console sign-in token.
                 {...(isSecretName(variable.name) && !isRevealed
                   ? { type: "password", autocomplete: "new-password" }
                   : {})}

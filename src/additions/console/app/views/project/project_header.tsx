@@ -25,11 +25,14 @@ interface ProjectHeaderProps {
   readonly cronJobs: ClusterObjects["cronJobs"];
   readonly sources: readonly Source[];
   readonly saved: SavedFiles | undefined;
-  /** False until the project's origin is known, because the actions depend on it. */
+  /** False until it is known how the project was deployed, because the available actions depend on that. */
   readonly isReady: boolean;
 }
 
-/** Changes each app in turn, and continues after a failure. Rejects with all failures at the end. */
+/**
+ * Applies `change` to each app in turn, and continues after a failure. At the end, throws one error that lists all
+ * failures.
+ */
 async function forEachApp(apps: readonly App[], change: (app: App) => Promise<unknown>): Promise<void> {
   const failures: string[] = [];
   for (const app of apps) await change(app).catch((error: Error) => failures.push(`${app.name}: ${error.message}`));
@@ -58,7 +61,7 @@ export function ProjectHeader({ project, exactName, cronJobs, sources, saved, is
     if (shouldStop && !(await confirmAction(question))) return;
     if (exactName === undefined)
       return forEachApp(stoppable, (app) => updateWorkload(app, (latest) => stopPatch(latest, shouldStop)));
-    // Let the server stop or start a Compose project, because it follows the order of `depends_on`.
+    // Let the server stop or start a Compose project, because the server follows the `depends_on` order.
     const send = (allow?: readonly string[]) =>
       followRun(shouldStop ? "stop" : "start", JSON.stringify({ namespace, project: exactName, allow }));
     setNotes([]);

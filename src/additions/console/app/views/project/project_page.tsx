@@ -46,7 +46,8 @@ function ProjectView({ project, cluster, nowMs }: ProjectProps & Pick<ViewProps,
   const origins = useOrigins(namespace);
   const appOrigins = apps.map((app) => originOf(origins, app));
   const sources = [...new Set(appOrigins.flatMap(({ source }) => source ?? []))];
-  // A namespace or a label may group the apps of several deployments. The project then has no single record to edit.
+  // Each deploy stores a record of the objects it applied. A project that is grouped by namespace or label may span
+  // several records, and then has no single set of files to edit.
   const [record, otherRecord] = new Set(appOrigins.flatMap((origin) => origin.record ?? []));
   const id = otherRecord ? undefined : record?.id;
   const isCompose = project.origin === "compose";
@@ -128,7 +129,7 @@ function TabLinks({ title, apps, tab }: TabLinksProps) {
 function Volumes({ project: { namespace, name, apps }, nowMs }: ProjectProps) {
   const listing = useVolumes(namespace);
   const claims = useLive<Observed<PersistentVolumeClaim>>(pathOf("v1", "persistentvolumeclaims", namespace)).items;
-  // Include all claims with the project's label, because the volume of a removed service still has data.
+  // Include all PVCs with the project's label, because the volume of a removed service still holds data.
   const projectClaims = claims.filter(({ metadata }) => metadata.labels?.[composeProjectLabel] === name);
   const volumes = listing.value?.items.filter(
     (volume) =>

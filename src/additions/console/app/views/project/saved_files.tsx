@@ -1,4 +1,7 @@
-/** What the deploy route has saved about a project: its variables, and its last deployments with their logs. */
+/**
+ * Reads the data that the server saves when a project is deployed: its variables, and its recent deploys with their
+ * logs.
+ */
 import {
   type PastDeployment,
   savedFilesLabel,
@@ -25,8 +28,8 @@ export interface SavedFiles {
 type SavedSecret = Store & { readonly metadata: { readonly labels?: Readonly<Record<string, string>> } };
 
 /**
- * Finds the deployment of apps that have no record because an earlier release applied them. Their saved files list
- * them.
+ * Finds the name under which a project's files were saved, for apps that an earlier release deployed without a
+ * deployment record. It searches the object lists in the saved-files Secrets for these apps.
  */
 export function useUnrecordedId({ namespace, apps }: Project, isUsed: boolean) {
   const path = isUsed ? `${pathOf("v1", "secrets", namespace)}?labelSelector=${savedFilesLabel}` : undefined;

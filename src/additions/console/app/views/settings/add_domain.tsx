@@ -24,7 +24,7 @@ interface Draft {
   /** Undefined until the user has typed a port. */
   readonly port?: string;
   readonly issuer: keyof typeof texts.issuers;
-  /** Empty if the certificate is pasted. */
+  /** The name of an existing TLS Secret. Empty if the user pastes a certificate instead. */
   readonly secretName: string;
   readonly chain: string;
   readonly key: string;

@@ -18,7 +18,9 @@ import { Variables } from "./variables.tsx";
 
 const { environment: texts } = strings;
 
-/** The key keeps one app's unsaved changes from being applied to the next app. */
+/**
+ * An app's Environment tab. The `key` prop resets its state, so that unsaved changes do not carry over to another app.
+ */
 export const EnvironmentTab = ({ app }: AppTabProps) => <Environment key={app.uid} app={app} />;
 
 function Environment({ app }: { readonly app: App }) {

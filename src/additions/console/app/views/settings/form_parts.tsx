@@ -1,4 +1,4 @@
-/** The parts that the forms for variables, keys and containers share. */
+/** Components that are shared by the forms for environment variables, Secret and ConfigMap keys, and containers. */
 import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { Failure } from "../../components.tsx";
@@ -17,11 +17,11 @@ interface ValueRowProps {
   readonly name: string;
   readonly note?: ComponentChildren;
   readonly value: string | undefined;
-  /** Shown in place of a value of undefined. */
+  /** The text to show if `value` is undefined. */
   readonly placeholder?: string;
   readonly isMasked: boolean;
   readonly state: keyof typeof texts.states | undefined;
-  /** Each of these is undefined if the action is not possible. */
+  /** `change` and `remove` are undefined if the action is not available. */
   readonly change: ((value: string) => void) | undefined;
   readonly remove: (() => void) | undefined;
   readonly undo: () => void;
@@ -85,9 +85,7 @@ export function ValueRow({ name, note, value, placeholder, isMasked, state, chan
 
 interface AddRowProps {
   readonly problemOf: (name: string) => string | undefined;
-  /**
-   * If set, the form has a "Secret" checkbox. This function decides whether it is checked, until the user changes it.
-   */
+  /** If set, the form has a "Secret" checkbox. This function provides its default state. */
   readonly suggestsSecret?: (name: string, value: string) => boolean;
   readonly add: (name: string, value: string, isSecret: boolean) => void;
 }
@@ -155,7 +153,7 @@ interface SaveBarProps {
   readonly children?: ComponentChildren;
 }
 
-/** Stays in view while there are unsaved changes. */
+/** A bar with Save and Discard buttons, which stays visible while there are unsaved changes. */
 export function SaveBar({ count, verb, action, outcome, isValid = true, save, discard, children }: SaveBarProps) {
   const hasChanges = count > 0;
   useEffect(() => {

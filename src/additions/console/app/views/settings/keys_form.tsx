@@ -31,12 +31,12 @@ export interface KeysFormProps extends StoreName {
 }
 
 interface Draft {
-  /** The object when the user began to edit it. */
+  /** The object as it was when the user began editing. */
   readonly base: Store;
   readonly edits: ReadonlyMap<string, string | undefined>;
 }
 
-/** Changes the keys of a Secret or a ConfigMap in place. */
+/** A form that edits the keys of a Secret or a ConfigMap in place. */
 export function KeysForm({ kind, name, namespace, app }: KeysFormProps) {
   const path = pathOf("v1", pluralOf(kind), namespace, name);
   const { value: latest, failure, refresh } = usePolled<Store>(withoutQuorum(path), 10_000);

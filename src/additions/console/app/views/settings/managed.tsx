@@ -13,7 +13,7 @@ export interface Managers {
   readonly project: string | undefined;
 }
 
-/** The tools that can overwrite a change to the app. */
+/** Returns the Git source, Helm release and Compose project that manage the app. Each can overwrite manual changes. */
 export function useManagers(app: App): Managers {
   const { metadata } = app;
   const { source } = originOf(useOrigins(app.namespace), app);

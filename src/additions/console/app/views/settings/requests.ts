@@ -1,4 +1,7 @@
-/** The writes behind the forms. Each is made with the user's rights, and names the user as its field manager. */
+/**
+ * The write requests of the settings forms. Each runs with the user's permissions, and names the user as its field
+ * manager.
+ */
 import { ApiFailure, applyChange, read } from "../../api.ts";
 import { changeOf, type Resource, resourceOf } from "../../model/actions.ts";
 import type { App } from "../../model/apps.ts";
@@ -16,7 +19,7 @@ export function workloadPath({ typeName, namespace, name }: App): string {
 export const mergePatch = (path: string, body: unknown) =>
   applyChange({ method: "PATCH", path, contentType: "application/merge-patch+json", body });
 
-/** Repeats `write` if the object changed between its read and its write. A status update is enough to cause that. */
+/** Retries a read-modify-write function after a 409 Conflict. Even a status update can cause such a conflict. */
 export async function retryOnConflict<T>(write: () => Promise<T>): Promise<T> {
   for (let attempt = 1; ; attempt++) {
     try {
@@ -33,7 +36,10 @@ export async function readWorkload(app: App): Promise<Workload> {
   return workload;
 }
 
-/** Patches the workload, with a precondition on the version that `patchOf` was given. Retries on a conflict. */
+/**
+ * Reads the workload and applies the patch that `patchOf` builds from it, with a resourceVersion precondition. Retries
+ * on a conflict.
+ */
 export function updateWorkload(app: App, patchOf: (latest: Workload) => Patch): Promise<void> {
   return retryOnConflict(async () => {
     const latest = await readWorkload(app);

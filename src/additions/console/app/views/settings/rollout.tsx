@@ -26,8 +26,8 @@ interface Rollout {
 }
 
 /**
- * Confirms and applies the change. Resolves with when it takes effect (see `rolloutOf`), or undefined if the user
- * cancels.
+ * Asks for confirmation if needed, and applies the change. Returns a value that says when the change takes effect, such
+ * as "now" or "nextStart", or undefined if the user cancels.
  */
 export async function rollOut(app: App, { patch, objects = [], question, before }: Rollout) {
   const workload = await readWorkload(app);
@@ -66,13 +66,13 @@ export async function rollOut(app: App, { patch, objects = [], question, before 
 }
 
 export function restartPatch(app: App): Patch {
-  // The cast is safe, because a restart is a merge patch of the spec.
+  // Safe cast: a restart is a merge patch of the spec.
   return changeOf({ verb: "restart", at: new Date().toISOString() }, resourceOf(app.typeName), app).body as Patch;
 }
 
 const maxWarnings = 5;
 
-/** Resolves with false if more replicas would endanger data, and the user cancels. */
+/** Asks for confirmation if adding replicas would endanger data. Returns false if the user cancels. */
 export async function confirmScale({ group, plural }: Resource, targets: readonly Target[], replicas: number) {
   if (replicas <= 1) return true;
   const warnings: string[] = [];

@@ -3,7 +3,10 @@ import { type ApiFailure, read } from "../../api.ts";
 import { pathOf, withoutQuorum } from "../../model/paths.ts";
 import { pluralOf, type Store, type StoreName } from "../../model/settings/entries.ts";
 
-/** Reads each object by name, because a user may have access to some Secrets and not to their list. */
+/**
+ * Loads the named Secrets and ConfigMaps ("stores"). Each is read by name, because a user may be allowed to get a
+ * Secret but not to list Secrets.
+ */
 export function useStores(namespace: string, names: readonly StoreName[]) {
   const pathOfStore = ({ kind, name }: StoreName) => pathOf("v1", pluralOf(kind), namespace, name);
   const paths = [...new Set(names.map(pathOfStore))];

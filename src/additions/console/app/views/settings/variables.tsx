@@ -30,7 +30,8 @@ export function Variables({ app, container, title, variables, edits, setEdits }:
     const variable = current(name);
     const others = before.filter((one) => one.name !== name);
     if (value !== undefined && value === variable?.value) return others;
-    // Keep the earlier edit, because it has the original value that reveals a concurrent change.
+    // Update the existing edit instead of replacing it, because it holds the original entry, which is needed to detect
+    // a concurrent change.
     const earlier = before.find((one) => one.name === name);
     if (earlier !== undefined) return before.map((one) => (one === earlier ? { ...one, value } : one));
     const kind = variable?.kind ?? (isSecret ? "Secret" : "plain");
@@ -120,7 +121,8 @@ function PasteForm({ paste }: { readonly paste: (values: Readonly<Record<string,
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
     void run(async () => {
-      // Compose would substitute an empty string, and so silently shorten a password with a dollar sign.
+      // Reject undefined variables. Compose would substitute an empty string, which would silently truncate a password
+      // that contains a dollar sign.
       const unset = (name: string) => {
         throw new Error(texts.unset(name));
       };

@@ -7,7 +7,10 @@ import { saveSource } from "./source_api.ts";
 import { SourceFields, useSourceForm } from "./source_fields.tsx";
 import { strings } from "./strings.ts";
 
-/** `namespace` is the console's namespace filter. Manifests that name no namespace go there. */
+/**
+ * The form for adding a Git source. `namespace` is the console's namespace filter, and the default for manifests
+ * without a namespace.
+ */
 export function AddSource({ namespace }: { readonly namespace: string | undefined }) {
   const text = strings.form;
   const form = useSourceForm(emptyForm);

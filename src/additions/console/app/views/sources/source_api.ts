@@ -10,7 +10,10 @@ export function requestSource(method: string, path: readonly string[], body: obj
   return read<Source>(sourcePath(...path), { method, body: JSON.stringify(body) });
 }
 
-/** Adds or changes a source. If the change has hazards, the user must confirm them. Undefined if the user declines. */
+/**
+ * Adds or changes a Git source. If the server reports hazards (risks such as data loss), asks the user to confirm them.
+ * Returns undefined if the user declines.
+ */
 export async function saveSource(method: string, path: readonly string[], body: object): Promise<Source | undefined> {
   try {
     return await requestSource(method, path, body);

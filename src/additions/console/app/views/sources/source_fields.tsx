@@ -1,4 +1,4 @@
-/** The fields that the form for a new source and a source's settings share. */
+/** The form fields for a Git source, shared by the "add" form and the settings form. */
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import type { Source } from "../../../../sources/source.ts";
@@ -13,7 +13,7 @@ export function useSourceForm(stored: SourceForm) {
   const [edits, setEdits] = useState<Partial<SourceForm>>({});
   const values = { ...stored, ...edits };
   const set = (change: Partial<SourceForm>) => setEdits((before) => ({ ...before, ...change }));
-  /** The properties of the input for one value. */
+  /** Returns the props for the input that edits `key`. */
   const input = (key: TextKey) =>
     ({
       value: values[key],

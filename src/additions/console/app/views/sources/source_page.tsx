@@ -17,7 +17,7 @@ import { SourceFields, useSourceForm } from "./source_fields.tsx";
 import { ago, CommitLine, Commits, StateBadge, StateNotice } from "./source_parts.tsx";
 import { strings } from "./strings.ts";
 
-/** #/sources/NAME, or #/sources/NAME/edit with the settings open. */
+/** The page of one Git source, at #/sources/NAME. The suffix /edit opens its settings. */
 export function SourcePage({ rest: [name = "", step], cluster, nowMs }: ViewProps) {
   const { value: source, failure, refresh } = usePolled<Source>(sourcePath(name), 1500);
   const action = useAction();
@@ -191,8 +191,8 @@ function TextList({ items }: { readonly items: readonly string[] }) {
 }
 
 /**
- * Asks the user to take over a source that runs as another user. Returns the request's `takeOver` field, or undefined
- * if the user declines.
+ * A source deploys with the permissions of one user. If that is not the current user, asks whether to switch it to the
+ * current user. Returns the request's `takeOver` field, or undefined if the user declines.
  */
 async function confirmTakeOver({ user }: Source): Promise<{ readonly takeOver: boolean } | undefined> {
   const takeOver = (await whoAmI()) !== user;

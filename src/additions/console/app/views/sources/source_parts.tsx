@@ -22,7 +22,7 @@ export function StateBadge({ source }: { readonly source: Parameters<typeof stat
   return <Badge tone={tones[stateText(source)]}>{stateText(source)}</Badge>;
 }
 
-/** The source with its state and its deployed commit. */
+/** One line with a Git source's name, state and deployed commit. */
 export function SourceLine({ source }: { readonly source: Source }) {
   const { name, spec, status } = source;
   return (
@@ -94,8 +94,7 @@ export function CommitLine({ commit }: { readonly commit: Commit }) {
 }
 
 /**
- * Formats how long ago a time was. The age is never negative, although the server's clock may be ahead of the
- * browser's.
+ * Formats a timestamp as an age. The age is clamped to zero, because the server's clock may be ahead of the browser's.
  */
 export function ago(time: string | undefined, nowMs: number): string {
   return time === undefined ? strings.never : strings.ago(ageOf(time, Math.max(nowMs, Date.parse(time))));
