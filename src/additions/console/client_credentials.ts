@@ -1,4 +1,4 @@
-/** How the console authenticates to an OIDC issuer's token endpoint (RFC 6749, 2.3.1). Pure. */
+/** How the console authenticates to an OIDC issuer's token endpoint (RFC 6749, 2.3.1). The functions here are pure. */
 
 interface OAuthClient {
   readonly clientId: string;

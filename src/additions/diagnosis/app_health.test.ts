@@ -79,7 +79,7 @@ const job = (type: string, minutesAgo: number) => ({
 
 /** A healthy Deployment with one pod and a Service, with the given overrides. */
 function cluster(overrides: object) {
-  // The cast is safe, because no other fields are read.
+  // Safe cast: no other fields are read.
   const objects = {
     ...{ statefulSets: [], daemonSets: [], jobs: [], cronJobs: [], ingresses: [] },
     deployments: deployment(1),
@@ -92,7 +92,7 @@ function cluster(overrides: object) {
   return { objects, apps, findings: healthFindings(apps, objects, nowMs) };
 }
 
-/** The old pod is ready, and no new pod is. */
+/** Builds a Deployment in the middle of a rollout: the old pod is ready, and no new pod is ready yet. */
 const midRollout = (condition: object, spec: object = {}) => ({
   deployments: [
     {
@@ -281,7 +281,7 @@ describe("the findings and the diagnosis agree about an app's health", () => {
     });
 });
 
-test("the AppUnreachable alert fires only if the app's pods are ready, because other alerts cover the rest", () => {
+test("the AppUnreachable alert fires only if the app's pods are ready", () => {
   const alerts = (given: object) => readyAppFindings(cluster(given).apps).map(({ id, severity }) => [id, severity]);
   const wrongPort = { ingresses: [ingress({}, 81)] };
   const failedRenewal = { ingresses: withTls, events: [event("CertificateFailed", 1)], tlsSecrets: issued };
@@ -302,7 +302,7 @@ test("an alert fires if a new version does not start, although the old pods are 
   expect(alerts(midRollout({}))).toEqual([]);
 });
 
-test("an app stays healthy if a Service with its name selects another app", () => {
+test("an app stays healthy if a Service of the same name selects another app", () => {
   const green = pod({}, { name: "green", uid: "green", labels: { app: "green" }, ownerReferences: [] });
   const { findings } = cluster({ pods: [pod(), green], services: [service({ selector: { app: "green" } })] });
   expect(findings).toEqual([]);
@@ -318,7 +318,7 @@ test.each([
   [5, {}, "degraded"],
   [0, {}, "starting"],
   [5, { suspend: true }, "stopped"],
-])("a Job without pods after %d minutes, with %j, is %s", (minutes, spec, state) => {
+])("a %d-minute-old Job with no pods and the spec %j is %s", (minutes, spec, state) => {
   const jobs = [
     { metadata: meta("web", { creationTimestamp: timeAgo(minutes) }), spec: { template, ...spec }, status: {} },
   ];

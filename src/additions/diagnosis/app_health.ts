@@ -1,4 +1,7 @@
-/** The one definition of an app's health, used by `why`, `doctor`, `status` and the console. Pure. See DESIGN.md. */
+/**
+ * Computes an app's health. `wherry why`, `wherry doctor`, `wherry status` and the web console all use this definition.
+ * See DESIGN.md. The functions here are pure.
+ */
 import type { Job } from "../../kinds/batch/job.ts";
 import { podSummary } from "../../kinds/core/pod/columns.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
@@ -39,11 +42,14 @@ export interface Health {
   readonly state: HealthState;
   readonly ready: number;
   readonly wanted: number;
-  /** Why the app is degraded, down or failed. It never quotes logs, probes or settings, which may hold secrets. */
+  /**
+   * Why the app is degraded, down or failed. The text never quotes logs, probe output or configuration, which may
+   * contain secrets.
+   */
   readonly reason: string | undefined;
   /** The app's pods, except for failed ones that a later pod or Job has superseded. */
   readonly pods: readonly Observed<Pod>[];
-  /** Those of `pods` that are failing, and not just starting. */
+  /** The subset of `pods` that are failing rather than just starting. */
   readonly failingPods: readonly Observed<Pod>[];
   /** The problems that prevent clients from reaching the pods. */
   readonly unreachable: readonly Cause[];
@@ -100,12 +106,14 @@ export function appHealth(input: HealthInput): Health {
   }
   if (wanted === 0) return result(finished > 0 || job !== undefined ? "completed" : "stopped");
 
-  // A new workload has no pods yet, and the Recreate strategy creates them only when the old ones are gone.
+  // Missing pods are expected for a short time: a new workload has none yet, and the Recreate strategy creates new pods
+  // only after the old pods are gone.
   const awaitsPods =
     isWithinGrace(input.createdAt, nowMs) ||
     input.pods.some(({ metadata }) => isWithinGrace(metadata.deletionTimestamp, nowMs));
   const hasPodProblem = cause !== undefined || (active.length < wanted && !awaitsPods && unhealthy.length === 0);
-  // A pod that an operator manages may be one of several. The others may still serve, so it is only degraded.
+  // A pod that a custom controller owns may have sibling pods that still serve, so its failure counts as degraded, not
+  // down.
   const isOperatorPod =
     kind === "Pod" && input.pods.some(({ metadata }) => metadata.ownerReferences?.some(isController));
   const isRunning = ({ status }: Observed<Pod>) => status.containerStatuses?.every(({ state }) => state?.running);
@@ -138,8 +146,8 @@ function failedMs(pod: Observed<Pod>): number {
 }
 
 /**
- * The start-up time allowed while a startup probe is pending. The probe's own threshold is not used, because it may be
- * huge.
+ * How long a container counts as starting while its startup probe has not passed. The probe's own failure threshold is
+ * not used, because it may be very large.
  */
 const slowStartMs = 10 * 60_000;
 
@@ -164,14 +172,20 @@ function podProblem(pod: Observed<Pod>): string {
 
 const firstPodMs = 60_000;
 
-/** Whether the Job should have a pod, but has none. No Job condition reports that the API server rejects its pods. */
+/**
+ * Whether the Job should have a pod but has none. This detects pods that the API server rejects, which no Job condition
+ * reports.
+ */
 function hasNoPodYet({ spec, status }: Observed<Job>): boolean {
   const isHeld = spec.suspend === true || spec.parallelism === 0 || spec.managedBy !== undefined;
   const hasEnded = status.conditions?.some(({ status }) => status === "True");
   return !isHeld && !hasEnded && !status.active && !status.succeeded && !status.failed;
 }
 
-/** The newest finished Job, because a successful run supersedes earlier failures. */
+/**
+ * Returns the end time and any failure of the newest finished Job. Only that Job counts, because a successful run
+ * supersedes earlier failures.
+ */
 function lastEndedJob(jobs: readonly Observed<Job>[]) {
   for (const job of jobs.toSorted((a, b) => createdMs(b) - createdMs(a))) {
     const end = job.status.conditions?.find(

@@ -1,4 +1,7 @@
-/** Groups each workload with its pods, Services and Ingresses into an app, and determines its health. Pure. */
+/**
+ * Groups each workload with its pods, Services and Ingresses into an app, and determines its health. The functions here
+ * are pure.
+ */
 import type { DaemonSet } from "../../kinds/apps/daemon_set.ts";
 import type { Deployment } from "../../kinds/apps/deployment.ts";
 import type { ReplicaSet } from "../../kinds/apps/replica_set.ts";
@@ -47,7 +50,7 @@ export interface ClusterApp {
   /** Undefined for kinds without a replica count, such as DaemonSets and Jobs. */
   readonly replicas: number | undefined;
   readonly pods: readonly Observed<Pod>[];
-  /** The names of its ReplicaSets and Jobs. */
+  /** The names of the app's ReplicaSets and Jobs. */
   readonly parts: readonly string[];
   readonly jobs: readonly Observed<Job>[];
   readonly services: readonly Observed<Service>[];
@@ -168,12 +171,12 @@ function workloadsOf(objects: ClusterObjects): Workload[] {
       replicas: 0,
     })),
     ...objects.jobs.map(({ metadata, spec }) => ({ kind: "Job", metadata, template: spec.template })),
-    // Image-pull pods are skipped, because the deploy that created them reports their failures.
+    // Skip the temporary pods that only pre-pull an image, because the deploy that created them reports their failures.
     ...objects.pods
       .filter(({ metadata }) => metadata.labels?.[imagePullLabel] === undefined)
       .map(({ metadata, spec }) => ({ kind: "Pod", metadata, template: { metadata, spec } })),
   ];
 }
 
-/** Names are ASCII, so no locale needs to be loaded. */
+/** Compares names by code unit. Names are ASCII, so this avoids the cost of loading a locale. */
 const compareNames = (a: string, b: string) => Number(a > b) - Number(a < b);

@@ -10,10 +10,10 @@ const service = {
   metadata: { namespace: "shop", name: "web" },
   spec: { selector: { app: "web" }, ports: [{ port: 80, targetPort: 8080 }] },
 };
-// The cast is safe, because no other fields are read.
+// Safe cast: no other fields are read.
 const routes = { pods: [pod("other"), pod("shop")], services: [service], ingresses: [] } as unknown as Routes;
 
-test("a closed target port is found in the Service's namespace, and is probed at most once a minute", async () => {
+test("finds a closed target port and caches the result for a minute", async () => {
   const probed: string[] = [];
   let nowMs = 0;
   const prober: Prober = {

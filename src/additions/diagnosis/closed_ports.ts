@@ -1,4 +1,7 @@
-/** Decides which ports of which pods to probe. The CLI and the console each provide the probe. */
+/**
+ * Finds Service target ports on which no pod is listening. The CLI and the web console each supply their own probe
+ * function.
+ */
 
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Service } from "../../kinds/core/service.ts";
@@ -14,7 +17,10 @@ export type ProbeCache = Map<string, { readonly atMs: number; readonly isClosed:
 
 const cachedMs = 60_000;
 const concurrentServices = 16;
-/** No more probes are started after this time, so that a large cluster does not delay the result. */
+/**
+ * The time budget for all probes. No probe starts after it is used up, so that a large cluster does not delay the
+ * result.
+ */
 const budgetMs = 10_000;
 
 export interface Routes {
@@ -30,8 +36,9 @@ export interface Prober {
 }
 
 /**
- * Probes each Service's target ports on one ready pod. If a port is closed, also probes the declared container ports.
- * A port that cannot be probed counts as open.
+ * Probes each Service's target ports on one ready pod, and returns the closed ports. If a target port is closed, the
+ * pod's other declared ports are probed too, so that the diagnosis can suggest an open one. A port that cannot be
+ * probed counts as open.
  */
 export async function probeTargetPorts(
   { pods, services, ingresses }: Routes,

@@ -1,4 +1,7 @@
-/** Ingresses that return 503 because their access control cannot be enforced, for `doctor` and `why`. */
+/**
+ * Reports "closed" Ingresses for `wherry doctor` and `wherry why`. An Ingress is closed (it returns 503) if Wherry
+ * cannot enforce its access-control annotations.
+ */
 import { command } from "./command_text.ts";
 import type { Cause } from "./diagnosis.ts";
 import type { Finding } from "./finding.ts";

@@ -11,6 +11,7 @@ export function quoted(arg: string): string {
   return /^[\w@%+=:,./-]+$/.test(arg) ? arg : `'${arg.replaceAll("'", "'\\''")}'`;
 }
 
+/** Formats an object as a command argument, such as "deployment/web". */
 export function target({ typeName, name }: Pick<Subject, "typeName" | "name">): string {
   return `${typeName}/${name}`;
 }

@@ -11,15 +11,16 @@ export interface Diagnosis {
   readonly health?: HealthState | undefined;
   /** The root cause is first. Later causes may be its consequences. */
   readonly causes: readonly Cause[];
-  /** What happened, the oldest first. */
+  /** The events and changes that affected the object, oldest first. */
   readonly timeline: readonly Step[];
-  /** The containers of the pod in the worst state, with their limits and usage. */
+  /** One line for each container of the least healthy pod, with its limits and usage. */
   readonly containers: readonly string[];
   readonly lastLogLines: readonly LastLogLines[];
 }
 
 /**
- * Only "down" makes the cluster's overall health fail. "failed" applies to Jobs and other work that runs to completion.
+ * An app's health. Only "down" makes the whole cluster count as unhealthy. "failed" applies to workloads that run to
+ * completion, such as Jobs.
  */
 export type HealthState = "healthy" | "starting" | "degraded" | "down" | "failed" | "completed" | "stopped";
 

@@ -8,15 +8,16 @@ export type Severity = "high" | "medium" | "low";
 
 export const severities: readonly Severity[] = ["high", "medium", "low"];
 
+/** A problem that a health check has found, as reported by `wherry doctor`, the web console and alerts. */
 export interface Finding {
   /** A stable ID that scripts can match, such as "DiskFull". */
   readonly id: FindingId;
-  /** The affected object, if several can have this finding: "n2", "shop/web". */
+  /** The affected object, such as "n2" or "shop/web". Set if the same finding can apply to several objects. */
   readonly about?: string;
   readonly severity: Severity;
-  /** The problem. */
+  /** A description of the problem. */
   readonly finding: string;
-  /** Its possible impact. */
+  /** The possible impact of the problem. */
   readonly risk: string;
   /** A command that fixes the problem or helps to investigate it. */
   readonly command: string;

@@ -45,13 +45,13 @@ function examine(given: object) {
     ...{ usage: [], leases: [], certificates: [], pods: [] },
     ...given,
   };
-  // The casts are safe, because no other fields are read.
+  // Safe casts: no other fields are read.
   const { causes } = diagnose(state as unknown as Observation);
   const findings = clusterFindings(state as unknown as ClusterSnapshot).filter(({ id }) => /Stuck|Volume/.test(id));
   return { cause: causes[0], ids: causes.map(({ id }) => id), findings };
 }
 
-test("a StatefulSet's pod that is stuck on a lost node is named, with a warning about two writers", () => {
+test("reports a StatefulSet pod stuck on a lost node, and warns before releasing it", () => {
   const { cause, findings } = examine({ pods: [stuckPod("StatefulSet")] });
   expect(cause?.summary).toBe("the pod shop/db-0 is stuck in Terminating on the node n2, which is unreachable");
   expect(cause?.remedy.command).toBe("wherry taint node n2 node.kubernetes.io/out-of-service=nodeshutdown:NoExecute");
@@ -61,12 +61,12 @@ test("a StatefulSet's pod that is stuck on a lost node is named, with a warning 
   expect(examine({ pods: [stuckPod("StatefulSet")], nodes: [n1, n2] }).findings).toEqual([]);
 });
 
-test("the diagnosis mentions it if no other node matches a stuck pod's nodeSelector", () => {
+test("the diagnosis says so if a stuck pod cannot move to another node", () => {
   const pinned = stuckPod("StatefulSet", { nodeSelector: { "kubernetes.io/hostname": "n2" } });
   expect(examine({ pods: [pinned] }).cause?.evidence).toContain("No other node matches");
 });
 
-test("a stuck pod is not blamed for a Deployment that has replaced it", () => {
+test("a stuck pod is not listed as a cause once its Deployment has replaced it", () => {
   const ready = pod("db-1", { nodeName: "n1" }, {}, { conditions: [{ type: "Ready", status: "True" }] });
   const { ids, findings } = examine({ pods: [stuckPod("ReplicaSet"), ready] });
   expect(ids).toEqual([]);
@@ -87,7 +87,7 @@ test("a volume on a lost node explains both the stuck pod and its replacement", 
   }
 });
 
-test("a volume on a removed node is named, with a warning that a new volume is empty", () => {
+test("reports a volume on a removed node, and warns that a new volume would be empty", () => {
   const given = { pods: [pod("db-0", mounts)], nodes: [n1], volumes: [volume()] };
   const { ids, cause, findings } = examine(given);
   expect(ids).toEqual(["VolumeOnRemovedNode"]);
@@ -102,7 +102,7 @@ test("a volume on a removed node is named, with a warning that a new volume is e
     expect(examine({ ...given, ...other }).findings).toEqual([]);
 });
 
-test("a missing volume directory is named, unless the event is outdated or about another pod", () => {
+test("reports a missing volume directory only from a current event of the same pod", () => {
   const event = (uid: string) => ({
     metadata: { name: "db-0.1", creationTimestamp: atMinute(2) },
     involvedObject: { kind: "Pod", namespace: "shop", name: "db-0", uid },
@@ -131,7 +131,7 @@ const annotatedVolume = (name: string, value: object, spec: object = volume().sp
   spec,
 });
 
-test("a lost volume's remedy restores from the destination of its last good backup", () => {
+test("the remedy for a lost volume restores from its last good backup", () => {
   const lastGood = { time: atMinute(0), to: "s3://backups/shop", backup: "b", bytes: 1 };
   const volumes = [
     annotatedVolume("wherry.io/backup-status", { lastGood, lastAttempt: { time: atMinute(0), result: "good" } }),
@@ -142,7 +142,7 @@ test("a lost volume's remedy restores from the destination of its last good back
     );
 });
 
-test("a replicated volume with a lost holder is promoted if it has a copy, and restored otherwise", () => {
+test("the remedy for a replicated volume on a lost node depends on whether a copy exists", () => {
   const spec = { claimRef: volume().spec.claimRef, csi: { driver: "replicated.wherry.io" } };
   const record = { sequence: 1, epoch: 1, holder: "n2", standby: "n1", since: atMinute(0), armed: false };
   const inState = (state: object) =>
@@ -165,7 +165,7 @@ test("a replicated volume with a lost holder is promoted if it has a copy, and r
   }
 });
 
-test("a hold explains a waiting pod at once, and becomes a finding after ten minutes", () => {
+test("a volume locked by a move is diagnosed immediately, and becomes a finding after ten minutes", () => {
   const hold = {
     operation: "move",
     reason: "it is moving",

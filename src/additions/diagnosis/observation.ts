@@ -17,12 +17,14 @@ import type { SourceView } from "./source_view.ts";
 export interface Observation {
   readonly nowMs: number;
   readonly subject: Subject;
-  /** The subject if it is a workload, or the workload that owns it if it is a pod. */
+  /** The diagnosed workload, or the workload that owns the diagnosed pod. */
   readonly workload: WorkloadView | undefined;
   readonly pods: readonly Observed<Pod>[];
   /** The namespace's events. For a node, the events about that node. */
   readonly events: readonly Observed<Event>[];
-  /** The same events from the history of recent days, including deleted objects. Empty if there is no history. */
+  /**
+   * Events from Wherry's history of recent days, including events of deleted objects. Empty if no history is available.
+   */
   readonly past: readonly Observed<Event>[];
   readonly nodes: readonly Observed<Node>[];
   /** The Services that select the pods or have the subject's name. */
@@ -32,7 +34,7 @@ export interface Observation {
   readonly closedRoutes?: readonly ClosedRoute[];
   /** The Secrets of the type kubernetes.io/tls. Undefined if they were not read. */
   readonly tlsSecrets?: readonly Named[] | undefined;
-  /** The subject if it is a Job, or the Jobs of a CronJob. */
+  /** The diagnosed Job itself, or the Jobs of the diagnosed CronJob. */
   readonly jobs?: readonly Observed<Job>[];
   readonly claims: readonly Observed<PersistentVolumeClaim>[];
   readonly volumes?: readonly Observed<PersistentVolume>[];
@@ -45,10 +47,11 @@ export interface Observation {
   readonly closedPorts: readonly PodPort[];
   /** The containers' current resource usage. */
   readonly usage: readonly ContainerUsage[];
-  /** All Git sources. Those of other apps are ignored. */
+  /** All Git sources in the cluster. The diagnosis ignores sources that do not deploy this app. */
   readonly sources?: readonly SourceView[] | undefined;
 }
 
+/** The object to diagnose. */
 export interface Subject {
   readonly kind: string;
   /** The resource name in commands, such as "deployment" or "pod". */
@@ -74,9 +77,9 @@ export interface WorkloadView extends Subject {
 }
 
 export interface RolloutStatus {
-  /** "held" means that the workload's own settings, such as a pause, keep the old pods running. */
+  /** "held" means that the rollout is deliberately waiting, for example because it is paused. */
   readonly state: "progressing" | "stalled" | "held";
-  /** Like `Health.reason`, this never quotes settings, which may hold secrets. */
+  /** A short explanation. It never quotes configuration, which may contain secrets. */
   readonly reason: string;
   /** The controller's message. */
   readonly evidence?: string | undefined;
@@ -85,7 +88,9 @@ export interface RolloutStatus {
 export interface Revision {
   readonly number: number;
   readonly atMs: number;
-  /** A rollback reuses an older revision, which keeps its creation time. `atMs` is then only a lower bound. */
+  /**
+   * True for a rollback. A rollback reuses an older revision and its creation time, so `atMs` is only a lower bound.
+   */
   readonly isTimeUnknown?: boolean;
   readonly template: DeepReadonly<PodSpec>;
 }

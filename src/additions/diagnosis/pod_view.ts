@@ -18,8 +18,8 @@ export function isDone({ status, metadata }: Observed<Pod>): boolean {
 }
 
 /**
- * True if the pod has done its work, as opposed to one that was deleted, evicted or shut down. Among the pods of a
- * Deployment, only those of a one-shot Compose service finish.
+ * True if the pod ran to completion, rather than being deleted, evicted or shut down. In a Deployment, this happens
+ * only for a Compose service that is not restarted after it succeeds.
  */
 export function hasFinished({ status, metadata }: Observed<Pod>): boolean {
   const isDisrupted = status.conditions?.some((one) => one.type === "DisruptionTarget" && one.status === "True");
@@ -33,7 +33,7 @@ export function isRejected({ status }: Observed<Pod>): boolean {
 
 export const isRateLimit = (pullError: string) => /toomanyrequests|too many requests|rate limit/i.test(pullError);
 
-/** True if so little time has passed that an object may just be starting. */
+/** True if less than `graceMs` has passed since the timestamp `since`, so the object may still be starting. */
 export function isWithinGrace(since: string | undefined, nowMs: number, graceMs = 120_000): boolean {
   const sinceMs = timeMs(since);
   return sinceMs !== undefined && nowMs - sinceMs < graceMs;

@@ -1,4 +1,4 @@
-/** The input and output of the checks that clients can reach an app's pods. */
+/** Types for the checks that determine whether clients can reach an app's pods. */
 import type { Event } from "../../kinds/core/event_versions.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Service } from "../../kinds/core/service.ts";
@@ -9,13 +9,15 @@ import type { ClosedRoute, Named, PodPort } from "./observation.ts";
 
 type Labels = Readonly<Record<string, string>>;
 
-/** What is known about the routes to pods, apart from the Services and Ingresses themselves. */
+/** The additional data that reachability checks need, besides the Services and Ingresses. */
 export interface RouteChecks {
   /** Only the events of Ingresses are needed. */
   readonly events?: readonly Observed<Event>[] | undefined;
   /** The Secrets of the type kubernetes.io/tls. Undefined if the user may not list them. */
   readonly tlsSecrets?: readonly Named[] | undefined;
+  /** The target ports on which a pod is not listening. */
   readonly closedPorts?: readonly PodPort[] | undefined;
+  /** The Ingresses that return 503 because their access control cannot be enforced. */
   readonly closedRoutes?: readonly ClosedRoute[] | undefined;
 }
 
@@ -24,7 +26,7 @@ export interface Reachability extends RouteChecks {
   /** The workload's name, and the labels of its pod template. */
   readonly workload: { readonly name: string; readonly labels: Labels } | undefined;
   readonly pods: readonly Observed<Pod>[];
-  /** See `servicesOfApp`. */
+  /** The app's Services, as returned by `servicesOfApp`. */
   readonly services: readonly Observed<Service>[];
   /** The Ingresses that route to `services`. */
   readonly ingresses?: readonly Observed<Ingress>[] | undefined;

@@ -1,4 +1,7 @@
-/** Whether a workload's pods have its current template. Pure. */
+/**
+ * Determines the state of a workload's rollout, that is, whether its pods run its current template. The functions here
+ * are pure.
+ */
 import type { DaemonSet } from "../../kinds/apps/daemon_set.ts";
 import type { Deployment } from "../../kinds/apps/deployment.ts";
 import type { StatefulSet } from "../../kinds/apps/stateful_set.ts";
@@ -10,8 +13,8 @@ import type { RolloutStatus, Subject } from "./observation.ts";
 import { isReady, isWithinGrace } from "./pod_view.ts";
 
 /**
- * How long a failure to create pods is ignored. A new namespace briefly has no ServiceAccount, and a quota may be freed
- * when the old pod is gone.
+ * How long a failure to create pods is ignored. Such failures are often brief: a new namespace has no ServiceAccount at
+ * first, and quota is freed when the old pod is gone.
  */
 const transientMs = 15_000;
 const idleMs = 120_000;
@@ -25,7 +28,7 @@ export function rolloutOf(
   nowMs: number,
 ): RolloutStatus | undefined {
   if (kind !== "Deployment" && kind !== "StatefulSet" && kind !== "DaemonSet") return undefined;
-  // The cast is safe, because the server has validated the object against its kind's schema.
+  // Safe cast: the server has validated the object against its kind's schema.
   const workload = object as Observed<Deployment> | Observed<StatefulSet> | Observed<DaemonSet>;
   const { metadata, status } = workload;
   if (metadata.generation === undefined || metadata.deletionTimestamp !== undefined) return undefined;
@@ -39,7 +42,8 @@ function deploymentRollout({ spec, status }: Observed<Deployment>, nowMs: number
   const { replicas = 0, updatedReplicas = 0, conditions = [] } = status;
   if (updatedReplicas >= (spec.replicas ?? 1) && replicas <= updatedReplicas) return undefined;
   if (spec.paused === true) return { state: "held", reason: "its rollout is paused" };
-  // A finished pod is neither counted nor replaced, so a rollout can be complete with fewer replicas than desired.
+  // The pod of a one-shot service that has finished is neither counted nor replaced, so a rollout can be complete with
+  // fewer replicas than desired.
   const isSettled = conditions.some(({ reason }) => reason === "NewReplicaSetAvailable") && replicas <= updatedReplicas;
   const failure = conditions.find(({ type, status }) => type === "ReplicaFailure" && status === "True");
   if (failure !== undefined && !isWithinGrace(failure.lastTransitionTime, nowMs, transientMs)) {
@@ -58,8 +62,8 @@ function deploymentRollout({ spec, status }: Observed<Deployment>, nowMs: number
 }
 
 /**
- * StatefulSets and DaemonSets have no progress deadline. Their rollout counts as stalled if all pods are ready and
- * nothing has changed recently.
+ * Returns the rollout state of a StatefulSet or DaemonSet. These kinds have no progress deadline, so a rollout counts
+ * as stalled if outdated pods remain although all pods are ready and nothing has changed recently.
  */
 function setRollout(
   { metadata, spec, status }: Observed<StatefulSet & DaemonSet>,

@@ -1,4 +1,7 @@
-/** Which Services and Ingresses route to an app. All arguments of a call must belong to the same namespace. */
+/**
+ * Finds the Services and Ingresses that route to an app. All objects passed to a function here must be in the same
+ * namespace.
+ */
 
 import type { Pod } from "../../kinds/core/pod.ts";
 import { hasAllPorts } from "../../kinds/core/service/annotations.ts";
@@ -8,7 +11,7 @@ import type { Ingress } from "../../kinds/networking/ingress.ts";
 
 type Labels = Readonly<Record<string, string>>;
 
-/** A Service without a selector selects nothing. */
+/** Whether the Service's selector matches the labels. A Service without a selector matches nothing. */
 export function selects({ spec }: Observed<Service>, labels: Labels | undefined): boolean {
   const wanted = Object.entries(spec.selector ?? {});
   return wanted.length > 0 && wanted.every(([key, value]) => labels?.[key] === value);
@@ -58,7 +61,7 @@ export function isRouted(service: Observed<Service>, port: ServicePort, ingresse
 /** The ports of the Service that its pods are expected to listen on. */
 export function expectedPorts(service: Observed<Service>, ingresses: readonly Observed<Ingress>[]): ServicePort[] {
   const { ports = [], type = "ClusterIP" } = service.spec;
-  // A Compose service is reachable on every port. The listed ones come from its image, and need not be in use.
+  // The Service of a Compose service forwards all ports. The ports it lists are only hints, and need not be in use.
   const isAdvisory = type === "ClusterIP" && hasAllPorts(service);
   return ports.filter((port) => !isAdvisory || isRouted(service, port, ingresses));
 }

@@ -1,4 +1,7 @@
-/** The fields of a Git source that a diagnosis reads. sources/source.ts defines them. */
+/**
+ * The fields that a diagnosis reads from a Git source (a repository that the cluster deploys from). sources/source.ts
+ * has the full definition.
+ */
 
 export interface SourceObject {
   readonly kind: string;
@@ -10,11 +13,13 @@ interface SourceFailure {
   readonly reason: string;
   readonly message: string;
   readonly commit?: { readonly id: string } | undefined;
+  /** The risks of the commit, such as data loss, that a user must approve before it is applied. */
   readonly hazards?: readonly { readonly message: string }[] | undefined;
 }
 
 interface SourceDrift {
   readonly object: SourceObject;
+  /** Set if a change in the cluster takes precedence over Git. `command` reverts that change. */
   readonly override?: { readonly message: string; readonly command: string } | undefined;
 }
 

@@ -51,8 +51,8 @@ export function stuckPodFindings(state: StorageState): Finding[] {
 }
 
 /**
- * The stuck pods of each unreachable node. Pods whose data is on that node are omitted, because releasing them does not
- * help, and volume_problems.ts reports them.
+ * Returns the stuck pods of each unreachable node. Pods whose volume data is on that node are omitted, because
+ * force-deleting them would not help. volume_problems.ts reports those pods.
  */
 function stuckPods(state: StorageState) {
   const { nodes, pods: all, volumes = [] } = state;

@@ -28,7 +28,7 @@ function stateOf(
   return status.state === "failing" ? status.reason : status.state;
 }
 
-test("a managed certificate is pending, then fails with the latest reason, and is ready when it is issued", () => {
+test("a managed certificate's state follows its latest event and its Secret", () => {
   const waits = ["CertificateWaits", `${host} has no address`] as const;
   expect(stateOf(managed, null)).toBe("pending");
   expect(stateOf(managed, null, waits)).toBe(waits[1]);
@@ -38,13 +38,13 @@ test("a managed certificate is pending, then fails with the latest reason, and i
   expect(stateOf(managed, { labels: { "wherry.io/tls": "internal" } })).toBe("pending");
 });
 
-test("the failure of another host does not affect this one", () => {
+test("a certificate failure for one host does not affect another host", () => {
   expect(
     stateOf(managed, {}, ["CertificateMade", `for ${host}`], ["CertificateWaits", `www.${host} has no address`]),
   ).toBe("ready");
 });
 
-test("the user's own certificate fails until its Secret is created or replaced", () => {
+test("a user-provided certificate is failing while its Secret is missing or unusable", () => {
   const unusable = ["TLSSecretUnusable", "wrong key"] as const;
   expect(stateOf(withOwnSecret, null)).toBe("Secret mine does not exist");
   expect(stateOf(withOwnSecret, {}, unusable)).toBe("wrong key");

@@ -1,4 +1,7 @@
-/** The state of the certificate of one host of an Ingress, from its events and the metadata of its Secret. Pure. */
+/**
+ * Determines the state of the TLS certificate for one Ingress host, from the Ingress's events and the Secret's
+ * metadata. The functions here are pure.
+ */
 import type { Event } from "../../../kinds/core/event_versions.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import type { ObjectMeta } from "../../../kinds/meta/meta.ts";
@@ -22,7 +25,7 @@ export function tlsSecretName({ metadata, spec: { tls = [] } }: Observed<Ingress
 const issueFailures = ["CertificateWaits", "CertificateFailed", "CertificateRefused"];
 const secretFailures = ["TLSSecretUnusable", "TLSCertificateEnded", "TLSHostMismatch"];
 
-/** Within this time, a certificate order has almost always been reported as issued or failed. */
+/** The time within which a new certificate request has almost always produced a success or failure event. */
 const firstOrderMs = 45_000;
 
 export interface CertificateInput {
@@ -43,13 +46,14 @@ export function certificateStatus({ ingress, host, events, secret, nowMs }: Cert
   const isAboutHost = ({ message = "" }: Observed<Event>) =>
     mentions(message, host) || !otherHosts.some((other) => mentions(message, other));
   const failures = mode === undefined ? secretFailures : issueFailures;
-  // No event reports that the user's own Secret was repaired, so events from before its last write are ignored.
+  // No event is emitted when a user repairs a Secret that they provide, so ignore failure events from before the
+  // Secret's last write.
   const writes = mode === undefined ? (secret?.managedFields ?? []) : [];
   const changedMs = Math.max(0, ...writes.map(({ time }) => Date.parse(time ?? "") || 0));
   const isFailure = (event: Observed<Event>) => failures.includes(event.reason ?? "") && lastSeenMs(event) >= changedMs;
   const isSuccess = ({ reason = "" }: Observed<Event>) =>
     mode !== undefined && ["CertificateMade", "CertificateKept", "CertificateNotManaged"].includes(reason);
-  // Event times have whole seconds, so a success wins over a failure of the same second.
+  // Event timestamps have a resolution of one second. If a success and a failure tie, the success wins.
   const [latestEvent] = events
     .filter((event) => event.involvedObject.uid === uid && (isFailure(event) || isSuccess(event)) && isAboutHost(event))
     .sort((a, b) => lastSeenMs(b) - lastSeenMs(a) || Number(isSuccess(b)) - Number(isSuccess(a)));
@@ -63,7 +67,8 @@ export function certificateStatus({ ingress, host, events, secret, nowMs }: Cert
       : { state: "failing", reason: `Secret ${secretName} does not exist` };
   }
   if (secret === undefined) return { state: latestEvent === undefined ? "pending" : "ready" };
-  // A Secret that an earlier Ingress of this name left behind may be for another host.
+  // A Secret that is older than the Ingress was left by an earlier Ingress of the same name, and may be for another
+  // host.
   const isLeftOver = (secret?.creationTimestamp ?? creationTimestamp) < creationTimestamp;
   const isUnconfirmed = isLeftOver && latestEvent === undefined && nowMs - Date.parse(creationTimestamp) < firstOrderMs;
   const isReady = secret !== null && !isUnconfirmed && (secret.labels?.[tlsAnnotation] ?? mode) === mode;

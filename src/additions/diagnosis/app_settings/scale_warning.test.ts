@@ -11,7 +11,7 @@ function database(source: object, mount: object = {}, spec: object = {}): Scalab
 
 const claim = { persistentVolumeClaim: { claimName: "db-data" } };
 
-test("replicas that would write to one claim or host path get a warning that names it", () => {
+test("warns if several replicas would write to the same PVC or host path", () => {
   expect(scaleWarning(database(claim), 2, [])).toContain("the volume db-data");
   expect(scaleWarning(database(claim, {}, { replicas: 0 }), 2, [])).toContain("the volume db-data");
   expect(scaleWarning(database({ hostPath: { path: "/srv/db" } }), 2, [])).toContain("the host path /srv/db");
@@ -24,11 +24,11 @@ test.each([
   ["an emptyDir", database({ emptyDir: {} }), 2],
   ["a start", database(claim, {}, { replicas: 0 }), 1],
   ["fewer replicas", database(claim, {}, { replicas: 3 }), 2],
-])("%s gets no warning", (_, workload, replicas) => {
+])("does not warn for %s", (_, workload, replicas) => {
   expect(scaleWarning(workload, replicas, [])).toBeUndefined();
 });
 
-test("a Compose service gets a warning for the volumes of its own image only", () => {
+test("warns about a Compose service's own image volumes, but not another service's", () => {
   const record = (name: string) => ({
     metadata: { name, labels: { ...labels, "compose.wherry.io/image-volume": "true" } },
   });

@@ -1,4 +1,7 @@
-/** Whether more replicas would endanger a workload's data. The CLI and the web console show the same text. Pure. */
+/**
+ * Checks whether adding replicas would endanger a workload's data. The CLI and the web console show the same warning.
+ * The functions here are pure.
+ */
 
 import type { PodSpec } from "../../../kinds/core/pod/spec.ts";
 import type { ObjectMeta } from "../../../kinds/meta/meta.ts";
@@ -16,7 +19,10 @@ export interface Scalable extends Metadata {
   };
 }
 
-/** Sockets, devices and the host's settings are often mounted writable, but hold no application data. */
+/**
+ * Matches host paths that hold no application data, although they are often mounted writable: sockets, devices and host
+ * settings.
+ */
 const systemPath = /\.sock$|^\/(dev|proc|sys|run|var\/run)(\/|$)|^\/etc\/(localtime|timezone)$/;
 
 /** The persistent volumes that every pod of the workload can write to, such as "the volume db-data". */

@@ -175,7 +175,10 @@ function pullProblem(pod: Observed<Pod>, image: string, evidence: string): Cause
   return undefined;
 }
 
-/** The node cannot provide something that the pod requires, such as its runtime. */
+/**
+ * Reports a container that the node cannot start because of a configuration or sandbox error, such as a missing
+ * runtime.
+ */
 function cannotStart(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
   const { waiting } = status.state ?? {};
   const hasSandbox = pod.status.conditions?.some(
@@ -243,7 +246,7 @@ function fullDisk(observation: Observation, pod: Observed<Pod>, status: Status):
 
 type Volume = NonNullable<Observed<Pod>["spec"]["volumes"]>[number];
 
-/** The volume that contains a path mentioned in the log line. The deepest mount wins. */
+/** Returns the volume that contains a path from the log line. If mounts are nested, the deepest mount is used. */
 function volumeIn(line: string, { spec }: Observed<Pod>, container: string): Volume | undefined {
   const { volumeMounts = [] } =
     [...(spec.initContainers ?? []), ...spec.containers].find(({ name }) => name === container) ?? {};

@@ -54,7 +54,7 @@ function shop({ container, spec, status, containerStatus, events = [], observati
     nowMs,
     subject: { kind: "Deployment", typeName: "deployment", name: "shop", namespace: "default" },
     workload,
-    // The casts are safe, because the diagnosis reads no other fields.
+    // Safe casts: the diagnosis reads no other fields.
     pods: [pod as unknown as Observed<Pod>],
     events: recorded as unknown as readonly Observed<Event>[],
     nodes: [node],
@@ -278,7 +278,7 @@ test("the timeline lists changes in order and merges repeated steps", () => {
   expect(diagnosis.causes[0]?.remedy.command).toBe("wherry rollout undo deployment/shop -n default");
 });
 
-test("a crash that an earlier release recorded with different wording appears once in the timeline", () => {
+test("a crash appears once in the timeline even if its event has an earlier release's wording", () => {
   const recorded = {
     metadata: { name: "shop-1", creationTimestamp: timeAgo(1) },
     involvedObject: { kind: "Pod", name: "shop-1" },

@@ -20,8 +20,9 @@ import { creationCauses, schedulingCauses } from "./scheduling_causes.ts";
 import { timelineOf } from "./timeline.ts";
 
 /**
- * Diagnoses an application, a pod or a node from API objects. Pure, so the CLI and the console show the same result.
- * Root causes come first: a lost node before its pods, and pods before their Service.
+ * Diagnoses an application, a pod or a node from API objects. This function is pure, so the CLI and the web console
+ * show the same result. Root causes are listed first: a lost node comes before its pods, and pods come before their
+ * Service.
  */
 export function diagnose(fullObservation: Observation): Diagnosis {
   const health = healthOf(fullObservation);
@@ -32,10 +33,11 @@ export function diagnose(fullObservation: Observation): Diagnosis {
   const wanted = workload?.replicas ?? active.length;
   const ready = active.filter(isReady).length;
   const volumes = [...heldVolumeCauses(observation), ...volumeCauses(observation), ...replicaCauses(observation)];
-  // A stuck pod does not harm a workload that has already replaced it.
+  // Ignore pods that are stuck in Terminating if the workload has already replaced them.
   const isReplaced = subject.kind !== "Pod" && subject.kind !== "Node" && ready > 0 && ready >= wanted;
   const stuck = isReplaced ? [] : stuckPodCauses(observation);
-  // A stuck pod is listed early only if it blocks its replacement. Otherwise the replacement's own problem comes first.
+  // List a stuck pod first only if it prevents a replacement from being created. Otherwise list the replacement's own
+  // problem first.
   const isBlocking = active.length < Math.max(1, wanted);
   const isStranded = volumes.some(({ id }) => id !== "VolumeDirectoryMissing");
   const creation = creationCauses(observation);
@@ -48,8 +50,8 @@ export function diagnose(fullObservation: Observation): Diagnosis {
           ...(isBlocking ? stuck : []),
           ...nodeCauses(observation),
           ...creation,
-          // Skip scheduling causes for a stranded volume. The scheduler only reports a node affinity conflict, which no
-          // change to the workload can fix.
+          // Skip scheduling causes if a volume is unavailable, for example on a lost node. The scheduler would only
+          // report a node affinity conflict, which no change to the workload can fix.
           ...(isStranded ? [] : schedulingCauses(observation)),
           ...containerCauses(observation),
           ...(isBlocking ? [] : stuck),
@@ -108,7 +110,7 @@ function nodeState({ nodes, subject }: Observation, ready: number, pods: readonl
 const firstOf = (...lists: readonly (readonly Cause[])[]) => lists.find((list) => list.length > 0) ?? [];
 const podCount = (count: number) => `${count} pod${count === 1 ? "" : "s"}`;
 
-/** Each pod has its own cause, so a node's diagnosis only lists them and suggests the next command. */
+/** Lists a node's failing pods as a single cause. It does not diagnose them, but suggests the command that does. */
 function failingPods({ pods, nowMs }: Observation): Cause[] {
   const failing = pods.filter((pod) => !isDone(pod) && isPodFailing(pod, nowMs));
   const [first] = failing;
@@ -127,7 +129,7 @@ function failingPods({ pods, nowMs }: Observation): Cause[] {
   ];
 }
 
-/** The fallback if no cause was found. Most often the pods have only just been created. */
+/** Returns a generic cause if no specific cause was found. Usually the pods have only just been created. */
 function fallbackCause({ subject, workload }: Observation, worst: Observed<Pod> | undefined, health?: Health): Cause {
   if (health?.state === "failed" && subject.kind !== "Pod")
     return {

@@ -1,4 +1,4 @@
-/** Finds an application's events in the history, including those of deleted pods. */
+/** Finds an application's events in Wherry's long-term event history, including the events of deleted pods. */
 
 import type { Event } from "../../../kinds/core/event_versions.ts";
 import type { Observed } from "../../../kinds/kind.ts";
@@ -17,7 +17,10 @@ const generatedSuffix = new RegExp(
   `^(-${suffixChar}{5,10})?-${suffixChar}{5}$|^-${suffixChar}{8,10}$|^-\\d+(-${suffixChar}{5})?$`,
 );
 
-/** Returns a test for whether a name belongs to the subject, or to one of its current or former dependents. */
+/**
+ * Returns a predicate for whether an object name belongs to the diagnosed object, or to one of its current or former
+ * dependents.
+ */
 export function concerns({ subject, workload, pods, claims }: SubjectObjects): (name: string) => boolean {
   const names = new Set([
     subject.name,

@@ -9,7 +9,7 @@ import { isWithinGrace, lastSeenMs } from "../pod_view.ts";
 import type { Problem, Reachability } from "../reachability.ts";
 import { backendsOf, isPortOf } from "../routing.ts";
 
-/** The selectors and the media type with which clients read `RouteChecks.events` and `RouteChecks.tlsSecrets`. */
+/** The field selectors and the media type that clients use to list Ingress events and the metadata of TLS Secrets. */
 export const ingressEventSelector = "involvedObject.kind=Ingress";
 export const tlsSecretSelector = "type=kubernetes.io/tls";
 export const metadataList = "application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io";
@@ -28,7 +28,8 @@ export function ingressProblems(input: Reachability): Problem[] {
 }
 
 /**
- * Reads the leader's decision from events, because a namespace's users cannot see which other Ingress uses the host.
+ * Reports Ingress hosts that the cluster refused to serve, for example because another namespace uses them. The result
+ * comes from events, because the user may not be allowed to see the conflicting Ingress.
  */
 function rejectedHosts({ events = [], nowMs }: Reachability, { metadata, status }: Observed<Ingress>): Problem[] {
   const { name, namespace, uid } = metadata;
@@ -87,8 +88,8 @@ function certificateProblems({ events = [], tlsSecrets, nowMs }: Reachability, i
   const isManagedByWherry = annotations?.[tlsAnnotation] !== undefined;
   if (hosts === "" || (!isManagedByWherry && tls.length === 0)) return [];
   const isFailure = (reason: string | undefined) => failures.has(reason ?? "");
-  // Event times have whole seconds, and a failure wins a tie: if only some hosts get a certificate, that success is
-  // reported in the same second as the failure of the others.
+  // Event timestamps have a resolution of one second, and a failure wins a tie. If only some hosts get a certificate,
+  // their success and the other hosts' failure are reported in the same second.
   const [latestEvent] = events
     .filter(
       ({ involvedObject, reason = "" }) => involvedObject.uid === uid && (isFailure(reason) || successes.has(reason)),

@@ -12,7 +12,7 @@ interface Missing {
   readonly key: string | undefined;
 }
 
-/** A Secret or ConfigMap, or one of its keys, without which a container cannot start. */
+/** Reports a missing Secret or ConfigMap, or a missing key in one, that prevents a container from starting. */
 export function missingObject(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
   const waiting = status.state?.waiting;
   if (waiting === undefined) return undefined;

@@ -5,7 +5,9 @@ import type { Cause } from "../diagnosis.ts";
 import type { Observation } from "../observation.ts";
 import { isDone, isReady } from "../pod_view.ts";
 
-/** Problems of the subject if it is a node, otherwise of the nodes that run its pods. */
+/**
+ * Returns the problems of the diagnosed node. For a workload or a pod, checks the nodes of its unready pods instead.
+ */
 export function nodeCauses(observation: Observation): Cause[] {
   const { subject, pods, nodes } = observation;
   const waiting = pods.filter((pod) => !isReady(pod) && !isDone(pod));
@@ -49,7 +51,8 @@ function unavailableNodeCauses(node: Observed<Node>): Cause[] {
       },
     ];
   }
-  // The status is Unknown only if heartbeats have stopped. A reachable node reports False, with its own message.
+  // The Ready condition is Unknown only if heartbeats have stopped. A reachable node that is not ready reports False,
+  // with a message.
   const hasNoHeartbeat = ready === undefined || ready.status === "Unknown";
   return [
     {

@@ -23,7 +23,7 @@ export function probeCause(observation: Observation, pod: Observed<Pod>, status:
     unhealthy?.message ?? "",
   ) ?? [undefined, undefined];
   if (probeType !== "Liveness" && probeType !== "Readiness" && probeType !== "Startup") return undefined;
-  // Probes also fail if the container exited by itself, but they are not the cause then.
+  // If the container exited on its own, its failing probes are a symptom and not the cause.
   const ended = status.state?.terminated ?? status.lastState?.terminated;
   const wasKilledByProbe = eventsOf(observation, "Pod", pod.metadata.name, "Killing").some(({ message = "" }) =>
     message.includes("probe"),

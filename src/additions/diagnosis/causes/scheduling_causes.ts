@@ -117,7 +117,7 @@ function claimCauses(observation: Observation): Cause[] {
     const className = claim.spec.storageClassName;
     const isClassMissing = className !== undefined && className !== "" && !classes.includes(className);
     const bindingMode = storageClasses.find(({ metadata }) => metadata.name === className)?.volumeBindingMode;
-    // A WaitForFirstConsumer claim is bound only after its pod is scheduled, so something else is blocking the pod.
+    // A WaitForFirstConsumer PVC is bound only after its pod is scheduled, so something else is blocking the pod.
     if (problem === undefined && !isClassMissing && bindingMode === "WaitForFirstConsumer") return [];
     return [
       {

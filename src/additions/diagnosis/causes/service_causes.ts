@@ -9,9 +9,9 @@ import type { Problem, Reachability } from "../reachability.ts";
 import { expectedPorts, ingressesTo, isRouted, selects } from "../routing.ts";
 
 /**
- * Explains why running pods cannot be reached through their Services. The app is down if an Ingress routes to the
- * broken Service or port, or if none of its Service ports works. Otherwise it is only degraded, for example by a closed
- * metrics port.
+ * Explains why running pods cannot be reached through their Services. The app counts as down if an Ingress routes to
+ * the broken Service or port, or if no Service port works. Otherwise it counts as degraded, for example if only a
+ * metrics port is closed.
  */
 export function serviceProblems(input: Reachability): Problem[] {
   const { services, ingresses = [], nowMs } = input;
@@ -22,7 +22,8 @@ export function serviceProblems(input: Reachability): Problem[] {
     return { service, unselected, wrong, works };
   });
   const impactOf = (isNeeded: boolean) => (isNeeded || !checked.some(({ works }) => works) ? "down" : "degraded");
-  // Without a readiness probe, a container is ready before its process listens.
+  // A container without a readiness probe is ready before its process listens, so a closed port is normal just after it
+  // starts.
   const hasJustStarted = input.pods.some((pod) =>
     statusesOf(pod).some(({ state }) => isWithinGrace(state?.running?.startedAt, nowMs)),
   );
@@ -50,7 +51,7 @@ function pendingPort({ nowMs, pods, services, ingresses = [] }: Reachability, se
   const unassigned = service.status?.conditions?.find(
     (one) => one.type === "AddressAssigned" && one.status === "False",
   );
-  // With externalTrafficPolicy Local, this is only a consequence of having no ready pod.
+  // With externalTrafficPolicy Local, the reason NoNode is only a consequence of having no ready pod.
   if (unassigned?.reason === "NoNode" && !pods.some(isReady)) return [];
   const isOnlyEntry = ingresses.length === 0 && !services.some(hasAddress);
   const isNew = isWithinGrace(creationTimestamp, nowMs);

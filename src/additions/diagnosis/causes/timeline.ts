@@ -8,7 +8,10 @@ import type { Observation } from "../observation.ts";
 import { lastSeenMs, statusesOf } from "../pod_view.ts";
 import { concerns } from "./event_history.ts";
 
-/** Event reasons left out of the timeline, because they report normal progress or repeat another step or the cause. */
+/**
+ * The event reasons to omit from the timeline. They report normal progress, or duplicate information that is shown
+ * elsewhere.
+ */
 const omittedReasons = new Set([
   "BackOff",
   "Created",
@@ -27,7 +30,10 @@ const omittedReasons = new Set([
   "Provisioning",
 ]);
 
-/** What happened to the subject and its dependencies, oldest first. A repeated step appears once, at its last time. */
+/**
+ * Returns what happened to the diagnosed object and its dependents, oldest first. A repeated step appears once, at the
+ * time it last occurred.
+ */
 export function timelineOf(observation: Observation): Step[] {
   const steps = [
     ...changes(observation),
@@ -114,7 +120,10 @@ function nodeSteps({ nodes, pods, subject }: Observation): Step[] {
   );
 }
 
-/** Steps from events about the subject, its dependents and its claims. Uses the event history if there is one. */
+/**
+ * Returns timeline steps for the events of the diagnosed object, its dependents and its PVCs. Uses the long-term event
+ * history if it is available.
+ */
 function eventSteps(observation: Observation): Step[] {
   const { events, past, pods } = observation;
   const isOwn = concerns(observation);

@@ -28,11 +28,11 @@ const crashingPod = {
 
 function findingsFor(given: object) {
   const none = { deployments: [], statefulSets: [], daemonSets: [], jobs: [], pods: [] };
-  // The cast is safe, because no other fields are read.
+  // Safe cast: no other fields are read.
   return applicationFindings({ ...none, ...given } as unknown as Applications);
 }
 
-test("an application gets one finding, however many of its pods fail", () => {
+test("an application gets a single finding even if several of its pods fail", () => {
   const deployments = [deployment("web", 2), deployment("db", 3, 2), deployment("well", 1, 1), deployment("off", 0)];
   const findings = findingsFor({ deployments, pods: [crashingPod, crashingPod] });
   expect(findings.map(({ id, about, severity }) => [id, about, severity])).toEqual([
@@ -50,7 +50,7 @@ test("a pod without a controller gets its own finding", () => {
   expect(findings.map(({ id, about }) => [id, about])).toEqual([["PodDown", "shop/web-1"]]);
 });
 
-test("only a CronJob's newest finished Job counts", () => {
+test("a CronJob is reported only if its newest finished Job failed", () => {
   const failed = job("night-1", 1, "Failed", "night");
   expect(findingsFor({ jobs: [failed] }).map(({ about, command }) => [about, command])).toEqual([
     ["shop/night", "wherry why job/night-1 -n shop"],

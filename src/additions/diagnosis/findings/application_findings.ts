@@ -27,7 +27,10 @@ interface WorkloadStatus {
   readonly ready: number;
 }
 
-/** Reports each failing application once, rather than each of its pods, because pods come and go. */
+/**
+ * Returns one finding for each failing application. Pods of a workload are not reported individually, because they are
+ * replaced frequently.
+ */
 export function applicationFindings(all: Applications): Finding[] {
   const workloads: WorkloadStatus[] = [
     ...all.deployments.map(({ metadata, spec, status }) => ({
@@ -106,7 +109,10 @@ function unmanagedPodFindings(pod: Observed<Pod>): Finding[] {
   ];
 }
 
-/** Only a CronJob's newest finished Job counts, because a successful run supersedes earlier failures. */
+/**
+ * Reports failed Jobs. For a CronJob, only the newest finished Job counts, because a successful run supersedes earlier
+ * failures.
+ */
 function jobFindings(jobs: readonly Observed<Job>[]): Finding[] {
   const byOwner = Map.groupBy(jobs, ({ metadata: { namespace, name, ownerReferences = [] } }) => {
     const owner = ownerReferences.find(({ controller }) => controller === true)?.name;

@@ -16,19 +16,19 @@ test.each([1, 6, 45, 64, 90])("a %d-day certificate is reported only once its re
   expect(findingIds(days, 0, true)).toEqual(["CertificateInvalid"]);
 });
 
-test("a certificate that a person renews is reported between 7 and 21 days before it expires", () => {
+test("a manually renewed certificate is reported 7 to 21 days before it expires", () => {
   expect([findingIds(365, 22, false), findingIds(45, 15, false)]).toEqual([[], []]);
   expect([findingIds(365, 20, false), findingIds(6, 6, false)]).toEqual([["CertificateEnds"], ["CertificateEnds"]]);
 });
 
-test("the cluster CA keeps its name, which is part of its alert key", () => {
+test("a finding about the cluster CA keeps the legacy name in its `about` field", () => {
   const certificate = { name: clusterCaName, notBeforeMs: 0, notAfterMs: dayMs, command: "" };
   expect(certificateFindings(certificate, 2 * dayMs)).toMatchObject([
     { about: "the authority of the cluster", finding: "the cluster's CA certificate expired on 1970-01-02" },
   ]);
 });
 
-test("Secrets of Wherry and cert-manager count as renewed automatically", () => {
+test("Secrets issued by Wherry or cert-manager count as automatically renewed", () => {
   expect(isRenewedAutomatically({ labels: { "wherry.io/tls": "auto" } })).toBe(true);
   expect(isRenewedAutomatically({ annotations: { "cert-manager.io/certificate-name": "web" } })).toBe(true);
   expect(isRenewedAutomatically({})).toBe(false);

@@ -1,4 +1,4 @@
-/** Certificates that have expired or will soon. */
+/** Reports certificates that have expired or will expire soon. */
 import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import type { Finding } from "../finding.ts";
 
@@ -22,7 +22,10 @@ export function isRenewedAutomatically(metadata: {
   return (metadata.labels?.[tlsAnnotation] ?? metadata.annotations?.["cert-manager.io/certificate-name"]) !== undefined;
 }
 
-/** A certificate's name is part of its alert's key, which is stored and which `ignore` matches, so it cannot change. */
+/**
+ * The internal name of the cluster's CA certificate. It must not change, because it is part of stored alert keys, and
+ * users match it with `ignore` in alerts.yaml.
+ */
 export const clusterCaName = "the authority of the cluster";
 
 /** The text to show for a certificate's name. */
@@ -32,9 +35,9 @@ const hourMs = 3_600_000;
 const dayMs = 24 * hourMs;
 
 /**
- * How long before its expiry a certificate is reported. ACME clients renew while at least a third of the lifetime
- * remains, so less than a quarter means that renewal is failing. A certificate that is renewed by hand is reported at
- * least a week ahead.
+ * Returns how long before its expiry a certificate is reported. ACME clients renew when a third of the lifetime
+ * remains, so having less than a quarter left means that renewal is failing. A manually renewed certificate is reported
+ * at least a week ahead.
  */
 function warningPeriodMs({ notBeforeMs, notAfterMs, isRenewedAutomatically }: CertificateView): number {
   return Math.min(21 * dayMs, Math.max((notAfterMs - notBeforeMs) / 4, isRenewedAutomatically ? 0 : 7 * dayMs));

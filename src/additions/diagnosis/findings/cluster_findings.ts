@@ -39,7 +39,7 @@ export interface ClusterSnapshot {
   /** The nodes' Leases. Each renewal time comes from its node's clock. */
   readonly leases: readonly Observed<Lease>[];
   readonly pods: readonly Observed<Pod>[];
-  /** The pods that count against their app's health. Defaults to all failing pods. */
+  /** The pods that make their app unhealthy (default: all failing pods). */
   readonly failingPods?: readonly Observed<Pod>[] | undefined;
   readonly claims: readonly Observed<PersistentVolumeClaim>[];
   readonly volumes?: readonly Observed<PersistentVolume>[];
@@ -48,7 +48,7 @@ export interface ClusterSnapshot {
   readonly services: readonly Observed<Service>[];
   readonly backups: Backups;
   readonly backupObjects?: BackupObjects | undefined;
-  /** The reports of those nodes that have volumes and responded. */
+  /** The storage reports from the nodes that have volumes. Nodes that did not respond are omitted. */
   readonly nodeStorage?: readonly NodeStorage[];
   readonly keptData?: readonly KeptData[];
   readonly certificates: readonly CertificateView[];
@@ -56,7 +56,7 @@ export interface ClusterSnapshot {
 
 export type { CertificateView };
 
-/** The field selector for the events of a snapshot. */
+/** The field selector for listing `ClusterSnapshot.events`. */
 export const mountFailureSelector = "reason=FailedMount";
 
 export function clusterFindings(snapshot: ClusterSnapshot): Finding[] {
@@ -124,7 +124,10 @@ function memberFindings({ servers }: ClusterSnapshot): Finding[] {
   ];
 }
 
-/** A member with a full disk is connected, but does not count towards the quorum for writes. */
+/**
+ * Reports Raft members whose disk is full. Such a member is connected, but does not count towards the quorum for
+ * writes.
+ */
 function fullStoreFindings({ servers }: ClusterSnapshot): Finding[] {
   const members = servers?.members ?? [];
   const voting = members.filter(({ role }) => role !== "learner");
@@ -202,7 +205,8 @@ function nodeFindings({ metadata: { name }, status, spec }: Observed<Node>): Fin
 }
 
 /**
- * The tolerated clock skew. A Lease is renewed only every ten seconds, so its time may lag much more than it may lead.
+ * How far a node's Lease time may be ahead of or behind the local clock. A Lease is renewed only periodically, so the
+ * tolerance for being behind is much larger.
  */
 const [aheadMs, behindMs] = [5000, 60_000];
 
@@ -254,7 +258,7 @@ function backupFindings({ backups, servers }: ClusterSnapshot): Finding[] {
   ];
 }
 
-/** The number of failing pods that get their own finding. */
+/** The maximum number of failing pods that are reported individually. */
 const maxPodFindings = 5;
 
 function podFindings({ pods, failingPods = pods, nowMs }: ClusterSnapshot): Finding[] {
@@ -287,7 +291,7 @@ function podFindings({ pods, failingPods = pods, nowMs }: ClusterSnapshot): Find
   return findings;
 }
 
-/** An object younger than two minutes may just be starting. */
+/** Whether the object is less than two minutes old, and so may still be starting. */
 const isYoung = ({ creationTimestamp }: { readonly creationTimestamp: string }, nowMs: number) =>
   nowMs - (timeMs(creationTimestamp) ?? 0) < 120_000;
 
@@ -300,7 +304,7 @@ function claimFindings({ claims, pods, nowMs }: ClusterSnapshot): Finding[] {
           metadata.namespace === namespace &&
           spec.volumes?.some((volume) => volume.persistentVolumeClaim?.claimName === name),
       );
-      // An unused claim may be waiting for its first consumer.
+      // A PVC that no pod uses may just be waiting for its first consumer.
       if (users.length === 0 && status.phase !== "Lost") return [];
       return [
         {

@@ -2,8 +2,8 @@ import type { HostDiagnostics } from "../../../env/host_inspector.ts";
 import type { Finding } from "../finding.ts";
 
 /**
- * The GOGC value to suggest for dockerd and containerd. Go's default lets a heap grow by 100 % between collections. A
- * fixed memory limit is not used, because no limit suits every number of pods.
+ * The GOGC value to suggest for dockerd and containerd, to reduce their memory use. Go's default of 100 lets the heap
+ * double between collections. A fixed memory limit is not used, because the right limit depends on the number of pods.
  */
 export const dockerGogc = 25;
 

@@ -1,13 +1,14 @@
 /**
- * Every finding's ID and meaning. docs/reference/findings.md is generated from this table: run
- * `bun scripts/finding_docs.ts` after a change. The texts are Markdown, with links relative to that page.
+ * The catalog of findings, which are the problems that `wherry doctor` and alerts can report.
+ * docs/reference/findings.md is generated from this table, so run `bun scripts/finding_docs.ts` after a change. The
+ * texts are Markdown, with links relative to that page.
  */
 
 export interface FindingEntry {
   readonly severity: string;
   readonly condition: string;
   readonly remedy: string;
-  /** Whether the leader sends it as an alert (`server/alerts/alert_findings.ts`). */
+  /** Whether the finding is also sent as an alert (see `server/alerts/alert_findings.ts`). */
   readonly isAlert: boolean;
 }
 

@@ -1,4 +1,6 @@
-/** Disks that are nearly full or are filling up, from the nodes' forecasts. Pure. */
+/**
+ * Reports disks that are nearly full or filling up, based on the nodes' growth forecasts. The functions here are pure.
+ */
 
 import { formatBytes } from "../../../lib/byte_size.ts";
 import type { DiskForecast, Forecast } from "../../wherry_api/metrics/forecast.ts";
@@ -14,7 +16,10 @@ export function daysUntilFull({ availableBytes, growthBytesPerDay }: DiskForecas
   return growthBytesPerDay > 0 ? availableBytes / growthBytesPerDay : Number.POSITIVE_INFINITY;
 }
 
-/** A forecast based on fewer minutes than this is uncertain, so it is reported only if less than a day is left. */
+/**
+ * The measurement time after which a forecast is trusted. Before that, a disk is reported only if it will be full
+ * within a day.
+ */
 const trustedMinutes = 120;
 const [urgentDays, soonDays] = [3, 14];
 

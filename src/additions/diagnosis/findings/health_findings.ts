@@ -1,4 +1,4 @@
-/** The health of apps as findings, for `doctor`, `status` and the console. */
+/** Converts the health of apps to findings for `wherry doctor`, `wherry status` and the web console. */
 
 import type { ClusterApp, ClusterObjects } from "../apps.ts";
 import { command } from "../command_text.ts";
@@ -16,8 +16,8 @@ export function healthFindings(
 }
 
 /**
- * Reports apps that have enough ready pods, but that clients cannot reach or whose new version does not start. Alerts
- * use this, because they check the number of ready pods separately.
+ * Reports apps that have enough ready pods, but are unreachable or cannot start their new version. Alerting uses this
+ * function, because it checks the number of ready pods separately.
  */
 export function readyAppFindings(apps: readonly ClusterApp[]): Finding[] {
   return apps.flatMap((app) => {
@@ -28,7 +28,7 @@ export function readyAppFindings(apps: readonly ClusterApp[]): Finding[] {
   });
 }
 
-/** Whether the finding is about individual pods. The finding about their app reports the same problem. */
+/** Whether the finding is about individual pods. Such a finding duplicates the finding about the pods' app. */
 export const isPodFinding = ({ id }: Finding) => id === "PodFails" || id === "PodsFail";
 
 const outcomes = {
@@ -51,7 +51,10 @@ function appFindings({ typeName, namespace, name, status: { state, reason } }: C
   ];
 }
 
-/** Published Services that select no app. Internal ones are not reported, because charts often leave some unused. */
+/**
+ * Reports externally exposed Services that select no app. Internal Services are not reported, because Helm charts often
+ * leave some unused.
+ */
 function strayServiceFindings(
   apps: readonly ClusterApp[],
   { services, ingresses }: Pick<ClusterObjects, "services" | "ingresses">,

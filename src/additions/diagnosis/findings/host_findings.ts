@@ -21,7 +21,10 @@ export function hostFindings(hostInfo: HostDiagnostics, sharedPorts: readonly nu
   ];
 }
 
-/** The default address ranges of `wherry up`, each with its flag and an alternative. */
+/**
+ * The default pod and Service CIDRs of `wherry up`. Each row has the range, its flag, an alternative range and its
+ * purpose.
+ */
 const ranges = [
   ["10.42.0.0/16", "--cluster-cidr", "10.52.0.0/16", "pods"],
   ["10.43.0.0/16", "--service-cidr", "10.53.0.0/16", "Services"],
@@ -73,7 +76,7 @@ function severityOf(free: number, high: number, medium: number): Severity | unde
 
 /** Reports a disk that is low on space or inodes. At high severity, the kubelet is evicting pods or soon will. */
 export function diskFindings({ path, sizeBytes, availableBytes, inodes, freeInodes }: DiskDiagnostics): Finding[] {
-  // `docker image prune` is not suggested, because it would also delete images that users built or pushed here.
+  // Do not suggest `docker image prune`, because it would also delete images that users built or pushed on this host.
   const cleanupRemedy = (duFlags: string) => ({
     command: `wherry images prune   # then check: du ${duFlags} --max-depth=2 ${quoted(path)} | sort -h | tail`,
     autoFixable: false,
@@ -195,8 +198,8 @@ function dockerFindings({ docker, dockerSettings, units }: HostDiagnostics): Fin
 }
 
 /**
- * Reports transparent huge pages that are always on, which is Debian's default. That doubles the memory of Docker's
- * shims, which matters only on a small host.
+ * Reports that transparent huge pages are set to "always", which is Debian's default. The setting doubles the memory
+ * use of Docker's containerd shims, which matters only on a small host.
  */
 function hugePageFindings({ memory, units }: HostDiagnostics): Finding[] {
   if (memory?.hugePagesAlways !== true || !isSmallHost(memory.totalBytes)) return [];
@@ -219,14 +222,17 @@ function hugePageFindings({ memory, units }: HostDiagnostics): Finding[] {
 
 /** The memory (PSS) of one idle shim, measured with `bun run bench idle`. */
 const shimBytes = 2.6e6;
-/** With fewer containers than this, sharing shims saves too little memory to be worth a Docker upgrade. */
+/**
+ * The minimum number of containers for suggesting an upgrade to Docker 24, where pods can share shim processes. With
+ * fewer containers, the saving is too small.
+ */
 const minContainers = 20;
 
 function shimFindings({ docker }: HostDiagnostics): Finding[] {
   if ("problem" in docker || Number.parseInt(docker.version, 10) >= 24) return [];
   const { runningContainers: count = 0 } = docker;
   if (count < minContainers) return [];
-  // Subtract 14, because the eight shared shims that would remain are each larger than an unshared shim.
+  // After an upgrade, eight shared shims would remain. Together they use about as much memory as 14 unshared shims.
   const savedMb = Math.round(((count - 14) * shimBytes) / 1e7) * 10;
   return [
     {
@@ -240,7 +246,10 @@ function shimFindings({ docker }: HostDiagnostics): Finding[] {
   ];
 }
 
-/** Adds live-restore to the existing settings. Undefined if they are invalid or cannot be single-quoted. */
+/**
+ * Adds live-restore to the text of daemon.json. Returns undefined if the text is not a JSON object or contains a single
+ * quote, which would break the shell command.
+ */
 function withLiveRestore(settings: string): string | undefined {
   if (settings.includes("'")) return undefined;
   try {

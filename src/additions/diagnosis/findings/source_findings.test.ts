@@ -16,7 +16,7 @@ test.each([
   ["a commit that does not run", error("Degraded"), ["medium SourceDegraded"], []],
   ["drift", drift(), ["low SourceDrifted"], []],
   ["a stopped app", drift({ message: "it is stopped", command: "" }), ["medium SourceOverridden"], ["web"]],
-])("the findings and the causes agree about a source with %s", (_, status, findings, affected) => {
+])("reports consistent findings and causes for a Git source with %s", (_, status, findings, affected) => {
   const source = { name: "shop", state: "", status: { drift: [], ...status, objects: [web, db] } };
   expect(sourceFindings([source]).map(({ severity, id }) => `${severity} ${id}`)).toEqual([...findings]);
   const hasCause = (name: string) => sourceCauses([source], { ...web, typeName: "deployment", name }).length > 0;
@@ -24,7 +24,7 @@ test.each([
   expect(sourceFindings([{ ...source, state: "Paused" }])).toEqual([]);
 });
 
-test("a finding includes the first item of an error's list", () => {
+test("a finding includes only the first item of a multi-line error", () => {
   const error = { reason: "Invalid", message: "nothing was changed, because:\n  first\n  second", commit };
   const [found] = sourceFindings([{ name: "shop", state: "", status: { drift: [], objects: [], error } }]);
   expect(found?.finding).toEndWith("because: first");

@@ -1,10 +1,16 @@
-/** What is wrong with Git sources: findings for `doctor`, `status`, alerts and the console, and causes for `why`. */
+/**
+ * Reports problems with Git sources (repositories that the cluster deploys from): as findings for `wherry doctor`,
+ * `wherry status`, alerts and the console, and as causes for `wherry why`.
+ */
 import type { Cause } from "../diagnosis.ts";
 import type { Finding } from "../finding.ts";
 import type { Subject } from "../observation.ts";
 import type { SourceObject, SourceView } from "../source_view.ts";
 
-/** `hasGit` is whether git is installed on the server that runs the check. It is undefined outside a server. */
+/**
+ * Returns the findings for all sources. `hasGit` is whether git is installed on this server, or undefined if the check
+ * does not run on a server.
+ */
 export function sourceFindings(sources: readonly SourceView[], hasGit?: boolean): Finding[] {
   const missingGit: Finding = {
     id: "GitMissing",
@@ -34,7 +40,8 @@ export function sourceCauses(sources: readonly SourceView[], app: Subject): Caus
     .filter(({ status }) => status.objects.some(isApp))
     .flatMap((source) => problemsOf(source, isApp))
     .flatMap(({ id, finding, command }) =>
-      // A degraded app has its own causes, and other drift is harmless.
+      // Skip SourceDegraded, because the app's diagnosis already explains the failure. Skip SourceDrifted, because it
+      // is harmless.
       id === "SourceDegraded" || id === "SourceDrifted"
         ? []
         : [{ id, summary: finding, remedy: { text: remedies[id], command } }],

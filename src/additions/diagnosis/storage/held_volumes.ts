@@ -1,4 +1,7 @@
-/** Explains why pods do not start while a move, restore or rollback holds their volume or host path. */
+/**
+ * Explains why pods do not start while their volume or host path is held. A hold is a lock that a move, restore or
+ * rollback takes, so that no pod uses the data in the meantime.
+ */
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { holdOf, type VolumeHold } from "../../../kinds/storage/volume_hold.ts";
 import { isRecord } from "../../../lib/record.ts";
@@ -9,7 +12,7 @@ import { eventsOf } from "../pod_view.ts";
 import { podsUsing } from "./local_volumes.ts";
 import type { StorageState } from "./storage_state.ts";
 
-/** A hold is reported only after this time. A younger one most likely belongs to a command that is still running. */
+/** The age at which a hold becomes a finding. A newer hold most likely belongs to a command that is still running. */
 const overdueMs = 600_000;
 
 function heldVolumes({ pods, volumes = [] }: Pick<StorageState, "pods" | "volumes">) {
@@ -30,7 +33,10 @@ function heldVolumes({ pods, volumes = [] }: Pick<StorageState, "pods" | "volume
   });
 }
 
-/** Only an administrator can read a path's hold, so it is taken from the events of the pods that wait for it. */
+/**
+ * Finds held host paths from the events of the pods that wait for them, because only an administrator can read these
+ * holds directly.
+ */
 function heldPaths({ pods, events = [] }: StorageState) {
   const found = pods.flatMap(({ metadata, spec, status }) => {
     const containers = [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])];
@@ -56,8 +62,8 @@ export function heldVolumeCauses(state: StorageState): Cause[] {
 }
 
 /**
- * Diagnoses a pod without a controller that was removed for a hold. Its manifest is stored in the hold until the hold
- * is released.
+ * Diagnoses a standalone pod that was deleted to free a held volume. The hold stores the pod's manifest until it is
+ * released.
  */
 export function diagnoseSavedPod(
   name: string,
@@ -86,7 +92,8 @@ function causeOf({ hold, summary }: { readonly hold: VolumeHold; readonly summar
 }
 
 /**
- * Reports old holds. Volumes that no pod waits for are included, because the hold may store a pod without a controller.
+ * Reports holds that have lasted too long. A hold is reported even if no pod is waiting, because it may store the
+ * manifest of a deleted standalone pod.
  */
 export function heldVolumeFindings(state: StorageState): Finding[] {
   const paths = heldPaths(state)

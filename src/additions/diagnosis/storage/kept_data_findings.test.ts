@@ -6,7 +6,7 @@ const severitiesOf = (bytes: number, availableBytes: number) =>
     { id: "1", subject: "shop/data", node: "n1", reason: "", bytes, disk: { sizeBytes: 100e9, availableBytes } },
   ]).map(({ severity }) => severity);
 
-test("kept data is reported if it is large or its disk is low on space", () => {
+test("reports non-expiring trash data if it is large or its disk is low on space", () => {
   expect([severitiesOf(1e6, 50e9), severitiesOf(2e9, 50e9)]).toEqual([[], ["low"]]);
   expect([severitiesOf(1e6, 15e9), severitiesOf(2e9, 15e9)]).toEqual([["low"], ["medium"]]);
 });

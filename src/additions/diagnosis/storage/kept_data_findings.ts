@@ -1,8 +1,8 @@
-/** Reports data that the trash keeps indefinitely, if it is large or the disk is low on space. */
+/** Reports deleted volume data that Wherry's trash keeps indefinitely, if it is large or the disk is low on space. */
 import { formatBytes } from "../../../lib/byte_size.ts";
 import type { Finding } from "../finding.ts";
 
-/** The part of one deletion that is on one node. */
+/** The data that one trash entry occupies on one node. */
 export interface KeptData {
   readonly id: string;
   readonly subject: string;
@@ -16,8 +16,8 @@ export interface KeptData {
 const significantBytes = 2 ** 30;
 const significantShare = 0.05;
 /**
- * A disk with less free space than this is low on space. It is above the default eviction thresholds, so that there is
- * time to act.
+ * The fraction of free space below which a disk counts as low on space. It is higher than the default eviction
+ * thresholds, so that there is time to act.
  */
 const lowSpaceShare = 0.2;
 const maxNamed = 3;

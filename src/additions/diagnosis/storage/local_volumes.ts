@@ -13,7 +13,10 @@ export interface LocalVolume {
   readonly nodeNames: readonly string[];
   readonly path: string;
   readonly size: string | undefined;
-  /** Undefined unless it is bound. A released volume still names a claim, which may now have another volume. */
+  /**
+   * The PVC, if the volume is bound. A released volume's claimRef is ignored, because that PVC may now use another
+   * volume.
+   */
   readonly claim: { readonly namespace: string; readonly name: string } | undefined;
 }
 
@@ -44,7 +47,10 @@ export function podsUsing(pods: readonly Observed<Pod>[], claim: ClaimName): Obs
   );
 }
 
-/** Restores the claim's data from the destination of its last good backup, or from "SOURCE" if none is recorded. */
+/**
+ * Returns the command that restores the PVC from its last good backup. If no backup is recorded, the command has the
+ * placeholder "SOURCE".
+ */
 export function restoreCommand(volume: Observed<PersistentVolume> | undefined, { namespace, name }: ClaimName): string {
   const source = (volume && backupStatusOf(volume)?.lastGood?.to) ?? "SOURCE";
   return command(["restore", source, "--volume", name, "--in-place"], namespace);

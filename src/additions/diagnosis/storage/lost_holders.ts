@@ -1,4 +1,7 @@
-/** Finds replicated volumes whose holder is unreachable or removed. */
+/**
+ * Finds replicated volumes whose holder is unreachable or removed. The holder is the node with the writable data, and
+ * the standby is the node that receives copies of it.
+ */
 import { copyAgeMs, type ReplicaRecord, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import { isUnreachable } from "../causes/node_causes.ts";
@@ -18,7 +21,7 @@ export function lostHolders({ nodes, pods, volumes = [], nodeStorage = [], nowMs
     if (record === undefined || volume.status.phase !== "Bound" || !namespace || !name) return [];
     const { holder, standby, state } = record;
     const holderNode = nodeNamed(holder);
-    // replica_problems.ts reports a conflict, in which another node has the data.
+    // Skip the Conflict state, in which another node has the data. replica_problems.ts reports it.
     if (state === "Conflict" || (holderNode !== undefined && !isUnreachable(holderNode))) return [];
     const about = `${namespace}/${name}`;
     const where = holderNode === undefined ? "no longer in the cluster" : "unreachable";
@@ -54,8 +57,8 @@ export function lostHolders({ nodes, pods, volumes = [], nodeStorage = [], nowMs
       );
     }
     const reportOf = (node: string) => nodeStorage.find((report) => report.node === node)?.copies;
-    // Check every node's report, because the record names only the standby. A former standby may have the newest
-    // complete copy, or the only one.
+    // Check every node's report, because the volume's replication record names only the current standby. A former
+    // standby may have the newest or the only complete copy.
     const ageOn = (node: string, age: "ageMs" | "ownAgeMs") => {
       const report = reportOf(node);
       if (report !== undefined) return report.find((copy) => copy.volume === volume.metadata.name)?.[age];

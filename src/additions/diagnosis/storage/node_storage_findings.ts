@@ -1,4 +1,7 @@
-/** Findings that only a node can report: a missing restic, a full, missing or damaged pool, and kept data. */
+/**
+ * Derives findings from each node's storage report: a missing restic binary, problems with the node's pool (the btrfs
+ * file system that stores replicated volumes), and old volume data that the node has kept.
+ */
 import { formatBytes, wholeMebibytes } from "../../../lib/byte_size.ts";
 import { command } from "../command_text.ts";
 import type { Finding } from "../finding.ts";
@@ -10,7 +13,7 @@ import {
   volumeProtection,
 } from "./volume_protection.ts";
 
-/** A node's response to the operation in volumes/health/node_health.ts. */
+/** A node's storage report, as produced by volumes/health/node_health.ts. */
 export interface NodeStorage {
   readonly node: string;
   readonly resticProblem?: string | undefined;
@@ -22,6 +25,7 @@ export interface NodeStorage {
   readonly nearlyFull?:
     | readonly { readonly name: string; readonly sizeBytes: number; readonly usedBytes: number }[]
     | undefined;
+  /** The snapshots in which the node keeps data that a promotion, rollback or restore has replaced. */
   readonly kept: readonly { readonly volume: string; readonly snapshot: string }[];
 }
 

@@ -60,14 +60,14 @@ const optedOut = (namespace: string, uid: string) => ({
   metadata: { namespace, name: "data", uid, annotations: { "wherry.io/backup": "false" } },
   spec: { volumeName: "pv1" },
 });
-// The cast is safe, because no other fields are read.
+// Safe cast: no other fields are read.
 const input = (given: object) =>
   ({ nowMs, nodes: [node("n1"), node("n2")], backups: "none", ...given }) as unknown as Input;
 const findingsFor = (given: object) => protectionFindings(input(given));
 const findingIds = (given: object) => findingsFor(given).map(({ id, severity }) => `${id} ${severity}`);
 
 describe("backups", () => {
-  test("without a schedule, nothing about a local volume is above low severity", () => {
+  test("without a backup schedule, findings about a local volume have low severity", () => {
     expect(findingIds({ volumes: [volume({}, onN1)] })).toEqual([]);
     const nodeStorage = [{ node: "n1", resticProblem: "not installed", kept: [] }];
     expect(findingIds({ volumes: [backedUp("failed", 5)], nodeStorage })).toEqual([
@@ -91,7 +91,7 @@ describe("backups", () => {
     expect(failed?.risk).toStartWith("its last good backup is 25h old");
   });
 
-  test("a volume is overdue if the schedule skipped it or is late, but not if it is newer than the backup", () => {
+  test("a volume is overdue if it missed a scheduled backup after it was created", () => {
     expect(findingIds({ volumes: [backedUp("good", 1500)], backups: schedule() })).toEqual([
       "VolumeBackupOverdue high",
     ]);
@@ -109,7 +109,7 @@ describe("backups", () => {
   });
 
   test.each([optedOut("tenant", "other"), optedOut("shop", "successor")])(
-    "opting out on a claim that is not bound to the volume does not hide the volume's failed backup",
+    "opting out on an unrelated PVC does not hide a volume's failed backup",
     (claim) => {
       const given = { volumes: [backedUp("failed", 59)], claims: [claim], backups: schedule() };
       expect(findingIds(given)).toEqual(["VolumeBackupFailed high"]);
@@ -123,7 +123,7 @@ describe("backups", () => {
     [undefined, ["BindMountsNotBackedUp medium"]],
     ["off", []],
     ["on", []],
-  ])("a bind mount under a schedule whose bindMounts is %s is reported as %j", (bindMounts, expected) => {
+  ])("with bindMounts set to %s, a bind mount yields the findings %j", (bindMounts, expected) => {
     expect(findingIds({ pods: withBindMount, backups: schedule({ bindMounts }) })).toEqual(expected);
   });
 
@@ -140,7 +140,7 @@ describe("backups", () => {
     );
   });
 
-  test("a host path is a low-severity finding until an annotation includes or skips it, even with zero replicas", () => {
+  test("a host path is reported until an annotation includes it in backups or skips it", () => {
     const idsWithAnnotations = (annotations: object) => {
       const deployments = [deployment("web", podSpec(["/srv/logs"], { nodeName: "n1" }), { annotations })];
       return findingIds({
@@ -153,7 +153,7 @@ describe("backups", () => {
     expect(idsWithAnnotations({ "wherry.io/backup-mounts": "/srv/logs" })).toEqual([]);
   });
 
-  test("each item that failed has its own finding, and one that no longer exists has none", () => {
+  test("each failed backup item gets a finding, unless the item no longer exists", () => {
     const dumped = pod("pg", podSpec([]), { annotations: { "wherry.io/backup-dump-command": "pg_dump" } });
     const failed = { version: 1, title: "image shop:1", lastAttempt: { time: timeAgo(59), result: "failed" } };
     const items = ["bind-mount/shop/shop/srv/pgdata@n1", "dump/shop/pod/pg", "dump/shop/pod/gone", "image/shop:1"];
@@ -171,7 +171,7 @@ describe("backups", () => {
     ]);
   });
 
-  test("a schedule of an earlier release is reported only if there are volumes", () => {
+  test("a legacy schedule without volume backups is reported only if volumes exist", () => {
     const [volumes, backups] = [[volume({}, onN1)], schedule({ volumes: undefined })];
     expect(findingsFor({ volumes, backups })).toMatchObject([
       { id: "VolumesNotBackedUp", severity: "medium", command: "wherry backup schedule --volumes" },
@@ -206,7 +206,7 @@ describe("replicated volumes", () => {
     [{ state: "Fencing", armed: true }, automatic, ["VolumeFrozen high"]],
     [{ state: "Promoting" }, {}, ["VolumePromotionStuck high"]],
     [{ version: 2 }, {}, ["ReplicaRecordUnreadable high"]],
-  ])("the record %j with the parameters %j is reported as %j", (fields, parameters, expected) => {
+  ])("the replication state %j with the parameters %j yields the findings %j", (fields, parameters, expected) => {
     expect(findingIds({ volumes: [replicated(fields, parameters)] })).toEqual(expected);
   });
 
@@ -215,7 +215,7 @@ describe("replicated volumes", () => {
     expect(findingIds({ volumes, nodes: [node("n1")] })).toEqual(["VolumeNoStandby low"]);
   });
 
-  test("a volume whose holder is lost is not reported twice", () => {
+  test("a volume on a lost node gets no additional replication finding", () => {
     const nodes = [node("n1", "Unknown"), node("n2")];
     expect(findingIds({ nodes, volumes: [replicated({ state: "Behind", copiedAt: timeAgo(3) })] })).toEqual([]);
   });
@@ -231,7 +231,7 @@ describe("replicated volumes", () => {
     expect(replicaCauses(input({ volumes, pods: [pod("other")] }))).toEqual([]);
   });
 
-  test("without quorum, only armed volumes are frozen", () => {
+  test("without quorum, only volumes with active automatic failover are reported as frozen", () => {
     const withoutQuorum = { servers: { hasQuorum: false }, nodes: [] };
     expect(findingIds({ ...withoutQuorum, volumes: [replicated({ armed: true }, automatic)] })).toEqual([
       "VolumeFrozen high",
@@ -248,7 +248,7 @@ describe("replicated volumes", () => {
     [{ poolProblem: { isFull: true, message: "cannot grow" } }, ["PoolNearlyFull high"]],
     [{ poolProblem: { isFull: false, message: "missing" } }, ["PoolUnavailable high"]],
     [{ kept: [{ volume: "pv1", snapshot: "kept-1" }] }, ["VolumeDataKept low"]],
-  ])("the standby's report %j is reported as %j", (report, expected) => {
+  ])("the standby node's report %j yields the findings %j", (report, expected) => {
     expect(findingIds({ volumes: [replicated({})], nodeStorage: [{ node: "n2", kept: [], ...report }] })).toEqual(
       expected,
     );

@@ -4,7 +4,7 @@ import { type ReplicaInput, replicaFindings } from "./replica_problems.ts";
 import { splitGroupFindings } from "./split_groups.ts";
 import { volumeBackupFindings } from "./volume_backup_findings.ts";
 
-/** All findings about the backups, standby copies and pools of volumes. */
+/** Returns all findings about how volume data is protected: backups, replication, and the nodes' storage. */
 export function protectionFindings(input: ReplicaInput & { readonly nodeStorage?: readonly NodeStorage[] }): Finding[] {
   return [
     ...replicaFindings(input),

@@ -1,4 +1,8 @@
-/** Finds replicated volumes that pods cannot use, or that would not survive the loss of their node. */
+/**
+ * Finds replicated volumes that pods cannot use, or that would not survive the loss of their node. A volume's `record`
+ * is its replication state. It names the holder (the node with the writable data) and the standby (the node that
+ * receives copies), and is `armed` if automatic failover is active.
+ */
 import type { Node } from "../../../kinds/core/node.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
@@ -28,7 +32,8 @@ export interface ReplicaInput extends ProtectionInput {
 }
 
 /**
- * How long a state may last before it is reported. Choosing a standby, promoting it and arming failover take seconds.
+ * How long a transitional state may last before it is reported. Choosing a standby, promoting it and arming failover
+ * normally take seconds.
  */
 const settleMs = 60_000;
 /** How long the first copy may take before it is reported, because the volume may be large. */
@@ -58,7 +63,10 @@ export function replicaCauses(input: ReplicaInput & { readonly pods: readonly Ob
     }));
 }
 
-/** The replicated volumes, except those whose holder is lost, which lost_holders.ts reports. */
+/**
+ * Returns the replicated volumes to check. Volumes whose holder is lost are omitted, because lost_holders.ts reports
+ * them.
+ */
 function replicatedVolumes(input: ReplicaInput): VolumeProtection[] {
   return volumeProtection(input).filter(
     ({ volume, record }) =>
@@ -139,7 +147,7 @@ function riskFindings(row: VolumeProtection, record: ReplicaRecord, input: Repli
   if (state === "Alone" && isSettled)
     return makeFinding(
       "VolumeNoStandby",
-      // A single server cannot have a standby, and is not expected to survive its own loss.
+      // Use low severity in a single-node cluster, which cannot have a standby.
       input.nodes.length === 1 ? "low" : "medium",
       `the replicated PVC ${about} has no standby${detail(reason)}`,
       onlyCopy,
@@ -148,7 +156,8 @@ function riskFindings(row: VolumeProtection, record: ReplicaRecord, input: Repli
         : `${command(["get", "nodes"])}   # another server must be ready, and have btrfs-progs installed`,
     );
   const ageMs = copyAgeMs(record, input.nowMs);
-  // With a long maxLoss, the state stays Protected long after copying has stopped.
+  // If the StorageClass allows a long lag (maxLoss), the state stays Protected long after copying has stopped, so check
+  // the copy's age too.
   const isStalled = state === "Protected" && (ageMs ?? 0) >= settleMs;
   if (state === "Behind" || isStalled || (state === "Copying" && stateAgeMs(record, input) >= firstCopyMs)) {
     const noFailover = isStalled ? "" : ", and there is no automatic failover";

@@ -1,4 +1,7 @@
-/** Finds workloads whose volumes are on different nodes, as a move by an earlier release could leave them. */
+/**
+ * Finds volumes that a workload uses together but that are on different nodes. `wherry volume move` in earlier releases
+ * could cause this.
+ */
 
 import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";

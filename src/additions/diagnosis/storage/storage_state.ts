@@ -1,4 +1,4 @@
-/** The input and the intermediate result of the checks on volumes. */
+/** The input and result types of the health checks for volumes. */
 import type { Event } from "../../../kinds/core/event_versions.ts";
 import type { Node } from "../../../kinds/core/node.ts";
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
@@ -16,10 +16,13 @@ export interface StorageState {
   readonly nodeStorage?: readonly NodeCopies[];
 }
 
-/** A node's copies of volumes that another node holds. `readOtherCopies` in volumes/listing/ describes the fields. */
+/**
+ * The copies that a node has of replicated volumes whose writable data is on another node. `readOtherCopies` in
+ * volumes/listing/ describes the fields.
+ */
 export interface NodeCopies {
   readonly node: string;
-  /** Absent if the node was not asked, or did not respond. */
+  /** Absent if the node was not queried or did not respond. */
   readonly copies?:
     | readonly {
         readonly volume: string;
@@ -35,8 +38,8 @@ export interface VolumeProblem {
   readonly about: string;
   /** The pods that need the volume. */
   readonly pods: readonly Observed<Pod>[];
-  /** The rest of a sentence that starts with the affected pods, such as "db-0 cannot run". */
+  /** A text that is appended to "POD cannot run" to describe the risk, such as " until n2 is back". */
   readonly risk: string;
-  /** Where and when to run the command. */
+  /** Where and when to run the remedy's command. */
   readonly hint: string;
 }

@@ -1,4 +1,4 @@
-/** Finds the volumes, bind mounts, dumps and images that are not in a recent, readable backup. */
+/** Finds the volumes, bind mounts, database dumps and images that are not in a recent, readable backup. */
 
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { humanDuration } from "../../../lib/duration.ts";
@@ -15,9 +15,12 @@ import {
   scheduleOf,
 } from "./volume_protection.ts";
 
-/** Setting the schedule again starts a backup and a read-back check at once. */
+/** The command that saves the schedule again, which immediately starts a backup and a verification of its data. */
 const runSchedule = command(["backup", "schedule", "--volumes"]);
-/** A read-back check is overdue after this time. A schedule runs the check after a backup, at most once a day. */
+/**
+ * The time after which a verification of the backup data is overdue. A schedule verifies the data after a backup, at
+ * most once a day.
+ */
 const checkOverdueMs = 48 * 3_600_000;
 
 export function volumeBackupFindings(input: ProtectionInput & { readonly nowMs: number }): Finding[] {
@@ -56,8 +59,8 @@ function itemFinding(row: ItemProtection, isScheduled: boolean, nowMs: number): 
   return {
     id: kind === "dump" || kind === "image" ? "BackupIncomplete" : id,
     about: claim === undefined ? row.id : `${row.namespace}/${claim}`,
-    // Without a schedule the severity is low, because the user ran the backup and saw its error, and no later backup
-    // would clear the finding. An image is only medium, because it can usually be built again.
+    // Without a schedule, use low severity: the user ran the backup manually and saw its error, and no later backup
+    // would clear the finding. Use medium severity for an image, because it can usually be rebuilt.
     severity: !isScheduled ? "low" : kind === "image" ? "medium" : severity,
     finding: `the backup of ${nameOf(row)} ${text}${backup === "overdue" ? "" : `: ${backupProblem}`}`,
     risk:
@@ -71,7 +74,7 @@ function itemFinding(row: ItemProtection, isScheduled: boolean, nowMs: number): 
   };
 }
 
-/** A schedule with --no-volumes is the user's choice, so it is only informational. */
+/** Reports a schedule that does not save volume data. If the user chose that with --no-volumes, the severity is low. */
 function withoutVolumes({ volumes }: ScheduleState, rows: readonly ItemProtection[]): Finding[] {
   if (rows.length === 0) return [];
   const cause = volumes === "off" ? "was set with --no-volumes" : "is from an earlier release";
@@ -89,8 +92,8 @@ function withoutVolumes({ volumes }: ScheduleState, rows: readonly ItemProtectio
 }
 
 /**
- * The findings about data that the schedule does not try to save. Each suggested command also shows how to mark the
- * data as needing no backup.
+ * The IDs of findings about data that the schedule does not try to back up. Their suggested commands also show how to
+ * mark the data as needing no backup.
  */
 const leftOutIds = [
   "BindMountsNotBackedUp",
@@ -157,8 +160,8 @@ function leftOutFindings(all: readonly ItemProtection[]): Finding[] {
 }
 
 /**
- * Reports a failure that is recorded only on the schedule. Either it belongs to no item, or the leader runs an earlier
- * release, which records results only for volumes.
+ * Reports a backup failure that is recorded only in the schedule's state. Either the failure concerns no particular
+ * item, or the leader runs an earlier release that records per-item results only for volumes.
  */
 function incompleteBackupFindings({ volumeProblem }: ScheduleState): Finding[] {
   if (volumeProblem === undefined) return [];

@@ -27,7 +27,7 @@ export function volumeCauses(state: StorageState): Cause[] {
   ].map(({ cause }) => cause);
 }
 
-/** Unlike `volumeCauses`, this includes claims that no pod uses at the moment. */
+/** Returns findings for unusable volumes. Unlike `volumeCauses`, this includes PVCs that no pod currently uses. */
 export function volumeFindings(state: StorageState): Finding[] {
   return [...strandedVolumes(state), ...lostHolders(state), ...missingDirectories(state)].map(
     ({ cause, about, pods, risk, hint }) => ({
@@ -60,7 +60,10 @@ function strandedVolumes({ nodes, pods, volumes = [] }: StorageState): VolumePro
   });
 }
 
-/** `wherry volume adopt` rejects a held volume, so the advice is then to finish the operation that holds it. */
+/**
+ * If an unfinished move or restore has locked ("held") the volume, replaces the remedy with finishing that operation,
+ * because `wherry volume adopt` rejects a held volume.
+ */
 function unlessHeld(problem: VolumeProblem, hold: VolumeHold | undefined): VolumeProblem {
   if (hold === undefined) return problem;
   const text = `The volume is held because ${hold.reason}. If that operation is no longer running, finish it with`;
@@ -181,7 +184,10 @@ function missingDirectories({ pods, volumes = [], events = [] }: StorageState): 
   });
 }
 
-/** True if a container has got past mounting its volumes, so that an event of that time is outdated. */
+/**
+ * True if the pod's containers show that its volumes were mounted after `atMs`, so a mount failure from that time is
+ * outdated.
+ */
 function hasMountedSince(pod: Observed<Pod>, atMs: number): boolean {
   return statusesOf(pod).some(({ state, lastState }) => {
     const reason = state?.waiting?.reason;

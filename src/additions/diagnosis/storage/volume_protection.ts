@@ -1,4 +1,7 @@
-/** How well each item of the inventory is protected. `wherry status`, the findings and the metrics use these rows. */
+/**
+ * Determines the backup and replication status of each item of stored data: volumes, bind mounts, host paths, database
+ * dumps and images. `wherry status`, the health checks and the metrics use the results.
+ */
 
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../../kinds/kind.ts";
@@ -9,7 +12,7 @@ import { type InventoryInput, takeInventory } from "../../inventory/inventory.ts
 import type { Item } from "../../inventory/item.ts";
 import type { VolumeBackupStatus } from "../../wherry_api/storage/volume_backup.ts";
 
-/** The fields of the schedule's ConfigMap that concern volumes. `BackupState` in backup/schedule.ts describes them. */
+/** The volume-related fields of the backup schedule's ConfigMap. `BackupState` in backup/schedule.ts describes them. */
 export interface ScheduleState {
   readonly set?: string | undefined;
   readonly to: string;
@@ -23,7 +26,10 @@ export interface ScheduleState {
   readonly checkProblem?: string | undefined;
 }
 
-/** "none" if no backups are scheduled, and undefined if the schedule cannot be read. */
+/**
+ * The state of scheduled backups. It is "none" if no backups are scheduled, and undefined if the schedule cannot be
+ * read.
+ */
 export type Backups =
   | "none"
   | { readonly problem: string | undefined; readonly state?: ScheduleState | undefined }
@@ -35,9 +41,10 @@ export interface ProtectionInput extends Pick<InventoryInput, "volumes" | "claim
 }
 
 /**
- * "none" means that no backup was attempted. "unsupported" is an NFS, CSI or block volume, or a path that its node
- * refuses to back up. "not-requested" is a host path that no annotation includes, or a bind mount that a schedule from
- * an earlier release omits.
+ * The backup status of an item.
+ * - "none": no backup was attempted.
+ * - "unsupported": an NFS, CSI or block volume, or a path that its node refuses to back up.
+ * - "not-requested": a host path that no annotation includes, or a bind mount that a legacy schedule omits.
  */
 export type BackupResult =
   | "good"
@@ -63,7 +70,7 @@ export interface ItemProtection extends BackupProtection, Pick<Item, "id" | "kin
   readonly workload: string | undefined;
 }
 
-/** A bound volume. */
+/** The backup and replication status of a bound volume. */
 export interface VolumeProtection extends BackupProtection {
   readonly volume: Observed<PersistentVolume>;
   readonly namespace: string;
@@ -73,12 +80,15 @@ export interface VolumeProtection extends BackupProtection {
   readonly record: ReplicaRecord | undefined;
 }
 
-/** A tolerance for comparing times, because the schedule and a volume's record may be written by different hosts. */
+/**
+ * The tolerance for comparing timestamps, because different hosts may write the schedule's state and a volume's backup
+ * status.
+ */
 const clockSlackMs = 60_000;
 
 export const scheduleOf = (backups: Backups) => (typeof backups === "object" ? backups.state : undefined);
 
-/** Sorted by namespace and claim. */
+/** Returns the status of each bound volume, sorted by namespace and PVC name. */
 export function volumeProtection({ volumes, claims, backups }: ProtectionInput): VolumeProtection[] {
   const rows = takeInventory({ volumes, claims }).flatMap((item): VolumeProtection[] => {
     const { volume, namespace = "" } = item;
@@ -90,7 +100,10 @@ export function volumeProtection({ volumes, claims, backups }: ProtectionInput):
   return rows.sort((a, b) => a.about.localeCompare(b.about));
 }
 
-/** All data that workloads store, sorted by ID. Local images come last, because only the backup's results list them. */
+/**
+ * Returns the status of every item of stored data, sorted by ID. Locally built images are appended at the end, because
+ * they are known only from earlier backup results.
+ */
 export function itemProtection({ volumes, claims, pods, backups, backupObjects }: ProtectionInput): ItemProtection[] {
   const { itemStatuses = {}, ...objects } = backupObjects ?? {};
   const images = Object.entries(itemStatuses).flatMap(([id, { title }]): Item[] => {
@@ -147,14 +160,14 @@ function resultOf(item: Item, attempt: VolumeBackupStatus["lastAttempt"] | undef
 }
 
 /**
- * When the item was created or its backup was last attempted, whichever is later. The item cannot be overdue for a
- * backup before that time. Undefined if it is unknown.
+ * Returns when the item was created or its backup was last attempted, whichever is later, or undefined if that is
+ * unknown. The item is overdue only if a scheduled backup was expected after that time.
  */
 function lastSeenMs(item: Item, attempt: VolumeBackupStatus["lastAttempt"] | undefined, backups: Backups) {
   const attemptMs = timeMs(attempt?.time);
   if (item.volume !== undefined) return Math.max(attemptMs ?? 0, timeMs(item.volume.metadata.creationTimestamp) ?? 0);
-  // Other items have no creation time, and a leader on an earlier release saves them without recording it. They can
-  // therefore be overdue only if the schedule also reports a problem.
+  // Items other than volumes have no creation time, and a leader on an earlier release backs them up without recording
+  // a result. So they count as overdue only if the schedule also reports a problem.
   const hasProblem = typeof backups === "object" && (backups.problem ?? backups.state?.volumeProblem) !== undefined;
   return hasProblem && attempt?.result === "good" ? attemptMs : undefined;
 }

@@ -1,4 +1,7 @@
-/** User actions on objects, as API requests and as the equivalent commands. Pure. */
+/**
+ * Converts user actions, such as delete or scale, to API requests and to the equivalent CLI commands. The functions
+ * here are pure.
+ */
 import { command } from "../../../diagnosis/command_text.ts";
 import { pathOf } from "./paths.ts";
 

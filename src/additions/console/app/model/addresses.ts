@@ -1,4 +1,4 @@
-/** The addresses at which an app is reached, public ones first. Pure. */
+/** Lists the addresses at which an app can be reached, public addresses first. The functions here are pure. */
 
 import type { Service } from "../../../../kinds/core/service.ts";
 import type { Observed } from "../../../../kinds/kind.ts";

@@ -1,4 +1,7 @@
-/** Builds the console's list of apps. An app is a workload together with its pods, Services and Ingresses. */
+/**
+ * Builds the console's list of apps. An app is a workload together with its pods, Services and Ingresses. The functions
+ * here are pure.
+ */
 
 import { type ClusterApp, type ClusterObjects, clusterApps } from "../../../diagnosis/apps.ts";
 import type { HealthState } from "../../../diagnosis/diagnosis.ts";

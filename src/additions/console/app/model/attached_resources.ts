@@ -1,4 +1,4 @@
-/** An app's volumes, ConfigMaps and Secrets. Pure. */
+/** Lists the volumes, ConfigMaps and Secrets that an app uses. The functions here are pure. */
 import type { App } from "./apps.ts";
 
 export interface AttachedResource {

@@ -1,4 +1,4 @@
-/** Helpers for displaying the state of backups. */
+/** Helpers for displaying the state of backups. The functions here are pure. */
 import { command } from "../../../diagnosis/command_text.ts";
 import type { BackupsOverview, ScheduleSummary } from "../../../wherry_api/storage/data_api.ts";
 

@@ -1,4 +1,4 @@
-/** Lists the changes to an app's objects, each with its author, fields and time. Pure. */
+/** Lists the changes to an app's objects, each with its author, fields and time. The functions here are pure. */
 
 import type { Event } from "../../../../kinds/core/event_versions.ts";
 import type { Observed } from "../../../../kinds/kind.ts";

@@ -1,4 +1,4 @@
-/** A line-based diff of two values as YAML. Pure. */
+/** A line-based diff of two values as YAML. The functions here are pure. */
 import { yamlOf } from "./manifest.ts";
 
 export interface DiffLine {

@@ -1,4 +1,4 @@
-/** Looks up a kind's fields in the API's OpenAPI document. Pure. */
+/** Looks up a kind's fields in the API's OpenAPI document. The functions here are pure. */
 
 export interface Schema {
   readonly $ref?: string;

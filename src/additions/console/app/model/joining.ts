@@ -1,4 +1,4 @@
-/** Helpers for adding a node: the join command, and summaries of join tokens. */
+/** Helpers for adding a node: the join command, and summaries of join tokens. The functions here are pure. */
 import type { JoinRole } from "../../../wherry_api/cluster/bootstrap_token.ts";
 import type { Members } from "./members.ts";
 

@@ -1,4 +1,4 @@
-/** Renders an object as YAML, and computes the patch for an edit. Pure. */
+/** Renders an object as YAML, and computes the patch for an edit. The functions here are pure. */
 import { isRecord } from "../../../../lib/record.ts";
 import { goYaml } from "../../../../lib/yaml/go_yaml.ts";
 

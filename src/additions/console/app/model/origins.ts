@@ -1,6 +1,6 @@
 /**
  * Finds where an app came from: a Git source, a deployment record or both. A deployment record is a ConfigMap that
- * lists the objects that a deploy applied.
+ * lists the objects that a deploy applied. The functions here are pure.
  */
 
 import { fieldOf } from "../../../../lib/record.ts";

@@ -1,4 +1,4 @@
-/** Groups apps into projects. Pure. */
+/** Groups apps into projects. The functions here are pure. */
 import type { ObjectRef } from "../../../deploy/manifest.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { resourceOf } from "./actions.ts";

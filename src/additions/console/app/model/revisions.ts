@@ -1,4 +1,4 @@
-/** An app's earlier pod templates. Pure. */
+/** Lists the revisions (current and earlier pod templates) of a workload. The functions here are pure. */
 import type { ControllerRevision } from "../../../../kinds/apps/controller_revision.ts";
 import type { ReplicaSet } from "../../../../kinds/apps/replica_set.ts";
 import type { Observed } from "../../../../kinds/kind.ts";

@@ -1,4 +1,4 @@
-/** Filters and sorts a server-side Table, the format that kubectl also prints. Pure. */
+/** Filters and sorts a server-side Table, the format that kubectl also prints. The functions here are pure. */
 import { ageOf } from "../../../../lib/duration.ts";
 
 export interface Column {

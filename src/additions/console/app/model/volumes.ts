@@ -1,4 +1,6 @@
-/** How well a volume is protected, and which app uses it. Pure. */
+/**
+ * Rates a volume's backup and replication status, and finds the apps that use the volume. The functions here are pure.
+ */
 import type { PersistentVolumeClaim } from "../../../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../../../kinds/kind.ts";
 import { ageOf, humanDuration } from "../../../../lib/duration.ts";

@@ -1,4 +1,4 @@
-/** Validates a manifest as it is typed, and finds the field at the cursor. Pure. */
+/** Validates a manifest as it is typed, and finds the field at the cursor. The functions here are pure. */
 import { isMap, isNode, isScalar, isSeq, parseDocument } from "yaml";
 import { strings } from "../strings.ts";
 import { type FieldSchemas, type Schema, typesOf } from "./field_schemas.ts";

@@ -1,4 +1,7 @@
-/** The state of the console's form for deploying files, and its conversion to a deploy request. */
+/**
+ * The state of the console's form for deploying files, and its conversion to a deploy request. The functions here are
+ * pure.
+ */
 import type { Preview } from "../../../../deploy/preview.ts";
 import type { DeployRequest, Inspection, RequestFile } from "../../../../deploy/route/protocol.ts";
 import { withEdits } from "../edited_fields.ts";

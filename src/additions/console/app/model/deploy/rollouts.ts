@@ -1,4 +1,7 @@
-/** Checks whether applied workloads are running, because the server does not wait for Jobs and rollouts. Pure. */
+/**
+ * Checks whether applied workloads are running, because the server does not wait for Jobs and rollouts. The functions
+ * here are pure.
+ */
 import type { ObjectRef } from "../../../../deploy/manifest.ts";
 import type { Health } from "../../../../diagnosis/app_health.ts";
 import { hasProblem } from "../../../../diagnosis/diagnosis.ts";

@@ -1,4 +1,6 @@
-/** Example manifests that the console's editor starts with when the user creates an object. */
+/**
+ * Example manifests that the console's editor starts with when the user creates an object. The functions here are pure.
+ */
 import type { ServedKind } from "../discovery.ts";
 import { yamlOf } from "../manifest.ts";
 

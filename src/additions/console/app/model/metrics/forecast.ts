@@ -1,4 +1,7 @@
-/** Forecasts of full disks and certificate expiry, clock skew, and replication lag. Pure. */
+/**
+ * Derives warnings about disks that are filling up and about clock skew, and computes certificate expiry and
+ * replication lag. The functions here are pure.
+ */
 import type { Finding } from "../../../../diagnosis/finding.ts";
 import { diskForecastFindings } from "../../../../diagnosis/findings/forecast_findings.ts";
 import type { Forecast } from "../../../../wherry_api/metrics/forecast.ts";

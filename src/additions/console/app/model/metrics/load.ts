@@ -1,4 +1,4 @@
-/** An app's resource usage over a day, combined from each node's time series. Pure. */
+/** Combines the nodes' time series into an app's resource usage over the last day. The functions here are pure. */
 import type { CountSeries, NodeTimeSeries, TimeSeriesQuery } from "../../../../wherry_api/metrics/forecast.ts";
 import type { App } from "../apps.ts";
 

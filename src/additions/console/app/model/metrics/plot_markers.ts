@@ -1,4 +1,4 @@
-/** Marks an app's rollouts and events on its plots. Pure. */
+/** Marks an app's rollouts and events on its plots. The functions here are pure. */
 
 import type { Event } from "../../../../../kinds/core/event_versions.ts";
 import type { Observed } from "../../../../../kinds/kind.ts";

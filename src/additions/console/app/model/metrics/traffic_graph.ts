@@ -1,4 +1,7 @@
-/** Lays out the traffic graph: apps are boxes in rows, with clients above the apps that they call. Pure. */
+/**
+ * Lays out the traffic graph: apps are boxes in rows, with clients above the apps that they call. The functions here
+ * are pure.
+ */
 import type { TrafficFlow, TrafficPeer } from "../../../../wherry_api/metrics/traffic_report.ts";
 
 export interface Call {

@@ -1,4 +1,7 @@
-/** An app's domains, and the objects that add or remove one. Pure. */
+/**
+ * Lists an app's domains, and plans the Ingress and Service changes that add or remove a domain. The functions here are
+ * pure.
+ */
 
 import { hasAllPorts } from "../../../../../kinds/core/service/annotations.ts";
 import type { Observed } from "../../../../../kinds/kind.ts";

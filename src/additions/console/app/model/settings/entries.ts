@@ -1,4 +1,7 @@
-/** Reads and edits the values of a Secret or a ConfigMap as text. Both kinds are called a "store" here. */
+/**
+ * Reads and edits the values of a Secret or a ConfigMap as text. Both kinds are called a "store" here. The functions
+ * here are pure.
+ */
 import { EditConflict } from "./workload.ts";
 
 export type StoreKind = "Secret" | "ConfigMap";

@@ -3,7 +3,8 @@
  *
  * A value from a Secret or a ConfigMap is never changed in place. The new value goes into a new object, so that the
  * pods are replaced, a rollback restores the old value, and other apps are not affected. An edit never switches a
- * variable between `value` and `valueFrom`, because a later `apply` could not merge the two.
+ * variable between `value` and `valueFrom`, because a later `apply` could not merge the two. The functions here are
+ * pure.
  */
 import { composeProjectLabel, environmentLabel } from "../../../../wherry_api/deploy/compose_label.ts";
 import { labelValueOf, valuesLabel } from "../../../../wherry_api/deploy/values_label.ts";

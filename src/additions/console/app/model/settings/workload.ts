@@ -1,4 +1,4 @@
-/** Changes to an app's workload, as merge patches against its latest version. Pure. */
+/** Builds merge patches that change an app's workload, based on its latest version. The functions here are pure. */
 
 import type { PodSpec } from "../../../../../kinds/core/pod/spec.ts";
 import { compareQuantities, tryParseQuantity } from "../../../../../kinds/machinery/quantity.ts";

@@ -1,3 +1,4 @@
+/** The UI strings of the Servers, Add a node and Upgrade pages. */
 export const strings = {
   title: "Servers",
   notReady: "Not ready",

@@ -1,3 +1,4 @@
+/** The UI strings of the Data pages: volumes, backups and the trash. */
 const count = (number: number, noun: string) => `${number} ${noun}${number === 1 ? "" : "s"}`;
 
 export const strings = {

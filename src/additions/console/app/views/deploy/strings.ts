@@ -1,3 +1,4 @@
+/** The UI strings for deploying and deleting apps. */
 const count = (number: number, noun: string) => `${number} ${noun}${number === 1 ? "" : "s"}`;
 
 export const strings = {

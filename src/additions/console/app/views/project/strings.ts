@@ -1,3 +1,4 @@
+/** The UI strings of a project's page. */
 export const strings = {
   gone: "This project does not exist",
   subtitle: (namespace: string) => `Project in the namespace ${namespace}`,

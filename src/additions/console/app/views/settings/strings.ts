@@ -1,3 +1,4 @@
+/** The UI strings of an app's Settings, Environment and Domains tabs. */
 const list = (names: readonly string[]) => names.join(", ");
 
 export const strings = {

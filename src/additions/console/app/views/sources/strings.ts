@@ -1,3 +1,4 @@
+/** The UI strings of the pages for Git sources, the repositories that the cluster deploys from. */
 export const strings = {
   title: "Git sources",
   subtitle: "Wherry checks these repositories and deploys every new commit.",
