@@ -14,8 +14,10 @@ import { alignTabs, tableStops } from "./tab_writer.ts";
 export type OutputFormat =
   | { readonly type: "table"; readonly wide: boolean }
   | { readonly type: "name" }
-  /** `text` renders a single object or a List. */
-  | { readonly type: "text"; readonly text: (object: AnyObject) => Promise<string> | string };
+  /** `text` renders a single object or a List. `laterText`, if set, renders each object of a watch after the first. */
+  | { readonly type: "text"; readonly text: RenderObject; readonly laterText?: RenderObject };
+
+type RenderObject = (object: AnyObject) => Promise<string> | string;
 
 const formats = [
   "json",
@@ -67,11 +69,18 @@ export async function outputFormat(
     const path = absolutePath(cli.env.workingDirectory, requiredArgument());
     return new TextDecoder().decode(await readNamedFile(cli.env.disk, path));
   };
+  const columnsFormat = (columns: string): OutputFormat => ({
+    type: "text",
+    text: customColumns(columns, headers),
+    laterText: customColumns(columns, false),
+  });
   switch (name) {
     case "json":
       return { type: "text", text: (object) => `${goJson(hideManagedFields(object), "    ")}\n` };
-    case "yaml":
-      return { type: "text", text: (object) => goYaml(hideManagedFields(object)) };
+    case "yaml": {
+      const text = (object: AnyObject) => goYaml(hideManagedFields(object));
+      return { type: "text", text, laterText: (object) => `---\n${text(object)}` };
+    }
     case "name":
       return { type: "name" };
     case "wide":
@@ -85,7 +94,7 @@ export async function outputFormat(
     case "jsonpath-file":
       return { type: "text", text: jsonPath(await fileText()) };
     case "custom-columns":
-      return { type: "text", text: customColumns(requiredArgument(), headers) };
+      return columnsFormat(requiredArgument());
     case "custom-columns-file": {
       const [titles = "", paths = ""] = (await fileText()).split("\n");
       const path = paths.trim().split(/\s+/);
@@ -93,7 +102,7 @@ export async function outputFormat(
         .trim()
         .split(/\s+/)
         .map((title, index) => `${title}:${path[index] ?? ""}`);
-      return { type: "text", text: customColumns(columns.join(","), headers) };
+      return columnsFormat(columns.join(","));
     }
     case "go-template":
     case "template":

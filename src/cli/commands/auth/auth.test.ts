@@ -194,6 +194,14 @@ describe("create for RBAC objects", () => {
     });
   });
 
+  test("create clusterrole warns about rule flags with --aggregation-rule", async () => {
+    const create = (...flags: string[]) =>
+      wherry(["create", "clusterrole", "r", "--aggregation-rule=team=blue", ...flags], { respond: echo });
+    expect((await create()).err).toBe("");
+    for (const flag of ["--verb=get", "--resource=pods", "--resource-name=web", "--non-resource-url=/metrics"])
+      expect((await create(flag)).err).toContain("no effect with --aggregation-rule");
+  });
+
   test("create rolebinding and clusterrolebinding set the roleRef and all subjects", async () => {
     const subjectFlags = ["--user=joe", "--group=staff", "--serviceaccount=default:deploy"];
     const subjects = [

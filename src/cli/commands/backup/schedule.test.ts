@@ -45,6 +45,12 @@ test("a schedule keeps its ID when changed, and gets a new ID after --off", asyn
   expect(schedule().id).toMatch(/^[\da-f-]{36}$/);
 });
 
+test("--off warns about other settings", async () => {
+  const { run } = cluster(legacySchedule);
+  expect((await run(["schedule", "--off", "--keep", "3"])).err).toContain("no effect with --off");
+  expect((await run(["schedule", "--off"])).err).toBe("");
+});
+
 test("backup adopt is tied to the current cluster ID and backup destination", async () => {
   const { run, schedule } = cluster({ ...legacySchedule, adopted: { incarnation: "c0", files: ["inherited"] } });
   expect((await run(["adopt", `/elsewhere/${manualBackup}`])).err).toContain("is not in the schedule's destination");

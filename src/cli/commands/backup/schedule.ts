@@ -66,10 +66,6 @@ export function define(cli: Cli) {
     .addHelpText("after", help)
     .action(async (schedule, flags) => {
       const client = clientOf((await cli.session()).api);
-      if (flags.off === true) {
-        await removeSchedule(client);
-        return cli.print("Scheduled backups are turned off.");
-      }
       const retention = {
         last: flags.keep,
         daily: flags.keepDaily,
@@ -91,7 +87,13 @@ export function define(cli: Cli) {
         flags.acceptMissing,
       ];
       const specified = [schedule, ...otherFlags, ...Object.values(retention), ...Object.values(volumeSettings)];
-      if (specified.every((value) => value === undefined)) return show(cli, client);
+      const hasSettings = specified.some((value) => value !== undefined);
+      if (flags.off === true) {
+        if (hasSettings) await cli.warn("warning: a schedule and other settings have no effect with --off");
+        await removeSchedule(client);
+        return cli.print("Scheduled backups are turned off.");
+      }
+      if (!hasSettings) return show(cli, client);
       checkValues(schedule, retention);
       const previous = await findReplacedSchedule(client);
       if (previous === undefined && schedule === undefined)

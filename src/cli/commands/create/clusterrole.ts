@@ -27,6 +27,10 @@ export function define(cli: Cli) {
       const { aggregationRule, nonResourceUrl, verb } = flags;
       const metadata = { name };
       if (aggregationRule !== undefined) {
+        if ([verb, nonResourceUrl, flags.resource, flags.resourceName].some((value) => value !== undefined))
+          await cli.warn(
+            "Warning: --verb, --resource, --resource-name and --non-resource-url have no effect with --aggregation-rule",
+          );
         const clusterRoleSelectors = [{ matchLabels: parseLabels(aggregationRule) }];
         const object = { metadata, aggregationRule: { clusterRoleSelectors }, rules: null };
         return void (await createObject(cli, clusterRoleKind, object, flags));

@@ -190,6 +190,24 @@ describe("get", () => {
     expect(requests[1]?.path).toBe("/api/v1/namespaces/default/pods?resourceVersion=7&watch=true");
   });
 
+  test("-w prints every existing and changed object in each output format", async () => {
+    const pod = (name: string) => ({ apiVersion: "v1", kind: "Pod", metadata: { name } });
+    const respond: Responder = ({ path, headers }) => {
+      const isTable = headers.get("accept")?.includes("as=Table");
+      const changed = isTable ? table(row("c", "Running")) : pod("c");
+      if (path.includes("watch=true")) return new Response(`${JSON.stringify({ type: "ADDED", object: changed })}\n`);
+      if (isTable) return table(row("a", "Running"), row("b", "Running"));
+      return { apiVersion: "v1", kind: "PodList", metadata: {}, items: [pod("a"), pod("b")] };
+    };
+    const watch = async (...flags: string[]) => (await wherry(["get", "pods", "-w", ...flags], { respond })).out;
+    expect(await watch("-o", "name")).toBe("pod/a\npod/b\npod/c\n");
+    expect(await watch("-o", "jsonpath={.metadata.name}")).toBe("abc");
+    expect(await watch("-o", "custom-columns=NAME:.metadata.name")).toBe("NAME\na\nb\nc\n");
+    expect((await watch("-o", "json")).match(/(?<="name": ")\w/g)).toEqual(["a", "b", "c"]);
+    expect(Bun.YAML.parse(await watch("-o", "yaml"))).toEqual([pod("a"), pod("b"), pod("c")]);
+    expect(await watch("--show-kind", "-L", "app")).toMatch(/APP\npod\/a .* a\npod\/b .* b\npod\/c .* c\n$/);
+  });
+
   test("uses colours only on a terminal", async () => {
     expect((await wherry(["get", "pods"], { respond: pods, terminal: true })).out).toContain(
       "\u001b[32mRunning\u001b[0m",

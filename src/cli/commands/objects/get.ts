@@ -75,17 +75,19 @@ export function define(cli: Cli) {
       if (hasList && flags.subresource !== undefined)
         throw new UsageError("subresource cannot be used when bulk resources are specified: name an object");
       const session = await cli.session();
-      if (flags.watch === true || flags.watchOnly === true) return watch(cli, session, requests, format, flags);
-      if (format.type !== "table") return printObjects(cli, session, requests, format, flags, hasList);
-      return printTables(cli, session, requests, flags, {
-        wide: format.wide,
+      const tableOptions: TableOptions = {
+        wide: format.type === "table" && format.wide,
         headers: flags.headers,
         withNamespace: flags.allNamespaces === true,
         showLabels: flags.showLabels === true,
         labelColumns: (flags.labelColumns ?? "").split(",").filter((label) => label !== ""),
         prefix: flags.showKind === true ? "yes" : "",
         colour: useColour(cli),
-      });
+      };
+      if (flags.watch === true || flags.watchOnly === true)
+        return watch(cli, session, requests, format, flags, tableOptions);
+      if (format.type !== "table") return printObjects(cli, session, requests, format, flags, hasList);
+      return printTables(cli, session, requests, flags, tableOptions);
     });
 }
 
@@ -237,19 +239,20 @@ async function printTables(
   await finish();
 }
 
+async function readObjects({ api }: Session, request: GetRequest, flags: Flags): Promise<readonly AnyObject[]> {
+  if (request.name === undefined) return (await readAnyList(api, request.kind, request.namespace, select(flags))).items;
+  return [anyObject(await api.json(apiRequest(request, flags)))];
+}
+
 async function printObjects(
   cli: Cli,
-  { api }: Session,
+  session: Session,
   requests: readonly GetRequest[],
   format: Exclude<OutputFormat, { type: "table" }>,
   flags: Flags,
   hasList: boolean,
 ): Promise<void> {
-  const { results, finish } = await readEach(cli, requests, flags, async (request): Promise<readonly AnyObject[]> => {
-    if (request.name === undefined)
-      return (await readAnyList(api, request.kind, request.namespace, select(flags))).items;
-    return [anyObject(await api.json(apiRequest(request, flags)))];
-  });
+  const { results, finish } = await readEach(cli, requests, flags, (request) => readObjects(session, request, flags));
   const found = results.flatMap(({ request, result }) => result.map((object) => ({ kind: request.kind, object })));
   const sorted = flags.sortBy === undefined ? found : sortedBy(found, flags.sortBy, ({ object }) => object);
   const objects = sorted.map(({ object }) => object);
@@ -265,12 +268,8 @@ async function watch(
   session: Session,
   requests: readonly GetRequest[],
   format: OutputFormat,
-  flags: Flags & {
-    readonly headers: boolean;
-    readonly allowNamespaces?: boolean;
-    readonly showLabels?: true | undefined;
-    readonly allNamespaces?: true | undefined;
-  },
+  flags: Flags,
+  baseOptions: TableOptions,
 ): Promise<void> {
   const [request, ...others] = requests;
   if (request === undefined || others.length > 0)
@@ -279,13 +278,9 @@ async function watch(
     );
   const table = await readTables(cli, session, request, flags);
   let tableOptions: TableOptions = {
-    wide: format.type === "table" && format.wide,
-    headers: flags.headers,
-    withNamespace: flags.allNamespaces === true && request.kind.namespaced,
-    showLabels: flags.showLabels === true,
-    labelColumns: [],
-    prefix: "",
-    colour: useColour(cli),
+    ...baseOptions,
+    withNamespace: baseOptions.withNamespace && request.kind.namespaced,
+    prefix: baseOptions.prefix === "" ? "" : shortName(request.kind, ""),
   };
   const printed: Table["rows"] = [];
   let columns = table.columnDefinitions;
@@ -306,12 +301,24 @@ async function watch(
       tableOptions = { ...tableOptions, headers: false };
     }
   };
-  if (format.type === "table") {
-    if (flags.watchOnly !== true) await show(table.rows);
-  } else if (flags.watchOnly !== true)
-    await printObjects(cli, session, [request], format, flags, false).catch((error: unknown) => {
-      if (!isNotFound(error)) throw error;
-    });
+  let isFirstObject = true;
+  const showObject = async (object: AnyObject) => {
+    if (format.type !== "text") return cli.print(shortName(request.kind, object.metadata?.name ?? ""));
+    const render = isFirstObject ? format.text : (format.laterText ?? format.text);
+    isFirstObject = false;
+    await cli.env.terminal.write(await render(object));
+  };
+  if (flags.watchOnly !== true) {
+    if (format.type === "table") await show(table.rows);
+    else {
+      const objects = await readObjects(session, request, flags).catch((error: unknown) => {
+        if (isNotFound(error)) return [];
+        throw error;
+      });
+      const sorted = flags.sortBy === undefined ? objects : sortedBy(objects, flags.sortBy, (object) => object);
+      for (const object of sorted) await showObject(object);
+    }
+  }
   const selectors = {
     ...select(flags),
     ...(request.name === undefined ? {} : { fieldSelector: `metadata.name=${request.name}` }),
@@ -326,8 +333,7 @@ async function watch(
   });
   for await (const { type, object } of events) {
     if (type === "BOOKMARK") continue;
-    if (format.type === "name") await cli.print(shortName(request.kind, anyObject(object).metadata?.name ?? ""));
-    else if (format.type === "text") await cli.env.terminal.write(await format.text(anyObject(object)));
+    if (format.type !== "table") await showObject(anyObject(object));
     else {
       const change = readTable(object, (timestamp) => ageOf(timestamp, cli.env.clock.now()));
       if (change.columnDefinitions.length > 0) columns = change.columnDefinitions;
