@@ -118,7 +118,7 @@ export interface RateLimit {
 /** Verifies the client's TLS certificate and describes it in the ssl-client-* request headers. */
 export interface ClientCertificate {
   readonly type: "clientCertificate";
-  /** The trusted CA certificates, in PEM format. */
+  /** The trusted CA certificates, in PEM format. This and `crl` can also be keys of `HttpState.sharedPems`. */
   readonly ca: string;
   /** The certificate revocation lists, in PEM format. */
   readonly crl?: string;

@@ -14,6 +14,8 @@ export interface HttpState {
    * one.
    */
   readonly certificates: readonly HttpCertificate[];
+  /** Large client CAs and revocation lists, by the digest that replaces them in the filters. See `withSharedCas`. */
+  readonly sharedPems?: Readonly<Record<string, string>>;
   /** If a setting is absent, its default applies. */
   readonly settings?: Partial<HttpSettings>;
   /** Set if a Gateway has a TCP or UDP listener. The node then reports IngressReady even if it has no HTTP port. */

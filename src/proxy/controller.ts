@@ -7,6 +7,7 @@ import { describeError, type Log } from "../env/log.ts";
 import type { HttpSettings } from "../ingress/http_settings.ts";
 import type { HttpState } from "../ingress/http_state.ts";
 import { ObservedRoutes, type RouteSources } from "../ingress/observed_routes.ts";
+import { withSharedCas } from "../ingress/shared_cas.ts";
 import { type Node, nodeKind } from "../kinds/core/node.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import { type Service, serviceKind } from "../kinds/core/service.ts";
@@ -328,7 +329,7 @@ class Controller implements ProxyController {
     const keptPorts = podPorts.kept;
     this.#reportServiceProblems(services.problems);
     const names = this.#dns?.current(services.named, this.#ownDnsAddresses());
-    const http = routes && this.#httpState(routes.http, services.listeners, podPorts.listeners);
+    const http = routes && withSharedCas(this.#httpState(routes.http, services.listeners, podPorts.listeners));
     const otherClusterIps = [...this.#otherClusterIps.values()].sort();
     const extrasJson = JSON.stringify([podPorts.listeners, keptPorts, http, otherClusterIps]);
     const { listeners, ownEndpoints, healthChecks } = services;

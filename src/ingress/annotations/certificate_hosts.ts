@@ -4,6 +4,7 @@
  * that owns the host.
  */
 
+import { isDeepStrictEqual } from "node:util";
 import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
 import type { HttpFilter, HttpHost, HttpRoute } from "../http_state.ts";
@@ -79,7 +80,7 @@ function reportRequirement(
       closedReason,
       `${name} returns 503 because ${other} requires client certificates for the whole host, which cannot be enforced. Fix that Ingress`,
     );
-  else if (routeFilter !== undefined && !isSame(routeFilter, filter))
+  else if (routeFilter !== undefined && !isDeepStrictEqual(routeFilter, filter))
     report(
       "ClientCertificateConflict",
       `the older ${other} has other auth-tls-* settings for ${name}. Both apply, so a client must satisfy both. Use the same settings`,
@@ -128,8 +129,6 @@ function withFilter(route: HttpRoute, filter: HttpFilter): HttpRoute {
   if (filter === closed) return { key: route.key, path: route.path, filters: [closed], backends: [] };
   return {
     ...route,
-    filters: [filter, ...(route.filters ?? []).filter((routeFilter) => !isSame(routeFilter, filter))],
+    filters: [filter, ...(route.filters ?? []).filter((routeFilter) => !isDeepStrictEqual(routeFilter, filter))],
   };
 }
-
-const isSame = (a: HttpFilter, b: HttpFilter): boolean => a.type === b.type && JSON.stringify(a) === JSON.stringify(b);

@@ -1,4 +1,6 @@
 import { X509Certificate } from "node:crypto";
+import type { Secret } from "../../kinds/core/secret.ts";
+import type { Observed } from "../../kinds/kind.ts";
 import { type ClientCertificate, clientCertificateHeaders } from "../http_access.ts";
 import type { HttpFilter } from "../http_state.ts";
 import { pemBlocks } from "../pem.ts";
@@ -67,22 +69,30 @@ export function clientCertificateFilter(annotations: Annotations, context: Annot
   return undefined;
 }
 
-function trustOf(
-  text: string,
-  context: AnnotationContext,
-): Pick<ClientCertificate, "ca" | "crl"> | { problem: string } {
+type Trust = Pick<ClientCertificate, "ca" | "crl"> | { readonly problem: string };
+
+/** Caches the result for each version of a Secret, because routes are recomputed whenever an endpoint changes. */
+const parsed = new WeakMap<Observed<Secret>, Trust>();
+
+function trustOf(text: string, context: AnnotationContext): Trust {
   const reference = parseReference(text, context);
   if ("problem" in reference) return reference;
   if (reference.isForeign) return { problem: foreignProblem("Secret", reference) };
   const secret = context.objects.secret(reference.namespace, reference.name, "ca");
   if (secret === undefined) return { problem: `Secret "${text}" does not exist` };
-  const { "ca.crt": ca = "", "ca.crl": crl } = secret.data ?? {};
+  const trust = parsed.get(secret) ?? trustIn(secret);
+  parsed.set(secret, trust);
+  return "problem" in trust ? { problem: `Secret "${text}" ${trust.problem}` } : trust;
+}
+
+function trustIn({ data = {} }: Observed<Secret>): Trust {
+  const { "ca.crt": ca = "", "ca.crl": crl } = data;
   const certificates = pemBlocks(decodeBase64Text(ca), "CERTIFICATE");
   if (certificates.length === 0 || !certificates.every(isCertificate))
-    return { problem: `Secret "${text}" has no key "ca.crt" with valid PEM certificates` };
+    return { problem: 'has no key "ca.crt" with valid PEM certificates' };
   if (crl === undefined || crl === "") return { ca: certificates.join("") };
   const lists = pemBlocks(decodeBase64Text(crl), "X509 CRL");
-  if (lists.length === 0) return { problem: `the key "ca.crl" of Secret "${text}" is not a PEM revocation list` };
+  if (lists.length === 0) return { problem: 'has a key "ca.crl" that is not a PEM revocation list' };
   return { ca: certificates.join(""), crl: lists.join("") };
 }
 

@@ -16,7 +16,7 @@ import { array, cidr, integer, ipv4, listOf, object, ProtocolError, port, text }
  * The version of the control protocol. A running proxy with a different version is replaced.
  *
  * History: 2 added DNS, 3 added HTTP, 4 added `exposure` and incremental changes, 5 added the ingress-nginx filters, 6
- * added `otherPorts`, and 7 added TLSRoutes.
+ * added `otherPorts`, and 7 added TLSRoutes and `sharedPems`.
  */
 export const protocolVersion = 7;
 export const maxLineBytes = 16 * 1024 * 1024;

@@ -154,7 +154,7 @@ export class IngressProxy implements HttpServer {
       const key = `${keyOf(listener)}${hasPreamble ? "/proxy" : ""}`;
       const live = this.#listeners.get(key) ?? new Listener(listener, table, this.#listenerOptions);
       live.table = table;
-      live.clientTrusts = new ClientTrusts([listener], live.clientTrusts);
+      live.clientTrusts = new ClientTrusts([listener], live.clientTrusts, state.sharedPems);
       const { tlsRoutes = [] } = listener;
       backends.push(...tlsRoutes.flatMap((route) => route.backends));
       live.tlsRoutes = new Map(

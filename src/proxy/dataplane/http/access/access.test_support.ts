@@ -8,6 +8,7 @@ import {
   type PathSpec,
   stored,
 } from "../../../../ingress/objects.test_support.ts";
+import { withSharedCas } from "../../../../ingress/shared_cas.ts";
 import type { ConfigMap } from "../../../../kinds/core/config_map.ts";
 import type { Secret } from "../../../../kinds/core/secret.ts";
 import type { EndpointSlice } from "../../../../kinds/discovery/endpoint_slice.ts";
@@ -65,7 +66,7 @@ export class AccessBench extends HttpBench {
     const { plain, secure, findings } = ingressRoutes(objects, Date.now());
     const listeners = [plain, secure].map((hosts, at) => ({ port: 0, address, tls: at === 1, hosts }));
     // Round-trip through JSON, as the control socket does, so that no object keeps its identity.
-    await this.ingressProxy.apply(JSON.parse(JSON.stringify({ listeners, certificates: [] }))).opened;
+    await this.ingressProxy.apply(JSON.parse(JSON.stringify(withSharedCas({ listeners, certificates: [] })))).opened;
     [this.port = 0, this.securePort = 0] = this.ingressProxy.boundPorts;
     return findings.map(({ reason, message }) => `${reason}: ${message}`);
   }

@@ -1,12 +1,16 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from "bun:test";
+import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { connect as connectHttp2 } from "node:http2";
 import { connect } from "node:tls";
 import { ingressRoutes } from "../../../../ingress/ingress_routes.ts";
 import { clusterOf, stored } from "../../../../ingress/objects.test_support.ts";
+import { withSharedCas } from "../../../../ingress/shared_cas.ts";
 import type { Secret } from "../../../../kinds/core/secret.ts";
+import { derTags, readDer, writeDer } from "../../../../lib/der.ts";
 import { address } from "../ingress_proxy.test_support.ts";
 import { caExtension as ca, TestPki } from "../tls/pki.test_support.ts";
+import { childrenOf } from "../tls/x509_fields.ts";
 import { AccessBench, annotatedIngress, type StringMap } from "./access.test_support.ts";
 
 const pki = new TestPki();
@@ -247,6 +251,52 @@ test("another namespace's Secret does not change which clients a route admits", 
     await serveTenants(secret);
     expect(await statusesAt("/shop", "ann", "sent", "eve", undefined)).toEqual([200, 200, 400, 400]);
   }
+});
+
+/** Returns a CA whose name has one attribute. Its signature is invalid, which does not matter for a root. */
+function caNamed(oid: readonly number[], valueTag: number): string {
+  const attribute = writeDer(derTags.sequence, writeDer(derTags.oid, oid), writeDer(valueTag, [0x31]));
+  const name = writeDer(derTags.sequence, writeDer(0x31, attribute));
+  const [signed, ...signature] = childrenOf(readDer(new X509Certificate(read("rival.crt")).raw)?.[0]);
+  const fields = childrenOf(signed).map(({ encoded }, at) => (at === 3 || at === 5 ? name : encoded));
+  const parts = [writeDer(derTags.sequence, ...fields), ...signature.map(({ encoded }) => encoded)];
+  return new X509Certificate(writeDer(derTags.sequence, ...parts)).toString();
+}
+
+test("the handshake omits CA names that OpenSSL or Java cannot parse", async () => {
+  const cas = [0x02, 0x04, 0x1a, 0x80].map((tag) => caNamed([0x55, 4, 3], tag));
+  await serveTenants({ "ca.crt": cas.join("") + caNamed([0x55, ...Array(5000).fill(1)], 0x0c) + read("first.crt") });
+  const client = ["openssl", "s_client", "-connect", `${address}:${bench.securePort}`, "-servername", "app.test"];
+  const output = await new Response(Bun.spawn(client, { stderr: "ignore" }).stdout).text();
+  const names = /CA names\n(.*?)\nRequested/s.exec(output)?.[1]?.replaceAll(" ", "").split("\n");
+  expect(names?.sort()).toEqual(["CN=First", "O=Shop,CN=Root"]);
+});
+
+test("large CAs and revocation lists apply, also after a change", async () => {
+  const large = { "ca.crt": read("root.crt").repeat(10), "ca.crl": pki.revocationList("root", []).repeat(20) };
+  bench.secrets.set("ca", large);
+  await bench.serve(annotatedIngress("web", settings));
+  expect(await statusesOf("ann", "bob", "eve")).toEqual([200, 200, 400]);
+  bench.secrets.set("ca", { ...large, "ca.crl": read("root.crl").repeat(20) });
+  await bench.serve(annotatedIngress("web", settings));
+  expect(await statusesOf("ann", "bob", "eve")).toEqual([200, 400, 400]);
+});
+
+test("a Secret is parsed once, and the proxy's state has one copy of it for all routes", () => {
+  const data = { "ca.crt": btoa(read("root.crt").repeat(200)), "ca.crl": btoa(read("root.crl").repeat(200)) };
+  let reads = 0;
+  const secret = {
+    ...stored<Secret>({ metadata: { namespace: "shop", name: "ca" } }),
+    get data() {
+      reads++;
+      return data;
+    },
+  };
+  const ingresses = Array.from({ length: 20 }, (_, at) => annotatedIngress(`web${at}`, ownCa, { path: `/${at}` }));
+  const { secure: hosts } = ingressRoutes(clusterOf(ingresses, { secrets: [secret] }), 0);
+  const state = withSharedCas({ listeners: [{ port: 443, tls: true, hosts }], certificates: [] });
+  expect(reads).toBe(1);
+  expect(JSON.stringify(state).length).toBeLessThan(JSON.stringify(data).length);
 });
 
 test("another namespace's copy of a CA does not lift a revocation", async () => {

@@ -1,9 +1,16 @@
-import type { HttpHost, HttpListener } from "../../../../ingress/http_state.ts";
+import type { HttpHost, HttpListener, HttpState } from "../../../../ingress/http_state.ts";
 import { type ClientCa, type ClientTrust, notRequested } from "../transport/wire.ts";
 import { ClientVerifier } from "./client_verifier.ts";
 
 /** The limit for the CAs that a handshake names, as PEM. Java clients reject handshake messages over 32 KiB. */
 const maxAdvertisedBytes = 32 << 10;
+
+/** A verifier, with the `ca` and `crl` of the filters that use it. */
+interface FilterVerifier {
+  readonly ca: string;
+  readonly crl: string | undefined;
+  readonly verifier: ClientVerifier;
+}
 
 /** The client CAs of each host. src/ingress/DESIGN.md explains how namespaces share a handshake. */
 export class ClientTrusts {
@@ -12,11 +19,13 @@ export class ClientTrusts {
   /** The wildcards that match more than one label, as ".example.com". */
   readonly #deepSuffixes: string[] = [];
   /** By CA, and then by revocation list. */
-  readonly #verifiers = new Map<string, Map<string | undefined, ClientVerifier>>();
+  readonly #verifiers = new Map<string, Map<string | undefined, FilterVerifier>>();
   readonly #byContent = new Map<string, ClientTrust>();
+  readonly #sharedPems: HttpState["sharedPems"];
 
   /** Unchanged objects are taken from `previous`, so that parsed CAs and TLS contexts are reused. */
-  constructor(listeners: readonly HttpListener[], previous?: ClientTrusts) {
+  constructor(listeners: readonly HttpListener[], previous?: ClientTrusts, sharedPems?: HttpState["sharedPems"]) {
+    this.#sharedPems = sharedPems;
     for (const host of listeners.flatMap(({ tls, hosts }) => (tls ? hosts : []))) {
       if (host.wildcardLabels === "many") this.#deepSuffixes.push(host.name.slice(1));
       this.#hosts.set(host.name, this.#hosts.get(host.name) ?? this.#trustOf(host, previous ?? this));
@@ -38,27 +47,32 @@ export class ClientTrusts {
     const verifiers = [...new Set(filters.map((filter) => this.#verifierOf(filter, previous)))];
     const isRequired = verifiers.length === 1 && byRoute.every((own) => own.some(({ inHandshake }) => inHandshake));
     const required = isRequired ? filters.find(({ inHandshake }) => inHandshake) : undefined;
-    const content = `${verifiers.map(({ id }) => id)} ${required?.depth}`;
+    const content = `${verifiers.map(({ verifier }) => verifier.id)} ${required?.depth}`;
     const trust = this.#byContent.get(content) ?? previous.#byContent.get(content) ?? sharedTrust(verifiers, required);
     this.#byContent.set(content, trust);
     return trust;
   }
 
-  #verifierOf({ ca, crl }: ClientCa, previous: ClientTrusts): ClientVerifier {
-    const byCrl = this.#verifiers.get(ca) ?? new Map<string | undefined, ClientVerifier>();
-    const verifier = byCrl.get(crl) ?? previous.#verifiers.get(ca)?.get(crl) ?? new ClientVerifier(ca, crl);
+  #verifierOf({ ca, crl }: ClientCa, previous: ClientTrusts): FilterVerifier {
+    const byCrl = this.#verifiers.get(ca) ?? new Map<string | undefined, FilterVerifier>();
+    const verifier = byCrl.get(crl) ?? previous.#verifiers.get(ca)?.get(crl) ?? this.#createVerifier(ca, crl);
     this.#verifiers.set(ca, byCrl.set(crl, verifier));
     return verifier;
   }
+
+  #createVerifier(ca: string, crl: string | undefined): FilterVerifier {
+    const pemOf = (text: string) => this.#sharedPems?.[text] ?? text;
+    return { ca, crl, verifier: new ClientVerifier(pemOf(ca), crl && pemOf(crl)) };
+  }
 }
 
-function sharedTrust(verifiers: readonly ClientVerifier[], required: ClientCa | undefined): ClientTrust {
-  const cas = [...new Set(verifiers.map(({ ca }) => ca))];
+function sharedTrust(verifiers: readonly FilterVerifier[], required: ClientCa | undefined): ClientTrust {
+  const cas = [...new Set(verifiers.map(({ verifier }) => verifier.ca))];
   const bytes = cas.reduce((sum, ca) => sum + ca.length, 0);
   return {
     advertisedCas: bytes <= maxAdvertisedBytes ? cas.join("") : "",
     required,
     verify: (chain, { ca, crl, depth }) =>
-      verifiers.find((verifier) => verifier.ca === ca && verifier.crl === crl)?.verify(chain, depth) ?? notRequested,
+      verifiers.find((entry) => entry.ca === ca && entry.crl === crl)?.verifier.verify(chain, depth) ?? notRequested,
   };
 }

@@ -1,5 +1,8 @@
+import { X509Certificate } from "node:crypto";
 import { createSecureContext, type SecureContext } from "node:tls";
+import { pemBlocks } from "../../../../ingress/pem.ts";
 import type { KeyPair, TlsHost } from "../transport/wire.ts";
+import { isPortableName, readCertificateFields } from "./x509_fields.ts";
 
 /** The cache key for a host that requests no client certificate. */
 const noTrust = {};
@@ -30,8 +33,20 @@ function createContext({ certificate, key }: KeyPair, advertisedCas: string | un
   if (advertisedCas === undefined) return createSecureContext(server);
   const withClientAuth = { ...server, requestCert: true, rejectUnauthorized: false };
   try {
-    return createSecureContext({ ...withClientAuth, ca: advertisedCas });
+    return createSecureContext({
+      ...withClientAuth,
+      ca: pemBlocks(advertisedCas, "CERTIFICATE").filter(canAdvertise).join(""),
+    });
   } catch {
     return createSecureContext({ ...withClientAuth, ca: "" });
+  }
+}
+
+/** A client aborts the handshake if it cannot parse one of the CA names, even if its route needs no certificate. */
+function canAdvertise(pem: string): boolean {
+  try {
+    return isPortableName(readCertificateFields(new X509Certificate(pem)).subject);
+  } catch {
+    return false;
   }
 }

@@ -181,6 +181,22 @@ export function attributesOf(name: DerElement | undefined): { oid: string; text:
   );
 }
 
+/** UTF8String, NumericString, PrintableString, TeletexString, IA5String and BMPString. */
+const nameStringTags: readonly number[] = [0x0c, 0x12, 0x13, 0x14, 0x16, tags.bmpString];
+/** The hexadecimal content of an object identifier that has at most 32 bytes and no arc above 2^28. */
+const plainOid = /^(?=.{2,64}$)((?!80)([89a-f].){0,3}[0-7].)+$/;
+
+/** Whether all common TLS libraries can parse the distinguished name. BoringSSL accepts more than OpenSSL and Java. */
+export function isPortableName(name: DerElement): boolean {
+  const attributes = childrenOf(name).flatMap(childrenOf).map(childrenOf);
+  return (
+    attributes.length > 0 &&
+    attributes.every(
+      ([oid, value]) => plainOid.test(hexOf(required(oid))) && nameStringTags.includes(required(value).tag),
+    )
+  );
+}
+
 /** A distinguished name in a form that is equal for equal names, and starts with that of each of its ancestors. */
 export const comparableName = (name: DerElement | undefined): string =>
   attributesOf(name)

@@ -1,0 +1,34 @@
+/**
+ * Stores each large client CA and revocation list once in the proxy's state, however many routes use it. With a copy
+ * in each route, one namespace could make the state too large to send, and the proxy would get no more updates.
+ */
+
+import { createHash } from "node:crypto";
+import type { HttpFilter, HttpRoute, HttpState } from "./http_state.ts";
+
+/** Shorter PEM texts stay in their filters. */
+const maxInlineBytes = 2048;
+
+export function withSharedCas(state: HttpState): HttpState {
+  const digests = new Map<string, string>();
+  const share = (pem: string): string => {
+    if (pem.length <= maxInlineBytes) return pem;
+    const digest = digests.get(pem) ?? `sha256:${createHash("sha256").update(pem).digest("hex")}`;
+    digests.set(pem, digest);
+    return digest;
+  };
+  const shareFilter = (filter: HttpFilter): HttpFilter =>
+    filter.type === "clientCertificate"
+      ? { ...filter, ca: share(filter.ca), ...(filter.crl === undefined ? {} : { crl: share(filter.crl) }) }
+      : filter;
+  const shareRoute = (route: HttpRoute): HttpRoute =>
+    route.filters?.some(({ type }) => type === "clientCertificate")
+      ? { ...route, filters: route.filters.map(shareFilter) }
+      : route;
+  const listeners = state.listeners.map((listener) => ({
+    ...listener,
+    hosts: listener.hosts.map((host) => ({ ...host, routes: host.routes.map(shareRoute) })),
+  }));
+  if (digests.size === 0) return state;
+  return { ...state, listeners, sharedPems: Object.fromEntries([...digests].map(([pem, digest]) => [digest, pem])) };
+}
