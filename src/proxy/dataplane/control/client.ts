@@ -1,3 +1,4 @@
+import { Buffer } from "node:buffer";
 import { connect } from "node:net";
 import type { Clock } from "../../../env/clock.ts";
 import { LineReader } from "./line_reader.ts";
@@ -22,6 +23,9 @@ export interface ControlConnection {
  * How long to wait for the proxy's greeting. A peer that stays silent for longer is either suspended or not a proxy.
  */
 const helloTimeoutMs = 3000;
+const tooLargeMessage =
+  `the proxy's state exceeds ${maxLineBytes >> 20} MiB. ` +
+  "Remove routes, or large Secrets and ConfigMaps that Ingresses and Gateways use";
 
 /**
  * Connects to the control socket and waits for the proxy's greeting. Throws the system error (ENOENT, ECONNREFUSED) if
@@ -67,8 +71,11 @@ export function connectControl(path: string, clock: Clock): Promise<ControlConne
     new Promise<ControlResponse>((resolve, reject) => {
       if (socket.destroyed) return reject(failure);
       const id = nextId++;
+      const line = JSON.stringify({ id, ...body });
+      // The proxy would close the connection, and the link would resend the same state forever.
+      if (Buffer.byteLength(line) > maxLineBytes) return reject(new Error(tooLargeMessage));
       pendingRequests.set(id, { resolve, reject });
-      socket.write(`${JSON.stringify({ id, ...body })}\n`);
+      socket.write(`${line}\n`);
     });
 
   socket.on("data", (chunk) => {

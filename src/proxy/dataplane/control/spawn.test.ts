@@ -6,7 +6,7 @@ import type { Log } from "../../../env/log.ts";
 import { realClock } from "../../../env/real/clock.ts";
 import { proxyState } from "../../state.test_support.ts";
 import { until } from "../relay/tcp_contract.ts";
-import { protocolVersion, type Request } from "./protocol.ts";
+import { maxLineBytes, protocolVersion, type Request } from "./protocol.ts";
 import { type ControlServer, serveControl } from "./server.ts";
 import { connectProxy, type ProxyConnection } from "./spawn.ts";
 
@@ -61,6 +61,17 @@ describe("the link to the proxy", () => {
     await expect(link.apply(stateOf(1))).rejects.toThrow("nft is not installed");
     respond = async () => ({});
     await link.apply(stateOf(2));
+  });
+
+  test("apply throws if the state is too large to send, and the next state can still be applied", async () => {
+    await serve();
+    link = await connect();
+    const certificates = [{ hosts: [], certificate: "é".repeat(maxLineBytes / 2), key: "" }];
+    await expect(link.apply({ ...stateOf(1), http: { listeners: [], certificates } })).rejects.toThrow(
+      "exceeds 16 MiB",
+    );
+    await link.apply(stateOf(2));
+    expect(generations()).toEqual([2]);
   });
 
   test("sends incremental changes, but the full state after a rejection", async () => {
