@@ -23,7 +23,7 @@ export interface TestCluster extends ControlContext {
   run(...controllers: StartController[]): void;
 }
 
-/** A client and informers on an in-memory API. `run` starts controllers on them. */
+/** Creates a client and informers for an in-memory API server. Call `run` on the result to start controllers. */
 export function testCluster(sim: Simulation): TestCluster {
   const api = new FakeApi(sim.clock, sim.random.fork());
   const client = new Client(api);
@@ -213,8 +213,8 @@ export function daemonSetOf(
 }
 
 /**
- * Fails a tenth of the controllers' writes, drops watches and compacts the history, until the returned function is
- * called.
+ * Injects faults until the returned function is called: fails a tenth of the controllers' writes, drops watches, and
+ * compacts the API server's watch history.
  */
 export function injectFaults(
   { api, clock, sim: { random } }: TestCluster,

@@ -27,7 +27,9 @@ export interface ControlContext {
  * nothing is removed and the hook is retried.
  */
 export interface DeletionHooks {
+  /** Saves a namespace and its objects of the given kinds. */
   keepNamespace(namespace: Observed<Namespace>, kinds: readonly AnyKind[]): Promise<void>;
+  /** Saves a PersistentVolumeClaim. */
   keepClaim(claim: Observed<PersistentVolumeClaim>): Promise<void>;
 }
 

@@ -81,7 +81,7 @@ export interface ControllersOptions {
   readonly issueSecretToken?: IssueSecretToken | undefined;
   /** Whether the leader can reach the server on a node. See node_lifecycle.ts. */
   readonly isServerReachable?: (nodeName: string) => boolean | undefined;
-  /** Whether a node is a member of the cluster. See node_lifecycle.ts. */
+  /** Whether a node has joined the cluster and has not been removed from it. See node_lifecycle.ts. */
   readonly isMember?: (nodeName: string) => boolean;
   /** Whether the agent on a node is connected. See node_lifecycle.ts. */
   readonly isAgentConnected?: (nodeName: string) => boolean | undefined;
@@ -101,7 +101,10 @@ export interface ControllersOptions {
   readonly ingress?: boolean;
   /** Options for issuing the TLS certificates that Ingresses request. If absent, none are issued. */
   readonly certificates?: CertificateOptions;
-  /** If absent, Services get no load balancer addresses, and their ports are not recorded. */
+  /**
+   * Options for the load balancer controller. If absent, Services get no load balancer addresses, and their ports are
+   * not recorded.
+   */
   readonly loadBalancer?: LoadBalancerOptions | undefined;
   /** The kinds that the API serves, including custom resources. Default: the built-in kinds. */
   readonly kinds?: KindRegistry;

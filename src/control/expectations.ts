@@ -4,8 +4,8 @@ import type { KubeObject } from "../kinds/kind.ts";
 
 /**
  * Tracks the writes that a controller has sent but that its cache does not show yet, so that the controller does not
- * repeat them. Kubernetes calls these expectations. Here they are tracked per object rather than counted, so no timeout
- * is needed. A create is observed when the cache holds the object or has reached a later resourceVersion. A delete is
+ * repeat them. Kubernetes calls these expectations, and only counts them. This class tracks each object, so it needs no
+ * timeout. A create is observed when the cache holds the object or has reached a later resourceVersion. A delete is
  * observed when the cache shows the object as terminating or gone.
  */
 export class Expectations<T extends KubeObject> {
@@ -25,6 +25,7 @@ export class Expectations<T extends KubeObject> {
     });
   }
 
+  /** Records that the controller has created `object` for an owner. */
   created(ownerKey: string, object: AnyObserved): void {
     const objects = this.#created.get(ownerKey) ?? new Map<string, AnyObserved>();
     objects.set(object.metadata.uid, object);

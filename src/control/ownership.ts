@@ -45,6 +45,7 @@ export function controllerReference(owner: AnyObserved): OwnerReference {
   };
 }
 
+/** The result of claiming objects for an owner, as in Kubernetes' ControllerRefManager. Unrelated to volume claims. */
 export interface Claims<T> {
   /** Controlled by the owner, and matching its selector. */
   readonly owned: readonly T[];

@@ -173,7 +173,7 @@ for (const [name, old, oldAvailable, newReplicas, newAvailable, expected] of ste
   });
 }
 
-test("a template's hash ignores the hash label and key order, and changes with everything else", () => {
+test("a template's hash ignores the hash label and key order", () => {
   const template = { metadata: { labels: { a: "1", b: "2" } }, spec: { containers: [{ name: "x", image: "y" }] } };
   const reordered = {
     spec: { containers: [{ image: "y", name: "x" }] },
@@ -354,7 +354,7 @@ const taints: readonly [name: string, view: Observed<Node>, want: string[]][] = 
   ],
 ];
 for (const [name, view, expected] of taints) {
-  test(`a node that is ${name} gets the matching taints`, () => {
+  test(`the taints match the node's state: ${name}`, () => {
     expect(desiredTaints(view, nowMs).map(({ key, effect }) => `${key}:${effect}`)).toEqual(expected);
   });
 }

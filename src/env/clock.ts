@@ -35,8 +35,8 @@ export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
 }
 
 /**
- * The time until the next multiple of `everyMs`. Polling loops use it to wake the process at the same moments, because
- * a wake-up costs more than most polls do.
+ * Returns the time until the next multiple of `everyMs`. Polling loops use it so that they all wake the process at the
+ * same moments, because waking up costs more CPU than most polls do.
  */
 export function untilNextTickMs(clock: Clock, everyMs: number): number {
   const leftMs = everyMs - (clock.monotonicMs() % everyMs);

@@ -20,7 +20,10 @@ export interface HostDiagnostics {
   readonly docker: DockerDiagnostics | { readonly problem: string };
   /** The text of /etc/docker/daemon.json; "" when there is none. */
   readonly dockerSettings: string;
-  /** Whether Docker's systemd unit sets GOGC. Absent without systemd. */
+  /**
+   * Whether Docker's systemd unit sets GOGC, the environment variable that tunes Go's garbage collector. Absent without
+   * systemd.
+   */
   readonly dockerSetsGogc?: boolean | undefined;
   readonly inotify: { readonly used: number; readonly limit: number } | undefined;
   /** Whether each systemd unit starts at boot. Undefined without systemd. */

@@ -164,7 +164,7 @@ export interface ClientInit extends RequestInit {
   readonly tls?: ClientTls;
   /**
    * Set if the target is outside the cluster. The request then has time and size limits and may be retried (see
-   * outbound.ts). A server uses the host's HTTP proxy only for such requests.
+   * outbound.ts). A Wherry server uses the host's HTTP proxy only for such requests.
    */
   readonly isOutside?: boolean | undefined;
   /** Overrides the default limits of a request with `isOutside`. */
@@ -190,8 +190,8 @@ export interface OutboundLimits {
    */
   readonly retry: "never" | "unprocessed" | "always";
   /**
-   * Returns a 2xx response as soon as its headers arrive. Only `bodyIdleMs` applies to its body, which the caller must
-   * read or cancel. By default the body is read before the response is returned.
+   * If true, a 2xx response is returned as soon as its headers arrive. Only `bodyIdleMs` applies to its body, which the
+   * caller must read or cancel. By default the body is read before the response is returned.
    */
   readonly stream: boolean;
 }

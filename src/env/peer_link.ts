@@ -64,9 +64,9 @@ export interface PeerLink {
 }
 
 /**
- * At most one connection to each peer is in use, whichever side dialled it. While the connection is open, every frame
- * that `send` accepted arrives once and in order. When it closes, the last frames may be lost, but no frame is
- * duplicated or arrives after a frame of a newer connection.
+ * One member's connections to its peers. At most one connection to each peer is in use, whichever side dialled it.
+ * While the connection is open, every frame that `send` accepted arrives once and in order. When it closes, the last
+ * frames may be lost, but no frame is duplicated or arrives after a frame of a newer connection.
  *
  * A connection that is silent for 3 seconds is closed, and a lost connection is redialled within about a second. A slow
  * peer does not delay other peers.
@@ -92,7 +92,7 @@ export interface PeerNetwork {
 export interface PeerStatus {
   readonly publicKey: string;
   readonly connected: boolean;
-  /** The last dial reached the peer, but it did not admit this member. */
+  /** Whether the last dial reached the peer, but the peer did not admit this member. */
   readonly refuses: boolean;
   /**
    * Set if the peer has just rejected this member because another process with the same key is connected to the peer.
@@ -105,6 +105,7 @@ export interface PeerStatus {
   readonly clone?: { readonly address: string; readonly agoMs: number };
   /** The peer's address: the dialled address, or the source address of an incoming connection. */
   readonly address: string | undefined;
+  /** The peer's Wherry version. */
   readonly build: string | undefined;
   /** The most recently measured round-trip time. Undefined before the first measurement. */
   readonly roundTripMs: number | undefined;

@@ -1,4 +1,7 @@
-/** The contract of PeerLink, tested against real sockets (env/real/peer/link.test.ts) and the simulated network. */
+/**
+ * The contract tests for PeerLink, which carries frames between cluster members. They run against real sockets
+ * (env/real/peer/link.test.ts) and against the simulated network.
+ */
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { maxFrameBytes, maxQueuedBytes, type PeerLink, type PeerNetwork } from "./peer_link.ts";
 import type { PeerIdentity } from "./pki.ts";

@@ -9,6 +9,7 @@ import { readPem } from "../../lib/pem.ts";
 import type { ControlContext } from "../context.ts";
 
 const prefix = bundlePrefixOf(apiServerSigner);
+/** Whether a bundle name has the form that this controller generates: the signer's prefix followed by a hash. */
 const isPublishedName = (name: string): boolean =>
   name.startsWith(prefix) && /^[0-9a-f]{24}$/.test(name.slice(prefix.length));
 

@@ -12,11 +12,15 @@ import type { Proposal } from "./metric_proposal.ts";
 import type { Tolerance } from "./pod_load.ts";
 import { limitReplicas, type ScalingHistory } from "./scaling_limits.ts";
 
+/** The inputs of one scaling decision for a HorizontalPodAutoscaler. */
 export interface AutoscalerView {
   readonly autoscaler: Observed<HorizontalPodAutoscaler>;
   /** The target's current desired replica count. */
   readonly current: number;
-  /** One proposal per metric, in the order of the spec. Ignored if `decidedByBounds` returns a result. */
+  /**
+   * The replica count that each metric proposes, in the order of the spec. Ignored if `decidedByBounds` returns a
+   * result.
+   */
   readonly proposals: readonly Proposal[];
   /** Why the metrics were not queried: the target has no valid selector, or another autoscaler selects its pods too. */
   readonly problem?: AutoscalerProblem | undefined;
@@ -50,15 +54,16 @@ export interface AutoscalerPlan {
 }
 
 /**
- * Returns the replica count if no metrics are needed to decide it, because the target is at zero or outside the min and
- * max bounds. Otherwise returns undefined.
+ * Returns the new replica count if the target is at zero or outside the min and max bounds, because no metrics are
+ * needed in those cases. Otherwise returns undefined.
  */
 export function decidedByBounds(
   { spec, status }: Observed<HorizontalPodAutoscaler>,
   current: number,
 ): { readonly replicas: number; readonly reason: string } | undefined {
   const { minReplicas = 1, maxReplicas } = spec;
-  // If a user scaled the target to zero, autoscaling is paused. If the autoscaler did, it can scale up again.
+  // If a user scaled the target to zero, autoscaling is paused. If the autoscaler scaled it to zero, autoscaling
+  // continues.
   if (current === 0 && !isScaledToZero(status.conditions)) return { replicas: 0, reason: "" };
   if (current > maxReplicas)
     return { replicas: maxReplicas, reason: "Current number of replicas above Spec.MaxReplicas" };

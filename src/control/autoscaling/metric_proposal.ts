@@ -8,6 +8,7 @@ import type { ObservedPod } from "../pod_state.ts";
 import type { Metrics } from "./metrics.ts";
 import { isWithinTolerance, replicasByPods, replicasByRatio, type Tolerance } from "./pod_load.ts";
 
+/** The current state of an autoscaler's target and its pods. */
 export interface ScaledPods {
   readonly namespace: string;
   /** The label selector from the target's scale subresource. */
@@ -21,6 +22,7 @@ export interface ScaledPods {
   readonly nowMs: number;
 }
 
+/** The replica count that one metric proposes, or the reason why the metric is unavailable. */
 export type Proposal =
   | { readonly replicas: number; readonly name: string; readonly status: MetricStatus }
   /** `summary` is the text for the FailedComputeMetricsReplicas event, which covers all metrics. */

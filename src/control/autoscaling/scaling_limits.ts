@@ -7,6 +7,7 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
  */
 export interface ScalingHistory {
   readonly proposals: readonly { readonly atMs: number; readonly replicas: number }[];
+  /** Each scaling action. `by` is the number of replicas added, and is negative for a scale-down. */
   readonly changes: readonly { readonly atMs: number; readonly by: number }[];
 }
 
@@ -14,6 +15,7 @@ export interface LimitResult {
   readonly replicas: number;
   /** Whether a stabilization window changed the proposal, for the AbleToScale condition. */
   readonly stabilized: Explanation;
+  /** Whether a replica bound or a rate limit changed the proposal, for the ScalingLimited condition. */
   readonly limited: Explanation & { readonly status: "True" | "False" };
 }
 

@@ -44,6 +44,7 @@ export async function workloadSize(
 
 type Owner = DeepReadonly<OwnerReference>;
 
+/** If `owner` is a ReplicaSet that a Deployment controls, returns the reference to that Deployment. */
 async function deploymentOf(client: Client, owner: Owner, namespace: string | undefined): Promise<Owner | undefined> {
   if (owner.kind !== replicaSetKind.kind || owner.apiVersion !== replicaSetKind.apiVersion) return undefined;
   try {

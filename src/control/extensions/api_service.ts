@@ -9,7 +9,7 @@ import type { ControlContext } from "../context.ts";
 
 export interface ApiServiceContext extends ControlContext {
   readonly kinds: KindRegistry;
-  /** Checks that the extension API server behind a Service responds for its version. */
+  /** Checks that the extension API server of an APIService responds to requests for its API version. */
   readonly checkExtension: (
     apiService: Observed<APIService>,
   ) => Promise<{ readonly status: "True" | "False"; readonly reason: string; readonly message: string }>;
@@ -51,8 +51,8 @@ const priorities: Readonly<Record<string, number>> = {
 export function localApiServices(kinds: readonly AnyKind[]): ReadonlyMap<string, APIService> {
   const found = new Map<string, APIService>();
   for (const { group, version, isFallback } of kinds) {
-    // Wherry serves a fallback kind only until an add-on does. The add-on creates its own APIService, so leave that
-    // name free.
+    // A fallback kind is served by Wherry only until an add-on takes it over. Create no APIService for it, because the
+    // add-on creates one with the same name.
     if (isFallback) continue;
     // The apiregistration group cannot be delegated, because it defines which server handles the other groups.
     if (group === apiServiceKind.group) continue;

@@ -58,7 +58,10 @@ export function certificateSpecs(
   return specs;
 }
 
-/** The current values of the retry annotation. A new value requests an early retry. */
+/**
+ * Returns a token for each Ingress that has the retry annotation. The token contains the annotation's value, so a user
+ * can request an early retry by changing that value.
+ */
 export function retryTokens({ ingresses }: CertificateSpec): string[] {
   return ingresses.flatMap(({ metadata: { namespace, name, annotations } }) => {
     const value = annotations?.[tlsRetryAnnotation];
@@ -82,9 +85,15 @@ const dayMs = 86_400_000;
 const takeOverBeforeMs = 22 * dayMs;
 
 export type SecretState =
-  /** Wherry must not write the Secret. `why` completes the sentence "Secret NAME ...". */
+  /**
+   * Wherry must not write the Secret. `why` gives the reason, such as "is immutable", and follows the Secret's name in
+   * messages.
+   */
   | { readonly owner: "other"; readonly why: string }
-  /** `user`: the Secret was not created by Wherry, which takes it over at `renewAtMs`. */
+  /**
+   * Wherry may write the Secret. If `owner` is "user", a user created the Secret, and Wherry takes it over at
+   * `renewAtMs`.
+   */
   | {
       readonly owner: "wherry" | "user";
       /** Undefined if the Secret has no usable certificate. */
@@ -114,6 +123,7 @@ export function secretState(
   return { owner: "wherry", current, renewAtMs: isReplaced ? 0 : renewalTimeMs(current) };
 }
 
+/** Returns the reason why Wherry must not overwrite a Secret that it did not create, or undefined if it may. */
 function takeOverObstacle(
   { metadata, type, data }: Observed<Secret>,
   current: ServedCertificate | undefined,
@@ -151,7 +161,10 @@ export function uncoveredHosts(current: ServedCertificate | undefined, hosts: re
 /** A host that cannot be included in an order now. */
 export interface HostProblem {
   readonly host: string;
-  /** DNS does not send clients to this cluster, so nothing breaks if the certificate omits the host. */
+  /**
+   * Whether DNS does not send the host's clients to this cluster. If so, nothing breaks if the certificate omits the
+   * host.
+   */
   readonly isUnreachable: boolean;
 }
 

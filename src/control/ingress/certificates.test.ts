@@ -162,7 +162,7 @@ test.concurrent("certificates are reissued when the CA changes", async () => {
   expect(await pki.isIssuedBy(pem, production.caPem)).toBe(true);
 });
 
-test.concurrent("reissues an older version's certificate only if the CA does not recognize it", async () => {
+test.concurrent("reissues a certificate from an older Wherry release only if the CA does not recognize it", async () => {
   await using fixture = await setUp();
   const { cluster, ca } = fixture;
   const [known, unknown] = [await certificateFor([host], 1), await certificateFor([otherHost], 1)];

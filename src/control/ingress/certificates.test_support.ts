@@ -69,12 +69,14 @@ export class CertificateCluster implements Disposable {
     this.#informers.start(this.#stop.signal);
   }
 
+  /** Returns the fixed response body that the node serves for a host and path, such as an ACME challenge response. */
   responseTo(host: string, path: string): string | undefined {
     const plain = this.#routes.current().http.listeners.find(({ port }) => port === 80);
     const filter = routeFor(plain?.hosts ?? [], host, path)?.filters?.[0];
     return filter?.type === "answer" ? filter.body : undefined;
   }
 
+  /** The PEM of the first certificate that the node serves. */
   get served(): string | undefined {
     return this.#routes.current().http.certificates[0]?.certificate;
   }
@@ -85,7 +87,7 @@ export class CertificateCluster implements Disposable {
     await this.client.create(nodeKind, { metadata: { name: "a" }, status });
   }
 
-  /** Starts a leader in place of the previous one. */
+  /** Starts the certificate controller as a newly elected leader would, and stops the previous instance. */
   startLeader(settings: Pick<CertificateOptions, "directoryUrl"> & Partial<CertificateOptions>): void {
     this.#stopLeader.abort();
     this.#stopLeader = new AbortController();

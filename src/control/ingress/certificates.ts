@@ -52,7 +52,8 @@ export async function runCertificates(
       hosts.owners(),
     );
     for (const [key, { mode, namespace, secretName }] of specs) {
-      // Calling `get` starts a watch on the Secret, so that it is issued again as soon as it is deleted.
+      // Calling `get` starts a watch on the Secret, so that a new certificate is issued as soon as the Secret is
+      // deleted.
       secrets.get(namespace, secretName);
       queues[mode].add(key);
     }

@@ -52,7 +52,7 @@ test("with an address pool, each Gateway gets a dedicated address and node port"
     expect(routes.current().http.listeners).toMatchObject([{ port: 30_080, publicPort: 80 }]);
   }));
 
-test("without an address pool, only the leftover pool Services of Wherry's Gateways are deleted", () =>
+test("deletes the leftover Services of Wherry's Gateways if the address pool has been removed", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     const { client, clock, informers } = cluster;

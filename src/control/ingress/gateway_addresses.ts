@@ -48,8 +48,8 @@ function servicePort({ port, transport }: Pick<GatewayPort, "port" | "transport"
 }
 
 /**
- * The LoadBalancer Service for a Gateway's pool address. The proxy listens on the Service's node ports, or forwards
- * them to a route's backends.
+ * Builds the LoadBalancer Service that gives a Gateway an address from the load balancer's address pool. The ingress
+ * proxy listens on the Service's node ports, or forwards them to a route's backends.
  */
 function gatewayService({ gateway, ports }: GatewayReport): Service {
   const requested = gateway.spec.addresses?.find(
@@ -131,7 +131,7 @@ function gatewaySlice(
   };
 }
 
-/** With an address pool: creates or updates the Gateway's Service and its EndpointSlice. */
+/** Creates or updates the Gateway's Service and its EndpointSlice. Used only if the cluster has an address pool. */
 export async function reconcileGatewayService(
   client: Client,
   report: GatewayReport,
@@ -169,9 +169,9 @@ export function unusedPortServices(
 }
 
 /**
- * Returns the Services that were created for `gateways` while there was an address pool. They must be deleted once the
- * pool is gone. Otherwise they would get the nodes' addresses, which would expose a private Gateway and give a shared
- * port to a single Gateway.
+ * Returns the Services that were created for `gateways` while the cluster had an address pool. These Services must be
+ * deleted once the pool is gone, because they would otherwise get the nodes' addresses. That would expose a private
+ * Gateway, and would give a shared port to a single Gateway.
  */
 export function poolServices(
   services: readonly Observed<Service>[],

@@ -73,11 +73,13 @@ export class GatewayPorts {
     this.#reservedPorts = heldPortsOf(view.services.find(isApiService));
   }
 
+  /** Returns the reason why clients cannot reach the port as configured, or undefined if they can. */
   problem(port: GatewayPort): PortProblem | undefined {
     if (this.#view.hasAddressPool || !needsAddressPool(port)) return this.#portProblem(port);
     const cause = "without --load-balancer-pool, spec.addresses cannot restrict a port to some of the nodes' addresses";
     if (port.nodePort === undefined) return unavailable(`${cause}: remove spec.addresses to open the port on all`);
-    // Earlier releases served these listeners, so they stay up.
+    // Earlier Wherry releases served HTTP listeners despite spec.addresses, so keep serving them and only report the
+    // problem.
     return this.#portProblem(port) ?? { state: "partial", message: `${cause}, so this port is open on all` };
   }
 
@@ -132,6 +134,7 @@ export class GatewayPorts {
     return service === undefined ? [] : addressesOf(service).filter((address) => !others.includes(address));
   }
 
+  /** Returns a problem if a forwarded TCP or UDP port is not open on every node that serves Gateways. */
   #coverageProblem(port: GatewayPort): PortProblem | undefined {
     const addresses = this.#forwardingAddresses(port);
     if (addresses.length === 0) return pending("no node that runs the ingress proxy has the port");

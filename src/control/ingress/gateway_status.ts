@@ -152,7 +152,8 @@ export function gatewayStatus(
     addresses: addresses.slice(0, 16).map((value) => ({ type: "IPAddress", value })),
     conditions: conditionsOf(all, status?.conditions?.filter(isCurrent) ?? [], generation, nowMs),
     listeners: listenerStatuses(listeners, status?.listeners, generation, nowMs),
-    // Omitted if possible, because an older CRD would prune the field and the status would be rewritten forever.
+    // Omit attachedListenerSets if the Gateway does not use ListenerSets. An older CRD would prune the field, and the
+    // status would then be rewritten forever.
     ...((sets.length > 0 || gateway.spec.allowedListeners || status?.attachedListenerSets) && {
       attachedListenerSets: sets.filter((set) => isTrue(set, "Accepted")).length,
     }),

@@ -29,11 +29,13 @@ export class HostReleases {
 }
 
 /**
- * Stores each namespace's hostname ownership record in an annotation on the Namespace. Tries every namespace, and then
+ * Records which hostnames each namespace owns, in an annotation on the Namespace. Tries every namespace, and then
  * throws if any write failed.
- * Nodes may observe only some of the writes, so the order matters. Namespaces that gain a host are written after those
- * that do not. The first record of `markerNamespace` is written last, because it signals that the hosts shared under an
- * earlier release have all been recorded.
+ *
+ * The order of the writes matters, because a node may have observed only the first few. Namespaces that gain a host are
+ * written after all other namespaces. If `markerNamespace` has no record yet, it is written last. Its record tells the
+ * nodes that the migration from an earlier Wherry release is complete: every host that namespaces shared under that
+ * release has been recorded.
  */
 export async function writeHostRecords(
   client: Client,

@@ -126,7 +126,7 @@ test("reports an event when a change to the backend Service makes it invalid", (
     await clock.runUntil(() => events.list().some(({ message }) => message?.includes("loopback")), 10_000, "the event");
   }));
 
-test("the leader releases a host two minutes after its last Ingress is deleted", () =>
+test("a namespace loses ownership of a host two minutes after its last Ingress for the host is deleted", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     const { client, clock } = cluster;

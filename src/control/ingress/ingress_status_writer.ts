@@ -14,7 +14,10 @@ import { StableFindings } from "./stable_findings.ts";
  */
 const addressesAnnotation = "wherry.io/addresses";
 
-/** The addresses to list. With "one", the address does not change while its node keeps serving. */
+/**
+ * Returns the addresses to list in the Ingress's status. If the annotation is "one", the listed address stays the same
+ * for as long as its node serves Ingresses.
+ */
 function listedAddresses({ metadata, status }: Observed<Ingress>, serving: readonly string[]): readonly string[] {
   if (metadata.annotations?.[addressesAnnotation] !== "one") return serving;
   const kept = serving.find((address) => status?.loadBalancer?.ingress?.some(({ ip }) => ip === address));

@@ -8,8 +8,9 @@ import type { IngressFinding } from "../../ingress/ingress_routes.ts";
 const settleMs = 5_000;
 
 /**
- * Debounces the problems found in Ingresses, so that each is reported once. Rejections are reported periodically
- * instead, because `wherry why` reads their events and events expire.
+ * Debounces the findings (problems) of Ingresses, so that each is reported once. The exception is a finding that an
+ * Ingress or one of its hosts is rejected. It is reported periodically, because events expire and the `wherry why`
+ * command needs its event.
  */
 export class StableFindings {
   /** When each finding is reported next. */

@@ -16,13 +16,13 @@ import { same } from "../same.ts";
 /** A node is considered unreachable if its Lease has not been renewed for this long. */
 const graceMs = 50_000;
 /**
- * The grace period for a server that is disconnected from its peers while its host still responds. Usually the server
- * is restarting, and its pods are still running.
+ * The grace period for a server (a control plane node) that is disconnected from the other servers while its host still
+ * responds. Usually the server is restarting, and its pods are still running.
  */
 const lostGraceMs = 7_000;
 /**
- * The grace period for an agent that is not connected to any server. It is long enough for a restart of the agent, or
- * of the server in a single-server cluster.
+ * The grace period for an agent (a worker node) that is not connected to any server. It is long enough for a restart of
+ * the agent, or of the server in a single-server cluster.
  */
 const agentGraceMs = 20_000;
 const agentPollMs = 5000;
@@ -191,8 +191,8 @@ export function runNodeLifecycleController(
       const body = { metadata: { uid, resourceVersion }, spec: { taints: taints.length > 0 ? taints : null } };
       await client.patch(nodeKind, { name }, "application/merge-patch+json", body);
     }
-    // Do this only if Ready is Unknown. A kubelet that reports NotReady is still running, and updates its pods'
-    // readiness itself.
+    // Mark the pods as not ready only if Ready is Unknown. A kubelet that reports NotReady is still running, and
+    // updates its pods' readiness itself.
     if (conditionOf(node, "Ready")?.status === "Unknown") await markPodsNotReady(name);
     if (connected !== undefined) return { requeueAfterMs: agentPollMs };
     if (reachable === undefined || name === context.leaderName) return { requeueAfterMs: leasePollMs };

@@ -58,8 +58,8 @@ export function planPodGarbage(
 }
 
 /**
- * Whether the pod is a leftover image pull pod. A Wherry deploy creates such pods to pull images in advance, and
- * normally deletes them as soon as they finish. They are left behind if the deploy is interrupted.
+ * Whether the pod is a leftover image pull pod. Wherry creates such pods to pull images before it deploys an
+ * application, and normally deletes them as soon as they finish. They are left behind if the deployment is interrupted.
  */
 export function isAbandonedPull(pod: ObservedPod, nowMs: number): boolean {
   const { labels, creationTimestamp = "" } = pod.metadata;

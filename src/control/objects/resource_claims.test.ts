@@ -7,7 +7,7 @@ import { simulate } from "../../sim/simulation.ts";
 import { testCluster } from "../cluster.test_support.ts";
 import { runResourceClaims } from "./resource_claims.ts";
 
-test("a pod gets one claim once its template exists", () =>
+test("creates one ResourceClaim for a pod once the ResourceClaimTemplate exists", () =>
   simulate(1, async (sim) => {
     const { api, client, clock, run } = testCluster(sim);
     run(runResourceClaims);

@@ -18,9 +18,9 @@ const settleMs = 1000;
 
 /**
  * Recounts a quota's usage when the quota is created or changed. Between recounts, the API server updates `status.used`
- * with each write. If an object is created or deleted during a recount, the recount's status update therefore
- * conflicts, and the recount is repeated. This controller also releases the usage of terminating pods whose grace
- * period has expired.
+ * with each write. If an object is created or deleted during a recount, the recount's status update fails with a
+ * conflict, and the recount is repeated. This controller also releases the usage of terminating pods whose grace period
+ * has expired.
  */
 export function runResourceQuotaController(
   context: ControlContext & { readonly kinds: KindRegistry },

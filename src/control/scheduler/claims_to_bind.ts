@@ -12,7 +12,7 @@ export interface ClaimsToBindOptions {
   readonly clock: Clock;
 }
 
-/** Waits for the provisioner and the volume binder to bind claims. */
+/** Waits for the provisioner and the volume binder to bind PersistentVolumeClaims. */
 export class ClaimsToBind {
   readonly #options: ClaimsToBindOptions;
   readonly #checks = new Set<() => void>();

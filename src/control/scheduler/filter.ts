@@ -19,7 +19,9 @@ export type FilterResult =
   | { readonly fitting: readonly NodeView[]; readonly rejection?: undefined }
   | { readonly fitting?: undefined; readonly rejection: Unschedulable };
 
-/** Nominated pods, by the name of the node on which victims were preempted for them. */
+/**
+ * The pods that have preempted other pods and are waiting for them to terminate, keyed by their nominated node's name.
+ */
 export type Nominated = ReadonlyMap<string, readonly ObservedPod[]>;
 
 /** Returns the feasible nodes, or the reason why there are none. */
@@ -36,7 +38,8 @@ export function fittingNodes(
     const message = `${unavailablePrefix(nodes)}: ${rules.rejection}. not found`;
     return { rejection: { ...none, message, by: new Set([rules.name]) } };
   }
-  // The pod must fit both with and without the nominated pods, because they may never be bound there.
+  // The pod must fit both with and without the nominated pods, because those pods may never be bound to their nominated
+  // nodes.
   const withNominated = nodes.map((view) => (nominated.get(view.node.metadata.name) ?? []).reduce(withPod, view));
   const nominatedRules = nominated.size > 0 ? prepareRules(pod, withNominated, plugins) : undefined;
   const fitting: NodeView[] = [];

@@ -10,8 +10,9 @@ import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import type { PluginHost, SchedulerPlugin } from "./plugin.ts";
 
 /**
- * Schedules a pod of a Compose service to the node where a previous pod of the service left its image volumes, if there
- * is such a node. Image volumes hold the data of the paths that an image declares with VOLUME.
+ * Creates a plugin that schedules a pod of a Docker Compose service to the node where a previous pod of the service
+ * left its image volumes, if there is such a node. Image volumes hold the data of the paths that an image declares with
+ * VOLUME.
  */
 export function imageVolumes(host: PluginHost): SchedulerPlugin {
   const volumes = host.informers.of(persistentVolumeKind);
@@ -33,6 +34,8 @@ export function imageVolumes(host: PluginHost): SchedulerPlugin {
         const belongsToService = record !== undefined && isSameService(record, service) && isClaimed(volume);
         return belongsToService ? [{ ...record, claim: volume.spec.claimRef?.name }] : [];
       });
+      // A slot is the set of image volumes for one replica. Select the volumes on nodes that have more slots than
+      // running replicas.
       const unused = recorded.filter(({ node }) => {
         const slots = new Set(recorded.filter((other) => other.node === node).map(({ slot }) => slot));
         const users = nodes

@@ -82,7 +82,10 @@ function hasPodAffinity({ spec }: ObservedPod): boolean {
 }
 
 const equivalenceKeys = new WeakMap<ObservedPod, string>();
-/** Interns the equivalence keys, because identical string instances compare quickly. Clearing it affects only speed. */
+/**
+ * Interns the equivalence keys, because identical string instances compare quickly. Clearing this map affects only
+ * speed.
+ */
 let internedKeys = new Map<string, string>();
 const maxInternedKeys = 10_000;
 

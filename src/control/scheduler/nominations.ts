@@ -32,7 +32,7 @@ export class Nominations {
     return nominated;
   }
 
-  /** Returns the node views with the nominated pods that `pod` must leave resources for added to them. */
+  /** Adds the pods from `competingWith(pod)` to the views of their nominated nodes, and returns the resulting views. */
   addToViews(views: readonly NodeView[], pod: ObservedPod): readonly NodeView[] {
     const nominated = this.competingWith(pod);
     if (nominated.size === 0) return views;

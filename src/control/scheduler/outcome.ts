@@ -11,6 +11,7 @@ import type { Preemption } from "./preemption.ts";
 
 export const schedulerName = "default-scheduler";
 
+/** A reservation, with the name of the plugin that made it. */
 export interface Reserved {
   readonly by: SchedulerPlugin["name"];
   readonly reservation: Reservation;

@@ -61,7 +61,10 @@ export interface Reservation {
 
 /** The dependencies of a plugin. Informers that the plugin requests are synced before the first pod is scheduled. */
 export interface PluginHost extends ControlContext {
-  /** Retries the pods that this plugin rejected and that match `concerns`. `atOnce` skips their backoff. */
+  /**
+   * Retries the pods that this plugin rejected and for which the `concerns` predicate returns true. Set `atOnce` to
+   * skip their backoff.
+   */
   retry(concerns?: (pod: ObservedPod) => boolean, options?: { readonly atOnce?: boolean }): void;
 }
 

@@ -169,8 +169,8 @@ function preferencesOf({ spec }: ObservedPod): { readonly term: Term; readonly w
 }
 
 /**
- * Returns a predicate for whether `owner`'s term matches `other`. Without `namespaces` or `namespaceSelector`, a term
- * applies to the owner's namespace.
+ * Returns a predicate that tests whether an affinity term of the pod `termPod` matches the pod `other`. Without
+ * `namespaces` or `namespaceSelector`, the term applies to the namespace of `termPod`.
  */
 function termMatcher(labelsOf: NamespaceLabels) {
   return ({ namespaces = [], namespaceSelector, labelSelector }: Term, owner: ObservedPod, other: ObservedPod) => {

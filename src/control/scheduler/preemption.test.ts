@@ -39,7 +39,7 @@ function budget(app: string, disruptionsAllowed: number): Observed<PodDisruption
   };
 }
 
-/** The chosen node and its victims, or the scheduler's message. */
+/** Runs the scheduler for the pod. Returns the chosen node and its victims, or the unschedulable message. */
 function preempt(
   pod: ObservedPod,
   existing: Record<string, ObservedPod[]>,
@@ -71,7 +71,7 @@ test("preempts as few pods as possible, starting with the lowest priority and th
   );
 });
 
-test("if preempting all lower-priority pods is not enough, the missing resource is reported", () => {
+test("reports the missing resource if preempting all lower-priority pods is not enough", () => {
   expect(preempt(aPod("high", 10, 3), { n: [aPod("low", 1, 2), aPod("top", 20, 2)] })).toBe(
     "0/1 nodes are available: 1 Insufficient cpu. no new claims to deallocate, preemption: 0/1 nodes are available: 1 Insufficient cpu.",
   );

@@ -128,7 +128,10 @@ function byImportance(a: ObservedPod, b: ObservedPod): number {
   return priorityOf(b) - priorityOf(a) || (startOf(a) < startOf(b) ? -1 : startOf(a) > startOf(b) ? 1 : 0);
 }
 
-/** Splits the pods by whether preempting them, in this order, would violate a budget. */
+/**
+ * Splits the pods into those whose preemption would violate a PodDisruptionBudget (`guarded`) and the others. Assumes
+ * that the pods are preempted in the given order.
+ */
 function splitByBudget(pods: readonly ObservedPod[], budgets: PreemptionContext["budgets"]) {
   const remaining = new Map(budgets.map((budget) => [budget, budget.status.disruptionsAllowed]));
   const guarded: ObservedPod[] = [];

@@ -200,7 +200,7 @@ const cases: readonly [
 ];
 
 for (const [name, pod, node, existing, reason, hint] of cases) {
-  test(`filter: ${name}`, () => {
+  test(`filters a node with the expected result for: ${name}`, () => {
     const choice = chooseNode(pod, [nodeView(node, existing)]);
     if (reason === undefined) expect(choice).toEqual({ nodeName: "n" });
     else

@@ -106,6 +106,7 @@ function siblingCount(pod: ObservedPod, view: NodeView): number {
   return owner === undefined ? 0 : view.pods.filter((each) => controllerOf(each)?.uid === owner).length;
 }
 
+/** Counts the node's PreferNoSchedule taints that the pod does not tolerate. */
 function untoleratedPreferences(pod: ObservedPod, view: NodeView): number {
   const tolerations = pod.spec.tolerations ?? [];
   return (view.node.spec.taints ?? []).filter(

@@ -49,6 +49,7 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
    * name to the pod UID.
    */
   const reservedVolumes = new Map<string, string>();
+  /** Plans the volumes, for a given node, of the pod that was last passed to `prepare`. Used by `reserve`. */
   let plans: { readonly uid: string; readonly on: (nodeName: string) => Plan | undefined } | undefined;
 
   const usesClaims = (pod: ObservedPod) => claimsOf(pod).length > 0;
@@ -199,8 +200,8 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
 }
 
 /**
- * Returns why the node cannot mount a replicated volume, or undefined if it can. A replicated volume has no node
- * affinity: its replica record names the node instead.
+ * Returns why the node cannot mount a replicated volume (a volume that Wherry copies between nodes), or undefined if it
+ * can. Such a volume has no node affinity. Instead, an annotation on the volume names the node that may mount it.
  */
 function whyReplicaIsUnusable(volume: StoredVolume, node: Observed<Node>): string | undefined {
   return isReplicated(volume) ? whyNotMountable(replicaRecordOf(volume), node.metadata.name) : undefined;

@@ -26,6 +26,7 @@ export interface AddressLeasesView {
   readonly addresses: ReadonlyMap<string, ReadonlySet<string> | undefined>;
   /** The live nodes, sorted by name. `networks` is undefined until a node has reported its networks. */
   readonly nodes: readonly { readonly name: string; readonly networks: readonly string[] | undefined }[];
+  /** The current assignments, as read from the existing Leases. */
   readonly present: readonly AddressLease[];
 }
 

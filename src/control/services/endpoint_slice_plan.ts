@@ -189,6 +189,7 @@ function hintsOf(
   };
 }
 
+/** Returns a key that identifies an endpoint: the UID of its pod, or else its addresses. */
 export const identityOf = (endpoint: DeepReadonly<Endpoint>) => endpoint.targetRef?.uid ?? endpoint.addresses.join(",");
 
 function samePorts(a: DeepReadonly<EndpointPort[]> | undefined, b: readonly EndpointPort[]): boolean {

@@ -27,7 +27,7 @@ export interface LoadBalancerOptions {
   readonly pool?: AddressPool | undefined;
   /** The TCP ports on which every server listens. */
   readonly serverPorts: readonly number[];
-  /** "HOST:PORT" of every server and witness. */
+  /** Returns "HOST:PORT" of every Raft peer: the servers, and the witnesses that only vote. */
   readonly peerAddresses?: () => readonly string[];
   /** True if another controller assigns the addresses. Port ownership is still recorded. */
   readonly isDisabled?: boolean;
@@ -62,7 +62,7 @@ function desiredStatus(plan: ServicePlan, nowMs: number): ServiceStatus | undefi
   const { status, metadata } = service;
   const conflict = conflictMessage(plan);
   // The PortsHeld condition records the ports that nodes may forward to the Service. A load balancer with addresses
-  // gets the condition even if it is empty, so that nodes forward none of its ports.
+  // gets the condition even if it holds no ports, so that nodes forward none of its ports.
   const hasRecord = held.size > 0 || addresses.length > 0 || isApiService(service);
   const desired = [
     ...(problem ? [{ type: conditionType, status: "False", ...problem }] : []),
@@ -91,7 +91,10 @@ function desiredStatus(plan: ServicePlan, nowMs: number): ServiceStatus | undefi
   return copy;
 }
 
-/** Gives LoadBalancer Services their addresses, and records which ports each Service holds (port_plan.ts). */
+/**
+ * Gives LoadBalancer Services their addresses, and records which ports each Service holds, that is, has the exclusive
+ * right to. The decisions are in port_plan.ts.
+ */
 export function runLoadBalancerController(context: LoadBalancerContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock, loadBalancer, httpPorts } = context;
   const { services, nodes, endpointNodes, synced, queue, enqueue } = watchLoadBalancers(context);
@@ -131,8 +134,8 @@ export function runLoadBalancerController(context: LoadBalancerContext, signal: 
     let isStale = false;
     for (const plan of plans) {
       const status = desiredStatus(plan, clock.now());
-      // Write the PortsHeld condition of the Service default/kubernetes last, because it signals to the nodes that all
-      // other Services have theirs.
+      // Write the PortsHeld condition of the Service default/kubernetes last, because it signals to the nodes that the
+      // conditions of all other Services have been written.
       if (status === undefined || (isApiService(plan.service) && (isStale || !failures.isEmpty))) continue;
       await failures.attempt(async () => {
         try {

@@ -107,7 +107,7 @@ describe("without a pool", () => {
     );
   });
 
-  test("a new Service cannot take an Ingress port, but an existing holder keeps it", () => {
+  test("a Service can use an Ingress port only if it already had the port", () => {
     const [first, second] = [service("first", { has: "192.0.2.11" }), service("second", { ports: [8080, 443] })];
     expect(plan([first, second], { httpPorts: [80, 443] })).toEqual([
       "first 192.0.2.11 192.0.2.12",
@@ -115,7 +115,7 @@ describe("without a pool", () => {
     ]);
   });
 
-  test("a node is skipped if a pod has the port as a host port, unless the Service selects that pod", () => {
+  test("a node is skipped if an unrelated pod uses the Service's port as a host port", () => {
     const web = service("web", { spec: { selector: { app: "web" }, ports: [{ port: 80 }] } });
     expect(plan([web], { hostPods: [hostPortPod("a", 80)] })).toEqual(["web 192.0.2.12"]);
     expect(plan([web], { hostPods: [hostPortPod("a", 81)] })).toEqual(["web 192.0.2.11 192.0.2.12"]);

@@ -1,6 +1,6 @@
 /**
  * Pure functions that assign addresses to LoadBalancer Services. A Service never loses its address to a newer Service.
- * DESIGN.md has the rules.
+ * A Service "holds" a port if it has the exclusive right to the port's traffic. DESIGN.md has the rules.
  */
 
 import { hostReportOf, isTunnelPort } from "../../additions/wherry_api/node/host_report.ts";
@@ -53,8 +53,8 @@ export function isManagedLoadBalancer({ spec }: ObservedService): boolean {
 }
 
 /**
- * Returns a result for each Service that this controller handles, except terminating ones. Without a pool, the granted
- * ports are added to `owners`.
+ * Returns a result for each Service that this controller handles, except terminating Services. If there is no address
+ * pool, also records the granted ports in `owners`.
  */
 export function planAddresses(
   view: LoadBalancerView,

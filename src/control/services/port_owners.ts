@@ -43,7 +43,10 @@ export function olderFirst({ metadata: a }: ObservedService, { metadata: b }: Ob
   return `${a.namespace}/${a.name}` < `${b.namespace}/${b.name}` ? -1 : 1;
 }
 
-/** Names an object in a message for `reader`. If the object is in another namespace, only the namespace is revealed. */
+/**
+ * Names an object for a message that is shown on the Service `reader`. If the object is in another namespace, only its
+ * namespace is revealed.
+ */
 export function describeHolder(
   kind: "Service" | "pod",
   { namespace, name }: { readonly namespace?: string | undefined; readonly name: string },

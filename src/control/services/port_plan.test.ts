@@ -83,13 +83,13 @@ class Cluster {
   }
 }
 
-describe("an older Service cannot take a port from its holder", () => {
+describe("an older Service cannot take a port that a newer Service already uses", () => {
   const exposures = { balancer: balancer(30080), "external IP": external(a, 30080), "node port": nodePort(30080) };
   // The API server itself rejects a node port that is already allocated.
   for (const [holderKind, held] of Object.entries(exposures))
     for (const [requestKind, requested] of Object.entries(exposures))
       if (holderKind !== "node port" || requestKind !== "node port")
-        test(`${holderKind} against ${requestKind}`, () => {
+        test(`the port is in use as ${holderKind} and is requested as ${requestKind}`, () => {
           const cluster = new Cluster().put("thief", balancer(7101)).put("shop", held);
           const { shop } = cluster.plan();
           expect(shop?.rejection).toBeUndefined();
@@ -184,7 +184,7 @@ test("Ingresses and Gateways take precedence only over node ports that are alloc
   expect(api?.held).toEqual(["6443/TCP", "http:30080/TCP", "http:30081/TCP", "http:30081/TCP@shop"]);
 });
 
-test("an external IP cannot use a witness's peer port", () => {
+test("an external IP cannot use the port on which a Raft peer listens", () => {
   const cluster = new Cluster().put("thief", external(outside, 7000)).put("shop", external(a, 7000));
   cluster.plan();
   cluster.view = { peerAddresses: [`${outside}:7000`] };
@@ -209,7 +209,7 @@ test.each([4789, 51_820])("a Service loses the UDP port %d of a node when a tunn
   }
 });
 
-test("a conflict message names the port's real holder, not a Gateway listener that also failed to get it", () => {
+test("a conflict message names the port's actual user instead of a Gateway listener that requested the port", () => {
   const cluster = new Cluster().put("shop", balancer(7000));
   cluster.plan();
   const taken = { type: ingressReady, status: "True", reason: "PortTaken", message: "port 22 is in use by sshd" };

@@ -1,6 +1,7 @@
 /**
  * Pure functions that plan the externally reachable addresses and ports of all Services. Load balancers are planned
- * first, then external IPs.
+ * first, then external IPs. A Service "holds" a port if it has the exclusive right to the port's traffic. The held
+ * ports are recorded in the Service's PortsHeld condition.
  */
 
 import {
@@ -30,7 +31,7 @@ import type { ObservedService } from "./service_pods.ts";
 export interface PortPlanView extends LoadBalancerView {
   /** False if another controller gives all load balancers their addresses. */
   readonly assignsAddresses: boolean;
-  /** "HOST:PORT" of every server and witness. */
+  /** "HOST:PORT" of every Raft peer: the servers, and the witnesses that only vote. */
   readonly peerAddresses?: readonly string[];
   /** Whether a namespace exists. By default, every namespace does. */
   hasNamespace?(name: string): boolean;

@@ -21,10 +21,11 @@ export interface AttachmentsOfNode {
   readonly nodeName: string;
   /** Undefined if the Node was deleted. */
   readonly node: Observed<Node> | undefined;
+  /** The volumes that the node's pods need. */
   readonly wanted: readonly DesiredVolume[];
   /** The attachments to this node. */
   readonly attachments: readonly Attachment[];
-  /** The volume's attachments to other nodes. */
+  /** Returns the volume's attachments to other nodes. */
   elsewhere(volume: string): readonly Attachment[];
   /** Milliseconds since the attachment was last needed. */
   unwantedForMs(attachment: Attachment): number;

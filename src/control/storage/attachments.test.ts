@@ -24,6 +24,7 @@ class Fixture {
     this.cluster = cluster;
   }
 
+  /** Advances the virtual clock until the promise settles. */
   do<T>(promise: Promise<T>): Promise<T> {
     return this.cluster.clock.complete(promise, 1000);
   }
@@ -46,6 +47,7 @@ class Fixture {
     await this.do(client.create(persistentVolumeKind, { metadata: { name: "pv" }, spec }));
   }
 
+  /** Creates a running pod that uses the claim. */
   async pod(pod: string, nodeName: string): Promise<void> {
     const volumes = [{ name: "v", persistentVolumeClaim: { claimName: "data" } }];
     const spec = { nodeName, containers: [{ name: "main", image: "nginx" }], volumes };
@@ -78,6 +80,7 @@ class Fixture {
     return this.cluster.api.stored(volumeAttachmentKind).map(({ spec }) => spec.nodeName);
   }
 
+  /** The volumes that the Node's status lists as attached. */
   reported(node: string): string[] {
     const found = this.cluster.api.stored(nodeKind).find(({ metadata }) => metadata.name === node);
     return found?.status.volumesAttached?.map((volume) => volume.name) ?? [];

@@ -1,4 +1,4 @@
-/** Pure functions that decide the next action for a claim. volume_binder.ts executes the action. */
+/** Pure functions that decide the next action for a PersistentVolumeClaim. volume_binder.ts executes the action. */
 
 import type { Observed } from "../../kinds/kind.ts";
 import { isDefaultClass, type StorageClass } from "../../kinds/storage/storage_class.ts";
@@ -28,6 +28,7 @@ export type ClaimPlan =
   /** Annotate the claim with its class's provisioner, which then creates a volume. */
   | { readonly action: "provision"; readonly provisioner: string; readonly notice: ClaimEvent }
   | { readonly action: "wait"; readonly notice: ClaimEvent | undefined }
+  /** Set the claim's phase to Lost. */
   | { readonly action: "lose"; readonly notice: ClaimEvent };
 
 export interface ClaimContext {

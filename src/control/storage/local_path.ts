@@ -130,7 +130,10 @@ export function runLocalPathController(context: ControlContext, signal: AbortSig
   return runController({ ...context, name: "local-path", queue, synced, reconcile }, signal);
 }
 
-/** The node that provisioned or holds a local or replicated volume, and must delete its data. */
+/**
+ * Returns the node that stores the data of a local or replicated volume, and the data's location there. That node must
+ * delete the data.
+ */
 function locationOf(volume: StoredVolume): { readonly nodeName: string; readonly path: string } | undefined {
   const holder = replicaRecordOf(volume)?.holder;
   return holder === undefined ? localPathLocation(volume) : { nodeName: holder, path: "its data in the pool" };

@@ -36,7 +36,9 @@ export function sameMode({ spec: claim }: Claim, { spec: volume }: StoredVolume)
 const supportsAccessModes = ({ spec: volume }: StoredVolume, { spec: claim }: Claim) =>
   (claim.accessModes ?? []).every((mode) => volume.accessModes?.includes(mode));
 
-/** Why the volume that a claim names cannot satisfy it, or undefined if it can. */
+/**
+ * For a claim that requests a volume by name, returns why that volume cannot satisfy the claim, or undefined if it can.
+ */
 export function mismatch(volume: StoredVolume, claim: Claim): string | undefined {
   if (compareQuantities(requestOf(claim), capacityOf(volume)) > 0) return "requested PV is too small";
   if (classOf(volume) !== classOf(claim)) return "storageClassName does not match";

@@ -15,7 +15,7 @@ export class AccountKey {
     this.#jwk = { crv, kty, x, y };
   }
 
-  /** The response to a challenge (RFC 8555, 8.1). */
+  /** Returns the key authorization for a challenge token, which is the response that the CA expects (RFC 8555, 8.1). */
   keyAuthorization(token: string): string {
     return `${token}.${createHash("sha256").update(JSON.stringify(this.#jwk)).digest("base64url")}`;
   }

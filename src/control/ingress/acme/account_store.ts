@@ -1,4 +1,7 @@
-/** The ACME account key and the back-offs. They are stored in a Secret, so they survive restarts and leader changes. */
+/**
+ * Stores the ACME account key and the back-off state of failed certificate orders. Both are in a Secret, so they
+ * survive restarts and leader changes.
+ */
 import { z } from "zod";
 import type { Client } from "../../../client/client.ts";
 import type { Clock } from "../../../env/clock.ts";
@@ -12,7 +15,10 @@ const Backoff = z.object({
   message: z.string(),
   count: z.number(),
   notBeforeMs: z.number(),
-  /** The retry annotation values that have already triggered an attempt. */
+  /**
+   * The retry tokens that have already triggered an attempt. A retry token comes from an Ingress's retry annotation,
+   * which a user changes to end the back-off early.
+   */
   retryTokens: z.array(z.string()),
 });
 export type Backoff = z.infer<typeof Backoff>;

@@ -38,6 +38,7 @@ export interface AcmeOptions extends AcmeServer {
   addressesOf(host: string): Promise<readonly string[]>;
 }
 
+/** The state of a TLS Secret that Wherry may write, because no user or other controller manages it. */
 type WritableState = Exclude<SecretState, { owner: "other" }>;
 /** The failures of one attempt, keyed by back-off key (see `#hostKey` and `#orderKey`). */
 type Failures = ReadonlyMap<string, Failure>;
@@ -100,7 +101,8 @@ export class AcmeIssuer {
     for (const host of spec.hosts) this.#hostsInFlight.add(host);
     try {
       const isSameCa = secret?.metadata.annotations?.[directoryAnnotation] === this.#options.directoryUrl;
-      // A certificate from another CA is replaced even if one of its hosts has a problem.
+      // If the certificate is from another CA (`renewAtMs` is 0), ignore it, so that it is replaced even if one of its
+      // hosts has a problem.
       const waitMs = await this.#attempt(spec, renewAtMs === 0 ? undefined : state.current, isDue, isSameCa);
       return isDue ? waitMs : Math.min(waitMs, renewAtMs - clock.now());
     } finally {
@@ -139,6 +141,10 @@ export class AcmeIssuer {
     return eventRepeatMs;
   }
 
+  /**
+   * Orders a certificate for the hosts that pass the DNS check and are not backing off. Returns the time until the next
+   * reconcile.
+   */
   async #attempt(
     spec: CertificateSpec,
     current: ServedCertificate | undefined,

@@ -14,7 +14,10 @@ export interface OrderOptions {
   readonly requestPem: string;
   /** The ACME Renewal Information (ARI) identifier of the certificate that this order renews. */
   readonly replaces?: string | undefined;
-  /** Publishes the challenges on the nodes, calls `use` once they are served, and then removes the challenges. */
+  /**
+   * Publishes the challenges on the nodes, runs the `use` callback while the nodes serve them, and then removes the
+   * challenges.
+   */
   serve(challenges: readonly Challenge[], use: () => Promise<void>): Promise<void>;
 }
 

@@ -127,7 +127,8 @@ export class AcmeSession {
         externalAccount && key.externalAccountBinding(newAccount, externalAccount.keyId, externalAccount.hmacKey);
       return this.#post({ key }, newAccount, { termsOfServiceAgreed: true, contact, externalAccountBinding });
     };
-    // Some CAs accept a binding only once, so an existing account is looked up without it.
+    // Some CAs accept an external account binding only once, so first look for an existing account without sending the
+    // binding.
     const response =
       externalAccount === undefined && !meta?.externalAccountRequired
         ? await create()

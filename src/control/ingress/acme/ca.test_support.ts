@@ -26,7 +26,9 @@ export interface TestCa extends AsyncDisposable {
   readonly stalledHosts: Set<string>;
   /** The number of new orders that get a 503. */
   busyOrders: number;
-  /** The response to renewalInfo: the start of the window, or an HTTP status. */
+  /**
+   * Returns the response to a renewalInfo request: the start of the suggested renewal window, or an HTTP error status.
+   */
   renewalInfo: (id: string) => Date | number;
 }
 

@@ -33,13 +33,19 @@ export interface ChallengeOptions extends Pick<ControlContext, "client" | "clock
   nodes(): readonly ChallengeNode[];
 }
 
-/** "served", "unreachable", or the HTTP status of a wrong response. */
+/**
+ * The result of requesting a challenge from one address: "served", "unreachable", or the HTTP status of a wrong
+ * response.
+ */
 type Probe = "served" | "unreachable" | number;
 
 const propagationTimeoutMs = 20_000;
 const probeTimeoutMs = 3000;
 
-/** Publishes the challenges on the nodes, calls `use` once they are served, and then removes the challenges. */
+/**
+ * Publishes the challenges on the nodes, runs the `use` callback while the nodes serve them, and then removes the
+ * challenges.
+ */
 export async function whileServing<T>(
   options: ChallengeOptions,
   challenges: readonly Challenge[],
@@ -90,8 +96,8 @@ export interface Ipv6Problem {
   readonly host: string;
   readonly message: string;
   /**
-   * True if another server responded. False if the address did not respond, which may be because this server lacks
-   * IPv6.
+   * True if the record is certainly wrong, because a server outside this cluster responded. False if the address did
+   * not respond, which may only mean that this server has no IPv6 connectivity.
    */
   readonly isCertain: boolean;
 }

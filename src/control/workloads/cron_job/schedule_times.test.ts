@@ -24,7 +24,8 @@ describe("the next time of a schedule", () => {
     ["@weekly", "2026-12-23T00:00:00Z", "2026-12-27T00:00Z"],
     ["@yearly", "2026-01-01T00:00:00Z", "2027-01-01T00:00Z"],
     ["0 0 29 2 *", "2026-01-01T00:00:00Z", "2028-02-29T00:00Z"],
-    // Either the day or the weekday must match, unless one of them is "*". With a step, "*" is an ordinary list.
+    // If both the day and the weekday are restricted, either may match. A plain "*" is unrestricted, but "*" with a
+    // step counts as restricted.
     ["0 0 13 * fri", "2026-12-05T00:00:00Z", "2026-12-11T00:00Z"],
     ["0 0 13 * fri", "2026-12-12T00:00:00Z", "2026-12-13T00:00Z"],
     ["0 0 */2 * mon", "2026-12-05T00:00:00Z", "2026-12-07T00:00Z"],

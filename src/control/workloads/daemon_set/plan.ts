@@ -93,7 +93,7 @@ function byAge(a: ObservedPod, b: ObservedPod): number {
 
 /**
  * Resolves maxSurge and maxUnavailable. Percentages refer to the number of eligible nodes. The results are never both
- * 0, because a rollout could not progress.
+ * 0, because a rollout could then make no progress.
  */
 function boundsOf(set: ObservedDaemonSet, desired: number): { maxSurge: number; maxUnavailable: number } {
   const { maxSurge = 0, maxUnavailable = 1 } = set.spec.updateStrategy?.rollingUpdate ?? {};

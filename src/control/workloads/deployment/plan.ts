@@ -67,6 +67,7 @@ export interface DeploymentPlan {
 
 /** Plans one step towards the Deployment's desired state. It is called again when the step's effect is observed. */
 export function planDeployment({ deployment, replicaSets, pods, nowMs }: DeploymentView): DeploymentPlan {
+  // A draft is a ReplicaSet with its planned replica count. The steps below adjust that count.
   const drafts: Draft[] = replicaSets
     .map((observed) => ({ observed, replicas: observed.spec.replicas ?? 1 }))
     .sort(byCreation);

@@ -38,7 +38,9 @@ export function resolveIntOrPercent(
   return Number.isNaN(percent) ? 0 : round((total * percent) / 100);
 }
 
-/** Resolves maxSurge and maxUnavailable. They are never both 0, because a rolling update could not progress. */
+/**
+ * Resolves maxSurge and maxUnavailable. They are never both 0, because a rolling update could then make no progress.
+ */
 export function fenceposts(deployment: Observed<Deployment>): {
   readonly maxSurge: number;
   readonly maxUnavailable: number;
@@ -54,8 +56,9 @@ export function fenceposts(deployment: Observed<Deployment>): {
 
 export const totalReplicas = (drafts: Drafts) => drafts.reduce((sum, draft) => sum + draft.replicas, 0);
 /**
- * The available replicas, capped at the desired count, because a ReplicaSet that is scaling down will lose pods that
- * its status still counts. Kubernetes does not cap them, and can therefore exceed maxUnavailable.
+ * Returns the ReplicaSet's available replicas, capped at its planned count, because a ReplicaSet that is scaling down
+ * will lose pods that its status still counts. Kubernetes does not apply this cap, and can therefore exceed
+ * maxUnavailable.
  */
 export const availableOf = (draft: Draft) => Math.min(draft.observed.status.availableReplicas ?? 0, draft.replicas);
 export const totalAvailable = (drafts: Drafts) => drafts.reduce((sum, draft) => sum + availableOf(draft), 0);

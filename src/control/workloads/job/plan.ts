@@ -45,7 +45,10 @@ export interface JobPlan {
    * removed first.
    */
   readonly dismiss: readonly ObservedPod[];
-  /** Active pods that need the tracking finalizer again, because it was removed but the pod was then not deleted. */
+  /**
+   * Active pods that need the tracking finalizer again. This happens if the finalizer was removed in order to delete
+   * the pod, and the deletion then failed.
+   */
   readonly track: readonly ObservedPod[];
   readonly requeueAfterMs?: number;
 }

@@ -14,6 +14,7 @@ import { tallyJob } from "./tally.ts";
 /** The maximum number of uncounted pods to record at once, which keeps the status small. */
 const maxUncountedPods = 500;
 
+/** The state of a Job after one reconcile has created and deleted its pods. */
 export interface JobOutcome {
   readonly job: Observed<Job>;
   /** The pods after the plan was executed. */
@@ -27,6 +28,7 @@ export interface JobOutcome {
   readonly nowMs: number;
 }
 
+/** The Job's next status, and the actions to take once that status is stored. */
 export interface JobRecord {
   readonly status: JobStatus;
   /** Pods whose finalizer may be removed after the status is stored. */

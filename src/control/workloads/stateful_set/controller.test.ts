@@ -285,7 +285,7 @@ test("a pod on an unreachable node is not replaced until it is force-deleted", (
     expect(pods.get("default", "db-1")?.metadata.uid).not.toBe(uid);
   }));
 
-test("an ordered rollout stays stuck on an unready pod until the pod is deleted after a rollback", () =>
+test("a rollback resumes a stuck ordered rollout only after the unready pod is deleted", () =>
   simulate(10, async (sim) => {
     const isGood = (pod: ObservedPod) => pod.spec.containers[0]?.image !== "nginx:2";
     const { client, clock, rolledOut, change, images } = startCluster(sim, {

@@ -112,8 +112,8 @@ function planReplicas(view: StatefulSetView, replicas: readonly Replica[], order
 }
 
 /**
- * Scales down from the highest ordinal. If `ordered`, deletes one pod at a time, and an unavailable pod only if all
- * lower ordinals are available.
+ * Plans a scale-down, starting from the highest ordinal. If `ordered`, deletes one pod at a time, and deletes an
+ * unavailable pod only if all lower ordinals are available. Returns whether a rolling update may proceed.
  */
 function removeCondemned(
   view: StatefulSetView,

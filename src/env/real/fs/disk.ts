@@ -3,8 +3,9 @@ import { dirname } from "node:path";
 import { type Disk, DiskError, type DiskFile } from "../../disk.ts";
 
 /**
- * Writes up to this size go to the page cache synchronously, which takes a few microseconds instead of a hundred
- * through the thread pool. Operations that wait for the device (fdatasync, large writes) always run off the event loop.
+ * The maximum size of a synchronous write. Such a write only reaches the page cache and takes a few microseconds,
+ * compared with a hundred through the thread pool. Operations that wait for the device (fdatasync, large writes) always
+ * run off the event loop.
  */
 const smallWriteBytes = 64 * 1024;
 /**

@@ -18,8 +18,8 @@ export async function applyFsGroup(path: string, group: number, lazily: boolean)
 }
 
 /**
- * Applies the group to a tree. Each directory is changed after its contents, so that the root does not match after an
- * interrupted run, and a lazy run starts over.
+ * Applies the group to a tree. Each directory is changed after its contents, so the root is changed last. If the call
+ * is interrupted, the root therefore does not match, and the next lazy call processes the tree again.
  */
 async function applyRecursively(path: string, group: number): Promise<void> {
   const { gid, mode, ...stats } = await lstat(path);

@@ -63,6 +63,7 @@ export async function unmountAll(path: string, lazily = false): Promise<void> {
     });
 }
 
+/** Caches whether this process runs in Wherry's container image. */
 let isInOwnImage: Promise<boolean> | undefined;
 
 /**

@@ -1,4 +1,6 @@
-/** Files that pods mount. Implements the interface in node/host.ts. */
+/**
+ * Creates, mounts and removes the host files and directories that pods mount. Implements the interface in node/host.ts.
+ */
 import {
   chmod,
   chown,

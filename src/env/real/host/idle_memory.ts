@@ -17,8 +17,9 @@ const checkEveryMs = 5000;
  */
 const idleCpuMs = 250;
 /**
- * The number of consecutive idle checks before memory is released. The wait is longer after work, so that the compiled
- * code survives gaps in an intermittent load. It is short after startup, because startup code rarely runs again.
+ * The number of consecutive idle checks before memory is released. The wait is short after startup, because startup
+ * code rarely runs again. It is longer after later work, so that compiled code is not discarded during the gaps in an
+ * intermittent load.
  */
 const idleChecksAfterStart = 1;
 const idleChecksAfterWork = 12;
@@ -30,9 +31,9 @@ const workMs = 500;
  */
 const maxHeapBytes = 192 * 2 ** 20;
 /**
- * The CPU time that counts as heavy work. Heavy work leaves live data that expires later: the watch cache within three
- * minutes, and the store's history within eleven. Memory is therefore released `repeats` more times, every
- * `idleChecksBetweenRepeats` checks (2.5 minutes).
+ * The CPU time that counts as heavy work. Heavy work leaves data that expires later: watch cache entries expire within
+ * three minutes, and the store's history within eleven minutes. Memory is therefore released `extraReleases` more
+ * times, every `idleChecksBetweenRepeats` checks (2.5 minutes).
  */
 const heavyWorkMs = 5000;
 const repeats = 5;

@@ -1,7 +1,8 @@
 import type { Clock } from "../../clock.ts";
 
 /**
- * How long JIT compilation is delayed. Startup, including pods, takes a fraction of a second, or longer on a slow host.
+ * How long JIT compilation is delayed. This covers the process's startup, which takes a fraction of a second including
+ * the start of pods, or longer on a slow host.
  */
 const startMs = 3000;
 /**

@@ -41,7 +41,10 @@ const maxStreams = 250;
 const streamWindowBytes = 256 << 10;
 const connectionWindowBytes = 1 << 20;
 const noBytes = new Uint8Array();
-/** Chunks are merged up to this size, because a smaller chunk's object overhead exceeds its data. */
+/**
+ * Chunks of a request body are merged up to this size, because a smaller chunk uses more memory for its object than for
+ * its data.
+ */
 const smallBytes = 256;
 
 /** Serves the requests of one connection until it ends. */

@@ -17,7 +17,7 @@ async function portOf(server: Server): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-/** A proxy that resolves boat.invalid to this host. The name does not resolve without it. */
+/** Creates an HTTP proxy that resolves boat.invalid to this host. The name does not resolve without the proxy. */
 function proxy(): Server {
   return createServer((client) => {
     client.once("data", (head) => {

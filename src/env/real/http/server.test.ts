@@ -522,8 +522,8 @@ test("an unread HTTP/1.1 request body applies backpressure without breaking the 
   socket.write(Buffer.alloc(size), () => {
     isSent = true;
   });
-  // These other requests take much longer than the upload would without backpressure, so it must be blocked if it is
-  // still pending afterwards.
+  // Send 100 other requests to let time pass. They take much longer than an unblocked upload would, so if the upload is
+  // still pending afterwards, backpressure has blocked it.
   const tls = { caPem: clusterCa.certificatePem };
   for (let round = 0; round < 100; round++)
     await (await realHttpClient.fetch(`${url}/unread`, { method: "POST", body: "x".repeat(1 << 18), tls })).text();

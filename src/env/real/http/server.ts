@@ -253,8 +253,8 @@ function toRequest(incoming: IncomingMessage, signal: AbortSignal, body = new Re
 class RequestBody {
   readonly #incoming: IncomingMessage;
   /**
-   * If the body is large, the socket is paused too, because a paused IncomingMessage alone keeps buffering incoming
-   * data.
+   * Whether the body is large. If so, backpressure pauses the socket too, because a paused IncomingMessage alone keeps
+   * buffering incoming data.
    */
   readonly #isLarge: boolean;
   #controller: ReadableStreamDefaultController<Uint8Array> | undefined;

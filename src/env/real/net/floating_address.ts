@@ -15,9 +15,9 @@ const lifetimeSeconds = "10";
 const renewEveryMs = 3000;
 const readInterfacesEveryMs = 2000;
 /**
- * The script of the guard, a watchdog process that removes the address if Wherry crashes or stalls. It does so when its
- * input is closed or silent for 1.2 s, unless it reads "stay" first. It needs bash, because dash's `read` has no
- * timeout.
+ * The script of the guard, a watchdog process that removes the address if Wherry crashes or stalls. The guard removes
+ * the address when its input is closed or has been silent for 1.2 s. If it reads "stay", it exits without removing the
+ * address. The script needs bash, because dash's `read` has no timeout.
  */
 const guardScript = `trap "" TERM INT HUP
 while read -r -t 1.2 word; do [ "$word" = stay ] && exit; done
@@ -50,6 +50,7 @@ export class FloatingAddress {
     return link;
   }
 
+  /** Returns why this host cannot use the address, or undefined if it can. */
   async problem(): Promise<string | undefined> {
     if (this.#socket === undefined) return describeError(this.#socketError);
     const interfaces = networkInterfaces();
@@ -68,6 +69,10 @@ export class FloatingAddress {
     return `it is outside this host's subnets (${networks.join(", ") || "none"}), so ARP cannot announce it; choose an unused address on the servers' subnet`;
   }
 
+  /**
+   * Assigns the address to this host, or renews its lifetime. Call this regularly, because each call is also the
+   * guard's heartbeat.
+   */
   async hold(): Promise<void> {
     this.#guard?.stdin?.write("\n");
     const nowMs = this.#clock.monotonicMs();
@@ -123,6 +128,10 @@ export class FloatingAddress {
     if (networkInterface !== undefined) this.#socket?.announce(networkInterface, this.#address);
   }
 
+  /**
+   * Returns the ARP results since the last call, and sends new probes. `holder` is the MAC address of another host that
+   * uses the floating address. `anyHost` is whether any other host sent an ARP packet.
+   */
   poll(neighbours: readonly string[]): { readonly holder: string | undefined; readonly anyHost: boolean } {
     const localMacs = new Set(Object.values(this.#interfaces).flatMap((entries = []) => entries.map(({ mac }) => mac)));
     const received = (this.#socket?.read() ?? []).filter(({ mac }) => !localMacs.has(mac));

@@ -35,9 +35,9 @@ export function changeRules(tool: IptablesTool, verb: "-I" | "-D", rules: readon
 
 /**
  * Returns the chain in which to insert ACCEPT rules so that they precede any rule that may block forwarding, or
- * undefined if nothing blocks it. `saved` is the output of `iptables-save -t filter`. Docker reserves DOCKER-USER for
- * other software, and moves it to the front each time Docker starts. That chain may be missing, because firewalld
- * removes Docker's chains if it starts after Docker.
+ * undefined if nothing blocks forwarding. `saved` is the output of `iptables-save -t filter`. Docker reserves the
+ * DOCKER-USER chain for other software, and moves the jump to that chain to the front of FORWARD each time Docker
+ * starts. DOCKER-USER may be missing, because firewalld removes Docker's chains if firewalld starts after Docker.
  */
 export function blockingForwardChain(saved: string): "DOCKER-USER" | "FORWARD" | undefined {
   const foreignRules = saved

@@ -85,6 +85,9 @@ export class LoadBalancerAddresses {
     this.#log = log;
   }
 
+  /**
+   * Makes `addresses` the only load balancer addresses on this host, and announces the newly added addresses with ARP.
+   */
   async hold(addresses: readonly AssignedAddress[]): Promise<void> {
     const present = this.#currentAssignments();
     if (addresses.length === 0 && present.length === 0) return;
@@ -159,6 +162,10 @@ export class LoadBalancerAddresses {
     if (networkInterface !== undefined) this.#socket?.announce(networkInterface, address);
   }
 
+  /**
+   * Sends ARP probes. Returns the addresses that other hosts have used in ARP packets since the last call, and the
+   * addresses that were probed now.
+   */
   async poll(
     targets: readonly string[],
     neighbours?: readonly string[],

@@ -1,6 +1,6 @@
 /**
- * The layout of netlink messages and attributes (RFC 3549, <linux/netlink.h>) for netfilter subsystems. Header fields
- * use the CPU's byte order, little-endian. Pure.
+ * Pure functions that encode and decode netlink messages and attributes (RFC 3549, <linux/netlink.h>) for netfilter
+ * subsystems. Header fields use the CPU's byte order, which is little-endian.
  */
 
 /** An attribute: its type, and either bytes or nested attributes. */

@@ -17,7 +17,7 @@ export class RulesGeneration {
     this.#netlink = netlink;
   }
 
-  /** Whether the rules have changed since the last call. Changes made inside `own` do not count. */
+  /** Whether the rules have changed since the last call. Changes made through the `own` method do not count. */
   haveChanged(): boolean {
     this.#check();
     const changed = this.#hasChanged;

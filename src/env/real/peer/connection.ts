@@ -1,4 +1,7 @@
-/** One TLS connection to a peer: the hello, heartbeats and the send queue. */
+/**
+ * One TLS connection to a peer (another cluster member). Handles the initial hello message, heartbeats and the send
+ * queue.
+ */
 
 import type { TLSSocket } from "node:tls";
 import { maxQueuedBytes } from "../../peer_link.ts";
@@ -34,7 +37,10 @@ export interface ConnectionOwner {
   monotonicMs(): number;
   /** The peer's hello has arrived, with a supported protocol version. */
   helloReceived(connection: PeerConnection): void;
-  /** The peer has chosen this connection to carry data. Of each two peers, only one makes this choice (see pair.ts). */
+  /**
+   * The peer has chosen this connection to carry data. In each pair of peers, only one side makes this choice (see
+   * pair.ts).
+   */
   chosen(connection: PeerConnection): void;
   received(connection: PeerConnection, frame: Uint8Array): void;
   /** The pong for a ping sent by `PeerConnection.probe` has arrived. */
@@ -45,6 +51,10 @@ export interface ConnectionOwner {
   closed(connection: PeerConnection): void;
 }
 
+/**
+ * "greeting": waiting for the peer's hello. "waiting": not yet chosen to carry data. "up": in use. "over": closing or
+ * closed.
+ */
 type State = "greeting" | "waiting" | "up" | "over";
 
 /** A connection on which TLS has proved that the peer holds `publicKey`. Handles the hello, frames and heartbeats. */
