@@ -562,11 +562,47 @@ describe.each(Object.entries(losses))("after %s, a cluster restore on the same h
       await expectFailure();
       await write("deleted again");
       await remove();
-      await wherry("undelete pvc data");
+      await wherry(`undelete pvc data --id ${(await shop.trash())[0]?.id}`);
       await apply(workload(["data"]));
       await sees("deleted again");
       await expectFailure();
+      const { code, text } = await attempt("undelete pvc data --replace --partial");
+      expect([code, text.includes("stays Pending")]).toEqual([1, false]);
     }));
+
+  test.each([
+    "purges the first",
+    "purges the second",
+    "purges the second, whose data is gone",
+    "lets the first expire",
+  ])("keeps the other deletion of a claim whose entry the restore did not see, if the user %s", (action) =>
+    simulate(1, async (sim) => {
+      const shop = await boot(sim, 1, { flags: ["--trash-retention", "20m"] });
+      const { nodes, complete, clock, wherry, apply, write, remove, sees } = shop;
+      const [{ files, hostDisk }] = nodes as [SimulatedNode];
+      const trash = "/var/lib/wherry/storage/.trash";
+      await restoreAfter(sim, shop, local, async () => {
+        await write("first");
+        await remove();
+        await complete(hostDisk.rename(trash, `${trash}-unmounted`));
+      });
+      await complete(hostDisk.rename(`${trash}-unmounted`, trash));
+      const before = await complete(hostDisk.list(trash));
+      if (action.endsWith("expire")) await clock.advance(600_000);
+      await write("second");
+      await remove();
+      if (action.endsWith("gone"))
+        for (const name of await complete(hostDisk.list(trash)))
+          if (!before.includes(name) && !name.endsWith(".json")) await files.removeTree(`${trash}/${name}`);
+      const [second, first] = (await shop.trash()).map(({ id }) => id);
+      const keepsFirst = action.includes("second");
+      if (action.endsWith("expire")) await clock.advance(900_000);
+      else await wherry(`volume purge --id ${keepsFirst ? second : first} --yes`);
+      await wherry(`undelete pvc data --id ${keepsFirst ? first : second}`);
+      await apply(workload(["data"]));
+      await sees(keepsFirst ? "first" : "second");
+    }),
+  );
 
   describe.each([
     ["a local volume", local],

@@ -122,8 +122,7 @@ export function planData(state: ClaimState, context: PlanContext): DataPlan {
   const { trash, volumes } = context;
   const { key, currentVolume } = state;
   const entries = trash.deletions.flatMap((each) => each.entries).filter((each) => dataKeyOf(each) === key);
-  // There are several if the claim was deleted again after a cluster restore that did not mark the first entry.
-  const [entry] = entries.filter((each) => !isPart(each)).sort((a, b) => b.trashedAtMs - a.trashedAtMs);
+  const entry = entries.find((each) => !isPart(each));
   const parts = entries.filter(isPart);
   const present = volumes.find((volume) => hasDataOf(volume, state));
   if (present !== undefined && !isAbandoned(present, trash)) return planPresent(state, present, entry, trash);

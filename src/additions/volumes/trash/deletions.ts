@@ -12,9 +12,12 @@ import type { VolumeCluster } from "../cluster.ts";
 import { dataKeyOf, displacementOf, holderStateOf, isPart, whyKeepEntry } from "./keep.ts";
 import { type KeptSummary, listKept, removeKept } from "./kept_objects.ts";
 import { listTrash, purgeFromTrash, type TrashListing } from "./operations.ts";
+import { separateDeletions } from "./repeated_deletions.ts";
 
 export type NodeEntry = TrashListing["entries"][number] & {
   readonly nodeName: string;
+  /** Set if its claim was deleted again after a cluster restore. See `dataKeyOf`. */
+  readonly ownKey?: string;
   /** Set if the entry neither expires nor is purged under disk pressure. */
   readonly keptBecause?: KeepReason | undefined;
 };
@@ -78,7 +81,7 @@ export async function listDeletions(
       return [];
     }
   });
-  const listed = (await Promise.all(listings)).flat();
+  const listed = separateDeletions((await Promise.all(listings)).flat(), summaries);
   const entries = listed.map((entry): NodeEntry => {
     const holder = replicaRecordOf(entry.volume)?.holder ?? "";
     const onHolder = retentionMs.has(holder) ? listed.filter(({ nodeName }) => nodeName === holder) : undefined;

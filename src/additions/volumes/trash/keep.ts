@@ -22,14 +22,32 @@ type HolderState = "has the data" | "responds" | "lost";
  */
 export const isPart = ({ reason, storage }: TrashEntry): boolean => reason === "replaced" && storage === poolStorage;
 
-/** Identifies the data: the UID of its deleted claim, which all parts share, or else the entry's ID. */
-export const dataKeyOf = (entry: TrashEntry): string =>
-  ((entry.reason === "deleted" || isPart(entry)) && entry.volume.spec.claimRef?.uid) || entry.id;
+/**
+ * Identifies the data: the UID of its deleted claim, which all parts share, or else the entry's ID. `ownKey` replaces
+ * the UID if the claim was deleted again later.
+ */
+export const dataKeyOf = (entry: TrashEntry & { readonly ownKey?: string }): string =>
+  entry.ownKey ?? (((entry.reason === "deleted" || isPart(entry)) && entry.volume.spec.claimRef?.uid) || entry.id);
+
+/** The times that describe one deletion differ by less than this. */
+export const sameDeletionMs = 60_000;
+
+/** When the volume lost its claim. All parts of a deletion share this time, and it is not from the node's clock. */
+export const releasedAtMsOf = ({ volume: { status } }: TrashEntry): number | undefined =>
+  (status?.phase === "Released" && Date.parse(status.lastPhaseTransitionTime ?? "")) || undefined;
+
+/** False if the entries are known to come from different deletions of one claim. */
+export function mayShareDeletion(a: TrashEntry, b: TrashEntry): boolean {
+  const [first, second] = [releasedAtMsOf(a), releasedAtMsOf(b)];
+  return first === undefined || second === undefined || Math.abs(first - second) < sameDeletionMs;
+}
 
 /** `onHolder` is the holder's trash, or undefined if the holder does not respond. */
 export function holderStateOf(part: TrashEntry, onHolder: readonly TrashEntry[] | undefined): HolderState {
   if (onHolder === undefined) return "lost";
-  return onHolder.some((each) => !isPart(each) && dataKeyOf(each) === dataKeyOf(part)) ? "has the data" : "responds";
+  const isData = (each: TrashEntry) =>
+    !isPart(each) && dataKeyOf(each) === dataKeyOf(part) && mayShareDeletion(each, part);
+  return onHolder.some(isData) ? "has the data" : "responds";
 }
 
 /**

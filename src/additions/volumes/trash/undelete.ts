@@ -81,7 +81,7 @@ export async function undelete(context: UndeleteContext, request: UndeleteReques
 
   const problems = problemsOf(plan);
   for (const problem of problems) await context.warn(`error: ${problem}`);
-  if (available.length < claims.length)
+  if (await hasPendingClaim(context, claims))
     await context.warn(
       `A claim without its data stays Pending, and its pods wait. Run this command again if the data becomes available. To start with an empty volume instead, delete the claim (wherry delete pvc NAME -n ${request.namespace}) and create it again`,
     );
@@ -90,6 +90,17 @@ export async function undelete(context: UndeleteContext, request: UndeleteReques
   for (const { deletion, isEntireDeletion } of sources.toReversed())
     if (isEntireDeletion) await removeKept(client, deletion.id);
   return true;
+}
+
+/** Whether a claim whose data did not come back is Pending. It may instead be bound to other data, or not exist. */
+async function hasPendingClaim({ client }: UndeleteContext, claims: readonly PlannedClaim[]): Promise<boolean> {
+  for (const { claim, plan } of claims) {
+    if ("volume" in plan) continue;
+    const { namespace = "", name } = claim.metadata;
+    const current = await orUndefined(client.get(persistentVolumeClaimKind, { namespace, name }));
+    if (current?.status.phase === "Pending") return true;
+  }
+  return false;
 }
 
 async function checkOnlyWriter({ client }: UndeleteContext, { deletion, objects }: Source): Promise<void> {

@@ -1,0 +1,45 @@
+import { expect, test } from "bun:test";
+import { dataKeyOf, holderStateOf } from "./keep.ts";
+import type { KeptSummary } from "./kept_objects.ts";
+import { separateDeletions } from "./repeated_deletions.ts";
+import { poolStorage, TrashEntry } from "./trash.ts";
+
+const minuteMs = 60_000;
+
+/** IDs that start with "b" are standbys' parts. Times are in minutes. */
+const entry = (id: string, released: number, trashed = released) =>
+  TrashEntry.parse({
+    ...{ version: 1, id, storage: poolStorage, originalPath: "/v", path: "/t", trashedAtMs: trashed * minuteMs },
+    reason: id.startsWith("b") ? "replaced" : "deleted",
+    volume: {
+      metadata: { name: "v" },
+      spec: { claimRef: { uid: "uid" } },
+      status: { phase: "Released", lastPhaseTransitionTime: new Date(released * minuteMs).toISOString() },
+    },
+  });
+
+const record = (deleted: number): KeptSummary => ({
+  ...{ version: 1, id: "1", kind: "pvc", namespace: "default", name: "data", deletedAtMs: deleted * minuteMs },
+  ...{ retentionMs: 1, objectCount: 1, omitted: [], parts: 1, bytes: 1 },
+  claims: [{ name: "data", uid: "uid", volumeName: "v" }],
+});
+
+test.each([
+  ["one deletion, with wrong node clocks", [entry("a1", 50, 1), entry("b1", 50, 99)], [record(50)], ["uid", "uid"]],
+  [
+    "two deletions, and a standby that saw the first one late",
+    [entry("a1", 10), entry("b1", 10, 99), entry("a2", 50), entry("b2", 50)],
+    [],
+    ["a1", "a1", "uid", "uid"],
+  ],
+  ["two deletions within a minute", [entry("a1", 10), entry("a2", 10.5)], [record(10.5)], ["a1", "uid"]],
+  ["a second deletion on an unreachable node", [entry("a1", 10), entry("b1", 10)], [record(50)], ["a1", "a1"]],
+  ["a part of the first deletion without its holder's entry", [entry("b1", 10), entry("a2", 50)], [], ["b1", "uid"]],
+])("the keys of %s", (_, entries, records, keys) => {
+  expect(separateDeletions(entries, records).map(dataKeyOf)).toEqual(keys);
+});
+
+test("the holder's data of another deletion does not make a part dispensable", () => {
+  expect(holderStateOf(entry("b1", 10), [entry("a2", 50)])).toBe("responds");
+  expect(holderStateOf(entry("b1", 10), [entry("a1", 10)])).toBe("has the data");
+});
