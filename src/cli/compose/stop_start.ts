@@ -1,5 +1,6 @@
 /** Implements `compose stop`, `start` and `restart`, and prints progress in Docker Compose's format. */
 import type { DeployContext } from "../../additions/deploy/context.ts";
+import { reportLostVolumes } from "../../additions/deploy/execute/outcome.ts";
 import type { RunRequest } from "../../additions/deploy/plan/run_state.ts";
 import { servicesOf } from "../../additions/deploy/record/services.ts";
 import { changeRunState, checkRunState, type RunOptions } from "../../additions/deploy/stop_start.ts";
@@ -63,4 +64,11 @@ export async function changeServices(cli: Cli, target: Target, request: ServiceR
     },
   };
   await withHazardHints(changeRunState({ ...context, report, signal }, requestOf(target, request), options));
+  // After "resume", the apply of `up` reports this.
+  if (request.action === "stop" || request.action === "resume") return;
+  const { namespace } = target;
+  await reportLostVolumes(
+    context,
+    request.workloads.map((each) => ({ ...each, namespace })),
+  );
 }

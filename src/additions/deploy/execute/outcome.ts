@@ -11,6 +11,7 @@ import { replicaSetKind } from "../../../kinds/apps/replica_set.ts";
 import { eventKind } from "../../../kinds/core/event.ts";
 import { type Pod, podKind } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
+import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { projectLabel } from "../../compose/context.ts";
 import { hasCompleted } from "../../wherry_api/deploy/compose_settings.ts";
@@ -180,6 +181,28 @@ export async function reportEntrances<T extends Workload>(
 }
 
 /**
+ * Reports the image volumes that were gone when the workloads' current pods started. Only the node knows that, and it
+ * reports it in an event.
+ */
+export async function reportLostVolumes(context: DeployContext, workloads: readonly Workload[]): Promise<void> {
+  for (const [namespace, own] of Map.groupBy(workloads, (each) => each.namespace)) {
+    const events = await readList(context.api, eventKind, namespace, { fieldSelector: "reason=ImageVolumeLost" }).catch(
+      (error: unknown) => (isForbidden(error) ? [] : Promise.reject(error)),
+    );
+    for (const workload of events.length === 0 ? [] : own) {
+      const pods = await currentPods(context, workload);
+      if (typeof pods === "string" || "problem" in pods) continue;
+      for (const { involvedObject, message } of events)
+        if (pods.some(({ metadata }) => metadata.uid === involvedObject.uid))
+          await context.report({
+            type: "note",
+            text: `${workload.name} has lost data: ${message}. To get the data back from a backup, use wherry restore`,
+          });
+    }
+  }
+}
+
+/**
  * Waits up to a minute for the workloads to start and their ports to be published. Reports failures as errors, and
  * pending results as notes. Returns false if anything failed.
  */
@@ -202,6 +225,10 @@ export async function reportOutcomes(context: DeployContext, manifests: readonly
     else if (outcome !== "ok")
       await context.report({ type: "error", text: `${name}: ${outcome.problem.replace(/\.\s*$/, "")}. ${hint}` });
   }
+  await reportLostVolumes(
+    context,
+    watched.filter(({ kind }) => isWorkload(kind)),
+  );
   return outcomes.every((outcome) => typeof outcome === "string");
 }
 

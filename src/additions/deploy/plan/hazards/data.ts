@@ -294,7 +294,7 @@ function leftClaim(
 
 /**
  * Returns a note for each anonymous volume that is reused after `compose down`, because Docker Compose would create a
- * new volume instead.
+ * new volume instead. The plan sees only the claim, and not whether Docker still has the data.
  */
 export function reusedVolumeNotes({ changes, observed, bundle }: Comparison): string[] {
   return changes.flatMap(({ next, before, isRenamed }) => {
@@ -311,7 +311,7 @@ export function reusedVolumeNotes({ changes, observed, bundle }: Comparison): st
     ];
     return [...new Set(reused.filter(({ identity }) => identity?.type === "anonymous").map(({ path }) => path))].map(
       (path) =>
-        `${next.name} gets its earlier anonymous volume at ${path} again. Unlike with Compose, only "down -v" removes it`,
+        `${next.name} reuses the claim of its anonymous volume at ${path}. Unlike with Compose, only "down -v" removes that claim`,
     );
   });
 }
