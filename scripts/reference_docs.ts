@@ -134,7 +134,12 @@ ${wrapText(flagList(missingGlobalFlags), 120).join("\n")}
 The printer flags are ${printerFlags.split(" ").map(code).join(", ")}.
 Instead of \`--template\`, write \`-o go-template=TEMPLATE\`. The output format \`-o kyaml\` is missing too.
 
-${table(["Command", "Missing flags"], rows)}`;
+${table(["Command", "Missing flags"], rows)}
+
+### Lists of files
+
+\`-f a.yaml,b.yaml\` reads both files. Unlike kubectl, Wherry does not split a value that starts with a URL or names an
+existing file, and does not interpret quotes in it. Repeat \`-f\` instead.`;
 }
 
 export async function cliReference(): Promise<string> {

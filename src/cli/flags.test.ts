@@ -65,3 +65,12 @@ test("parses Go durations, and a bare number as seconds", () => {
   for (const invalid of ["", "s", "1x", "1m 30s", "-1s"])
     expect(() => durationMs(invalid)).toThrow("must be a duration");
 });
+
+test("--dry-run accepts kubectl's boolean values", () => {
+  const modeOf = (value: string) =>
+    command()
+      .exitOverride()
+      .parse([`--dry-run=${value}`], { from: "user" })
+      .opts().dryRun;
+  expect(["false", "0", "true", "T", "unchanged"].map(modeOf)).toEqual(["none", "none", "client", "client", "client"]);
+});

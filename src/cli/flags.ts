@@ -9,10 +9,11 @@ const falseValues = new Set(["false", "0", "f", "F", "FALSE", "False"]);
  * such as `--dry-run`, whose optional value must follow "=". Arguments after "--" are left unchanged.
  */
 export function normaliseFlags(
-  argv: readonly string[],
+  given: readonly string[],
   command: CommandUnknownOpts,
   stopsAtFirstArgument = false,
 ): string[] {
+  const argv = [...given];
   const normalised: string[] = [];
   /** The positions of the boolean flags in `normalised`, so that a later `--flag=false` can remove them. */
   const enabled = new Map<number, Option>();
@@ -24,6 +25,10 @@ export function normaliseFlags(
     if (option.short) byName.set(option.short, option);
   }
   for (let index = 0; index < argv.length; index++) {
+    // Split combined short flags, such as -Rf, so that each is handled like a separate flag.
+    const [, first = "", second = "", rest = ""] = /^(-[A-Za-z])([A-Za-z])([\s\S]*)$/.exec(argv[index] ?? "") ?? [];
+    if (byName.get(first)?.isBoolean() && byName.get(`-${second}`)?.optional === false)
+      argv.splice(index, 1, first, `-${second}${rest}`);
     const arg = argv[index] ?? "";
     if (arg === "--" || (stopsAtFirstArgument && !arg.startsWith("-"))) return [...result(), ...argv.slice(index)];
     const equals = /^(--[^=]+|-[A-Za-z])=([\s\S]*)$/.exec(arg);
@@ -82,6 +87,9 @@ export const dryRunOption = new Option(
   .preset("client")
   .argParser((mode: string): DryRun => {
     if (mode === "none" || mode === "client" || mode === "server") return mode;
+    // kubectl has deprecated these values, but accepts them.
+    if (trueValues.has(mode) || mode === "unchanged") return "client";
+    if (falseValues.has(mode)) return "none";
     throw new InvalidArgumentError("It must be none, client or server.");
   });
 

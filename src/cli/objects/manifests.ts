@@ -4,7 +4,7 @@ import { type AnyObject, anyObject } from "../../client/rest/object.ts";
 import { DiskError } from "../../env/disk.ts";
 import { badRequest } from "../../kinds/meta/status_error.ts";
 import { isRecord } from "../../lib/record.ts";
-import { yamlDocuments } from "../../lib/yaml/documents.ts";
+import { separateJson, yamlDocuments } from "../../lib/yaml/documents.ts";
 import type { Cli } from "../cli.ts";
 import type { ComposeOptions } from "../compose/given_files.ts";
 import { ExitError, formatError, UsageError } from "../errors.ts";
@@ -42,7 +42,7 @@ export async function readManifests(
     broken = true;
     onBroken(error);
   };
-  for (const source of sources)
+  for (const source of await splitSources(cli, sources))
     for await (const [path, text] of readSource(cli, source, recursive))
       try {
         // Accept a Compose file only if it was named explicitly: a manifest directory may contain an unrelated one.
@@ -156,6 +156,31 @@ function needsDiscovery({ kinds }: Cli, { apiVersion = "", kind = "" }: AnyObjec
   return kinds.generation === 1 && apiVersion !== "" && kind !== "" && kinds.byKind(apiVersion, kind) === undefined;
 }
 
+/**
+ * Splits `-f a,b` at its commas, as kubectl does. Unlike in kubectl, a URL or the name of an existing file is not
+ * split.
+ */
+async function splitSources({ env }: Cli, sources: readonly string[]): Promise<string[]> {
+  const exists = (source: string) =>
+    env.disk.list(absolutePath(env.workingDirectory, source)).then(
+      () => true,
+      // A list of many names may be too long to be a path.
+      () => env.disk.exists(absolutePath(env.workingDirectory, source)).catch(() => false),
+    );
+  const split: string[] = [];
+  for (const source of sources)
+    if (isUrl(source) || !source.includes(",") || (await exists(source))) split.push(source);
+    else {
+      const names = source.split(",");
+      // An empty name would read the working directory.
+      if (names.includes("")) throw new UsageError(`the path "${source}" does not exist`);
+      split.push(...names);
+    }
+  return split;
+}
+
+const isUrl = (source: string) => /^https?:\/\//.test(source);
+
 async function* readSource(cli: Cli, source: string, recursive: boolean): AsyncGenerator<[string, string]> {
   if (source === "-") {
     const pieces: Uint8Array[] = [];
@@ -166,7 +191,7 @@ async function* readSource(cli: Cli, source: string, recursive: boolean): AsyncG
     ];
     return;
   }
-  if (/^https?:\/\//.test(source)) {
+  if (isUrl(source)) {
     const response = await cli.env.httpClient.fetch(source, {
       isOutside: true,
       limits: { maxBytes: 256 << 20, totalMs: 600_000, attempts: 2 },
@@ -214,7 +239,7 @@ function utf8(path: string, bytes: Uint8Array): string {
 /** Parses YAML or JSON documents and expands Lists. After a syntax error, returns the documents that precede it. */
 async function parseDocuments(path: string, text: string, report: (error: unknown) => void): Promise<AnyObject[]> {
   const objects: AnyObject[] = [];
-  for (const document of await yamlDocuments(text)) {
+  for (const document of await yamlDocuments(separateJson(text))) {
     if ("problem" in document) {
       report(new Error(`error parsing ${path}: ${document.problem}`));
       break;

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { yamlDocuments } from "./documents.ts";
+import { separateJson, yamlDocuments } from "./documents.ts";
 
 const object = { kind: "ConfigMap", data: { a: "b" } };
 
@@ -24,3 +24,16 @@ test("fences and no-break spaces inside a string are accepted", async () => {
   const [document] = await yamlDocuments("a: |\n  ```\n  price:\u00a05\nb: 'price:\u00a05'\n");
   expect(document).toEqual({ value: { a: "```\nprice:\u00a05\n", b: "price:\u00a05" } });
 });
+
+test.each(["", " ", "\n", "\n---\n"])("reads JSON objects that are separated by %j", async (separator) => {
+  const values = [{ a: '}{"\\' }, { b: { c: [{}] } }, {}];
+  const text = values.map((value) => JSON.stringify(value, undefined, 2)).join(separator);
+  expect(await yamlDocuments(separateJson(`${text}\n`))).toEqual(values.map((value) => ({ value })));
+});
+
+test.each(['{"a":1}{"b":2}{"c":', '{"a":1}{"b":2} x', '{"a":1}{"b":'])(
+  "reports the incomplete JSON %s",
+  async (text) => {
+    expect((await yamlDocuments(separateJson(text))).at(-1)).toHaveProperty("problem");
+  },
+);

@@ -28,6 +28,36 @@ export async function yamlDocuments(text: string): Promise<YamlDocument[]> {
   return documents;
 }
 
+/**
+ * Inserts "---" between concatenated JSON objects, such as the output of jq. Any other text is returned unchanged.
+ */
+export function separateJson(text: string): string {
+  if (!/^\s*\{/.test(text)) return text;
+  const objects: string[] = [];
+  let [start, depth, isInString] = [0, 0, false];
+  for (let at = 0; at < text.length; at++) {
+    const char = text[at];
+    if (isInString && char === "\\") at++;
+    else if (char === '"') isInString = !isInString;
+    else if (!isInString && char === "{") depth++;
+    else if (!isInString && char === "}" && --depth === 0) {
+      objects.push(text.slice(start, at + 1));
+      start = at + 1;
+    }
+  }
+  if (objects.length < 2 || !objects.every(isJson)) return text;
+  return objects.join("\n---\n") + text.slice(start);
+}
+
+function isJson(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
 /** Explains a likely copy-and-paste error in invalid YAML: a Markdown fence or a no-break space from a web page. */
 export function pasteMistake(text: string): string | undefined {
   const lines = withLineFeeds(text).split("\n");
