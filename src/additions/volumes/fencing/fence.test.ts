@@ -124,24 +124,27 @@ function armedTest(name: string, body: (world: Holder, node: Awaited<ReturnType<
   });
 }
 
-armedTest("renewals do not write to the store", async ({ clock, record, state }) => {
+armedTest("renewing the lease does not write to the cluster store", async ({ clock, record, state }) => {
   const { sequence } = record();
   await clock.advance(120_000);
   expect([record().sequence, state()]).toEqual([sequence, "running"]);
 });
 
-armedTest("a holder that is cut off freezes after 15 s, and thaws when it returns", async (world, { fence }) => {
-  world.disconnect();
-  await world.clock.advance(12_000);
-  expect([world.state(), fence.lastFrozenMs(world.pod.uid)]).toEqual(["running", undefined]);
-  await world.clock.advance(3300);
-  expect([world.state(), fence.lastFrozenMs(world.pod.uid)]).toEqual(["frozen", world.clock.monotonicMs()]);
-  world.reconnect();
-  await world.clock.advance(5000);
-  expect([world.state(), world.host.resets]).toEqual(["running", 0]);
-});
+armedTest(
+  "pods freeze 15 s after the node is disconnected, and resume when it reconnects",
+  async (world, { fence }) => {
+    world.disconnect();
+    await world.clock.advance(12_000);
+    expect([world.state(), fence.lastFrozenMs(world.pod.uid)]).toEqual(["running", undefined]);
+    await world.clock.advance(3300);
+    expect([world.state(), fence.lastFrozenMs(world.pod.uid)]).toEqual(["frozen", world.clock.monotonicMs()]);
+    world.reconnect();
+    await world.clock.advance(5000);
+    expect([world.state(), world.host.resets]).toEqual(["running", 0]);
+  },
+);
 
-armedTest("a slow response is valid for 15 s from the request", async (world) => {
+armedTest("the 15 s lease starts when the request is sent, not when the response arrives", async (world) => {
   let requestedAtMs: number | undefined;
   world.host.send = async (call) => {
     requestedAtMs = world.clock.monotonicMs();
@@ -154,14 +157,17 @@ armedTest("a slow response is valid for 15 s from the request", async (world) =>
   expect(world.clock.monotonicMs() - (requestedAtMs ?? 0)).toBeCloseTo(15_250);
 });
 
-armedTest("a Fencing record grants no lease, and cannot be disarmed", async (world, { fence }) => {
-  await world.change({ state: "Fencing" });
-  await world.done(fence.disarm());
-  await world.clock.advance(15_000);
-  expect([world.state(), world.record().armed]).toEqual(["frozen", true]);
-});
+armedTest(
+  "in the Fencing state, the node can neither renew its lease nor disarm the volume",
+  async (world, { fence }) => {
+    await world.change({ state: "Fencing" });
+    await world.done(fence.disarm());
+    await world.clock.advance(15_000);
+    expect([world.state(), world.record().armed]).toEqual(["frozen", true]);
+  },
+);
 
-armedTest("a holder that may not renew its lease freezes", async ({ clock, state }, { fence }) => {
+armedTest("pods freeze if the node is not allowed to renew its lease", async ({ clock, state }, { fence }) => {
   fence.renewOnlyIf(() => false);
   await clock.advance(15_300);
   expect(state()).toBe("frozen");
@@ -171,18 +177,21 @@ for (const moved of [
   { holder: "n2", epoch: 2 },
   { holder: "n1", epoch: 3 },
 ])
-  armedTest(`a frozen pod is killed and never runs if ${moved.holder} holds a later epoch`, async (world, node) => {
-    node.kill();
-    await world.clock.advance(30_000);
-    expect(world.state()).toBe("frozen");
-    await world.change({ ...moved, armed: false, standby: undefined, state: "Alone" });
-    await world.start();
-    await world.clock.runUntil(() => world.state() !== "frozen", 5000);
-    expect(world.state()).toBe("stopped");
-    await world.clock.runUntil(() => !world.guard.isRunning, 10_000);
-  });
+  armedTest(
+    `a frozen pod is killed without resuming if the volume is on node ${moved.holder} in a later epoch`,
+    async (world, node) => {
+      node.kill();
+      await world.clock.advance(30_000);
+      expect(world.state()).toBe("frozen");
+      await world.change({ ...moved, armed: false, standby: undefined, state: "Alone" });
+      await world.start();
+      await world.clock.runUntil(() => world.state() !== "frozen", 5000);
+      expect(world.state()).toBe("stopped");
+      await world.clock.runUntil(() => !world.guard.isRunning, 10_000);
+    },
+  );
 
-armedTest("a restart after a crash renews the lease even if Docker does not respond", async (world, node) => {
+armedTest("after a crash, Wherry renews the lease even if Docker does not respond", async (world, node) => {
   node.kill();
   world.docker.becomeUnavailable();
   await world.start();
@@ -190,7 +199,7 @@ armedTest("a restart after a crash renews the lease even if Docker does not resp
   expect([world.state(), world.record().armed]).toEqual(["running", true]);
 });
 
-armedTest("an orderly stop leaves the pod running, and the next start fences it again", async (world, node) => {
+armedTest("a graceful shutdown disarms the volume, and the next start arms it again", async (world, node) => {
   await world.done(node.fence.disarm());
   node.kill();
   await world.clock.advance(60_000);
@@ -202,7 +211,7 @@ armedTest("an orderly stop leaves the pod running, and the next start fences it 
   expect(world.state()).toBe("frozen");
 });
 
-armedTest("an orderly stop without quorum leaves the guard in place", async (world, node) => {
+armedTest("a graceful shutdown without quorum leaves the guard running", async (world, node) => {
   world.disconnect();
   await world.done(node.fence.disarm());
   node.kill();
@@ -210,7 +219,7 @@ armedTest("an orderly stop without quorum leaves the guard in place", async (wor
   expect(world.state()).toBe("frozen");
 });
 
-armedTest("a dead guard is replaced, and the host is reset only if it is not", async (world, node) => {
+armedTest("the watchdog resets the host only if a crashed guard is not restarted", async (world, node) => {
   world.guard.crash();
   await world.clock.advance(20_000);
   expect([world.state(), world.host.resets]).toEqual(["running", 0]);
@@ -249,7 +258,7 @@ armedTest("after a reboot without a watchdog, the volume is disarmed before its 
   await world.clock.runUntil(() => world.record().armed, 65_000);
 });
 
-armedTest("a volume that cannot fail over is disarmed, and does not freeze", async (world) => {
+armedTest("pods do not freeze while failover is blocked for their volume", async (world) => {
   await world.change({ failoverBlocked: "the cluster has no third vote" });
   await world.clock.advance(3000);
   world.disconnect();

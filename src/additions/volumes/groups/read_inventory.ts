@@ -13,8 +13,8 @@ import { podKind } from "../../../kinds/core/pod.ts";
 import type { InventoryInput } from "../../inventory/inventory.ts";
 
 /**
- * Reads the objects for one namespace, or for all namespaces. Volumes that are used together are always in the same
- * namespace.
+ * Reads the inventory's objects from one namespace, or from all namespaces. Reading one namespace is enough to group
+ * its volumes, because a pod can only use PVCs in its own namespace.
  */
 export async function readInventoryInput(client: Pick<Client, "listAll">, namespace?: string): Promise<InventoryInput> {
   const scope = namespace === undefined ? {} : { namespace };

@@ -14,23 +14,24 @@ export interface ReturningWorkloads {
   readonly namespace: string;
   /** The namespace's objects in the backup or in the trash. */
   readonly saved: InventoryInput;
-  /** Whether a workload of another namespace already wrote to this data when the objects were saved. */
+  /** Whether `other`, a workload in another namespace, was already writing to the data when the objects were saved. */
   wasSharing(other: Writer, live: InventoryInput): boolean;
 }
 
+/** A workload, paired with one PVC or host path that it writes to. */
 export interface Writer {
   readonly workload: Workload;
   /** The data that the workload writes to: "the claim shop/data", or a path on the host. */
   readonly data: string;
   /** The node that has the host path, if it is known. */
   readonly node?: string | undefined;
-  /** True for a path that backups leave out. */
+  /** True if the data is a host path that is excluded from backups. */
   readonly isUnsaved?: boolean | undefined;
 }
 
 /**
- * Whether the workload may write to its volumes. An idle CronJob counts too, so that its next run is not mistaken for a
- * new workload.
+ * Whether the workload may write to its volumes. A CronJob counts even while it has no running pod, so that its next
+ * run is not mistaken for a new workload.
  */
 function mayWrite({ name, pod, isIdle }: Workload): boolean {
   return (!isIdle || name.startsWith("cronjob/")) && pod?.metadata.deletionTimestamp === undefined;
@@ -65,7 +66,7 @@ export function writersIn(input: InventoryInput): Writer[] {
   return [...ofClaims, ...ofPaths];
 }
 
-/** The images of the containers that write to the path, without their tags. */
+/** Returns the images, without tags, of the workload's containers that write to the host path. */
 function imagesOf({ workload, data }: Writer): string[] {
   const names = writableMounts(workload).flatMap(({ path, names }) => (path === data ? names : []));
   return workload.spec.containers

@@ -17,13 +17,14 @@ import { isVolumeNearlyFull } from "../pool/quota.ts";
 
 const NodeHealth = z.object({
   resticProblem: z.string().optional(),
-  /** The pool's size. This and `poolProblem` are absent on a node that never had a pool. */
+  /** The pool's total and free space. Both `poolSpace` and `poolProblem` are absent on a node that never had a pool. */
   poolSpace: z.object({ totalBytes: z.number(), freeBytes: z.number() }).optional(),
   poolProblem: z.object({ isFull: z.boolean(), message: z.string() }).optional(),
-  /** The damage that the last scrub found. */
+  /** The corrupt files that the last btrfs scrub found. */
   poolDamage: z
     .object({ volumes: z.array(z.object({ volume: z.string(), part: z.string(), file: z.string() })).readonly() })
     .optional(),
+  /** The volumes that have almost reached their size limit. */
   nearlyFull: z.array(z.object({ name: z.string(), sizeBytes: z.number(), usedBytes: z.number() })).optional(),
   /** Snapshots of the data that a failover, a rollback or a restore has replaced. */
   kept: z.array(z.object({ volume: z.string(), snapshot: z.string() })),

@@ -17,14 +17,17 @@ import {
 
 type Api = Pick<VolumeCluster, "client" | "clock">;
 
+/** A volume in the group, with the hold to put on it. */
 export interface HeldMember extends GroupMember {
   readonly request: HoldRequest;
 }
 
 /**
- * Holds all members, and then stops their pods. When this resolves, no container uses any member until `releaseGroup`.
- * If a pod must not be stopped or a member already has another hold, this throws and leaves no new hold. After any
- * other failure, all members stay held. Returns the names of the newly held volumes.
+ * Puts a hold on every volume in the group, and then stops their pods. Afterwards, no container uses any of the volumes
+ * until `releaseGroup` is called. Returns the names of the newly held volumes.
+ *
+ * If a pod must not be stopped, or another operation holds one of the volumes, this throws and leaves no new hold.
+ * After any other failure, all volumes stay held.
  */
 export async function holdGroup(
   cluster: VolumeCluster,
@@ -37,11 +40,13 @@ export async function holdGroup(
   return taken;
 }
 
-/** Holds all members or none, without stopping any pod. Returns the names of the newly held volumes. */
+/**
+ * Puts a hold on all of the volumes or on none, without stopping any pod. Returns the names of the newly held volumes.
+ */
 export async function takeGroupHold(api: Api, members: readonly Omit<HeldMember, "nodeName">[]): Promise<string[]> {
   const taken: Omit<HeldMember, "nodeName">[] = [];
   try {
-    // Take the holds in a fixed order, so that if two commands run concurrently, one of them gets all members.
+    // Take the holds in a fixed order, so that if two commands run concurrently, one of them gets all the holds.
     for (const member of members.toSorted((a, b) => (a.volumeName < b.volumeName ? -1 : 1))) {
       const wasHeld = holdOf(await api.client.get(persistentVolumeKind, { name: member.volumeName })) !== undefined;
       await takeHold(api, member.volumeName, member.request);
@@ -56,8 +61,8 @@ export async function takeGroupHold(api: Api, members: readonly Omit<HeldMember,
 }
 
 /**
- * Releases the holds of all members. Call it only after the operation has changed either all members or none. A pod
- * starts only after all of its volumes are released.
+ * Releases the hold on every volume in the group. Call it only after the operation has changed either all of the
+ * volumes or none. A pod starts only after all of its volumes are released.
  */
 export async function releaseGroup(api: Api, volumeNames: readonly string[], operation: string): Promise<void> {
   for (const volumeName of volumeNames) await releaseHold(api, volumeName, operation);

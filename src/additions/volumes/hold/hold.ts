@@ -40,7 +40,7 @@ export type GroupStopOptions = Omit<StopOptions, "nodeName">;
 
 const maxConflicts = 20;
 
-/** The annotations with which to create a PersistentVolume that is held from the start. */
+/** Returns the annotations for a new PersistentVolume that must be on hold as soon as it is created. */
 export function holdAnnotations(request: HoldRequest, nowMs: number): Record<string, string> {
   return { [holdAnnotation]: JSON.stringify({ version: 1, ...request, since: rfc3339(nowMs) }) };
 }
@@ -85,7 +85,7 @@ const entriesOf = (data: VolumeHold["data"]) => JSON.stringify(Object.entries(da
 export const heldError = (volumeName: string, hold: VolumeHold): StatusError =>
   new StatusError(409, "VolumeHeld", `cannot change volume "${volumeName}": ${describeHold(hold)}`);
 
-/** `stopGroupPods` for a single volume. */
+/** Stops the pods of a single held volume. See `stopGroupPods`. */
 export function stopPods(cluster: VolumeCluster, volumeName: string, options: StopOptions): Promise<void> {
   return stopGroupPods(cluster, [{ volumeName, nodeName: options.nodeName }], options);
 }

@@ -34,8 +34,8 @@ const pollMs = 200;
 const stopMarginMs = 60_000;
 
 /**
- * Saves the manifests of pods without a controller in the hold, so that they can be re-created. Returns `hold` itself
- * if there are none to add.
+ * Returns a copy of `hold` that includes the manifest of each pod without a controller, so that those pods can be
+ * re-created later. Returns `hold` itself if there is no manifest to add.
  */
 export function withSavedPods<Hold extends VolumeHold>(hold: Hold, pods: readonly Observed<Pod>[]): Hold {
   const added = pods

@@ -8,8 +8,8 @@ import { lastPodAnnotation } from "../../wherry_api/storage/image_volumes.ts";
 /** The pods that are assigned to a node and may still run containers on the volume. */
 export async function podsOfVolume(client: Client, volume: Observed<PersistentVolume>): Promise<Observed<Pod>[]> {
   const { namespace, name } = volume.spec.claimRef ?? {};
-  // A volume for an image's VOLUME instruction is not listed in the pod spec, so its pod is recorded on the
-  // PersistentVolume.
+  // If the volume backs a VOLUME instruction of a container image, the pod spec does not list it. An annotation on the
+  // PersistentVolume has the pod's UID instead.
   const imageUser = volume.metadata.annotations?.[lastPodAnnotation];
   if (!namespace || !name) return [];
   const { items } = await client.listAll(podKind, { namespace });

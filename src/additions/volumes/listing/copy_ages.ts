@@ -1,7 +1,9 @@
 /**
- * Queries nodes for the age of their copies of replicated volumes. The "holder" node serves a volume, and replicates it
- * to the "standby" in "rounds": snapshots of a whole group of volumes, taken at one instant. A copy's age is the age of
- * the round that a failover would use.
+ * Queries nodes for the age of their copies of replicated volumes.
+ *
+ * The "holder" is the node that serves a volume, and the "standby" is the node that it replicates to. Volumes that are
+ * used together form a "group". Replication works in "rounds": each round snapshots all volumes of a group at the same
+ * instant. The age of a copy is the age of the round that a failover would use.
  */
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../../kinds/kind.ts";
@@ -16,11 +18,11 @@ const timeoutMs = 3000;
 /** The copy of a volume on a node other than the holder. */
 export interface OtherCopy {
   readonly volume: string;
-  /** The age of the newest round that is complete for the volume's group. Absent if there is none. */
+  /** The age of the newest round that the node has for every volume in the group. Absent if there is no such round. */
   readonly ageMs?: number | undefined;
-  /** The age of this volume's newest copy, which may differ from that of the rest of its group. */
+  /** The age of the node's newest snapshot of this volume alone, regardless of the other volumes in the group. */
   readonly ownAgeMs?: number | undefined;
-  /** Set if the node has data from when it was the holder, and cannot move that data aside. */
+  /** Set if the node still has data from when it was the holder, and failed to move that data out of the way. */
   readonly stranded?: { readonly path: string; readonly reason: string } | undefined;
 }
 
@@ -28,7 +30,8 @@ export interface OtherCopy {
 async function readCopy(reader: StatusReader, node: string, volume: string, record: ReplicaRecord): Promise<OtherCopy> {
   const others = (record.group ?? []).filter((name) => name !== volume);
   const statuses = await readGroupStatus(reader, node, [volume, ...others], timeoutMs);
-  // Do not use the record's `copiedAt`: a node that has come back with an older disk has an older copy than that.
+  // Do not use the record's `copiedAt`, because a node whose disk was rolled back has an older copy than the record
+  // states.
   const [ageMs, ownAgeMs] = [statuses, statuses.slice(0, 1)].map((some) => newestRound(some)?.ageMs);
   return { volume, ageMs, ownAgeMs, stranded: statuses[0]?.stranded };
 }
@@ -41,8 +44,8 @@ export async function standbyAgeMs(reader: StatusReader, volume: Volume): Promis
     ({ ageMs }) => ageMs,
     () => {
       const recordedMs = copyAgeMs(record, reader.clock.now());
-      // The holder records the copy's time only once rounds have stalled. Until then, report the stall limit, which is
-      // an upper bound.
+      // The standby is unreachable, so use the replica record. The holder sets `copiedAt` there only after replication
+      // has stalled for `stallMs`. If it is unset, report that threshold as an upper bound on the lag.
       return recordedMs !== undefined && record.copiedAt === undefined ? stallMs + timeoutMs : recordedMs;
     },
   );

@@ -1,4 +1,4 @@
-/** Lists the volumes with their sizes. If a node does not respond, only its sizes are missing. */
+/** Lists volumes with their disk usage. If a node does not respond, its volumes are listed without their usage. */
 import { abortAfter } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";

@@ -8,7 +8,7 @@ import { nodeOfVolume } from "../../inventory/volume_items.ts";
 import type { VolumeSummary } from "../../wherry_api/storage/data_api.ts";
 import { backupStatusOf } from "../../wherry_api/storage/volume_backup.ts";
 
-/** This is the format of `-o json`. A field that does not apply, or is unknown, is absent. */
+/** One row of the list, as printed by `-o json`. A field is absent if it does not apply or is unknown. */
 export type VolumeRow = VolumeSummary;
 
 export function volumeRow(volume: Observed<PersistentVolume>, copyAgeMs: number | undefined): VolumeRow {

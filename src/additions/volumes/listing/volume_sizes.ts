@@ -9,7 +9,7 @@ const Request = z.object({
   volumes: z.array(z.object({ name: z.string(), path: z.string().startsWith("/").optional() })),
 });
 
-/** The result has the used bytes by volume name. A volume whose data is missing is left out. */
+/** Returns the used bytes by volume name. A volume whose data is missing is left out. */
 export const volumeSizes: Operation<z.infer<typeof Request>, Record<string, number>> = {
   name: "volume-sizes",
   allowed: "admins",

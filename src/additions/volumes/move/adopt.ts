@@ -1,4 +1,7 @@
-/** Points a local volume at a directory that already has its data, such as after its node was renamed or restored. */
+/**
+ * Implements `wherry volume adopt`, which points a local volume at a directory that already contains its data. This is
+ * needed after a node was renamed or restored, for example.
+ */
 
 import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../../kinds/kind.ts";
@@ -91,8 +94,8 @@ export async function adoptDirectory(
 }
 
 /**
- * Checks the other volumes that the same pods use (the volume's "group"), and returns warnings. Throws if adopting
- * would split the group across nodes and the group could be moved first instead.
+ * Checks the other volumes that the same pods use (the volume's "group"), and returns warnings. Throws if the adoption
+ * would split the group across nodes and the user can avoid that by moving the group first.
  */
 async function checkGroup(cluster: VolumeCluster, volume: Volume, nodeName: string, path: string): Promise<string[]> {
   const group = await readGroup(cluster.client, volume);

@@ -18,7 +18,7 @@ export interface DirectorySummary {
 export interface Baseline {
   /** Streams a list of all subdirectories and all unchanged entries. No process may be writing to the directory. */
   unchanged(signal: AbortSignal): Bytes;
-  /** An archive of the directories, and of the entries that `unchanged` left out. Call it after `unchanged`. */
+  /** Streams an archive of all subdirectories and all changed entries. Call it after `unchanged`. */
   changes(signal: AbortSignal): Bytes;
 }
 
@@ -27,6 +27,7 @@ export interface Baseline {
  * failure.
  */
 export interface DirectoryCopies {
+  /** Records the directory's state before the first pass. */
   baseline(path: string, signal: AbortSignal): Promise<Baseline>;
   /** Streams an archive of the directory. With `isLive`, files may change or disappear while they are read. */
   archive(path: string, isLive: boolean, signal: AbortSignal): Bytes;

@@ -1,5 +1,6 @@
 /**
- * Assigns an existing Docker volume to a Compose service, for a VOLUME path of its image, before the service has a pod.
+ * Assigns an existing Docker volume to a Compose service that has no pod yet. The volume backs a path that the
+ * service's image declares with a VOLUME instruction.
  */
 import type { Client } from "../../../client/client.ts";
 import { labels } from "../../../node/container/names.ts";
@@ -10,8 +11,8 @@ import type { ImageVolume } from "../../wherry_api/storage/image_volumes.ts";
 export const clusterLabel = labels.cluster;
 
 /**
- * Creates the PersistentVolume and its PVC, and returns the PVC's name. The service's next pod on that node mounts the
- * volume.
+ * Creates a PersistentVolume and a PVC for the Docker volume, and returns the PVC's name. The service's next pod on the
+ * volume's node mounts it.
  */
 export async function recordImageVolume(
   client: Client,

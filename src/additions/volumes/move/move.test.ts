@@ -15,6 +15,7 @@ import { cancelMove, moveVolume } from "./move.ts";
 
 setDefaultTimeout(simulationTimeoutMs);
 
+/** A simulated two-node cluster with one volume and one database pod that uses it. */
 type Shop = Awaited<ReturnType<typeof startShop>>;
 const noReports = { report: () => {} };
 const withShop = (body: (shop: Shop) => Promise<void>, restartPolicy?: string) =>
@@ -97,7 +98,7 @@ test("rolls back the move if the data stream is interrupted", async () => {
   });
 });
 
-test("a move that cannot succeed is refused before any pod is stopped", async () => {
+test("rejects an impossible move before stopping any pod", async () => {
   await withShop(async (shop) => {
     const { cluster, client, name, disks, run } = shop;
     const { uid } = (await run(client.get(podKind, dbPod))).metadata;
@@ -130,7 +131,7 @@ test("a running pod with restartPolicy Never is stopped only with force", async 
   }, "Never");
 });
 
-test("a renamed node can adopt a volume's non-empty directory after the old node is deleted", async () => {
+test("a renamed node can adopt a volume's directory after the old node is deleted", async () => {
   await withShop(async (shop) => {
     const { cluster, client, name, disks, run } = shop;
     const adopt = (path?: string) => adoptDirectory(cluster, name, { ...noReports, nodeName: "n2", path });

@@ -1,4 +1,4 @@
-/** The real control plane in virtual time, with two nodes whose directories are in memory. */
+/** A fixture for volume move tests: the real control plane in virtual time, and two nodes with in-memory disks. */
 import { Client } from "../../../client/client.ts";
 import { sleep } from "../../../env/clock.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
@@ -48,8 +48,8 @@ function memoryCopies({ directories }: MemoryDisk): DirectoryCopies {
 export const dbPod = { namespace: "default", name: "db" };
 
 /**
- * Starts a cluster in which the PVC "data" is on n1 with the contents "ledger". The pod "db", which has no controller,
- * uses it.
+ * Starts a cluster with an example application (the "shop"). Its PVC "data" is on node n1 and contains the string
+ * "ledger". The pod "db", which has no controller, mounts the PVC.
  */
 export async function startShop(sim: Simulation, restartPolicy = "Always") {
   const plane = await startControlPlane(sim);
@@ -135,8 +135,8 @@ export async function startShop(sim: Simulation, restartPolicy = "Always") {
   await run(podNode());
 
   /**
-   * Returns a client that simulates a crashing command: it hangs after `requests` requests have taken effect, and
-   * `died` then resolves.
+   * Returns a cluster client that simulates a crash of the CLI. The client hangs after `requests` requests have taken
+   * effect, and the `died` promise then resolves.
    */
   const mortal = (requests: number) => {
     const { promise: died, resolve } = Promise.withResolvers<"died">();

@@ -1,8 +1,9 @@
 /**
- * Moves a volume to another node, together with its group: the volumes that the same pods use. A local volume's
- * directory is copied, and a replicated volume is switched over to a copy on the target node. During the final copy,
- * each local volume has a hold, an annotation that keeps pods from using it and records the move. DESIGN.md lists the
- * steps and what happens when each one fails.
+ * Moves a volume to another node, together with its "group": all the volumes that the same pods use. A local volume's
+ * directory is copied. A replicated volume is switched over to its replica on the target node.
+ *
+ * During the final copy, each local volume has a "hold": an annotation that keeps pods from using the volume and
+ * records the state of the move. DESIGN.md lists the steps, and what happens when each one fails.
  */
 
 import type { Client } from "../../../client/client.ts";
@@ -33,7 +34,7 @@ import { relocate } from "./relocate.ts";
 type Volume = Observed<PersistentVolume>;
 
 export interface MoveOptions {
-  /** See `StopOptions.force`. */
+  /** Also stops running Job pods and pods with restartPolicy Never. */
   readonly force?: boolean | undefined;
   readonly report: (line: string) => void;
   /** Called during the first copy pass, while the pods still run. */
@@ -73,7 +74,7 @@ export async function moveVolume(
   const replicated = elsewhere.filter(isReplicated);
   const unheld = elsewhere.filter((member) => locationOf(member) !== undefined && holdOf(member) === undefined);
   const switchHolders = async () => {
-    // One switchover moves all replicated volumes of the group, and reports those that the user did not name.
+    // One switchover moves all replicated volumes of the group, and prints which additional volumes it is moving.
     const named = isReplicated(volume) ? volume : replicated[0];
     if (named !== undefined) await switchOver(cluster, named.metadata.name, to, { force, onProgress: report });
   };
@@ -214,8 +215,8 @@ async function finish(cluster: VolumeCluster, moving: readonly MovingVolume[], o
 }
 
 /**
- * Deletes the pods that were scheduled to another node during the hold. They could not start there, or would get an
- * empty image volume.
+ * Deletes the pods that were scheduled to the wrong node during the hold. There, a pod either could not start, or would
+ * get a new, empty Docker volume for its image's VOLUME path.
  */
 async function stopMisplacedPods(cluster: VolumeCluster, moving: readonly MovingVolume[], options: MoveOptions) {
   const { client } = cluster;
@@ -267,7 +268,8 @@ export async function cancelMove(cluster: VolumeCluster, volumeName: string, opt
   const isWaiting = members.some(({ metadata: { name } }) => planned.includes(name) && !isSwitched(name));
   if (!isWaiting && !moving.some(({ cancelled }) => cancelled)) throw alreadyMovedError();
 
-  // Mark the members that have not switched as cancelled first. From then on, no other command can finish the move.
+  // Cancel the holds of the volumes that are still on the source node first. After that, no other command can finish
+  // the move.
   const ordered = moving.toSorted((a, b) => Number(isSwitched(a.volumeName)) - Number(isSwitched(b.volumeName)));
   for (const { volumeName: name } of ordered)
     await updateHold(client, name, (hold, latest) => {

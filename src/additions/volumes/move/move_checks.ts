@@ -49,7 +49,7 @@ export async function readGroup(client: Client, volume: Volume): Promise<Pick<Gr
   return groupOfVolume(items, volume.metadata.name) ?? { items: [], workloads: [] };
 }
 
-/** The node that the item ties its pods to. Undefined for storage that every node can reach. */
+/** Returns the node that a volume or host path pins its pods to, or undefined if every node can reach the storage. */
 export const pinnedNodeOf = ({ volume, node }: Item): string | undefined =>
   volume === undefined ? node : nodeOfVolume(volume);
 
@@ -80,6 +80,7 @@ export async function checkGroupFits(
   if (reason !== undefined) throw rejection(`${reason}. Change that first, or choose another node`);
 }
 
+/** One directory that a move must copy from the node `from` to the target node. */
 export interface Transfer {
   readonly volumeName: string;
   readonly from: string;

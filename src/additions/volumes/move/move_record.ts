@@ -15,8 +15,7 @@ const MoveRecord = z.object({
   to: z.string(),
   toPath: z.string(),
   /**
-   * The names of all volumes that move together, separated by commas. It is absent if an older Wherry release began the
-   * move.
+   * The comma-separated names of all volumes that move together. Absent if an older Wherry release started the move.
    */
   volumes: z.string().optional(),
   /** The move's ID, which is the same for all volumes that move together. */

@@ -38,7 +38,7 @@ import { relocated } from "./relocate.ts";
 
 export interface NodeMovesOptions {
   readonly nodeName: string;
-  /** Where this node provisions the volumes of classes without `nodePath`. */
+  /** The directory in which this node provisions volumes, unless their StorageClass sets the `nodePath` parameter. */
   readonly baseDirectory: string;
   readonly client: Client;
   readonly caller: NodeCaller;
@@ -46,7 +46,7 @@ export interface NodeMovesOptions {
   readonly log: Log;
   readonly files: Pick<PodFiles, "kindOf">;
   readonly directories: StorageDirectories;
-  /** Loaded on first use. */
+  /** Loads the file copying implementation, which is imported on first use. */
   readonly copies: () => Promise<DirectoryCopies>;
   readonly trash: Pick<Trash, "put">;
   /** Absent if the container runtime does not support Docker volumes. */
@@ -54,6 +54,7 @@ export interface NodeMovesOptions {
 }
 
 type Volume = Observed<PersistentVolume>;
+/** One attempt to move a volume. Both copy passes of the attempt have the same ID. */
 interface Attempt {
   readonly volumeName: string;
   readonly id: string;
@@ -77,7 +78,7 @@ function stagingOf(path: string, volume: Volume): string {
 
 export class NodeMoves {
   readonly #options: NodeMovesOptions;
-  /** Serialises the work on the target's directories, by volume name. */
+  /** Serialises the operations on each volume's target directory. The key is the volume name. */
   readonly #mutex = new KeyedMutex();
   /** Used on the source node: the state of each volume's files at the first pass, by volume name. */
   readonly #baselines = new Map<string, { readonly id: string; readonly baseline: Baseline; timer?: Timer }>();
@@ -132,7 +133,7 @@ export class NodeMoves {
     return location;
   }
 
-  /** The directory that the provisioner would have created on this node. */
+  /** Returns the directory that this node's provisioner would have created for the volume. */
   async #ownPath(volume: Volume): Promise<string> {
     const { client, baseDirectory } = this.#options;
     const { path } = this.#locationOf(volume);
@@ -199,7 +200,10 @@ export class NodeMoves {
     }
   }
 
-  /** Returns a function that downloads a part from the source, and reports the total number of bytes. */
+  /**
+   * Returns `download`, which streams volume data from the source node and reports progress, and `copied`, its running
+   * byte count.
+   */
   #downloader(source: string, attempt: Attempt, { signal, report }: OperationContext<Copied>) {
     const { caller, clock } = this.#options;
     const copied = { bytes: 0 };
@@ -226,7 +230,7 @@ export class NodeMoves {
     const { directories } = this.#options;
     await this.#clearStaging(metadata.name, staging);
     await directories.create(staging);
-    // An image volume gets no size limit, because its capacity is only nominal.
+    // A volume for a container image's VOLUME path gets no size limit, because its declared capacity is a placeholder.
     if (imageVolumeOf({ metadata }) !== undefined) return;
     await directories.limit(staging, integerValue(parseQuantity(spec.capacity?.storage ?? "0")));
   }
@@ -335,7 +339,8 @@ export class NodeMoves {
       throw rejection(`the directory ${current.path} is missing on node "${current.nodeName}", so this copy is kept`);
     const group = isSource && move.id !== undefined ? `move-${move.id}` : undefined;
     const path = isSource ? move.fromPath : move.toPath;
-    // Record an image volume with this node's location, because an undelete binds the data where it is stored.
+    // For a Docker volume, write this node's location into the trash entry, because `wherry undelete` re-creates the
+    // volume on the node that stores the data.
     const image = imageVolumeOf(volume);
     await trash.put({ path, reason: "moved", volume: image ? relocated(volume, { nodeName, path }) : volume, group });
     if (image !== undefined) await docker?.remove(image.dockerVolume);

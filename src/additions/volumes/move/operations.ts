@@ -1,6 +1,6 @@
 /**
- * The requests that `wherry volume move` and `wherry volume adopt` send to nodes. A node reads a volume's path from the
- * API, not from the request.
+ * The RPCs that `wherry volume move` and `wherry volume adopt` send to nodes. Before a node copies or discards a
+ * volume's files, it looks up their path in the Kubernetes API instead of taking it from the request.
  */
 import { z } from "zod";
 import type { Download, Operation } from "../../rpc/operation.ts";
@@ -19,7 +19,10 @@ const Inspection = z.object({
 });
 export type Inspection = z.infer<typeof Inspection>;
 
-/** Describes a path. Without `path`, describes the directory that this node would provision for the volume. */
+/**
+ * Reports the state and free space of a directory. `path` defaults to the directory that the node would provision for
+ * the volume.
+ */
 export const inspectDirectory: Operation<OfVolume & { path?: string | undefined }, Inspection> = {
   name: "directory-inspect",
   allowed: "admins",
@@ -53,19 +56,24 @@ export const discardCopy: Operation<OfVolume, object> = {
   result: Empty,
 };
 
+/**
+ * Selects what to download from the source node:
+ * - "live": an archive of all files, read while the pods are running.
+ * - "unchanged": a list of the entries that have not changed since the "live" download.
+ * - "changes": an archive of the entries that have changed since the "live" download.
+ * - "all": an archive of all files, read after the pods have stopped.
+ */
 const Part = z.enum(["live", "unchanged", "changes", "all"]);
 export type Part = z.infer<typeof Part>;
 
-/**
- * Downloads a volume's files from the source node. The part "live" also records the state of the files, which the parts
- * "unchanged" and "changes" are compared against.
- */
+/** Downloads a volume's files from the source node. */
 export const readVolume: Download<OfVolume & { id: string; part: Part }> = {
   name: "move-read",
   allowed: "servers",
   request: OfVolume.extend({ id: name, part: Part }),
 };
 
+/** Returns the entry count and a metadata checksum of the volume's directory, for verifying a copy. */
 export const summarizeVolume: Operation<OfVolume, { entries: number; digest: string }> = {
   name: "move-summarize",
   allowed: "servers",

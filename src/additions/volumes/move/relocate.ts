@@ -23,6 +23,7 @@ interface Location {
   readonly path: string;
 }
 
+/** Returns a copy of the PersistentVolume that points at the given node and directory. */
 export function relocated(volume: Volume, { nodeName, path }: Location) {
   const copy = editable(volume);
   const requirement = { key: "kubernetes.io/hostname", operator: "In", values: [nodeName] };
@@ -32,8 +33,8 @@ export function relocated(volume: Volume, { nodeName, path }: Location) {
   const annotations = image && { [imageVolumeKey]: JSON.stringify({ ...image, node: nodeName }) };
   copy.metadata.annotations = { ...copy.metadata.annotations, ...annotations };
   const provisioned = localPathLocation(volume);
-  // If the directory's name changes, make the volume a static one, because the provisioner deletes only directories
-  // that it has named itself.
+  // If the directory's name changes, turn the volume into a statically provisioned one, because the provisioner only
+  // deletes directories that have the name it generated.
   if (provisioned !== undefined && lastSegment(provisioned.path) !== lastSegment(path)) {
     delete copy.metadata.annotations?.[volumeAnnotations.provisionedBy];
     copy.metadata.finalizers = copy.metadata.finalizers?.filter((each) => each !== localPathFinalizer);
@@ -62,8 +63,8 @@ export async function relocate(
       const { namespace, name } = volume.spec.claimRef ?? {};
       const record = copy.metadata.annotations?.[imageVolumeKey];
       if (record === undefined || name === undefined) return;
-      // Also update the claim's copy of the annotation. It is used by restores; nodes do not read the node name from
-      // it.
+      // For a Docker volume that backs an image's VOLUME path, the PVC has a copy of the location annotation, so update
+      // that too. Only restores use the PVC's copy. Nodes ignore the node name in it.
       const patch = { metadata: { annotations: { [imageVolumeKey]: record } } };
       await client
         .patch(persistentVolumeClaimKind, { namespace, name }, "application/merge-patch+json", patch)

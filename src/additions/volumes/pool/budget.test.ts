@@ -6,7 +6,10 @@ import { planQuota } from "./quota.ts";
 
 const gibibyte = 2 ** 30;
 
-/** Builds the budget input for a pool whose image file is on a 100 GiB disk. All sizes are in GiB. */
+/**
+ * Builds the input for space planning in a pool (a node's btrfs file system for replicated volumes) whose image file is
+ * on a 100 GiB disk. `total` and `free` describe the pool, and `available` is the disk's free space, all in GiB.
+ */
 function image(total: number, free: number, available: number, flags: Partial<ThresholdFlags> = {}, isImageFs = false) {
   const thresholds = parseThresholds({ ...defaultThresholdFlags, ...flags });
   return {
@@ -32,7 +35,7 @@ test.each<[Partial<ThresholdFlags>, boolean, number]>([
   },
 );
 
-test("an emptied image shrinks to its initial size, and an image on a nearly full disk frees what the disk needs", () => {
+test("the image file shrinks when the pool is empty or its disk is nearly full", () => {
   expect(planShrink(image(40, 40, 50))).toEqual({ bytes: 38 * gibibyte, isUrgent: false });
   expect(planShrink(image(40, 8, 50))).toBeUndefined();
   expect(planShrink(image(40, 8, 10))).toEqual({ bytes: 5 * gibibyte, isUrgent: true });
@@ -50,7 +53,7 @@ test("a shrink never causes a growth, and a growth never causes a shrink", () =>
       }
 });
 
-test("copying continues while the disk is low on space, and stops when an eviction is close", () => {
+test("replication continues when disk space is low, but stops just before pods would be evicted", () => {
   expect(planBudget(image(10, 2, 12)).copyBytes).toBeGreaterThan(0);
   expect(planBudget({ ...image(10, 1.25, 10), volumes: [] })).toMatchObject({ copyBytes: 0, isShort: true });
 });

@@ -1,7 +1,12 @@
 /**
- * Decides how a pool's space is used. A pool is a node's btrfs file system for replicated volumes, and is usually
- * stored in an image file that can grow and shrink. The disk must first stay above the kubelet's eviction thresholds,
- * and the node's own volumes must have room. Only the remaining space is used for copies of other nodes' volumes.
+ * Decides how a pool's space is used. A pool is a node's btrfs file system for replicated volumes. It is usually stored
+ * in an image file that can grow and shrink.
+ *
+ * The priorities are, in order:
+ * 1. Keep the disk's free space above the kubelet's eviction thresholds.
+ * 2. Keep a "reserve" of free space for the volumes that this node serves.
+ * 3. Use the remaining space for copies of other nodes' volumes.
+ *
  * These functions do no I/O, and both the real and the simulated pool use them. DESIGN.md explains the rules.
  */
 import { formatBytes } from "../../../lib/byte_size.ts";
@@ -60,15 +65,17 @@ export function growableBytes(disk: ImageDisk): number {
 }
 
 /**
- * Returns how many more bytes the disk needs to be above the eviction threshold by the fraction `marginShare` of the
- * safety margin.
+ * Returns how many bytes must be freed on the disk to reach the eviction threshold plus a fraction (`marginShare`) of
+ * the safety margin.
  */
 function diskDeficitBytes(disk: ImageDisk, marginShare: number): number {
   const { evictionBytes, marginBytes } = limitsOf(disk);
   return Math.max(0, evictionBytes + marginShare * marginBytes - disk.availableBytes);
 }
 
+/** Below this fraction of the safety margin, an eviction is close, and the pool stops accepting copies. */
 const urgentMarginShare = 0.25;
+/** Below this fraction of the safety margin, the image file shrinks to give space back to the disk. */
 const shortMarginShare = 0.5;
 
 const wantedFreeBytes = ({ space, headroomBytes }: BudgetInput) =>
@@ -78,7 +85,10 @@ const wantedFreeBytes = ({ space, headroomBytes }: BudgetInput) =>
 const minFreeBytes = ({ space, headroomBytes }: BudgetInput) =>
   Math.max(headroomBytes / 4, Math.min(1.25 * headroomBytes, space.totalBytes / 8));
 
-/** Copying stops this many bytes before the reserve, so that a copy that was just received is not deleted again. */
+/**
+ * The gap between the reserve and the point at which the pool stops accepting copies. Without the gap, a copy that was
+ * just received could be deleted again at once.
+ */
 const copyMarginBytes = ({ space }: BudgetInput, reserveBytes: number) =>
   Math.max(Math.min(32 * mebibyte, space.totalBytes / 8), reserveBytes / 4);
 
@@ -91,8 +101,8 @@ export function planBudget(input: BudgetInput): Budget {
     (sum, each) => sum + Math.max(each.sizeBytes - each.usedBytes, each.sizeBytes / 4),
     0,
   );
-  // Cap the reserve, because volume sizes are limits and may add up to more than the disk. The reserve only has to last
-  // until copies have been deleted.
+  // Cap the reserve, because volume sizes are only limits and may add up to more than the disk. The reserve just has to
+  // absorb writes while copies are being deleted to free more space.
   const reserveBytes = Math.min(demandBytes, Math.max(headroomBytes, capacityBytes / 20), capacityBytes / 2);
   const deficitBytes = disk === undefined ? 0 : diskDeficitBytes(disk, urgentMarginShare);
   const unmetDeficitBytes = deficitBytes - Math.max(0, space.freeBytes - minFreeBytes(input));

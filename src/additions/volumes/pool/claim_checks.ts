@@ -1,4 +1,4 @@
-/** Validates claims for the `replicated` provisioner, and computes their sizes in bytes. */
+/** Validates PVCs for the `replicated` provisioner, and converts their sizes to bytes. */
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import type { PersistentVolumeClaim } from "../../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../../kinds/kind.ts";

@@ -1,7 +1,7 @@
 /**
- * Frees space in a node's pool (its btrfs file system for replicated volumes) by deleting replication snapshots when
- * the node's own volumes need the space. It never deletes the last good copy of a volume. A volume's holder is the node
- * that serves it, and its standby is the node that stores its copy.
+ * Frees space in a node's pool (its btrfs file system for replicated volumes) by deleting replication snapshots
+ * ("releasing" them) when the node's own volumes need the space. It never deletes the last good copy of a volume. A
+ * volume's "holder" is the node that serves it, and its "standby" is the node that stores its copy.
  */
 import type { Client } from "../../../client/client.ts";
 import type { Informer } from "../../../client/informer.ts";
@@ -21,6 +21,7 @@ export interface ReleaseOptions extends StatusReader {
   readonly nodeName: string;
 }
 
+/** A volume whose replication snapshots could be deleted, and the bytes that this would free. */
 interface Candidate {
   readonly volume: string;
   readonly record: ReplicaRecord;
@@ -69,14 +70,14 @@ async function candidateOf({ pool, nodeName }: ReleaseOptions, volume: string, r
 }
 
 /**
- * Deletes a snapshot of a volume that this node holds. While copying is stalled, such snapshots retain every block that
- * the pods have overwritten since.
+ * Deletes one replication snapshot of a volume that this node serves. While replication is stalled, these snapshots
+ * grow, because they retain every block that the pods overwrite.
  */
 async function releaseOwn({ pool, clock, log }: ReleaseOptions, candidate: Candidate, minBytes: number) {
   const { volume, record, copies, bytes } = candidate;
   if (record.state === "Protected" && record.copiedAt === undefined) return false;
-  // Delete the newest snapshot first, because the oldest is the parent of the next increment. The space that the oldest
-  // retains is known only once no later snapshot shares its blocks.
+  // Delete the newest snapshot first, because the oldest one is the base for the next incremental transfer. Also, the
+  // oldest snapshot's exclusive size can only be measured once no newer snapshot shares its blocks.
   const victim = copies.length > 1 || bytes >= minBytes ? copies.at(-1) : undefined;
   if (victim === undefined || clock.now() - victim.takenAtMs < minAgeMs) return false;
   await pool.deleteSnapshot(volume, victim.name);
@@ -85,6 +86,7 @@ async function releaseOwn({ pool, clock, log }: ReleaseOptions, candidate: Candi
   return true;
 }
 
+/** Deletes this node's standby copy of a volume. Returns whether it did. */
 async function releaseStandby(options: ReleaseOptions, candidate: Candidate, minBytes: number): Promise<boolean> {
   const { client, clock, pool, log, nodeName } = options;
   const { volume, record, copies, bytes } = candidate;

@@ -31,8 +31,8 @@ const scrubCheckMs = 60_000;
 const scrubRetryMs = 3_600_000;
 const repeatWarningMs = 600_000;
 /**
- * The check interval on a node without a pool. It is long because only a restore can create a pool until the cluster
- * has a replicated volume.
+ * How often to check whether a pool has appeared, on a node that has none. The interval can be long, because the wait
+ * ends early when the cluster gets a replicated volume. Before that, only a restore can create a pool.
  */
 const unusedCheckMs = 600_000;
 
@@ -55,8 +55,8 @@ export class PoolMaintenance {
     signal.addEventListener("abort", () => replicatedVolumeSeen.abort(), { once: true });
     volumes.on({ add: (volume) => void (isReplicated(volume) && replicatedVolumeSeen.abort()) });
     /**
-     * Runs `step` in a loop; it resolves to the delay before its next run. Each step has its own loop, so that a slow
-     * step does not delay the others.
+     * Runs `step` in a loop. `step` returns the delay before its next run. Each step has its own loop, so that a slow
+     * step does not delay the other steps.
      */
     const repeat = async (firstMs: number, step: () => Promise<number>) => {
       await sleep(clock, firstMs, signal);
@@ -77,8 +77,8 @@ export class PoolMaintenance {
   }
 
   /**
-   * Frees disk space before the kubelet evicts a pod. It never throws. If the work takes too long, it returns and the
-   * work continues in the background.
+   * Shrinks the pool's image file to free disk space. Called before the kubelet evicts a pod. Never throws. After
+   * `relieveLimitMs` it returns, and the work continues in the background.
    */
   async relieveDisk(): Promise<void> {
     const { clock, pool, log } = this.#options;

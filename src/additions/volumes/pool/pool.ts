@@ -1,20 +1,25 @@
 /**
  * The interface of a node's pool: the btrfs file system that stores its replicated volumes. The pool is usually inside
  * an image file that can grow and shrink.
- * A volume has up to three parts in a pool: its data (the writable subvolume that pods mount), its read-only snapshots,
- * and a marker file with its epoch (a number that increases whenever the volume changes nodes). A node that stores only
- * a standby copy has snapshots but no data.
- * Every change is on disk when its promise resolves. After a power cut, a change has happened completely or not at all.
- * Methods mount an existing pool on first use, and throw PoolError "NoPool" if it is missing. Only `create`, `receive`
- * and `stage` create a pool, and only on a node that never had one.
+ *
+ * A volume has up to three parts in a pool: its "data" (the writable subvolume that pods mount), its read-only
+ * snapshots, and a marker file with its epoch (a number that increases whenever the volume changes nodes). A node that
+ * stores only a standby copy has snapshots but no data.
+ *
+ * Every change is on disk when its promise resolves, and is atomic across a power cut. Methods mount an existing pool
+ * on first use, and throw PoolError "NoPool" if it is missing. Only `create`, `receive` and `stage` create a pool, and
+ * only on a node that never had one.
  */
 import type { Threshold } from "../../../node/eviction/thresholds.ts";
 
 export interface Snapshot {
   readonly name: string;
-  /** Equal in a snapshot and in all of its received copies, so it identifies the common parent of an increment. */
+  /**
+   * An ID that a snapshot shares with all of its copies on other nodes. Two nodes use it to find a common base for an
+   * incremental transfer.
+   */
   readonly id: string;
-  /** When it was taken, or for a copy, received. In milliseconds since 1970, with a resolution of one second. */
+  /** When the snapshot was taken or, for a copy, received. In Unix milliseconds, with a resolution of one second. */
   readonly createdAtMs: number;
   /**
    * True if a scrub (a checksum verification of the pool) could not read this standby copy. Only a full transfer can
@@ -56,20 +61,22 @@ export interface Budget {
   readonly copyBytes: number;
   /** Whether copies must be deleted, because `volumes` or the kubelet need their space. */
   readonly isShort: boolean;
-  /** Copies smaller than this are not deleted, because that would lose protection without freeing enough space. */
+  /**
+   * The minimum size of a copy that is worth deleting. Deleting a smaller one would lose redundancy for little gain.
+   */
   readonly minReleaseBytes: number;
   readonly isNearlyFull: boolean;
 }
 
 export interface EvictionLimits {
   readonly thresholds: readonly Threshold[];
-  /** Undefined while Docker does not respond. */
+  /** Returns Docker's root directory, or undefined while Docker does not respond. */
   dockerRootDir(): Promise<string | undefined>;
 }
 
 /** The damage that the last scrub found, except in data that has been replaced since. */
 export interface PoolDamage {
-  /** Empty if the damage is elsewhere: in other snapshots, in the trash or in the file system's own structures. */
+  /** The damaged volumes. Empty if the damage is only in other snapshots, in the trash or in btrfs metadata. */
   readonly volumes: readonly { readonly volume: string; readonly part: "data" | "copy"; readonly file: string }[];
 }
 
@@ -81,7 +88,7 @@ export interface Pool {
   /** Why this node cannot have a pool, such as a missing btrfs-progs, and what to do. Undefined if it can. */
   unsupportedReason(): Promise<string | undefined>;
 
-  /** Sets the kubelet's eviction thresholds. The image does not grow so far that its disk gets close to them. */
+  /** Sets the kubelet's eviction thresholds. The image file stops growing before the disk's free space nears them. */
   setEvictionLimits(limits: EvictionLimits): void;
   /**
    * Grows the image file if the pool is running out of space, and returns the resulting space. Throws "NoSpace" if the
@@ -90,8 +97,8 @@ export interface Pool {
   ensureHeadroom(): Promise<PoolSpace>;
   budget(): Promise<Budget>;
   /**
-   * Shrinks the image file if the pool has a lot of free space or its disk is running out. It takes about a minute at
-   * most.
+   * Shrinks the image file if the pool has a lot of free space or the disk is low on space. Takes at most about a
+   * minute.
    */
   shrink(): Promise<void>;
   /** Waits until the space of deleted snapshots is free, which otherwise happens in the background. */
@@ -110,7 +117,10 @@ export interface Pool {
   dataPath(volume: string): string;
   snapshotPath(volume: string, snapshot: string): string;
 
-  /** Creates empty data, writable by every user. Existing data is kept. Only the provisioner may call this. */
+  /**
+   * Creates the volume's data subvolume, empty and world-writable, unless it exists. Only the provisioner may call
+   * this.
+   */
   create(volume: string, limitBytes: number): Promise<void>;
   /** Whether the volume's writable data is in this pool. Returns false on a node that never had a pool. */
   hasData(volume: string): Promise<boolean>;
@@ -122,7 +132,9 @@ export interface Pool {
   fitQuota(volume: string, sizeBytes: number): Promise<void>;
   /** Returns the volume's space usage, which may lag behind the latest writes by 30 s. */
   usage(volume: string): Promise<VolumeUsage>;
-  /** Subvolumes that were created inside the data, as relative paths. Their files are missing from every snapshot. */
+  /**
+   * Returns the relative paths of subvolumes that were created inside the data. Snapshots do not include their files.
+   */
   nestedSubvolumes(volume: string): Promise<string[]>;
   /** Permanently deletes all parts of a volume. It is not an error if there are none. */
   remove(volume: string): Promise<void>;
@@ -136,7 +148,7 @@ export interface Pool {
    * never had a pool.
    */
   snapshots(volume: string): Promise<Snapshot[]>;
-  /** The size of a snapshot's contents, and the part that it shares with nothing else. */
+  /** Returns a snapshot's total size, and the size of the blocks that only this snapshot uses. */
   snapshotBytes(volume: string, name: string): Promise<{ totalBytes: number; exclusiveBytes: number }>;
   /** Deletes a snapshot. It does nothing if the snapshot does not exist. */
   deleteSnapshot(volume: string, name: string): Promise<void>;
@@ -145,8 +157,9 @@ export interface Pool {
   /** Writes out the unsynced data of all volumes, so that a snapshot that follows is quick. */
   sync(): Promise<void>;
   /**
-   * Returns false only if the snapshot was taken of the current data and nothing has been written since. Unsynced
-   * writes count as changes. Checking an idle volume writes nothing to the disk.
+   * Whether the data may have changed since the snapshot. Returns false only if the snapshot was taken from the current
+   * data subvolume and nothing has been written since. Unsynced writes count as changes. Checking an idle volume writes
+   * nothing to the disk.
    */
   hasChangedSince(volume: string, snapshot: string): Promise<boolean>;
 
@@ -221,7 +234,8 @@ export class PoolError extends Error {
 }
 
 /**
- * Names of volumes and snapshots become file names and arguments, so they are limited to those of Kubernetes objects.
+ * Returns `name` if it is a valid volume or snapshot name, and throws otherwise. These names become file names and
+ * command arguments, so only the characters of Kubernetes object names are allowed.
  */
 export function checkPoolName(name: string): string {
   if (/^[a-z0-9][a-z0-9.-]{0,252}$/.test(name)) return name;

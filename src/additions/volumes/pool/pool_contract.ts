@@ -7,10 +7,10 @@ import type { Pool, PoolErrorCode } from "./pool.ts";
 
 export interface PoolUnderTest {
   readonly pool: Pool;
-  /** Writes a file in the data as a pod does, without syncing it. */
+  /** Writes a file to the volume without syncing it, as a pod would. */
   write(volume: string, name: string, text: string): Promise<void>;
   writeAt(directory: string, name: string, text: string): Promise<void>;
-  /** The files of the data or of a snapshot. */
+  /** Returns the contents of the files in the volume or in one of its snapshots, by file name. */
   read(volume: string, snapshot?: string): Promise<Readonly<Record<string, string>> | undefined>;
   createNested(volume: string, name: string): Promise<void>;
 }
@@ -29,8 +29,8 @@ async function* streamOf(bytes: Uint8Array, failure?: Error) {
 }
 
 /**
- * The tests share two pools, which neither node has initialized yet, and each test uses its own volume.
- * `smallNode` has a partition of at most 256 MiB.
+ * Registers the tests. They share the two pools from `nodes`, which must start uninitialized, and each test uses its
+ * own volume. `smallNode` must return a pool on a partition of at most 256 MiB.
  */
 export function poolContract(
   nodes: () => readonly [PoolUnderTest, PoolUnderTest],
@@ -52,7 +52,7 @@ export function poolContract(
     expect(await pool.isInitialized()).toBe(false);
   });
 
-  test("a snapshot contains earlier unsynced writes but no later ones, and creating the volume again keeps its data", async () => {
+  test("a snapshot contains earlier unsynced writes but no later writes", async () => {
     const { a } = await volumeWithSnapshot("basic");
     await a.write("basic", "file", "two");
     await a.pool.create("basic", limitBytes);
@@ -69,7 +69,7 @@ export function poolContract(
     expect(await a.pool.volumes()).not.toContain("basic");
   });
 
-  test("an unsynced write is a change, and a write to another volume is not", async () => {
+  test("hasChangedSince detects an unsynced write, and ignores writes to other volumes", async () => {
     const { a } = await volumeWithSnapshot("idle");
     await volumeWithSnapshot("busy");
     await a.write("busy", "file", "two");
@@ -77,7 +77,7 @@ export function poolContract(
     expect(await a.pool.hasChangedSince("busy", "first")).toBe(true);
   });
 
-  test("the limit is enforced, also in a clone, and can be raised", async () => {
+  test("enforces the size limit on a cloned volume, and allows raising it", async () => {
     const { a } = await volumeWithSnapshot("limited");
     await a.pool.clone("limited", "first", { keepAs: "kept", limitBytes });
     const large = "x".repeat(limitBytes + 2 ** 20);
@@ -90,7 +90,7 @@ export function poolContract(
     expect(usage.usedBytes).toBeGreaterThan(limitBytes);
   });
 
-  test("incremental copies work in both directions across a promotion, and the former holder's data is kept", async () => {
+  test("incremental transfers work in both directions after the volume changes nodes", async () => {
     const { a, b, first } = await volumeWithSnapshot("moved");
     const copy = (from: Pool, to: Pool, name: string, parent?: string) =>
       to.receive("moved", name, from.send("moved", name, parent, signal), signal);
@@ -143,7 +143,7 @@ export function poolContract(
     expect(await a.pool.volumes()).not.toContain("guarded");
   });
 
-  test("staged data replaces the data only when it is committed, and can then be sent as an increment", async () => {
+  test("restored data replaces the volume's data only when it is committed", async () => {
     const { a, b } = await volumeWithSnapshot("staged");
     await b.pool.receive("staged", "first", a.pool.send("staged", "first", undefined, signal), signal);
     await a.writeAt(await a.pool.stage("staged", 1000), "abandoned", "zero");
@@ -167,7 +167,7 @@ export function poolContract(
     expect((await a.pool.snapshotBytes("pinned", "second")).exclusiveBytes).toBeGreaterThanOrEqual(2 * mebibyte);
   });
 
-  test("copies and stages never use the space reserved for a small pool's own volumes, even concurrently", async () => {
+  test("incoming copies and restores never use the space reserved for the node's own volumes", async () => {
     const [[a], small] = [nodes(), await smallNode()];
     await small.pool.create("own", limitBytes);
     const onePercentBytes = Math.floor((await small.pool.budget()).availableBytes / 100);
@@ -193,7 +193,7 @@ export function poolContract(
     await a.pool.remove("large");
   });
 
-  test("the epoch marker is not part of the data", async () => {
+  test("writing the epoch marker does not count as a change to the volume", async () => {
     const { a } = await volumeWithSnapshot("marked");
     await a.pool.writeEpoch("marked", 7);
     expect(await a.pool.readEpoch("marked")).toBe(7);

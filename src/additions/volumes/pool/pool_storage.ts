@@ -15,8 +15,8 @@ import { VolumeError } from "../../../node/volumes/volume_error.ts";
 import type { Pool } from "./pool.ts";
 
 /**
- * A check that runs before a mount, with the latest stored volume. If it throws, the pod waits and its events show the
- * message.
+ * A check that runs on the freshly read PersistentVolume before it is mounted. If the check throws, the pod waits and
+ * its events show the error message.
  */
 export type MountCheck = (volume: Observed<PersistentVolume>) => Promise<void>;
 
@@ -59,9 +59,9 @@ export function poolStoragePlugin(options: PoolStorageOptions): StoragePlugin {
       if (persistent === undefined) throw new VolumeError(name, `${replicatedDriver} needs a PersistentVolumeClaim`);
       const isShared = await isLocalVolumeInUse(files, podsDir, name);
       const wasMarked = (await files.list(markersDir(root))).includes(name);
-      // Create the marker file that shows that the pod uses the volume before reading the volume's replication state.
-      // Code that changes that state and then finds no marker can therefore be sure that every later pod sees the
-      // change. The plugin for local volumes removes the marker when the pod is torn down.
+      // Create the pod's in-use marker before reading the volume's replication state. Because of this order, code that
+      // changes the state and then finds no marker can be sure that every later pod sees the change. The local volume
+      // plugin removes the marker when the pod is torn down.
       signal.throwIfAborted();
       await files.makeDirectory(`${markersDir(root)}/${name}`, 0o700);
       try {

@@ -66,7 +66,7 @@ export function runProvisioner(options: ProvisionerOptions, signal: AbortSignal)
   const { claims, volumes, nodeName } = options;
   // Claims and volumes share one queue. Their keys cannot collide, because only a claim's key contains a slash.
   const queue = new WorkQueue(options.clock);
-  /** Deleted volumes that other nodes served. This node may have a copy or snapshots of them. */
+  /** Volumes that are being deleted and that other nodes served. This node may still have snapshots of them. */
   const deletedElsewhere = new Map<string, Volume>();
   const onClaim = (claim: Claim) => {
     const volume = volumes.byKey(claim.spec.volumeName ?? "");

@@ -4,7 +4,7 @@
  * that overhead, so that only the files' real size counts towards the volume's size.
  */
 
-/** Partly overwritten extents may take this many times the volume's size before they count towards it. */
+/** The maximum overhead that is exempt from the size limit, as a multiple of the volume's size. */
 const largestOverheadShare = 2;
 const minAllowanceCapBytes = 32 * 2 ** 20;
 
@@ -17,18 +17,18 @@ export interface QuotaInput {
 }
 
 /**
- * Whether the quota must exceed the volume's size. A volume that is at most half full can overwrite all of its files
- * without that.
+ * Whether the quota must be larger than the volume's size. That is unnecessary while the volume is at most half full,
+ * because then all of its files can be overwritten within the size.
  */
 export const needsSlack = (sizeBytes: number, referencedBytes: number): boolean => referencedBytes > sizeBytes / 2;
 
-/** `overheadBytes` is the part of `referencedBytes` that does not count towards the size. */
+/** Returns the quota to set, and `overheadBytes`: the part of `referencedBytes` that is exempt from the size limit. */
 export function planQuota(input: QuotaInput): { quotaBytes: number; overheadBytes: number } {
   const { sizeBytes, referencedBytes, fileBytes } = input;
   if (!needsSlack(sizeBytes, referencedBytes)) return { quotaBytes: sizeBytes, overheadBytes: 0 };
   const overheadBytes = Math.max(0, Math.min(referencedBytes - fileBytes, largestOverheadShare * sizeBytes));
   // Allow extra space for overwrites until the next measurement. The allowance drops to zero as the files reach the
-  // volume's size, so that they cannot keep growing into it.
+  // volume's size, so that files cannot use it to exceed that size.
   const allowanceCapBytes = Math.max(minAllowanceCapBytes, sizeBytes / 10);
   const allowanceBytes = Math.max(0, Math.min(fileBytes / 2, sizeBytes - fileBytes, allowanceCapBytes));
   // Never set the quota below the current usage, because the volume could then not even truncate a file.

@@ -1,7 +1,7 @@
 /**
- * Finds the volumes that a snapshot or rollback of one claim involves. These are the claim's group: the volumes that
- * the same pods use. Only replicated volumes with the same holder (the node that serves them) can be snapshotted
- * together.
+ * Finds the volumes that must be snapshotted or rolled back together with a PVC. They form the PVC's "group": all the
+ * volumes that the same pods use. Only replicated volumes with the same holder (the node that serves them) can be
+ * snapshotted together.
  */
 import type { Client } from "../../../client/client.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
@@ -25,12 +25,16 @@ export interface SnapshotMember {
 }
 
 export interface SnapshotGroup {
+  /** The volume of the PVC that the user specified. */
   readonly named: SnapshotMember;
   /** The group's other replicated volumes on the same holder. */
   readonly others: readonly SnapshotMember[];
-  /** The display names of the group's volumes and host paths that cannot be included in a snapshot on that node. */
+  /**
+   * The display names of the group's unreplicated volumes, host paths, and volumes on other nodes. A snapshot cannot
+   * include them.
+   */
   readonly outsiders: readonly string[];
-  /** All replicated volumes of the namespace. */
+  /** All replicated volumes in the namespace, including those outside the group. */
   readonly neighbours: readonly SnapshotMember[];
 }
 

@@ -1,7 +1,4 @@
-/**
- * The operations that `wherry volume snapshot` and `wherry volume rollback` call on a node, and the node's handlers for
- * them.
- */
+/** Defines and handles the node RPCs for `wherry volume snapshot` and `wherry volume rollback`. */
 import { z } from "zod";
 import type { Client } from "../../../client/client.ts";
 import type { Clock } from "../../../env/clock.ts";
@@ -14,16 +11,17 @@ import { type GroupSnapshotEffects, snapshotTogether } from "../replication/grou
 import { limitOf } from "./claim_checks.ts";
 import { PoolError, type Snapshot, snapshotPrefixes } from "./pool.ts";
 
+/** The name prefixes of snapshots that a user took, and of snapshots that preserve replaced data. */
 const { user, kept } = snapshotPrefixes;
 
 const VisibleSnapshot = z.object({
   name: z.string(),
   createdAtMs: z.number(),
   path: z.string(),
-  /** The ID of the snapshot set. The snapshots of several volumes that were taken at one instant share it. */
+  /** The ID of the "snapshot set": the snapshots of several volumes that were taken at the same instant. */
   set: z.string().optional(),
   /**
-   * True if the user asked for a snapshot of another claim, and this one was included because the same pods use both.
+   * True if the user requested a snapshot of another PVC, and this volume was included because the same pods use both.
    */
   wasTakenAlong: z.boolean().optional(),
 });
@@ -46,7 +44,7 @@ export const createSnapshotOperation: Operation<SnapshotRequest, VisibleSnapshot
 };
 
 /**
- * Takes snapshots of all the volumes at one instant, or takes none if one fails. The result is the first volume's
+ * Snapshots all the volumes at the same instant. If one snapshot fails, none is kept. Returns the first volume's
  * snapshot.
  */
 export const createSnapshotSetOperation: Operation<{ volumeNames: string[]; name: string }, VisibleSnapshot> = {
@@ -88,7 +86,8 @@ export function freeName(base: string, taken: readonly string[]): string {
 }
 
 /**
- * Matches the suffix ".set-TIME-INDEX". The set is stored in the snapshot's name, so that the two cannot be separated.
+ * Matches the ".set-TIME-INDEX" suffix of a snapshot that belongs to a set. The set ID is part of the name, so that it
+ * is stored atomically with the snapshot.
  */
 const setSuffix = /\.set-(\d{13})-(\d+)$/;
 const conflict = (message: string) => new StatusError(409, "Conflict", message);
@@ -171,7 +170,7 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
       throw conflict(`cannot roll back volume ${volumeName}, because pods may be using it: run the command again`);
     const stored = await storedName(volumeName, name);
     if (stored === undefined) throw conflict(`node ${nodeName} has no snapshot "${name}" of volume ${volumeName}`);
-    // Reject a client of an older Wherry release, which omits `keepAs`. It would not roll back the set's other volumes.
+    // An older Wherry CLI omits `keepAs`. Reject it, because it would not roll back the other volumes in the set.
     if (keepAs === undefined && setSuffix.test(stored))
       throw conflict(`snapshot "${name}" covers several volumes: roll it back with an upgraded wherry command`);
     const keptAs = freeName(

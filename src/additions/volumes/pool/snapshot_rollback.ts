@@ -1,7 +1,9 @@
 /**
- * Rolls a group of volumes (those that the same pods use) back to snapshots from one instant. Before the first volume
- * is replaced, each one gets a hold, an annotation that keeps pods from using it. The holds stay until all volumes are
- * rolled back, or all have their previous data again. Each hold names the snapshot that preserves the previous data.
+ * Rolls a group of volumes (all the volumes that the same pods use) back to snapshots from the same instant.
+ *
+ * Before any data is replaced, each volume gets a "hold": an annotation that keeps pods from using it. The holds stay
+ * until either all volumes are rolled back or all have their previous data again. Each hold names the snapshot that
+ * preserves the volume's previous data.
  */
 import { describeError } from "../../../env/log.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
@@ -17,16 +19,17 @@ import { freeName, rollbackOperation, timeName, type VisibleSnapshot } from "./s
 import { findSnapshots, membersWith, snapshotsOn } from "./snapshots.ts";
 
 export interface RollbackOptions extends Pick<StopOptions, "force" | "report"> {
-  /** Leaves the group's volumes that lack this snapshot as they are. */
+  /** Proceeds even if some of the group's volumes lack the snapshot. Those volumes keep their current data. */
   readonly allowMixed?: boolean | undefined;
 }
 
 export interface Rollback {
   readonly claims: readonly string[];
+  /** The name of the snapshot that preserves the data from before the rollback. */
   readonly keptAs: string;
   /**
-   * Set if the standby node has not received the rolled-back data yet, and says why. A failover would then undo the
-   * rollback.
+   * The reason why the standby node has not received the rolled-back data yet, if it has not. Until it does, a failover
+   * would undo the rollback.
    */
   readonly notCopied: string | undefined;
 }
@@ -145,7 +148,7 @@ async function chooseMembers(
   return [named, ...membersInSet];
 }
 
-/** The members that have a snapshot from the same set on the node. */
+/** Returns the members that have a snapshot on the node that was taken together with the given snapshot. */
 async function takenWith(
   cluster: VolumeCluster,
   nodeName: string,
@@ -177,7 +180,7 @@ export async function cancelRollback(cluster: VolumeCluster, claim: ClaimName): 
   const { hold, held } = findInterruptedRollback(group);
   if (hold === undefined) return false;
   const keepAs = hold.data?.keepAs;
-  // If a member is already released, all members have been replaced, so the rollback can only be finished.
+  // Holds are released only after all volumes have been rolled back. So if one is released, it is too late to cancel.
   const released = [group.named, ...group.others].filter((member) => !held.includes(member));
   const done = keepAs === undefined ? [] : await membersWith(cluster, released, { name: keepAs });
   if (done.length > 0)

@@ -19,7 +19,7 @@ import {
 } from "./snapshot_operations.ts";
 
 export interface SnapshotListing {
-  /** Oldest first. */
+  /** The snapshots on all nodes, oldest first. */
   readonly snapshots: readonly (VisibleSnapshot & { readonly nodeName: string })[];
   /** The nodes that could not be queried, so their snapshots are missing from the list. */
   readonly failures: readonly { readonly nodeName: string; readonly error: string }[];
@@ -27,9 +27,9 @@ export interface SnapshotListing {
 
 export interface CreatedSnapshot extends VisibleSnapshot {
   readonly nodeName: string;
-  /** The other claims that have a snapshot of the same instant. */
+  /** The other PVCs that were snapshotted at the same instant. */
   readonly along: readonly string[];
-  /** The workload's other data, which the snapshot does not include. */
+  /** The workload's volumes and host paths that the snapshot could not include. */
   readonly outsiders: readonly string[];
   /** False if the snapshot already existed, because it was just taken along with another claim of the group. */
   readonly isNew: boolean;
@@ -37,8 +37,8 @@ export interface CreatedSnapshot extends VisibleSnapshot {
 
 const listTimeoutMs = 15_000;
 /**
- * A script may snapshot each claim of a group in turn, although the first request already covers all of them. Within
- * this time, the later requests return the existing snapshot instead of an error.
+ * How long a repeated snapshot request returns the existing snapshot instead of an error. This supports scripts that
+ * snapshot each PVC of a group in turn, although the first request already covers the whole group.
  */
 const sameScriptMs = 60_000;
 
@@ -80,14 +80,14 @@ export async function createSnapshot(
   return { ...(await cluster.caller.call(nodeName, createSnapshotSetOperation, { volumeNames, name })), ...result };
 }
 
-/** The members whose holder has a snapshot of the same instant as this one. */
+/** Returns the members (volumes of the group) that have a snapshot from the same instant as the given snapshot. */
 export async function membersWith(
   cluster: VolumeCluster,
   members: readonly SnapshotMember[],
   { name, set }: Pick<VisibleSnapshot, "name" | "set">,
 ): Promise<SnapshotMember[]> {
-  // Outside a set, equal names do not prove the same instant, because a user may have reused the name. The exception is
-  // "kept-" snapshots, which only Wherry names.
+  // Snapshots that were taken together share a `set` ID. Without one, equal names do not prove the same instant,
+  // because a user may have reused the name. The exception is "kept-" snapshots, whose names only Wherry generates.
   if (set === undefined && !name.startsWith("kept-")) return [];
   const lists = await Promise.all(
     members.map(({ record, volumeName }) => snapshotsOn(cluster, record.holder, volumeName)),
@@ -126,8 +126,8 @@ export async function findSnapshots(
 }
 
 /**
- * Deletes only the named claim's snapshot, and resolves to the claims that still have one of the same instant.
- * `nodeName` is needed only if several nodes have a snapshot of that name.
+ * Deletes the snapshot of this PVC only. Returns the other PVCs that still have a snapshot from the same instant.
+ * `nodeName` is needed only if several nodes have a snapshot with that name.
  */
 export async function deleteSnapshot(
   cluster: VolumeCluster,
@@ -144,7 +144,7 @@ export async function deleteSnapshot(
     const nodes = found.map((snapshot) => snapshot.nodeName).join(" and ");
     throw new StatusError(409, "Conflict", `snapshot "${name}" is on ${nodes}: choose a node with --node`);
   }
-  // Cancelling an interrupted rollback needs the data that it replaced.
+  // Do not delete the snapshot that preserves the data from before an interrupted rollback. Cancelling needs it.
   if (named.hold?.data?.keepAs === name) throw heldError(named.volumeName, named.hold);
   await cluster.caller.call(chosen.nodeName, deleteSnapshotOperation, { volumeName: named.volumeName, name });
   return (await membersWith(cluster, others, chosen).catch(() => [])).map(({ claimName }) => claimName);

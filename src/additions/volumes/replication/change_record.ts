@@ -22,9 +22,9 @@ export function swapRecord(
 }
 
 /**
- * Reads the record linearizably, applies `change` and writes the result, starting again if another writer was first.
- * Nothing is written if `change` returns an equal record. Resolves to the stored record, or to undefined if `change`
- * returns undefined or the volume has no readable record.
+ * Reads the record linearizably, applies `change` and writes the result, retrying on a conflict. Nothing is written if
+ * `change` returns an equal record. Returns the stored record, or undefined if `change` returns undefined or the volume
+ * has no readable record.
  */
 export async function changeRecord(
   client: Client,

@@ -1,7 +1,7 @@
 /**
- * The replication controller, which runs on the leader. For each group of replicated volumes (those that the same pods
- * use), it calls `planGroup` and `planPod` to decide on standbys, failovers and pod deletions, and carries out the
- * result.
+ * The replication controller, which runs on the leader. It works on "groups": the replicated volumes that the same pods
+ * use. For each group, it calls `planGroup` and `planPod` to choose a standby (the node that stores the copy), start
+ * failovers and delete pods, and then applies those decisions.
  */
 import type { Client } from "../../../client/client.ts";
 import { runController } from "../../../client/controller.ts";
@@ -25,7 +25,7 @@ import { planGroup, planPod } from "./plan.ts";
 import type { Change } from "./promotion.ts";
 
 export interface ReplicaControllerOptions extends Omit<ObserverOptions, "informers"> {
-  /** The client's writes succeed only during this leader's term. */
+  /** An API client whose writes succeed only while this server is the leader. */
   readonly client: Client;
   readonly caller: NodeCaller;
   readonly random: Random;
@@ -33,8 +33,8 @@ export interface ReplicaControllerOptions extends Omit<ObserverOptions, "informe
 }
 
 /**
- * A periodic resync is needed because no event reports a change of the cluster's members, and because other workloads'
- * pods can fill a standby.
+ * The resync interval. A resync is needed because no watch event reports a change in cluster membership, and because
+ * unrelated pods can use up a standby node's capacity.
  */
 const resyncMs = 30_000;
 const retryMs = 100;
@@ -49,7 +49,7 @@ export async function runReplicaController(options: ReplicaControllerOptions, si
     if (isReplicated(volume)) queue.add(volume.metadata.name);
   };
   volumes.on({ add: enqueue, update: enqueue });
-  /** Nodes and workloads are watched only once there is a replicated volume. */
+  /** Created with the first replicated volume, so that nodes and workloads are not watched before then. */
   let observer: Observer | undefined;
 
   const deletePods = async (cluster: Observer, member: Member) => {
@@ -86,8 +86,8 @@ export async function runReplicaController(options: ReplicaControllerOptions, si
     );
 
   /**
-   * Whether no member has changed since it was cached. The plan depends on all records, but a compare-and-swap checks
-   * only the record that it writes.
+   * Whether the cached copy of every volume in the group is up to date. This check is needed because the plan depends
+   * on all of the group's replica records, but a compare-and-swap checks only the record that it writes.
    */
   const areCurrent = async (members: readonly Member[]) => {
     const latest = await Promise.all(members.map(({ name }) => client.get(persistentVolumeKind, { name })));
@@ -110,7 +110,7 @@ export async function runReplicaController(options: ReplicaControllerOptions, si
     if (!observer.hasSynced) return { requeueAfterMs: retryMs };
     const group = observer.groupOf(name);
     const { members } = group;
-    // A group is handled under the name of its first member.
+    // Reconcile each group only under the queue key of its first volume.
     if (members[0]?.name !== name) {
       if (members[0] !== undefined) queue.add(members[0].name);
       return members.length === 0 ? undefined : { requeueAfterMs: resyncMs };

@@ -1,4 +1,4 @@
-/** Lists every node's copies of the replicated volumes, including data that a promotion has set aside. */
+/** Lists every node's copies of the replicated volumes, including old data that was preserved after a failover. */
 import { abortAfter } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
@@ -9,14 +9,14 @@ import { poolVolumes } from "./operations.ts";
 export interface CopyRow {
   readonly volume: string;
   readonly node: string;
-  /** The writable volume, a standby's copy, or data that was set aside. */
+  /** "data" is the writable volume, "copy" is a standby node's replica, and "kept" is a snapshot of replaced data. */
   readonly kind: "data" | "copy" | "kept";
   readonly epoch?: number | undefined;
   readonly snapshot?: string | undefined;
   readonly ageMs?: number | undefined;
-  /** Where kept or stranded data can be read on its node. */
+  /** The path on the node at which the replaced data can be read. */
   readonly path?: string | undefined;
-  /** Why a former holder cannot set its data aside. */
+  /** The reason why a node that used to serve the volume cannot preserve its old data as a snapshot. */
   readonly problem?: string | undefined;
 }
 

@@ -28,7 +28,7 @@ export async function readCopyStatus(
   }
 }
 
-/** One node's status of each of a group's volumes. */
+/** Returns one node's status for each of the given volumes. */
 export function readGroupStatus(
   reader: StatusReader,
   nodeName: string,
@@ -38,7 +38,7 @@ export function readGroupStatus(
   return Promise.all(volumes.map((volume) => readCopyStatus(reader, nodeName, volume, timeoutMs)));
 }
 
-/** Why a node with these statuses of a group's volumes cannot store their copies. */
+/** Returns the reason why a node cannot be the standby (store copies of the volumes), or undefined if it can. */
 export function whyNoStandby(node: string, statuses: readonly CopyStatus[] | "unreachable"): string | undefined {
   const [problem] =
     statuses === "unreachable"

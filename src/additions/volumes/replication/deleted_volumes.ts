@@ -1,4 +1,4 @@
-/** Catches up on the deletions and undeletes that this node has missed. */
+/** Applies deletions and undeletes of replicated volumes that this node missed, for example while it was down. */
 import { describeError } from "../../../env/log.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
@@ -12,9 +12,9 @@ import { poolStorage } from "../trash/trash.ts";
 import type { NodeContext } from "./node_context.ts";
 
 /**
- * Moves this node's copies of a volume that is missing from the API to the trash, but only if another node's trash has
- * the volume. A missing volume alone does not prove a deletion: the store may be restored or new, and this copy may be
- * the last one. Resolves to true if there is nothing left to do.
+ * Handles a volume that is missing from the API: moves this node's copies to the trash, but only if another node has
+ * the volume in its trash. A missing PersistentVolume alone does not prove a deletion, because the cluster store may
+ * have been restored or re-created, and this copy may be the last one. Returns true if there is nothing left to do.
  */
 export async function trashIfDeleted(context: NodeContext, name: string): Promise<boolean> {
   const { pool, client, nodeName } = context;
@@ -33,8 +33,8 @@ export async function trashIfDeleted(context: NodeContext, name: string): Promis
 }
 
 /**
- * Takes this node's parts of an undeleted volume out of its trash. Call this before anything else creates the volume's
- * directory. Never rejects: parts that stay in the trash are still listed there.
+ * Moves this node's data and snapshots of an undeleted volume out of the trash. Call this before anything else creates
+ * the volume's directory. Never throws: on failure, the files stay in the trash and are still listed there.
  */
 export async function recoverParts(
   context: NodeContext,

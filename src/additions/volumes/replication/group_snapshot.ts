@@ -16,8 +16,8 @@ export interface GroupSnapshotEffects {
   /** The kubelet's directory of pods. */
   readonly podsDir: string;
   /**
-   * Whether the fencing guard has already frozen the pod because the node's lease expired. Such a pod is not paused
-   * again, because with cgroups v1 Docker could not resume its containers.
+   * Whether the pod is already frozen by fencing, which stops its writes when the node's volume lease expires. Such a
+   * pod is not paused again, because with cgroups v1 Docker could not resume its containers.
    */
   readonly isFenced?: (podUid: string) => boolean;
 }
@@ -30,7 +30,8 @@ export interface SnapshotOrder {
 const freezeLimitMs = 10_000;
 
 /**
- * Takes the snapshots and returns them in the order of `orders`. On failure, it deletes those that it took and throws.
+ * Takes the requested snapshots and returns them in the same order. On failure, deletes any snapshots that it took, and
+ * throws.
  */
 export async function snapshotTogether(
   effects: GroupSnapshotEffects,

@@ -30,7 +30,7 @@ export function memberOf(volume: Volume | undefined): Member | undefined {
 /** Returns the name to show for a volume: its claim's name, or its own if it has no claim. */
 export const titleOf = ({ name, volume }: Member): string => volume.spec.claimRef?.name ?? name;
 
-/** The value of `record.group` for these volumes. */
+/** Returns the value to store in a replica record's `group` field: the sorted names, or undefined for one volume. */
 export const groupField = (names: readonly string[]): string[] | undefined =>
   names.length > 1 ? names.toSorted() : undefined;
 
@@ -43,9 +43,9 @@ export interface ReplicaGroup extends Pick<Group, "items" | "workloads"> {
 }
 
 /**
- * Returns the volumes that must change nodes together with this one: those that a workload uses with it, and those
- * listed in their replica records (the replication state in each volume's annotation). The records are needed because a
- * failover deletes the pods.
+ * Returns the volumes that must change nodes together with the given volume. They are found from the workloads, and
+ * also from the `group` field of each volume's replica record (its replication state annotation). The records are
+ * needed because a failover deletes the pods.
  */
 export function replicaGroupOf(inventory: readonly Item[], volumeName: string): ReplicaGroup {
   const all = groupsOf(inventory).map((group) => {
@@ -80,9 +80,8 @@ export function whyPinned({ items }: Pick<Group, "items">, nodeName: string): st
 }
 
 /**
- * Returns the volumes that are copied together with `own` in one replication round, sorted by name. Returns undefined
- * until all of them are ready, because a round with only some of them would replace the standby's last complete set of
- * copies.
+ * Returns the volumes that are snapshotted and copied together with the given volume, sorted by name. Returns undefined
+ * until all of them are ready, because copying only some would replace the standby's last consistent set of copies.
  */
 export function copiedWith(own: Member, find: (name: string) => Volume | undefined): Member[] | undefined {
   const { group, holder, standby } = own.record;

@@ -1,7 +1,7 @@
 /**
- * A volume's lineage records which replication snapshots its current data descends from. It tells a copy that is merely
- * old from one that contains writes the data lacks. The lineage is stored on the same file system as the data, so both
- * go back in time together if the disk is restored from an older image.
+ * A volume's lineage records which replication snapshots its current data descends from. It distinguishes a copy that
+ * is merely old from a copy that contains writes that the current data lacks. The lineage is stored on the same file
+ * system as the data, so the two stay consistent if the disk is restored from an older image.
  */
 import { z } from "zod";
 import type { Pool } from "../pool/pool.ts";
@@ -14,15 +14,18 @@ export const Lineage = z.object({
    */
   spans: z.array(z.object({ epoch: z.number(), fromMs: z.number(), toMs: z.number() })),
   /**
-   * When a restore from a backup put the data on a node that had none. The restored data takes precedence over every
-   * older copy.
+   * The time at which the data was restored from a backup onto a node that had no data. The restored data takes
+   * precedence over every older copy.
    */
   restoredAtMs: z.number().optional(),
 });
 export type Lineage = z.infer<typeof Lineage>;
 
 type Point = Pick<Copy, "epoch" | "takenAtMs">;
-/** Older spans are dropped. A copy from a dropped span then has unknown ancestry, so it is kept rather than deleted. */
+/**
+ * The maximum number of spans to store. A copy from a dropped span has unknown ancestry, so it is never deleted
+ * automatically.
+ */
 const maxSpans = 64;
 
 export function descendsFrom({ spans }: Lineage, { epoch, takenAtMs }: Point): boolean {

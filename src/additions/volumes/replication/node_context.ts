@@ -7,7 +7,7 @@ import type { Pool, Snapshot } from "../pool/pool.ts";
 import type { Trash } from "../trash/trash.ts";
 import type { SnapshotOrder } from "./group_snapshot.ts";
 
-/** The dependencies of replication on a node. */
+/** The dependencies of the volume replication code that runs on each node. */
 export interface NodeContext {
   readonly nodeName: string;
   readonly client: Client;
@@ -19,12 +19,12 @@ export interface NodeContext {
   readonly events: Pick<EventRecorder, "report">;
   snapshotTogether(orders: readonly SnapshotOrder[]): Promise<Snapshot[]>;
   /**
-   * Returns the timestamp for a new round of replication snapshots. It is the current time, but always later than
-   * `afterMs` and than every earlier round of this process.
+   * Returns the timestamp for the next "round" (a set of replication snapshots taken at one instant). It is the current
+   * time, but always later than `afterMs` and than every timestamp returned before.
    */
   roundTime(afterMs: number): number;
   /** Whether a container on this node uses the volume, or is about to. */
   isInUse(volume: string): Promise<boolean>;
-  /** Whether this node's trash has the deleted volume. */
+  /** Whether the volume has been deleted and is in this node's trash. */
   isInTrash(volume: string): Promise<boolean>;
 }

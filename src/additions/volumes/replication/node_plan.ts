@@ -10,7 +10,7 @@ import type { Lineage } from "./lineage.ts";
 import { parseCopyName } from "./snapshot_names.ts";
 
 export interface PoolState {
-  /** The epoch marker: the latest epoch in which this node was the holder or the standby, or stopped being one. */
+  /** The value of the pool's epoch marker file: the latest epoch in which this node's role for the volume was set. */
   readonly epoch?: number | undefined;
   readonly hasData: boolean;
   readonly copies: readonly unknown[];
@@ -24,13 +24,13 @@ export type NodeAction =
   | "take over"
   /** Take a snapshot and send it to the standby. */
   | "send"
-  /** Set the data of an earlier epoch aside, and advance the epoch marker. */
+  /** Preserve the data from an earlier epoch as a snapshot, and update the epoch marker. */
   | "step down"
   | "remove copies";
 
 /**
- * Describes how the node's pool contradicts the record, if it does. That happens only after the cluster store was
- * restored or recovered.
+ * Describes how the node's pool contradicts the record, or returns undefined if they agree. They can disagree only
+ * after the cluster store was restored or recovered.
  */
 export function disagreement(record: ReplicaRecord, nodeName: string, pool: PoolState): string | undefined {
   const { epoch = 0, hasData } = pool;
@@ -42,8 +42,9 @@ export function disagreement(record: ReplicaRecord, nodeName: string, pool: Pool
 }
 
 /**
- * Describes the conflict if another node has a copy that is newer than the holder's data, as after the holder's disk
- * was restored from an older image. A copy with unknown ancestry is not a conflict; it is kept when it is replaced.
+ * Returns a conflict message if another node's copy is newer than the holder's data. This happens, for example, after
+ * the holder's disk was restored from an older image. A copy with unknown ancestry is not a conflict, because it is
+ * preserved when a new copy replaces it.
  */
 export function newerCopy(
   holder: { readonly epoch: number; readonly lineage: Lineage; readonly local: readonly { readonly id: string }[] },
@@ -72,7 +73,7 @@ export function planNode(record: ReplicaRecord, nodeName: string, pool: PoolStat
   if (pool.epoch === undefined || pool.epoch > record.epoch) return "nothing";
   const hasParts = pool.hasData || pool.copies.length > 0;
   if (pool.epoch < record.epoch && hasParts) return "step down";
-  // A former standby's copy may be the only one until its successor has a complete copy.
+  // Keep a former standby's copy until the new standby has a complete one, because until then it may be the only copy.
   const isReplaced = record.standby !== nodeName && record.state === "Protected" && record.copiedAt === undefined;
   return isReplaced && hasParts ? "remove copies" : "nothing";
 }

@@ -1,7 +1,10 @@
 /**
  * The part of volume replication that runs on every node. It watches each volume's replica record (the replication
- * state in its annotation), carries out what `planNode` decides, and handles replication requests from other nodes. A
- * volume's holder is the node that serves it, and its standby stores its copy.
+ * state in its annotation), executes what `planNode` decides, and handles replication requests from other nodes.
+ *
+ * A volume's "holder" is the node that serves it, and its "standby" stores its copy. The "epoch" increases whenever the
+ * holder changes. Volumes that the same pods use form a "group", which is copied in "rounds": snapshots of all its
+ * volumes, taken at one instant.
  */
 import { runController, syncedOrAborted } from "../../../client/controller.ts";
 import type { Informer } from "../../../client/informer.ts";
@@ -58,11 +61,14 @@ export class NodeReplicas {
   readonly #senders = new Map<string, Sender>();
   /** The last task in each volume's queue. */
   readonly #lastTask = new Map<string, Promise<unknown>>();
-  /** Aborted when the roles change, so that a transfer from or to a dead node does not delay a promotion. */
+  /**
+   * An abort controller for each volume's running task. It is aborted when the holder or standby changes, so that a
+   * transfer from or to a dead node does not delay a failover.
+   */
   readonly #transfers = new Map<string, AbortController>();
-  /** The volumes that have been reported as having old data that this node could not preserve as a snapshot. */
+  /** The volumes for which a DataStranded event has been reported: their old data cannot be preserved as a snapshot. */
   readonly #stranded = new Set<string>();
-  /** The epoch in which each volume's record was last compared with the other pools. */
+  /** The epoch in which each volume's record was last checked against the data on the other nodes. */
   readonly #comparedEpochs = new Map<string, number>();
 
   /** The caller must run the `volumes` informer. */
@@ -111,12 +117,12 @@ export class NodeReplicas {
     }
     const reconcile = async (name: string) => {
       const names = this.#roundOf(name)?.map((member) => member.name) ?? [name];
-      // A group's rounds run under the name of its first volume.
+      // Reconcile each group only under the queue key of its first volume.
       const [first = name] = names;
       if (first !== name) return void this.#queue.add(first);
       return { requeueAfterMs: await this.#exclusively(names, signal, (own) => this.#reconcile(name, names, own)) };
     };
-    // A first copy can take hours, and must not delay the rounds of other volumes.
+    // Use many workers, because an initial copy can take hours and must not delay the replication of other volumes.
     const workers = 64;
     await runController(
       { name: "replication", clock, log, queue: this.#queue, synced: [], workers, reconcile },
@@ -125,8 +131,8 @@ export class NodeReplicas {
   }
 
   /**
-   * Whether the node may renew its lease as far as this volume is concerned. Returns false while the record claims an
-   * up-to-date copy that this holder has failed to deliver. The lease must then expire.
+   * Whether this volume allows the node to renew its fencing lease, without which its pods are frozen. Returns false
+   * while the record says that the standby is up to date, but this node has failed to keep it so.
    */
   mayRenew(name: string): boolean {
     const volume = this.#volumes.get(undefined, name);
@@ -210,7 +216,7 @@ export class NodeReplicas {
     const status = await this.#receiver.status(name);
     const holder = memberOf(this.#volumes.get(undefined, name))?.record.holder ?? nodeName;
     if (!status.hasData || holder === nodeName) return status;
-    // Ignore errors, because the data may have been set aside since its status was read.
+    // Ignore errors, because the data subvolume may have been removed since its status was read.
     const nested = await pool.nestedSubvolumes(name).catch(() => []);
     if (nested.length === 0) return status;
     const path = pool.dataPath(name);
@@ -241,7 +247,7 @@ export class NodeReplicas {
     });
   }
 
-  /** Resolves to the delay until the volume needs attention again, unless its record changes first. */
+  /** Reconciles one volume. Returns the delay until the next reconcile, or undefined to wait for a record change. */
   async #reconcile(name: string, locked: readonly string[], signal: AbortSignal): Promise<number | undefined> {
     const context = this.#context;
     const { nodeName } = context;
@@ -285,7 +291,8 @@ export class NodeReplicas {
   }
 
   /**
-   * Plans and executes a role change. It reads the record from the store, not the cache, because it changes the pool.
+   * Plans and executes a change of this node's role. Reads the record from the store instead of the cache, because
+   * acting on a stale record would modify the wrong data.
    */
   async #changeRole(name: string, state: PoolState): Promise<number | undefined> {
     const context = this.#context;
@@ -296,7 +303,8 @@ export class NodeReplicas {
         await this.#recordConflict(name, (record) => disagreement(record, context.nodeName, state));
         return undefined;
       case "take over":
-        // Skip the comparison of pools in `beforeMount`: the promotion has done it, and the former holder may be dead.
+        // Skip the cross-node check in `beforeMount`, because the promotion has already done it, and the former holder
+        // may be dead.
         this.#comparedEpochs.set(name, member.record.epoch);
         return (await takeOver(context, member)) ? undefined : takeOverPollMs;
       case "step down":
@@ -326,7 +334,7 @@ export class NodeReplicas {
   #sync(request: SyncRequest, signal: AbortSignal): Promise<null> {
     const { nodeName } = this.#context;
     return this.#exclusively([request.volume], signal, async (own) => {
-      // The cache is enough to accept a copy, so copying continues while there is no quorum.
+      // The cached record is enough to accept a copy, so replication continues while the cluster has no quorum.
       const accepts = (volume: Volume | undefined) =>
         volume !== undefined && !isBeingDeleted(volume) && isAddressedTo(nodeName, request, replicaRecordOf(volume));
       if (!accepts(this.#volumes.get(undefined, request.volume)) && !accepts(await this.#read(request.volume))) {

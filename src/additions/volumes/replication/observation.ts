@@ -12,13 +12,15 @@ export interface NodeState {
   readonly isServer: boolean;
   readonly isReady: boolean;
   readonly isCordoned: boolean;
-  /** How long it has been Unknown, by the leader's monotonic clock. Undefined if it reports its status. */
+  /** How long the node's Ready condition has been Unknown, by the leader's monotonic clock. Undefined otherwise. */
   readonly lostForMs: number | undefined;
-  /** For a lost node: how long ago it failed, which includes the time that it took to notice. */
+  /**
+   * For a lost node, the time since it failed. Unlike `lostForMs`, this includes the time taken to detect the failure.
+   */
   readonly silentForMs: number;
-  /** How long it has been cordoned or not ready. */
+  /** How long the node has been cordoned or not ready. */
   readonly unavailableForMs: number;
-  /** Why the group's workloads could not run on it, apart from being cordoned or not ready. */
+  /** The reason why the group's workloads cannot run on the node, other than the node being cordoned or not ready. */
   readonly unfit: string | undefined;
   readonly unfitForMs: number;
 }
@@ -31,7 +33,7 @@ export interface MemberState extends Change {
   readonly unchangedForMs: number;
   /** Whether a pod that is not terminating uses the volume on the holder. */
   readonly isInUse: boolean;
-  /** Whether a restore or a rollback has a hold on the volume. */
+  /** Whether a restore or a rollback has put a hold on the volume, which keeps pods from using it. */
   readonly isHeld: boolean;
   /** The value that `record.group` should have, according to the current workloads. */
   readonly wantedGroup: readonly string[] | undefined;
@@ -41,8 +43,9 @@ export interface Observation {
   /** The group's replicated volumes, sorted by name. */
   readonly members: readonly MemberState[];
   readonly nowMs: number;
-  /** In the order in which they are preferred as a standby. */
+  /** The cluster's nodes, with the best standby candidate first. */
   readonly nodes: readonly NodeState[];
+  /** Whether the cluster has at least three voting members, so that it keeps quorum if the holder fails. */
   readonly hasThirdVote: boolean;
   /**
    * The results of the queries that earlier plans requested, by node and volume. "unreachable" if the node did not
@@ -51,7 +54,10 @@ export interface Observation {
   readonly statuses: ReadonlyMap<string, ReadonlyMap<string, CopyStatus> | "unreachable">;
 }
 
-/** The volumes of a group that one node serves. That is all of them, unless the group is split across nodes. */
+/**
+ * An observation, narrowed to the group's volumes that one node serves (`held`). These are all of the group's volumes,
+ * unless the group is split across nodes.
+ */
 export interface Holding extends Observation {
   readonly holder: string;
   readonly held: readonly MemberState[];
@@ -60,7 +66,7 @@ export interface Holding extends Observation {
 export type Plan =
   /** Plan again when something changes, and after `forMs` at the latest. */
   | { readonly action: "wait"; readonly forMs?: number }
-  /** Plan again with this node's statuses. */
+  /** Query this node for the status of its copies, and then plan again. */
   | { readonly action: "query"; readonly node: string }
   /** Write the records in order, and stop at the first failure. */
   | { readonly action: "write"; readonly changes: readonly Change[] };
@@ -82,7 +88,7 @@ export function update(
   return changes.length === 0 ? undefined : { action: "write", changes };
 }
 
-/** A node's statuses of the held members. Undefined if the node has not been queried yet. */
+/** Returns a node's status for each volume in `held`, or undefined if the node has not been queried yet. */
 export function statusesOn({ statuses, held }: Holding, node: string): CopyStatus[] | "unreachable" | undefined {
   const found = statuses.get(node);
   return typeof found === "object" ? held.flatMap(({ name }) => found.get(name) ?? []) : found;

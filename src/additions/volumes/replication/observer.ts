@@ -40,7 +40,7 @@ export interface ObserverOptions {
 
 type Volume = Observed<PersistentVolume>;
 
-/** When this leader observed changes to one volume, by its monotonic clock. A new leader starts again from zero. */
+/** The times at which this leader observed changes to one volume, by its monotonic clock. They are not persisted. */
 interface History {
   readonly version: string;
   readonly changedAtMs: number;
@@ -50,7 +50,7 @@ interface History {
    * holder was running then.
    */
   readonly armedAtMs: number | undefined;
-  /** Since when each node has been unable to run the group's workloads. */
+  /** For each node that cannot run the group's workloads, the time at which that started. */
   readonly unfitAtMs: Map<string, number>;
 }
 
@@ -132,7 +132,7 @@ export class Observer {
       namespaces: informers.of(namespaceKind).list(),
     });
     const group = replicaGroupOf(inventory, volumeName);
-    // A released volume is not in the inventory.
+    // A volume in the Released phase is not in the inventory, so it forms a group by itself.
     return group.members.some(({ name }) => name === volumeName) ? group : { items: [], workloads: [], members: [own] };
   }
 
@@ -166,8 +166,8 @@ export class Observer {
 
   #memberState(member: Member, { items, workloads, members }: ReplicaGroup): MemberState {
     const { name, volume, record } = member;
-    // If no workload uses the volumes, keep the group as it is, because they were written together. The same applies
-    // while all pods are terminating: they stop in any order, so the last one must not redefine the group.
+    // If no workload uses the volumes, keep the group as it is, because the volumes were written together. Also keep it
+    // while all pods are terminating: they stop in any order, so the last pod must not redefine the group.
     const wanted = workloads.every(({ pod }) => pod?.metadata.deletionTimestamp !== undefined)
       ? members
       : (groupOfVolume(items, name)?.items ?? []).flatMap((item) => memberOf(item.volume) ?? []);
@@ -229,7 +229,7 @@ export class Observer {
     return history;
   }
 
-  /** Notes since when a condition has applied to a node. */
+  /** Records in `times` when a condition first applied to a node, and removes the entry when it no longer applies. */
   #trackSince(times: Map<string, number>, nodeName: string, applies: boolean): void {
     if (!applies) times.delete(nodeName);
     else if (!times.has(nodeName)) times.set(nodeName, this.#options.clock.monotonicMs());

@@ -9,7 +9,7 @@ import { Lineage } from "./lineage.ts";
 const Name = z.string().regex(/^[a-z0-9][a-z0-9.-]{0,252}$/);
 
 export const CopyStatus = z.object({
-  /** Set if the node cannot have a pool (a btrfs file system for replicated volumes), and says why. */
+  /** The reason why the node cannot have a pool (a btrfs file system for replicated volumes), if it cannot. */
   unsupported: z.string().optional(),
   /** The volume's epoch as this node last recorded it. The epoch increases whenever the holder changes. */
   epoch: z.number().optional(),
@@ -19,18 +19,18 @@ export const CopyStatus = z.object({
   inTrash: z.boolean(),
   /** The replication snapshots, oldest first. Each contains every write that is older than its `ageMs`. */
   copies: z.array(z.object({ name: z.string(), id: z.string(), ageMs: z.number().optional() })),
-  /** The newest copy has every write that is older than this. Absent if there is no copy. */
+  /** The age of the newest copy, which contains every write older than this. Absent if there is no copy. */
   ageMs: z.number().optional(),
-  /** Data that a promotion or a rollback has set aside. */
+  /** Snapshots that preserve data that a failover or a rollback replaced. */
   kept: z.array(z.object({ name: z.string(), createdAtMs: z.number(), path: z.string() })),
   /**
-   * The snapshots that the node's data descends from. It is absent if the node runs an older Wherry release, which
-   * tracks neither this nor complete rounds of group snapshots.
+   * The snapshots that the node's data descends from. Absent if the node runs an older Wherry release. Such a node also
+   * does not retain a consistent set of snapshots for volumes that are used together.
    */
   lineage: Lineage.optional(),
   /**
-   * A file that a scrub could not read, and the path of the data or copy that contains it. `copies` omits a damaged
-   * copy.
+   * A file that failed checksum verification (a btrfs scrub), and the path of the subvolume that contains it. `copies`
+   * omits a damaged copy.
    */
   damage: z.object({ file: z.string(), path: z.string() }).optional(),
   /** Data from an earlier epoch that the node could not preserve as a snapshot. Only this node has those files. */
@@ -46,7 +46,7 @@ export const copyStatus: Operation<{ volume: string }, CopyStatus> = {
   result: CopyStatus,
 };
 
-/** The volumes that have any part in the node's pool, including deleted ones. */
+/** Lists the volumes that have any data or snapshots in the node's pool, including deleted volumes. */
 export const poolVolumes: Operation<Record<string, never>, string[]> = {
   name: "replica-volumes",
   allowed: "admins",
@@ -60,19 +60,22 @@ const SyncRequest = z.object({
   holder: z.string(),
   snapshot: z.object({ name: Name, id: z.string() }),
   parent: Name.optional(),
-  /** How long ago the volume was equal to the snapshot. A duration, so that the two clocks need not agree. */
+  /** How long ago the volume last matched the snapshot. It is a duration, so that the nodes' clocks need not agree. */
   ageMs: z.number().nonnegative(),
-  /** The snapshot's lineage. */
+  /** The earlier snapshots that this snapshot descends from. */
   lineage: Lineage.optional(),
-  /** An earlier copy that the standby still needs, because it is part of the group's last complete round. */
+  /**
+   * An earlier copy that the standby must keep, because it belongs to the last complete set of copies of the volume's
+   * group (the volumes that the same pods use).
+   */
   retain: Name.optional(),
 });
 export type SyncRequest = z.infer<typeof SyncRequest>;
 
 /**
- * Sent by the holder to the standby. The standby downloads the snapshot unless it already has it, and responds once it
- * is on disk. It responds with 409 if the sender is not the holder, 422 if it could not apply the stream, and 507 if it
- * has no space.
+ * Asks the standby to store a snapshot. The standby downloads the snapshot from the holder unless it already has it,
+ * and responds once it is on disk. It responds with 409 if the sender is not the holder, 422 if the stream could not be
+ * applied, and 507 if there is no space.
  */
 export const syncCopy: Operation<SyncRequest, null> = {
   name: "replica-sync",
@@ -95,7 +98,7 @@ export const copyStream: Download<{ volume: string; snapshot: string; parent?: s
   request: z.object({ volume: Name, snapshot: Name, parent: Name.optional() }),
 };
 
-/** Permanently deletes a kept snapshot, or the standby copy of a volume that no longer exists. */
+/** Permanently deletes a snapshot of replaced data, or the standby copy of a volume that no longer exists. */
 export const deleteCopy: Operation<{ volume: string; snapshot: string }, null> = {
   name: "replica-delete",
   allowed: "admins",

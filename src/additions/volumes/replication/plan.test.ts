@@ -11,6 +11,8 @@ import type { CopyStatus } from "./operations.ts";
 import { planGroup, planPod, replaceStandbyAfterMs } from "./plan.ts";
 
 const copiedAt = "2026-01-01T00:00:00Z";
+// By default, node "a" is the holder (it serves the volume) and node "b" is the standby (it stores the copy). "Armed"
+// means that automatic failover is enabled. A "group" is the volumes that the same pods use.
 const base: ReplicaRecord = { ...firstReplicaRecord("a", 0), standby: "b", state: "Protected", armed: true };
 const copy: CopyStatus = {
   epoch: 1,
@@ -35,7 +37,7 @@ type Nodes = Record<string, Partial<NodeState>>;
 
 type Overrides = Partial<Observation & MemberState> & { status?: CopyStatus };
 
-/** The records that the leader writes for a group, by volume. */
+/** Returns the replica records that the leader plans to write for a group, by volume name. */
 function plannedRecords(records: Record<string, Partial<ReplicaRecord>>, nodes: Nodes, rest: Overrides = {}) {
   const names = Object.keys(records);
   const group = groupField(names);
@@ -64,7 +66,7 @@ function plannedRecords(records: Record<string, Partial<ReplicaRecord>>, nodes: 
 const nextRecord = (record: Partial<ReplicaRecord>, nodes: Nodes, rest: Overrides = {}) =>
   plannedRecords({ data: record }, nodes, rest).data;
 
-test("fencing starts 30 s before failoverAfter, and the promotion follows a full 30 s later", () => {
+test("fencing starts 30 s before failoverAfter, and the standby is promoted 30 s later", () => {
   const parameters = { failoverAfterMs: 60_000, maxLossMs: 60_000 };
   expect(nextRecord({ copiedAt }, { a: { ...lost, lostForMs: 29_999 } }, { parameters })).toBeUndefined();
   expect(nextRecord({ copiedAt }, { a: { ...lost, lostForMs: 30_000 } }, { parameters })?.state).toBe("Fencing");
@@ -77,7 +79,7 @@ test("fencing starts 30 s before failoverAfter, and the promotion follows a full
   });
 });
 
-test("a volume does not fail over unless it is armed, Protected and has a ready standby with a copy", () => {
+test("failover requires an armed, Protected volume and a ready standby with a copy", () => {
   expect(nextRecord({ copiedAt, armed: false }, { a: lost })).toBeUndefined();
   expect(nextRecord({ copiedAt, state: "Behind" }, { a: lost })).toBeUndefined();
   expect(nextRecord({ copiedAt }, { a: lost, b: lost })).toBeUndefined();
@@ -85,7 +87,7 @@ test("a volume does not fail over unless it is armed, Protected and has a ready 
   expect(nextRecord({ state: "Fencing" }, { a: lost }, { unchangedForMs: 30_000, status })?.state).toBe("Behind");
 });
 
-test("two votes, a standby that cannot run the pods and a cordoned standby block failover, with a reason", () => {
+test("reports why failover is blocked by a missing third vote or an unusable standby", () => {
   const cases: [Nodes, Partial<Observation>, string][] = [
     [{}, { hasThirdVote: false }, "witness"],
     [{ b: { unfit: "a taint" } }, {}, "a taint"],
@@ -98,13 +100,13 @@ test("two votes, a standby that cannot run the pods and a cordoned standby block
   }
 });
 
-test("a manual promotion fences an armed holder first, and uses an epoch above every epoch in the pools", () => {
+test("a manual promotion fences an armed holder, and starts an epoch above all known epochs", () => {
   const requested = { node: "b", action: "promote", afterEpoch: 7 } as const;
   expect(nextRecord({ requested }, { a: lost })).toMatchObject({ state: "Fencing", epoch: 1 });
   expect(nextRecord({ requested, armed: false }, { a: lost })).toMatchObject({ state: "Promoting", epoch: 8 });
 });
 
-test("a cordoned holder keeps a volume that is in use or held, or whose pods cannot run on the standby", () => {
+test("a volume leaves a cordoned node only if it is unused and its pods can run on the standby", () => {
   const a = { isCordoned: true };
   expect(nextRecord({}, { a })).toBeUndefined();
   expect(nextRecord({}, { a }, { isInUse: false, isHeld: true })).toBeUndefined();
@@ -112,7 +114,7 @@ test("a cordoned holder keeps a volume that is in use or held, or whose pods can
   expect(nextRecord({}, { a }, { isInUse: false })?.state).toBe("Switching");
 });
 
-test("a standby is replaced after ten minutes, only by a server, and never while the holder is lost", () => {
+test("another server replaces a standby that has been down for ten minutes", () => {
   const b = { ...lost, unavailableForMs: replaceStandbyAfterMs };
   expect(nextRecord({}, { b: lost, c: {} })).toBeUndefined();
   expect(nextRecord({}, { b, c: {} })).toMatchObject({ standby: "c", state: "Copying" });
@@ -126,7 +128,7 @@ test("a server without btrfs does not become the standby", () => {
   expect(alone).toMatchObject({ state: "Alone", reason: expect.stringContaining("btrfs-progs") });
 });
 
-test("only pods from before a promotion are deleted, and by force only on a lost node", () => {
+test("deletes old pods after a promotion, and force-deletes them on a lost node", () => {
   const record = { ...base, holder: "b", promotion: { from: "a", at: copiedAt, kind: "automatic" } } as const;
   const pod = { nodeName: "a", createdAtMs: 0, isTerminating: false };
   expect([planPod(record, pod, true), planPod(record, pod, false)]).toEqual(["force", "delete"]);
@@ -134,7 +136,7 @@ test("only pods from before a promotion are deleted, and by force only on a lost
   expect(planPod(record, { ...pod, createdAtMs: Date.parse(copiedAt) + 1000 }, true)).toBeUndefined();
 });
 
-test("a node reports a pool that is ahead of the store, and keeps an old copy until the new one is complete", () => {
+test("a node detects conflicts with the record, and removes its copy only once it is replaced", () => {
   expect(planNode(base, "a", { epoch: 2, hasData: true, copies: [] })).toBe("conflict");
   expect(planNode(base, "b", { epoch: 1, hasData: true, copies: [] })).toBe("conflict");
   expect(planNode({ ...base, epoch: 2 }, "b", { epoch: 1, hasData: true, copies: [] })).toBe("step down");
@@ -142,7 +144,7 @@ test("a node reports a pool that is ahead of the store, and keeps an old copy un
   expect(planNode(base, "c", copy)).toBe("remove copies");
 });
 
-test("a class with an unknown parameter or too short a duration is invalid", () => {
+test("rejects a StorageClass with an unknown parameter or an invalid duration", () => {
   const errors = (parameters: Record<string, string>) => checkReplicationParameters(parameters, "parameters").length;
   expect(errors({ failoverAfter: "30s", maxLoss: "2m" })).toBe(0);
   expect([{ failoverAfter: "29s" }, { maxLoss: "soon" }, { copies: "3" }].map((each) => errors(each as never))).toEqual(
@@ -150,7 +152,7 @@ test("a class with an unknown parameter or too short a duration is invalid", () 
   );
 });
 
-test("a copy that lacks more than maxLoss of writes causes neither fencing nor a promotion", () => {
+test("does not fail over to a copy that is missing more than maxLoss of writes", () => {
   const status = { ...copy, ageMs: 100_000 };
   for (const state of ["Protected", "Fencing"] as const) {
     const recordAfterSilence = (silentForMs: number, idleCopy?: string) =>
@@ -169,7 +171,7 @@ test("a copy that lacks more than maxLoss of writes causes neither fencing nor a
   }
 });
 
-test("a group is promoted from its newest complete round, and any leader finishes that from the first record", () => {
+test("a group is promoted from its newest set of snapshots taken at the same instant", () => {
   const withCopies = (...names: string[]) => ({ ...copy, copies: names.map((name) => ({ name, id: name, ageMs: 0 })) });
   const failOver = (data: CopyStatus, wal: CopyStatus) => {
     const statuses = new Map([["b", new Map(Object.entries({ data, wal }))]]);
@@ -179,11 +181,11 @@ test("a group is promoted from its newest complete round, and any leader finishe
   const { data = {}, wal } = failOver(withCopies("copy-1-05", "copy-1-06"), withCopies("copy-1-05"));
   for (const record of [data, wal]) expect(record).toMatchObject({ holder: "b", promotion: { snapshot: "copy-1-05" } });
   expect(plannedRecords({ data, wal: { state: "Fencing" } }, {})).toMatchObject({ wal: wal ?? base });
-  // An earlier release takes separate snapshots, which can have the same time.
+  // An older Wherry release snapshots each volume separately, so equal times do not prove the same instant.
   expect(failOver(withCopies("copy-1-5"), withCopies("copy-1-5")).data).toMatchObject({ state: "Behind", epoch: 1 });
 });
 
-test("a group does not fail over if its volumes are on different nodes, or if an older Wherry release copies it", () => {
+test("a group does not fail over unless all its volumes are copied together from one node", () => {
   const blocked = (wal: Partial<ReplicaRecord>) =>
     plannedRecords({ data: { copiedAt }, wal: { copiedAt, ...wal } }, { a: lost }).data;
   expect(blocked({})?.state).toBe("Fencing");
@@ -195,7 +197,7 @@ test("a group does not fail over if its volumes are on different nodes, or if an
   expect(blocked({ state: "Behind" })).toBeUndefined();
 });
 
-test("a group gets one standby, and a group on several nodes is reunited unless a promotion with data loss split it", () => {
+test("moves a group's volumes to one holder and one standby, unless data may have been lost", () => {
   expect(plannedRecords({ data: {}, wal: { standby: "c" } }, { c: {} })).toMatchObject({
     wal: { standby: "b", state: "Copying" },
   });

@@ -24,8 +24,8 @@ import { unfinished } from "./promotion.ts";
 /** A standby that is down or cordoned is replaced after this long, so that a reboot does not cause a full copy. */
 export const replaceStandbyAfterMs = 10 * 60_000;
 /**
- * The shorter delay for a standby that is full, cannot store a copy or cannot run the pods. Such problems are often
- * brief.
+ * How long to wait before replacing a standby that is full, cannot store a copy or cannot run the pods. The delay
+ * exists because such problems are often brief.
  */
 export const replaceUnfitAfterMs = 30_000;
 /** Standbys that had no space are tried again after this long. */
@@ -57,7 +57,8 @@ function planHolding(holding: Holding): Plan {
   if (records.some(({ state }) => state === "Promoting")) return wait;
   const conflict = records.find(({ state }) => state === "Conflict");
   if (conflict !== undefined) {
-    // A record that a restore has just written names no group, and is left alone.
+    // Spread the conflict to the group's other volumes. Skip a record without a group, which a restore has just
+    // written.
     const isAffected = ({ state, group }: ReplicaRecord) =>
       state !== "Conflict" && group !== undefined && isSameGroup(group, conflict.group);
     const fields = { state: "Conflict", reason: conflict.reason, requested: undefined, copiedAt: undefined } as const;
@@ -70,8 +71,8 @@ function planHolding(holding: Holding): Plan {
 }
 
 /**
- * Updates `group` in the records. A group shrinks only while no change of the holder is in progress, because such a
- * change deletes the pods that define the group.
+ * Updates the `group` field in the records. Volumes are removed from a group only while no switchover or failover is in
+ * progress, because those delete the pods that define the group.
  */
 function planGroupUpdate({ members, held }: Holding, isAtRest: boolean): Plan | undefined {
   const all = groupField(members.map(({ name }) => name));
@@ -84,8 +85,8 @@ function planGroupUpdate({ members, held }: Holding, isAtRest: boolean): Plan | 
 }
 
 /**
- * Returns the node on which to reunite a group whose volumes have different holders. Returns undefined after a
- * promotion that may have lost data, because only a user may combine the volumes then.
+ * Returns the node to which all volumes of a split group should move. Returns undefined after a promotion that may have
+ * lost data, because then only a user may decide to use the volumes together.
  */
 function reunionNodeOf(observed: Observation): string | undefined {
   const { members } = observed;
@@ -133,8 +134,8 @@ function planLiveHolder(holding: Holding, holder: NodeState): Plan {
     isFit(standby) &&
     !held.some(({ isHeld }) => isHeld) &&
     records.every((record) => record.standby === standbyName && notSwitching(record.state) === "Protected");
-  // Starting and cancelling a switchover both change the first record first, because the holder commits the switchover
-  // in that record.
+  // When starting or cancelling a switchover, write the first volume's record before the others, because the holder
+  // commits the switchover in that record.
   if (shouldSwitch) return update(held, () => ({ state: "Switching", requested })) ?? wait;
   if (isSwitching) return update(held, ({ state }) => ({ state: notSwitching(state) })) ?? wait;
 
@@ -172,7 +173,7 @@ function planStandby(holding: Holding, standby: NodeState | undefined, isDrained
   if (hasStandby && standby.isReady && behind && nowMs - Date.parse(behind.record.since) >= replaceUnfitAfterMs) {
     const statuses = statusesOn(holding, standby.name);
     if (statuses === undefined) return { action: "query", node: standby.name };
-    // A standby that is only slow to respond keeps the copy that it is receiving.
+    // Do not replace a standby that is only slow to respond, because it may be receiving a copy.
     isUsable = statuses === "unreachable" || whyNoStandby(standby.name, statuses) === undefined;
   }
   const forMs = hasStandby && isUsable ? untilReplacedMs(holding, standby, isDrained) : 0;
@@ -215,8 +216,8 @@ export function planPod(record: ReplicaRecord, pod: VolumePod, isNodeLost: boole
   if (pod.nodeName === undefined) return undefined;
   const gracefully = pod.isTerminating ? undefined : "delete";
   if (state === "Switching" && requested !== undefined && pod.nodeName === holder) return gracefully;
-  // Leave pods that were created after the promotion. One on the wrong node has bypassed the scheduler, so its
-  // controller would re-create it there for ever.
+  // Do not delete pods that were created after the promotion. If such a pod is on the wrong node, it has bypassed the
+  // scheduler, so its controller would keep re-creating it there.
   if (promotion === undefined || state === "Conflict" || pod.createdAtMs > Date.parse(promotion.at)) return undefined;
   if (pod.nodeName !== holder) return isNodeLost ? "force" : gracefully;
   const replacesData = state === "Promoting" && promotion.kind === "chosen" && promotion.snapshot !== undefined;

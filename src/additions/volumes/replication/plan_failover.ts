@@ -1,7 +1,8 @@
 /**
- * Decides how a group of replicated volumes fails over when its holder (the node that serves it) is lost, and how a
- * promotion that a user requested proceeds. A promotion makes another node the holder. It is preceded by fencing: a
- * wait that ensures the old holder has stopped writing. These functions do no I/O.
+ * Plans the failover of a group of replicated volumes (those that the same pods use) when its holder (the node that
+ * serves it) is lost. Also plans promotions that a user requested. A promotion makes another node the holder, usually
+ * the standby, which stores the copy. It is preceded by fencing: a wait that ensures that the old holder has stopped
+ * writing. These functions do no I/O.
  */
 import { formatTime } from "../../../kinds/meta/timestamp.ts";
 import { fencingMs, type ReplicaRecord } from "../../../kinds/storage/replicated.ts";
@@ -92,7 +93,7 @@ function noteCopyAge(holding: Holding, silentForMs: number): Plan | undefined {
   });
 }
 
-/** Checks the standby's copy, and then begins Fencing or ends it with the promotion. */
+/** Checks the standby's copy. Then starts fencing or, if fencing is complete, promotes the standby. */
 function planFailover(holding: Holding, standby: string, silentForMs: number, isFenced: boolean): Plan {
   const { held, holder, nowMs } = holding;
   const statuses = statusesOn(holding, standby);
@@ -109,7 +110,8 @@ function planFailover(holding: Holding, standby: string, silentForMs: number, is
   const round = newestRound(statuses);
   if (round === undefined) return behind(`node ${standby} has no copies of ${titlesOf(held)} from one instant`);
 
-  // An idle volume has lost no writes, however old its copy looks after a restart of the standby.
+  // If nothing was written since the copy, no data is lost, even if the copy's reported age is high after a restart of
+  // the standby.
   const isIdle = held.every(({ record }, at) => record.idleCopy === round.snapshots[at]);
   const lossMs = isIdle ? 0 : round.ageMs - silentForMs;
   const maxLossMs = Math.min(...held.map(({ parameters }) => parameters.maxLossMs));
@@ -119,7 +121,8 @@ function planFailover(holding: Holding, standby: string, silentForMs: number, is
       formatTime(nowMs - round.ageMs),
     );
   if (!isFenced) return update(held, () => ({ state: "Fencing", reason: `node ${holder} is unreachable` })) ?? wait;
-  // Name no snapshot for a single volume, so that it continues from its newest copy, even one that arrives later.
+  // For a single volume, do not choose a snapshot, so that the standby uses its newest copy, even one that arrives
+  // later.
   const snapshots = held.length > 1 ? round.snapshots : [];
   return { action: "write", changes: promoted(held, standby, { kind: "automatic", nowMs, snapshots }) };
 }
@@ -139,7 +142,8 @@ export function planRequestedPromotion(holding: Holding, requested: NonNullable<
   }
 
   const armed = moving.filter(({ record }) => record.armed);
-  // Fence a group even if it is not armed, so that no pod can start between the writes of its records.
+  // Fence a group of several volumes even if it is not armed, so that no pod can start while only some of its records
+  // are updated.
   const fence = (armed.length > 0 || moving.length > 1) && update(moving, () => ({ state: "Fencing", requested }));
   if (fence) return fence;
   const leftMs = fencingMs - Math.min(...armed.map(({ unchangedForMs }) => unchangedForMs));

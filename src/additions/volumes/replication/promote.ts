@@ -25,17 +25,21 @@ export interface Promotion {
   readonly volume: string;
   readonly record: ReplicaRecord;
   readonly node: string;
-  /** The volumes that change their holder, and what each continues from. The volume that was named is the first. */
+  /**
+   * The volumes that change their holder, each with the data that it will use. The volume that the user specified is
+   * first.
+   */
   readonly members: readonly (Member & { readonly source: Source })[];
   /** Describes the risk that the user accepted with `allowMixed`. Undefined if there is none. */
   readonly mixing: string | undefined;
   readonly holderResponds: boolean;
+  /** The highest epoch found on any node or record. The epoch increases with each change of the holder. */
   readonly highestEpoch: number;
 }
 
 /**
- * Works out what a promotion would do, without changing anything. Throws if it is impossible, or if a move would do the
- * same without losing data.
+ * Works out what a promotion would do, without changing anything. Throws if the promotion is impossible, or if `wherry
+ * volume move` would achieve the same without losing data.
  */
 export async function preparePromotion(
   reader: RecordReader & StatusReader,
@@ -88,7 +92,8 @@ export async function preparePromotion(
     throw new Error(
       `cannot promote ${titleOf(own)}: ${mixing}. A database whose files are from different instants can be corrupt. Start node ${record.holder} or restore a backup if you can. To go on anyway, add --allow-mixed`,
     );
-  // Skip this check if other data ties the workload to the lost node, because `allowMixed` has accepted that.
+  // Skip the scheduling check if unreplicated data pins the workload to the lost node. The user has accepted that with
+  // `allowMixed`.
   const unfit = whyPinned(group, node) === undefined && node !== record.holder && (await whyNotOn(reader, group, node));
   if (unfit)
     throw new Error(
@@ -107,12 +112,12 @@ export async function preparePromotion(
 }
 
 /**
- * For this long after a promotion, requests for the group's other volumes succeed, because a script may promote them
- * one by one.
+ * How long after a promotion a request to promote another volume of the same group still succeeds. This supports
+ * scripts that promote the volumes one by one.
  */
 const takenAlongMs = 10 * 60_000;
 
-/** The node to which a recent promotion of its group has already brought the volume, if that node is running. */
+/** Returns the volume's new holder if a recent promotion of its group has already moved it and that node is running. */
 export async function alreadyPromotedTo(
   reader: StatusReader,
   volume: Observed<PersistentVolume>,

@@ -8,7 +8,7 @@ import type { ReplicaRecord } from "../../../kinds/storage/replicated.ts";
 import type { CopyStatus } from "./operations.ts";
 import { newestRound } from "./rounds.ts";
 
-/** A volume and its record. */
+/** A volume's name and its replica record (the replication state stored in its annotation). */
 export interface Change {
   readonly name: string;
   readonly record: ReplicaRecord;
@@ -17,13 +17,13 @@ export interface Change {
 export interface Handover {
   readonly kind: NonNullable<ReplicaRecord["promotion"]>["kind"];
   readonly nowMs: number;
-  /** For each member, the snapshot that it continues from. */
+  /** For each volume, the snapshot from which the new holder creates its writable data. */
   readonly snapshots: readonly (string | undefined)[];
 }
 
 /**
- * Returns the records to write, in order. The first write commits the promotion, and `unfinished` can derive the other
- * records from it.
+ * Returns the replica records to write for a promotion, in order. Writing the first record commits the promotion,
+ * because the other records can be derived from it with `unfinished`.
  */
 export function promoted(members: readonly Change[], holder: string, { kind, nowMs, snapshots }: Handover): Change[] {
   const [first, ...others] = members;
@@ -53,7 +53,7 @@ export function promoted(members: readonly Change[], holder: string, { kind, now
   return [{ name: first.name, record: next }, ...unfinished(next, others)];
 }
 
-/** The records of the volumes that a committed promotion includes, but that are still in an earlier epoch. */
+/** Returns the new records for the volumes that belong to a committed promotion but have not been updated yet. */
 export function unfinished(committed: ReplicaRecord, members: readonly Change[]): Change[] {
   const { state, epoch, promotion } = committed;
   if (state !== "Promoting" || promotion === undefined) return [];
@@ -72,15 +72,17 @@ export type Source =
 
 export interface Sources {
   /**
-   * The data that each volume would continue from, in the order of the statuses. An entry is undefined if the node has
-   * nothing of that volume.
+   * The data that each volume would use, in the order of the statuses. An entry is undefined if the node has no data or
+   * snapshot of that volume.
    */
   readonly sources: readonly (Source | undefined)[];
+  /** Whether all sources are from the same instant, and therefore consistent with each other. */
   readonly isOneInstant: boolean;
 }
 
 /**
- * The snapshot that each volume would continue from on a node, given that node's statuses and the chosen kept snapshot.
+ * Returns the data that each volume would use if it were promoted on a node. `statuses` are from that node, and
+ * `chosen` is the name of a preserved ("kept") snapshot that the user selected, if any.
  */
 export function sourcesOn(statuses: readonly CopyStatus[], chosen: string | undefined): Sources {
   const round = newestRound(statuses);

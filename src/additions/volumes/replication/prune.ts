@@ -4,17 +4,17 @@ import type { NodeContext } from "./node_context.ts";
 import { type Copy, copiesOf, keptCopyName } from "./snapshot_names.ts";
 
 export interface Pruning {
-  /** The copies that are still needed. */
+  /** The names of the copies that must not be deleted. */
   readonly except: readonly (string | undefined)[];
-  /** The time of the complete data that replaces the deleted copies. */
+  /** The time of the newer data that replaces the deleted copies. */
   readonly replacedAtMs: number;
-  /** Whether the replacing data is known to descend from the copy. */
+  /** Whether the newer data is known to descend from the copy. */
   descendsFrom(copy: Copy): boolean;
 }
 
 /**
- * Deletes a volume's copies. A copy that `whyKeep` does not allow to be deleted is renamed to a "kept-" snapshot
- * instead, which only a user deletes.
+ * Deletes a volume's old copies. If `whyKeep` finds a reason to keep a copy, it is renamed to a "kept-" snapshot
+ * instead, which only a user can delete.
  */
 export async function pruneCopies(
   { pool, log }: Pick<NodeContext, "pool" | "log">,
@@ -26,8 +26,8 @@ export async function pruneCopies(
     const reason = whyKeep({
       target: { timeMs: copy.takenAtMs, isGood: true },
       remaining: [],
-      // A copy with epoch 0 is always redundant, because it duplicates the snapshot that the volume's previous node
-      // handed over.
+      // Epoch 0 marks the snapshot that a node takes of its own data after handing the volume over. It is always
+      // redundant, because it duplicates the snapshot that the new node received.
       replacement: { timeMs: replacedAtMs, isGood: true, descends: copy.epoch === 0 || descendsFrom(copy) },
     });
     if (reason === undefined) {

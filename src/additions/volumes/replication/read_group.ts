@@ -15,7 +15,7 @@ export async function readReplicaGroup(client: Client, volume: Observed<Persiste
   const inventory = takeInventory(await readInventoryInput(client, volume.spec.claimRef?.namespace));
   const group = replicaGroupOf(inventory, volume.metadata.name);
   const own = memberOf(volume);
-  // A released volume is not in the inventory.
+  // A volume in the Released phase is not in the inventory, so it forms a group by itself.
   return group.members.length > 0 || own === undefined ? group : { ...group, members: [own] };
 }
 

@@ -29,8 +29,8 @@ function isAncestor(copy: Copy, { lineage, parent, snapshot }: SyncRequest, wasP
 export class Receiver {
   readonly #context: NodeContext;
   /**
-   * By volume and copy ID: the last monotonic time at which the volume was equal to the copy. It is kept in memory, so
-   * that an idle volume causes no disk writes.
+   * The last monotonic time at which each copy was known to match the live volume, by volume name and copy ID. It is
+   * kept in memory, so that an idle volume causes no disk writes.
    */
   readonly #confirmed = new Map<string, ReadonlyMap<string, number>>();
 
@@ -39,9 +39,9 @@ export class Receiver {
   }
 
   /**
-   * Receives the requested snapshot. The caller must have checked the volume's replica record, and must run nothing
-   * else on this volume meanwhile. During a failover (`isFencing`) no copy is deleted, because the leader may be
-   * choosing one to promote.
+   * Receives the requested snapshot, and deletes older copies. The caller must have checked the volume's replica
+   * record, and must run nothing else on this volume meanwhile. During a failover (`isFencing`) no copy is deleted,
+   * because the leader may be choosing which copy to promote.
    */
   async sync(request: SyncRequest, isFencing: boolean, signal: AbortSignal): Promise<void> {
     const { pool, clock, nodeName } = this.#context;

@@ -20,13 +20,16 @@ import { unfinished } from "./promotion.ts";
 import { pruneCopies } from "./prune.ts";
 import { copiesOf, copyName, keptName, parseCopyName } from "./snapshot_names.ts";
 
-/** The name for the data that a promotion replaces. It is the same in all volumes of a group. */
+/**
+ * Returns the snapshot name for preserving the data that a promotion replaces. All volumes of a group (the volumes that
+ * the same pods use) get the same name.
+ */
 async function keepAsOf({ pool, clock }: NodeContext, { name, record }: Member): Promise<string> {
   const epoch = record.group === undefined ? ((await pool.readEpoch(name)) ?? 0) : record.epoch - 1;
   const shared = record.promotion && keptName(epoch, Date.parse(record.promotion.at));
   const isFree = shared !== undefined && !(await pool.snapshots(name)).some((snapshot) => snapshot.name === shared);
-  // If an interrupted attempt has used the shared name, use the next second, because the attempt may have run in this
-  // one.
+  // If an interrupted attempt already used the shared name, generate one from the time. Add a second, because that
+  // attempt may have run within the current second.
   return isFree ? shared : keptName(epoch, clock.now() + 1000);
 }
 
@@ -58,7 +61,8 @@ export async function takeOver(context: NodeContext, member: Member): Promise<bo
     await changeWhilePromoting((now) => ({ ...now, reason: now.reason ?? describeError(error) }));
     throw error;
   }
-  // Stay in Promoting until the rest of the group is promoted, because the leader does that only in this state.
+  // Stay in Promoting until all of the group's records are updated, because the leader updates the remaining ones only
+  // while this record is in that state.
   if (unfinished(record, await readFollowers(context, record)).length > 0) return false;
   await endRollback(context, member);
   await changeWhilePromoting((now) => ({
@@ -99,8 +103,8 @@ async function readFollowers({ client }: NodeContext, { promotion }: ReplicaReco
 }
 
 /**
- * Cancels an interrupted rollback, because its snapshot is on the former holder. The hold of a restore stays, because
- * the restore can continue, and the volume may be empty or damaged until then.
+ * Cancels an interrupted rollback, because its snapshot is on the former holder. An interrupted restore is not
+ * cancelled: it can continue on this node, and pods must not use the volume until it has finished.
  */
 async function endRollback(context: NodeContext, { name, volume, record }: Member): Promise<void> {
   const { events, log, nodeName } = context;
@@ -126,8 +130,8 @@ export async function stepDown(context: NodeContext, member: Member): Promise<bo
     if (await context.isInUse(name)) return false;
     const copies = await copiesOf(pool, name);
     const source = copies.find((copy) => copy.name === snapshot);
-    // Keep a snapshot that the new holder probably has, so that it can send an increment. Prefer the second newest,
-    // because the newest may not have arrived.
+    // Keep a snapshot that the new holder probably has too, as the base for an incremental transfer. Prefer the second
+    // newest, because the newest may not have reached that node.
     const common = (source ?? copies.at(-2) ?? copies.at(-1))?.name;
     await pruneBelowData(context, name, common);
     if (kind === "switchover" && from === nodeName && source && !(await pool.hasChangedSince(name, source.name))) {
@@ -140,7 +144,7 @@ export async function stepDown(context: NodeContext, member: Member): Promise<bo
       log.warn("another node has taken over a volume; this node's data is kept", fields);
     }
   } else if (kind === "chosen" && snapshot?.startsWith(snapshotPrefixes.kept)) {
-    // Keep every copy: the user chose older data, so they may be all that is left of the former holder's data.
+    // The user chose older data, so preserve every copy. They may be all that is left of the former holder's data.
     await pruneCopies(context, name, { except: [], replacedAtMs: clock.now(), descendsFrom: () => false });
   }
   await pool.writeEpoch(name, record.epoch);
@@ -155,7 +159,7 @@ export async function markData({ pool, clock }: NodeContext, name: string, epoch
   await pool.writeEpoch(name, epoch);
 }
 
-/** Removes a former standby's copy. Resolves to false if the holder and the standby do not both have the volume yet. */
+/** Removes this former standby's copy. Returns false if the current holder or standby does not have the volume yet. */
 export async function leaveStandby(context: NodeContext, { name, record }: Member): Promise<boolean> {
   const [holder, standby] = await Promise.all(
     [record.holder, record.standby].map((node) => node && readCopyStatus(context, node, name).catch(() => undefined)),

@@ -19,14 +19,16 @@ export class OlderDataError extends Error {}
 export interface ConfirmedRound {
   /** The round's snapshots, one for each volume. Both nodes have them. */
   readonly copies: readonly Copy[];
-  /** The monotonic time at which the volumes were equal to the copies. */
+  /** The monotonic time at which the volumes were last known to match the copies. */
   readonly atMs: number;
 }
 
 interface VolumeState {
   readonly volume: string;
   readonly epoch: number;
+  /** The volume's replication snapshots on this node, oldest first. */
   local: readonly Copy[];
+  /** The snapshots that the volume's data descends from. */
   lineage: Lineage;
   /** The newest copy that both nodes have. */
   parent?: Copy | undefined;
@@ -52,7 +54,7 @@ export class RoundCopier {
     this.#parts = volumes.map((each) => ({ ...each, local: [], lineage: { spans: [] }, rejectedIncrements: 0 }));
   }
 
-  /** Resolves when the standby has a round that was equal to the volumes when this call began. */
+  /** Runs one round. Returns when the standby has every write that was made before this call. */
   async run(isHeld: () => boolean, signal: AbortSignal): Promise<ConfirmedRound> {
     const { clock } = this.#context;
     const parts = this.#parts;
@@ -65,8 +67,8 @@ export class RoundCopier {
     const atMs = clock.monotonicMs();
     let copies = await this.#unchangedCopies();
     const isConfirmed = copies?.every(({ id }, at) => id === parts[at]?.parent?.id) === true;
-    // Do not copy the group while a rollback or restore has a hold on it. They replace its volumes one by one, so the
-    // volumes may not match each other.
+    // Do not copy the group while a rollback or restore is in progress (`isHeld`). Those operations replace the volumes
+    // one by one, so the volumes may be inconsistent with each other.
     const checkNotHeld = () => {
       if (parts.length > 1 && !isConfirmed && isHeld()) throw new Error("a restore or a rollback is in progress");
     };

@@ -8,11 +8,11 @@ import { roundOf } from "./snapshot_names.ts";
 export interface Round {
   /** The snapshot names, one for each volume, in the order of the statuses. */
   readonly snapshots: readonly string[];
-  /** The round has every write that is older than this. It is an upper bound if the node has restarted. */
+  /** The round's age: it contains every write older than this. The age is overestimated if the node has restarted. */
   readonly ageMs: number;
 }
 
-/** The newest round that is complete on a node, given that node's status of each replicated volume of a group. */
+/** Returns the newest round for which a node has every volume's snapshot. `statuses` has one entry per volume. */
 export function newestRound(statuses: readonly Pick<CopyStatus, "copies" | "ageMs">[]): Round | undefined {
   for (const { name } of statuses[0]?.copies.toReversed() ?? []) {
     const round = roundOf(name);

@@ -1,8 +1,8 @@
 /**
  * Runs on the holder, the node that serves a group of replicated volumes. It repeatedly copies snapshots of the group
- * to the standby node (each copy is a "round"), and records the group as Protected or Behind, depending on whether the
- * copy is younger than the class's `maxLoss`. During a switchover it hands the group over to the standby. One sender
- * lasts until the holder changes.
+ * to the standby node (each copy is a "round"). It sets the state in each volume's replica record to Protected while
+ * the copy is younger than the StorageClass's `maxLoss`, and otherwise to Behind. During a switchover (a planned move),
+ * it hands the group over to the standby. A sender exists until the holder or standby changes.
  */
 import { describeError } from "../../../env/log.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
@@ -21,7 +21,10 @@ import { type Change, promoted } from "./promotion.ts";
 import { type ConfirmedRound, OlderDataError, RoundCopier } from "./round_copier.ts";
 import { copiesOf } from "./snapshot_names.ts";
 
-/** The state Behind is written this long before `maxLoss` is reached, so that the lease does not have to expire. */
+/**
+ * How long before `maxLoss` is reached the state is set to Behind. If the write were late, the node would have to let
+ * its fencing lease expire, which freezes the pods.
+ */
 const commitMarginMs = 5000;
 /** The poll interval while a switchover waits for the pods to stop. */
 const stopPollMs = 100;
@@ -38,7 +41,7 @@ const rolesOf = (members: readonly Member[]) =>
 
 export class Sender {
   readonly #context: NodeContext;
-  /** The members at the time the sender started. */
+  /** The group's volumes at the time the sender was created. */
   readonly #members: readonly Member[];
   readonly #standby: string;
   readonly #isHeld: () => boolean;
@@ -53,7 +56,7 @@ export class Sender {
   #reasonWrittenAtMs = Number.NEGATIVE_INFINITY;
   #isBehindCommitted = false;
 
-  /** The members are sorted by name. `isHeld` returns whether one of them has a hold now. */
+  /** `members` must be sorted by name. `isHeld` returns whether a restore or rollback currently blocks one of them. */
   constructor(context: NodeContext, members: readonly Member[], standby: string, isHeld: () => boolean) {
     this.#context = context;
     this.#members = members;
@@ -79,12 +82,12 @@ export class Sender {
     return isProtected(record) && !this.#isBehindCommitted && this.#untilBehindMs() + commitMarginMs <= 0;
   }
 
-  /** Makes the next step begin a round. */
+  /** Makes the next call to `step` start a round immediately. */
   hurry(): void {
     this.#dueAtMs = 0;
   }
 
-  /** Does whatever is due, and resolves to the delay until the next call. */
+  /** Starts a round or updates the records if either is due. Returns the delay until the next call. */
   async step(members: readonly Member[], signal: AbortSignal): Promise<number> {
     const { clock } = this.#context;
     const isSwitching = members.every(({ record }) => record.state === "Switching");
@@ -100,8 +103,8 @@ export class Sender {
   }
 
   /**
-   * The time until the volume must be marked Behind. After a restart the copy's age is unknown, so the first round gets
-   * only one copy interval.
+   * Returns the time until the volumes must be marked Behind. After a restart the copy's age is unknown, so the first
+   * round must complete within one copy interval.
    */
   #untilBehindMs(): number {
     const { confirmed } = this.#copier;
@@ -188,8 +191,8 @@ export class Sender {
     const nowMs = this.#context.clock.now();
     const fieldsOf = ({ group }: ReplicaRecord, { volume }: Member, at: number) => {
       const copy = copies[at];
-      // Record an idle copy only when it nears `maxLoss`. Until then, the time in its name shows that it is recent
-      // enough.
+      // `idleCopy` tells the leader that an old snapshot is still current. Set it only when the snapshot's age nears
+      // `maxLoss`. Before that, the timestamp in its name shows that it is recent enough.
       const isIdle = copy !== undefined && nowMs - copy.takenAtMs > this.#maxLossMs - commitMarginMs;
       return {
         copiedAt: this.#untilStalledMs() > 0 ? undefined : this.#confirmedAt(),
@@ -216,8 +219,9 @@ export class Sender {
   /** Makes the standby the holder and this node the standby, unless anything was written after the last round. */
   async #handOver({ copies }: ConfirmedRound): Promise<void> {
     const { pool, client, clock, log } = this.#context;
-    // The checks below are valid only if the records stay Switching, because no pod can start in that state. The first
-    // record always leaves that state first, so it is enough that the first record is unchanged at the commit.
+    // The checks below are valid only while the records stay in Switching, because no pod can start in that state. The
+    // first record always leaves Switching before the others, so the commit only needs to check that the first record
+    // is unchanged.
     const before = await this.#change((record) => record);
     if (!before?.every(({ record }) => record.state === "Switching") || !(await this.#isUnused())) return;
     const snapshots = copies.map(({ name }) => name);
@@ -232,7 +236,7 @@ export class Sender {
     for (const change of rest) await write(change, ({ epoch }) => epoch < commit.record.epoch);
   }
 
-  /** Records the time of the stalled copy for reports. The volume stays Protected. */
+  /** Records the time of the last successful copy, for status reports. The volumes stay Protected. */
   async #recordStall(): Promise<void> {
     const copiedAt = this.#confirmedAt();
     if (copiedAt === undefined) return;
@@ -249,8 +253,8 @@ export class Sender {
     const isRecorded = ({ record }: Member) =>
       record.state === "Behind" && !record.requested && !isNewlyFull(record) && (record.reason === reason || isRecent);
     if (known?.every(isRecorded)) return;
-    // The oldest local snapshot dates the standby's copy, because it is deleted only after the standby has confirmed a
-    // newer one.
+    // Use the oldest local snapshot's time for the standby's copy, because that snapshot is deleted only after the
+    // standby has confirmed a newer one.
     const [oldest] = await copiesOf(pool, this.#members[0]?.name ?? "").catch(() => []);
     const stored = await this.#change((record) => ({
       ...record,
@@ -268,8 +272,8 @@ export class Sender {
   }
 
   /**
-   * Changes the records in order. It stops, and resolves to undefined, at a record that this sender is no longer
-   * responsible for, or that is part of a promotion.
+   * Applies `change` to each volume's record in order. Stops and returns undefined at the first record that this sender
+   * is no longer responsible for, or that is part of a promotion.
    */
   async #change(change: (record: ReplicaRecord, member: Member, at: number) => ReplicaRecord) {
     const { client, clock, nodeName } = this.#context;

@@ -9,7 +9,7 @@ import { type Pool, type Snapshot, snapshotPrefixes } from "../pool/pool.ts";
 
 export interface Copy extends Snapshot {
   readonly epoch: number;
-  /** When the snapshot was taken, by the holder's clock. */
+  /** When the snapshot was taken, by the clock of the node that took it. */
   readonly takenAtMs: number;
 }
 
@@ -41,7 +41,9 @@ export const keptName = (epoch: number, atMs: number) => `${snapshotPrefixes.kep
 export const keptCopyName = ({ takenAtMs }: Copy) =>
   `${snapshotPrefixes.kept}copy-${timeName(takenAtMs)}.${String(takenAtMs % 1000).padStart(3, "0")}`;
 
-/** Creates the function for `NodeContext.roundTime`. */
+/**
+ * Returns a function that generates round timestamps: the current time, but strictly increasing and after `afterMs`.
+ */
 export function roundTimes(clock: Pick<Clock, "now">): (afterMs: number) => number {
   let lastMs = 0;
   return (afterMs) => {

@@ -1,6 +1,7 @@
 /**
  * Requests a switchover and waits for it. A switchover moves a group of replicated volumes (those that the same pods
- * use) to another server without losing data. The leader and the two nodes do the actual work.
+ * use) to another server without losing data. The leader and the two nodes do the actual work. The "holder" is the node
+ * that serves the volumes, and the "standby" stores their copy. The "epoch" increases when the holder changes.
  */
 import type { Client } from "../../../client/client.ts";
 import { keyOf } from "../../../client/object.ts";
@@ -27,7 +28,7 @@ export interface WaitOptions {
   readonly signal?: AbortSignal | undefined;
   /** Called with a sentence whenever the state changes. */
   readonly onProgress?: ((message: string) => void) | undefined;
-  /** The limit for each state (default: five minutes, and a day for the first copy). */
+  /** The timeout for each replication state (default: five minutes, or a day for the initial copy). */
   readonly timeoutMs?: number | undefined;
 }
 
@@ -43,8 +44,8 @@ function describe({ state, holder, standby, reason, requested }: ReplicaRecord):
 }
 
 /**
- * Waits until the volume has changed nodes after `epoch` and is usable again, and returns its replica record. Throws if
- * `failure` returns a reason, or if a state lasts too long. Giving up does not cancel the request.
+ * Waits until the volume has moved to a later epoch than `epoch` and is usable again, and returns its replica record.
+ * Throws if `failure` returns a reason, or if a state lasts too long. A timeout does not cancel the request.
  */
 export async function waitForNextEpoch(
   { client, clock }: RecordReader,
@@ -98,9 +99,9 @@ async function moveObstacle(
 }
 
 /**
- * Makes `toNode` the holder of the volume and of the other replicated volumes of its group. If it is not the standby,
- * it first becomes the standby and receives a full copy while the pods keep running. Then the pods are deleted, and
- * their controllers re-create them on `toNode`. Resolves to false if it already held all of them.
+ * Makes `toNode` the holder of the volume and of the other replicated volumes in its group. If `toNode` is not the
+ * standby, it first becomes the standby and receives a full copy while the pods keep running. Then the pods are
+ * deleted, and their controllers re-create them on `toNode`. Returns false if all volumes were already there.
  */
 export async function switchOver(
   reader: RecordReader,
@@ -123,7 +124,8 @@ export async function switchOver(
   if (unfit !== undefined) throw new Error(`cannot move volume ${volumeName}: ${unfit}`);
   const others = moving.filter(({ name }) => name !== volumeName).map(titleOf);
   if (others.length > 0) options.onProgress?.(`Also moving ${others.join(", ")}, which the same workload uses`);
-  // The first request moves all volumes of a holder. Later iterations only wait, unless the group was split.
+  // One request moves all of the group's volumes on the same holder. The later iterations only wait, unless the group
+  // is split across nodes.
   for (const member of moving) await moveMember(reader, member, toNode, options);
   return true;
 }

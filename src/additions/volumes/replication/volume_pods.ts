@@ -4,8 +4,8 @@ import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 
 /**
- * The claims of a pod, as "NAMESPACE/NAME". A finished pod counts only while it is terminating: if its node is lost
- * then, the pod stays, and a StatefulSet cannot replace it.
+ * Returns a pod's PVCs as "NAMESPACE/NAME". A finished pod has none, unless it is terminating. Such a pod is included
+ * because it would stay forever if its node were lost, and a StatefulSet could not replace it.
  */
 export function claimKeysOf({ metadata, spec, status }: Observed<Pod>): string[] {
   const hasFinished = status.phase === "Succeeded" || status.phase === "Failed";
@@ -18,8 +18,8 @@ export function claimKeysOf({ metadata, spec, status }: Observed<Pod>): string[]
 }
 
 /**
- * The volume's claim as "NAMESPACE/NAME". Undefined for a released volume, because a new claim of the same name has
- * another volume.
+ * Returns the volume's PVC as "NAMESPACE/NAME". Returns undefined for a Released volume, because a new PVC with the
+ * same name would be bound to a different volume.
  */
 export function claimKeyOf({ spec: { claimRef }, status }: Observed<PersistentVolume>): string | undefined {
   if (claimRef === undefined || status.phase === "Released" || status.phase === "Failed") return undefined;

@@ -16,8 +16,8 @@ const pollMs = 250;
 
 /**
  * Waits until the standby has a round that began after this call. Returns undefined on success or if there is no
- * standby, and otherwise the reason for the failure. Release any holds on the volumes first, because a group is not
- * copied while a restore or rollback holds one of them.
+ * standby, and otherwise the reason for the failure. Release any holds (the annotations that block a volume during a
+ * restore or rollback) first, because a group is not copied while one of its volumes has a hold.
  */
 export async function waitForRound(
   cluster: Pick<VolumeCluster, "client" | "caller" | "clock">,
@@ -31,7 +31,8 @@ export async function waitForRound(
     const record = replicaRecordOf(await client.get(persistentVolumeKind, { name: volume }));
     if (record?.standby === undefined) return undefined;
     const { holder, standby, state, reason } = record;
-    // Ignore a failure, such as from an older Wherry release, because the next regular round works too.
+    // Ask for a round now. Ignore a failure (an older Wherry release lacks this RPC), and wait for the next regular
+    // round.
     if (attempt === 0) await caller.call(holder, startRound, { volume }).catch(() => undefined);
     const elapsedMs = clock.monotonicMs() - startedMs;
     let problem = reason ?? `the volume is ${state}, and the copy is still in progress`;
@@ -52,9 +53,9 @@ export interface ReplacedVolume {
 }
 
 /**
- * Waits until the standby has the data that `operation` has just put into a volume on the node `holder`. Until then, a
- * failover brings the old data back. Throws if that may have happened, and otherwise returns the same as
- * `waitForRound`. Release the operation's holds first.
+ * Waits until the standby has the data that `operation` (a restore or rollback) has just written to a volume on the
+ * node `holder`. Until then, a failover would bring the old data back. Throws if a failover has happened in the
+ * meantime. Otherwise returns the result of `waitForRound`. Release the operation's holds first.
  */
 export async function waitForReplacement(
   cluster: Pick<VolumeCluster, "client" | "caller" | "clock">,
@@ -78,7 +79,7 @@ export async function waitForReplacement(
   throw new StatusError(409, "Conflict", message);
 }
 
-/** `waitForReplacement` for several volumes. Resolves to the warnings for the user. */
+/** Calls `waitForReplacement` for several volumes, and returns the warnings to show to the user. */
 export async function waitForReplacements(
   cluster: Pick<VolumeCluster, "client" | "caller" | "clock">,
   operation: string,

@@ -6,7 +6,7 @@ import { describeProgress } from "./progress.ts";
 
 const day = (number: number, owner = "") => `wherry-2026110${number}T030000Z${owner}.tar.gz.age`;
 
-/** `clusters` has the cluster of each manual backup that the key opens. */
+/** Runs `chooseBackup`. `clusters` maps each decryptable manual backup to the UID of the cluster that wrote it. */
 const choose = (files: string[], clusters: Record<string, string>, clusterUid?: string, at?: string) =>
   chooseBackup(
     { source: "/b", files, atMs: at === undefined ? undefined : Date.parse(at), clusterUid },
@@ -14,7 +14,7 @@ const choose = (files: string[], clusters: Record<string, string>, clusterUid?: 
   );
 const scheduled = (number: number, cluster: string) => day(number, `-${ownerOf(cluster, "", "").cluster}-bbbbbbbb`);
 
-test("a new cluster gets the last backup up to the given time, unless the backups are of several clusters", async () => {
+test("chooses the latest backup up to the given time when creating a new cluster", async () => {
   const files = [day(3), "notes.txt", day(1), scheduled(2, "a")];
   const clusters = { [day(1)]: "a", [day(3)]: "a" };
   expect((await choose(files, clusters)).name).toBe(day(3));
@@ -25,7 +25,7 @@ test("a new cluster gets the last backup up to the given time, unless the backup
   await expect(choose(files, { ...clusters, [day(3)]: "b" })).rejects.toThrow("several clusters");
 });
 
-test("a running cluster gets its own backup, whatever other clusters have written since", async () => {
+test("chooses a running cluster's own backup over newer backups of other clusters", async () => {
   const files = [day(1), day(2), scheduled(3, "b"), day(4), day(5)];
   const clusters = { [day(1)]: "b", [day(2)]: "a", [day(4)]: "b" };
   expect(await choose(files, clusters, "a")).toEqual({
@@ -38,7 +38,7 @@ test("a running cluster gets its own backup, whatever other clusters have writte
   expect((await choose([day(1), day(4)], clusters, "c")).name).toBe(day(4));
 });
 
-test("a node mapping must name a node of the backup, once", () => {
+test("rejects a node mapping that is malformed, unknown or duplicated", () => {
   expect(parseNodeMap(["n1=a", "n2=a"], ["n1", "n2"])).toEqual({ n1: "a", n2: "a" });
   expect(() => parseNodeMap(["n1"], ["n1"])).toThrow("use OLD=NEW");
   expect(() => parseNodeMap(["n9=a"], ["n1"])).toThrow("no node n9 to map. Its nodes are: n1");

@@ -4,16 +4,17 @@ import { rfc3339 } from "../../../env/clock.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import { type BackupName, ownerOf, parseBackupName } from "../../backup/names.ts";
 
-/** Finds out which cluster wrote an archive whose name does not say so. */
+/** Reads an archive to find out which cluster wrote it. Used if the file name does not identify the cluster. */
 export interface ArchiveReader {
-  /** The cluster's UID, or undefined if the archive has another key. */
+  /** Returns the cluster's UID, or undefined if the archive is encrypted with a different key. */
   clusterOf(name: string): Promise<string | undefined>;
 }
 
 export interface BackupChoice {
   readonly name: string;
-  /** Newer archives that were skipped, because they belong to another cluster or are encrypted with another key. */
+  /** Newer archives that were skipped because they belong to another cluster. */
   readonly foreign: readonly string[];
+  /** Newer archives that were skipped because they are encrypted with a different key. */
   readonly locked: readonly string[];
 }
 
@@ -22,16 +23,16 @@ export interface BackupQuery {
   readonly source: string;
   readonly files: readonly string[];
   readonly atMs: number | undefined;
-  /** The cluster that is restored into. Absent if the restore creates the cluster. */
+  /** The UID of the cluster to restore into. Undefined if the restore creates the cluster. */
   readonly clusterUid: string | undefined;
 }
 
-/** Only this many archives are checked for belonging to the same cluster, because reading one can take a second. */
+/** How many archives to read to check that they are all from one cluster. Limited because each can take a second. */
 const maxCompared = 5;
 
 /**
- * Returns the cluster's newest backup that is not newer than `atMs`. If the destination has no backup of this cluster,
- * all backups there must belong to a single other cluster.
+ * Returns the cluster's newest backup that is not newer than `atMs`. If `source` has no backup of this cluster, returns
+ * another cluster's backup, provided that all backups there belong to that one cluster.
  */
 export async function chooseBackup(query: BackupQuery, reader: ArchiveReader): Promise<BackupChoice> {
   const { source, atMs, clusterUid } = query;

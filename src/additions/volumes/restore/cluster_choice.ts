@@ -13,7 +13,7 @@ import type { ClusterPlan, PendingPath, PendingVolume } from "./cluster_plan.ts"
 import type { BackupContents } from "./contents.ts";
 import { displayName } from "./placement.ts";
 
-/** A host path that workloads mount, and that no backup is meant to contain. */
+/** A host path that workloads mount, but that backups intentionally leave out. */
 export interface UnsavedPath {
   readonly path: string;
   readonly node: string | undefined;
@@ -73,7 +73,7 @@ function unsavedPaths(input: InventoryInput, items: readonly Item[], planned: re
 export const titleOf = (pending: PendingVolume | PendingPath): string =>
   "volume" in pending ? `volume ${displayName(pending.volume)}` : pending.title;
 
-/** One line for each volume and path that has data. */
+/** Returns a line for each volume and path that has saved data, with its size, time and backup. */
 export function describeOrigins({ volumes, paths }: Pick<ClusterPlan, "volumes" | "paths">): string[] {
   return [...volumes, ...paths]
     .filter(({ snapshot }) => snapshot !== undefined)
@@ -81,8 +81,8 @@ export function describeOrigins({ volumes, paths }: Pick<ClusterPlan, "volumes" 
 }
 
 /**
- * The paths that cannot be restored, because another node of the backup has the same path and one node replaces both.
- * The node that keeps its name, or else the first one, gets the path.
+ * Returns the host paths that cannot be restored because of a collision: two nodes in the backup have the same path,
+ * and both are restored onto one node. The node that keeps its name wins the path, or else the first node does.
  */
 export function collidingPaths(paths: readonly PendingPath[], successorOf: (node: string) => string): PendingPath[] {
   return [...Map.groupBy(paths, ({ oldNode, path }) => `${successorOf(oldNode)}:${path}`).values()].flatMap((same) => {

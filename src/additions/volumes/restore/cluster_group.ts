@@ -1,7 +1,7 @@
 /**
- * Restores the data of one group after a cluster's store was restored from a backup. A group is the volumes and host
- * paths that the same pods use. Each member has a hold, which keeps pods from using it, until its data is in place. See
- * "A cluster" in DESIGN.md.
+ * Restores the data of one group after a cluster's store was restored from a backup. A "group" is the volumes and host
+ * paths that the same pods use, and each of them is a "member". Every member has a "hold" (a marker that keeps pods
+ * from using it) until its data is in place. See "A cluster" in DESIGN.md.
  */
 import type { Log } from "../../../env/log.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
@@ -45,7 +45,7 @@ import { clusterHoldData, holdPath, mountsPath, needsHold, pathCommand, volumeCo
 
 export interface PendingGroup {
   readonly volumes: readonly PendingVolume[];
-  /** The deepest come first, so that a path is never filled by the snapshot of a path above it. */
+  /** The host paths, deepest first, so that a path is never filled from the snapshot of a parent directory. */
   readonly paths: readonly PendingPath[];
 }
 
@@ -56,40 +56,51 @@ export interface GroupContext extends VolumeCluster {
   readonly signal: AbortSignal;
   /** Returns `wanted`, or the node that replaces it. Throws if that node is not ready. */
   readyNode(wanted: string): Promise<string>;
-  /** Records durably that the item's data is about to be put in place, so data that is found later is the backup's. */
+  /**
+   * Records durably that the item's restore is about to be committed on `node`. After a crash, data found there is then
+   * known to come from the backup.
+   */
   begin(item: string, node: string): Promise<void>;
   begunOn(item: string): string | undefined;
   hasBegun(item: string): boolean;
 }
 
-/** Thrown for a problem that only a user can resolve. The step is retried, so that it continues once they have. */
+/**
+ * Thrown for a problem that only a user can resolve. The step is retried, so it continues once the problem is fixed.
+ */
 export class NeedsDecision extends Error {}
 
 /** Thrown if the step has to wait for a node to become ready or for a pod to stop. */
 export class NotYet extends Error {}
 
-/** A volume or a path that the cluster restore is still responsible for, on the group's node. */
+/** A volume or host path that the cluster restore has yet to finish, as seen on the node chosen for its group. */
 interface Member {
   readonly pending: PendingVolume | PendingPath;
   /** The volume as it will be on the group's node. Absent for a path. */
   readonly volume?: Volume;
-  /** True if the node has data, or has survived with the empty directory of an item that no backup has. */
+  /**
+   * True if the node already has data for the member. An empty directory also counts, if the member is in no backup and
+   * its original node survived.
+   */
   readonly hasData: boolean;
   /** Updates the API objects to describe the data that the node already has. The member keeps its hold. */
   adopt(): Promise<void>;
   stage(source: { repository: Repository; snapshot: Snapshot }, listener: RestoreListener): Promise<StagedMember>;
-  /** Explains why the member stays held, or releases it if its pods cannot start without its data anyway. */
+  /**
+   * Handles a member that has no data. Records the reason in its hold, or releases the hold if the member's pods cannot
+   * start without the data anyway.
+   */
   leaveWithoutData(): Promise<void>;
   release(): Promise<void>;
-  /** The command with which the user releases it. */
+  /** The command that a user can run to release the member's hold. */
   readonly releaseCommand: string;
 }
 
 const logProgressEveryMs = 10_000;
 
 /**
- * Whether the hold belongs to the cluster restore. A user's restore that takes it over adds a `runId`, or replaces its
- * `data`.
+ * Whether the hold still belongs to the cluster restore. If a user's restore command takes over the hold, it adds a
+ * `runId` or replaces `data`.
  */
 const isClusterRestoreHold = (hold: VolumeHold | undefined): boolean =>
   hold?.data?.scope === clusterHoldData.scope && hold.data.runId === undefined;
@@ -108,8 +119,8 @@ export function groupsIn({ volumes, paths }: ClusterPlan): PendingGroup[] {
 }
 
 /**
- * Returns the node that the group was on. Paths and local volumes decide it, because a replicated volume can be on any
- * node.
+ * Returns the node that the group was on at backup time. Host paths and local volumes take precedence over replicated
+ * volumes, which can be on any node.
  */
 function oldNodeOf({ volumes, paths }: PendingGroup): string {
   return [...paths, ...volumes.filter(({ volume }) => !isReplicated(volume)), ...volumes][0]?.oldNode ?? "";
@@ -149,12 +160,12 @@ export async function bringBackGroup(context: GroupContext, group: PendingGroup)
 
   const kept = members.filter(isKept);
   const restored = members.filter((member) => !isKept(member) && member.pending.snapshot !== undefined);
-  // Also check on a host that looks new, because an uninstall leaves nothing but the volumes' data.
+  // Run this check even on a host that appears to be new, because an uninstall removes everything except volume data.
   await checkLaterDirectories(context, members, nodeName);
   for (const member of kept) await member.adopt();
   rejectIfMixed(kept, restored, nodeName);
   if (nodeName !== home) {
-    // Stop the restored pods, because they are assigned to the node that the data has left.
+    // Delete the pods from the backup, because they are assigned to a node that no longer has the data.
     const held = volumes.map(({ current }) => ({ volumeName: current.metadata.name, nodeName: undefined }));
     await stopGroupPods(context, held, { force: true, signal: context.signal });
   }
@@ -179,15 +190,15 @@ export async function bringBackGroup(context: GroupContext, group: PendingGroup)
     .map(({ pending }) => titleOf(pending));
 }
 
-/** The node that an interrupted step has begun to put the group's volumes on, unless that node was deleted. */
+/** Returns the node on which an interrupted attempt started restoring the group, unless that node was deleted. */
 async function begunNode(context: GroupContext, { volumes, paths }: PendingGroup): Promise<string | undefined> {
   const name = paths.length > 0 ? undefined : volumes.map((each) => context.begunOn(keyOf(each))).find(Boolean);
   return name && (await find(context.client, nodeKind, { name })) ? context.readyNode(name) : undefined;
 }
 
 /**
- * Returns `home`, or another node if the workloads can run only there. In that case it throws if the user explicitly
- * chose `home`.
+ * Chooses the node to restore to: `home`, or another node if the workloads cannot run on `home`. Throws instead of
+ * choosing another node if the user selected `home` with --map-node.
  */
 async function chooseNode(context: GroupContext, group: PendingGroup, members: readonly Member[], home: string) {
   const { plan, log } = context;
@@ -197,7 +208,8 @@ async function chooseNode(context: GroupContext, group: PendingGroup, members: r
   const { reason, awaited, fitting } = misplacement;
   if (awaited !== undefined) throw new NotYet(`${reason}, and node ${awaited} may be about to become ready`);
   const items = pending.map(titleOf).join(", ");
-  // Paths cannot go to another node. Neither can a volume without a backup, whose data may still turn up on its node.
+  // Host paths cannot move to another node. Neither can a volume without a backup, because its data may still be found
+  // on its original node.
   const isTied = group.paths.length > 0 || pending.some(({ snapshot }) => snapshot === undefined);
   if (fitting === undefined || isTied) {
     const problem = `${reason}. ${fitting === undefined ? fitsNowhere : "The data belongs to that node, so fix that"}`;
@@ -216,7 +228,7 @@ async function chooseNode(context: GroupContext, group: PendingGroup, members: r
 }
 
 /**
- * Throws if a node has the data of a later claim with the same name, so that no pod starts on the backup's older data.
+ * Throws if a PVC was re-created after the backup and a node has its newer data, so that no pod starts on older data.
  */
 async function checkLaterDirectories(context: GroupContext, members: readonly Member[], nodeName: string) {
   const problems: string[] = [];
@@ -242,7 +254,10 @@ async function checkLaterDirectories(context: GroupContext, members: readonly Me
   if (problems.length > 0) throw new NeedsDecision(problems.join(". "));
 }
 
-/** The restore does not wait for data in the trash, because the user has deleted, replaced or moved that data. */
+/**
+ * Logs a warning if the trash has newer data for the member. This does not block the restore, because the user chose to
+ * delete, replace or move that data.
+ */
 async function warnAboutTrashedData(context: GroupContext, pending: Member["pending"]): Promise<void> {
   const entries = "volume" in pending ? await findTrashedData(context, pending) : [];
   if (entries.length === 0) return;
@@ -255,7 +270,7 @@ async function warnAboutTrashedData(context: GroupContext, pending: Member["pend
   );
 }
 
-/** True if no backup has the item, and it stays on a node that has survived. */
+/** Whether the item is in no backup, and stays on its original node, whose host survived. */
 const isUnsavedSurvivor = ({ snapshot, oldNode }: Member["pending"], { isSameHost }: Takeover, nodeName: string) =>
   snapshot === undefined && isSameHost && nodeName === oldNode;
 
@@ -264,7 +279,7 @@ const isUnsavedSurvivor = ({ snapshot, oldNode }: Member["pending"], { isSameHos
  * its data until the kubelet has stopped it.
  */
 async function checkNoOrphans({ caller, signal }: GroupContext, nodeName: string): Promise<void> {
-  // The path does not matter, because orphaned pods are reported for any path. A node that runs an older Wherry release
+  // The path is arbitrary, because the RPC reports orphaned pods for any path. A node that runs an older Wherry release
   // responds with 501.
   const use = await caller.call(nodeName, hostPathUse, { path: "/dev/null" }, { signal }).catch((error: unknown) => {
     if (!(error instanceof StatusError && error.code === 501)) throw error;
@@ -274,8 +289,8 @@ async function checkNoOrphans({ caller, signal }: GroupContext, nodeName: string
 }
 
 /**
- * Puts holds on this server for the host paths of a deleted node. Returns the paths of the groups that cannot move
- * here.
+ * Takes over the host paths of a deleted node by putting holds on them on this server. Returns the paths of the groups
+ * that cannot move to this server.
  */
 export async function claimPathsOf(context: GroupContext, groups: readonly PendingGroup[], deleted: string) {
   const { takeover } = context;
@@ -303,8 +318,8 @@ export async function explainGroup(context: GroupContext, group: PendingGroup, p
 }
 
 /**
- * The group's volumes that still need work. It leaves out those that the user has deleted, restored or adopted, and
- * those with nothing to wait for.
+ * Returns the group's volumes that still need to be restored. Omits volumes that have no hold from the cluster restore,
+ * such as those that the user has since deleted, restored or adopted.
  */
 async function pendingVolumes({ client, takeover }: GroupContext, group: PendingGroup, successor: string) {
   const found: { readonly pending: PendingVolume; readonly current: Volume }[] = [];
@@ -312,7 +327,7 @@ async function pendingVolumes({ client, takeover }: GroupContext, group: Pending
     const current = await find(client, persistentVolumeKind, { name: pending.volume.metadata.name });
     if (current === undefined) continue;
     const hold = holdOf(current);
-    // A directory that has no backup may have come along to a node with another name.
+    // A volume without a backup needs no hold, but its directory may exist on a node that was renamed.
     const mayHaveMoved =
       !needsHold(pending, takeover) &&
       !isReplicated(current) &&
@@ -335,8 +350,9 @@ async function pendingPaths({ client, takeover }: GroupContext, { paths }: Pendi
 }
 
 /**
- * If the group goes to this server because its own node was given up, holds its paths here and ties its workloads to
- * this server. Resolves to false, and leaves the group's volumes held, if a path belongs to another node's workload.
+ * If the group moves to this server because its original node was deleted, puts holds on its host paths here and pins
+ * its workloads to this server. Returns false, and leaves the group's volumes held, if one of the paths is already used
+ * by a workload from another node.
  */
 async function claimPaths(
   context: GroupContext,
@@ -424,7 +440,7 @@ async function pathMember(context: GroupContext, pending: PendingPath, nodeName:
   const { contains, exists } = await caller
     .call(nodeName, inspectHostPath, scope, { signal })
     .catch((error: unknown) => {
-      // Nothing would be written, so it does not matter if the node refuses the path or runs an older Wherry release.
+      // Ignore a rejected path (403) or an older Wherry release (501) if nothing would be written to the path anyway.
       if (!(isSurvivor && error instanceof StatusError && [403, 501].includes(error.code))) throw error;
       return { contains: "nothing", exists: true };
     });
@@ -509,8 +525,8 @@ async function volumeMember(context: GroupContext, pending: PendingVolume, curre
 }
 
 /**
- * Throws if a user's command has taken over the hold during staging, which can take hours. Pods may have written newer
- * data since.
+ * Throws if a user's command took over the hold while the data was being downloaded, which can take hours. Pods may
+ * have written newer data since then.
  */
 async function requireClusterRestoreHold(
   hold: Promise<VolumeHold | undefined>,
@@ -520,7 +536,9 @@ async function requireClusterRestoreHold(
   throw new NeedsDecision(`${titleOf(pending)} was released or restored by another command`);
 }
 
-/** Marks the volume as Conflict, because only a user can decide between the pool's copy and the backup. */
+/**
+ * Sets a replicated volume's state to Conflict, because only a user can choose between the node's copy and the backup.
+ */
 async function markConflict({ client, clock }: VolumeCluster, name: string, nodeName: string): Promise<void> {
   const reason = `the cluster was restored from a backup, and the pool of node ${nodeName} has another copy`;
   await changeVolume(client, name, (latest) => {

@@ -1,6 +1,6 @@
 /**
- * Uses the scheduler to decide on which node a cluster restore may put a group of volumes (those that the same pods
- * use) when no node has their data.
+ * Chooses the node for a group of volumes (those that the same pods use) during a cluster restore, if no node has their
+ * data yet. It runs the scheduler's checks to find out where the pods could run.
  */
 
 import { nodeKind, type Taint } from "../../../kinds/core/node.ts";
@@ -15,20 +15,23 @@ import { readInventoryInput } from "../groups/read_inventory.ts";
 import type { PendingPath, PendingVolume } from "./cluster_plan.ts";
 import { readyNodes } from "./group_node.ts";
 
+/** Describes why a group's workloads cannot run on the intended node, and what the alternatives are. */
 export interface Misplacement {
   /** Why the workloads cannot run on the node. */
   readonly reason: string;
-  /** A node that may be about to join again, and whose return could change the result. */
+  /** A node that may be about to rejoin the cluster. Its return could change the result. */
   readonly awaited: string | undefined;
-  /** A ready node that they can run on. */
+  /** Another ready node on which the workloads can run. */
   readonly fitting: string | undefined;
 }
 
 const startupTaint = /^node\.kubernetes\.io\/(not-ready|unreachable)$/;
-/** The first start marks the other nodes unreachable. Those that have survived are back within this time. */
+/** How long surviving nodes may take to rejoin. The first start after a restore marks all other nodes unreachable. */
 const rejoinMs = 120_000;
 
-/** Undefined if the workloads that use the members could run on `home`. */
+/**
+ * Checks whether the workloads that use these volumes and paths can run on the node `home`. Returns undefined if so.
+ */
 export async function findMisplacement(
   cluster: VolumeCluster,
   members: readonly (PendingVolume | PendingPath)[],

@@ -21,9 +21,11 @@ const Manifests = z.array(z.record(z.string(), z.unknown()));
  */
 const Pending = z.object({
   oldNode: z.string(),
-  /** The ID of its group: the volumes and paths that the same pods use. */
+  /** The ID of the item's group: the volumes and paths that the same pods use. */
   group: z.string().optional(),
-  /** Absent if no backup has data for it. `missing` then says why. */
+  /**
+   * The restic snapshot to restore. Absent if no backup has the item's data, in which case `missing` gives the reason.
+   */
   snapshot: Snapshot.optional(),
   missing: z.string().optional(),
   /** The archive that the snapshot belongs to, its time, and the size of the data. */
@@ -33,18 +35,20 @@ const Pending = z.object({
   warnings: z.array(z.string()).readonly(),
 });
 
-/** `volume` is as it was in the backup. */
+/** A volume that remains to be restored. `volume` is the PersistentVolume from the backup. */
 const PendingVolume = Pending.extend({ volume: TrashEntry.shape.volume });
 export type PendingVolume = z.infer<typeof PendingVolume>;
 
-/** A bind mount or a host path. `id` and `title` are the inventory's. */
+/**
+ * A bind mount or host path that remains to be restored. `id` and `title` come from the inventory of backed-up data.
+ */
 const PendingPath = Pending.extend({
   id: z.string(),
   title: z.string(),
   namespace: z.string(),
   path: z.string(),
   excludes: z.array(z.string()).readonly(),
-  /** Other host paths inside this one. */
+  /** Other host paths inside this one, which the restore must leave unchanged. */
   keep: z.array(z.string()).readonly(),
 });
 export type PendingPath = z.infer<typeof PendingPath>;
@@ -62,13 +66,13 @@ export const ClusterPlan = z.object({
   /** The path or URL of the archive. */
   source: z.string(),
   repository: Repository.optional(),
-  /** The user's `--map-node`. */
+  /** The user's `--map-node` values: the new node name for each old node name. */
   nodeMap: Texts,
   volumes: z.array(PendingVolume),
   paths: z.array(PendingPath).default([]),
-  /** The volumes (by name) and paths (by ID) whose data has begun to be put in place. */
+  /** The volumes (by name) and paths (by ID) whose restored data has started to be moved into place. */
   begun: z.array(z.string()).default([]),
-  /** The node of each item in `begun`, so that a repeated step does not split a group. */
+  /** The node of each item in `begun`, so that a retry restores the rest of the item's group on the same node. */
   begunOn: Texts.optional(),
   /** The titles of the items that the restore has left without data. */
   unrestored: z.array(z.string()).optional(),
@@ -76,23 +80,23 @@ export const ClusterPlan = z.object({
   /** Which nodes of the backup this server replaces. It is decided at the first start, before anything is changed. */
   takeover: z
     .object({
-      /** The server's own name, and whether its host was this node before the restore. */
+      /** This server's node name. `isSameHost` is true if this host was already that node before the restore. */
       nodeName: z.string(),
       isSameHost: z.boolean(),
       /** Maps every node of the backup to the node that takes its place. */
       nodeMap: Texts,
-      /** Labels of replaced nodes, by the node that still has to get them. */
+      /** The labels of replaced nodes that still have to be applied, by the name of the replacement node. */
       labels: z.record(z.string(), Texts),
-      /** Manifests of the pods of replaced nodes that no controller re-creates. */
+      /** The manifests of pods that ran on replaced nodes and have no controller to re-create them. */
       pods: Manifests,
       /**
-       * The labels and controller-less pods of each node that is expected back. This server gets them if the node is
-       * deleted.
+       * The labels and controller-less pods of each node that is expected to rejoin. If the user deletes such a node
+       * instead, this server takes them over.
        */
       expected: z.record(z.string(), ExpectedNode).default({}),
-      /** The workloads that name a replaced node. */
+      /** The workloads that select a replaced node by name, and must be updated to select its replacement. */
       repins: z.array(Repin).default([]),
-      /** The IDs of the paths that are not restored, because the successor gets the same path of another node. */
+      /** The IDs of the paths that are not restored, because two old nodes with the same path map to one new node. */
       collisions: z.array(z.string()).default([]),
       isApplied: z.boolean(),
     })

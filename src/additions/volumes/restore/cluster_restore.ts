@@ -24,21 +24,26 @@ import { addLabels, replaceDeletedNode } from "./takeover.ts";
 
 export interface ClusterRestoreOptions extends VolumeCluster {
   readonly log: Log;
-  /** Stores what remains to be done, durably. */
+  /** Durably stores the part of the plan that remains to be done. */
   readonly save: (plan: ClusterPlan) => Promise<void>;
 }
 
 const firstRetryMs = 1000;
 const longestRetryMs = 60_000;
-/** Failed steps back off further than waiting ones, because a step may read for hours before it fails. */
+/**
+ * The maximum backoff after a failure. It is longer than for a waiting step, because a step may download data for hours
+ * before it fails.
+ */
 const longestFailureRetryMs = 900_000;
 
 interface Step {
+  /** The log fields that identify the step. */
   readonly subject: Readonly<Record<string, string>>;
-  /** The node that later steps must wait for if this one cannot reach it. */
+  /** The node that the step runs on. If it is unreachable, later steps on that node wait too. */
   readonly node?: string;
-  /** May resolve to the titles of the items that it leaves without data. */
+  /** Runs the step. May return the display names of the volumes and paths that were left without data. */
   run(): Promise<readonly string[] | undefined>;
+  /** Returns the plan with this step removed. */
   without(plan: ClusterPlan): ClusterPlan;
   explain?(problem: string): Promise<void>;
   problem?: string;
@@ -65,7 +70,8 @@ export async function completeClusterRestore(
       const name = await readyNode(context, wanted);
       const { [wanted]: deleted, ...expected } = plan.takeover?.expected ?? {};
       if (name === wanted || deleted === undefined) return name;
-      // Put holds on the host paths first, because the workloads may start on this node afterwards.
+      // Put holds on the host paths first, because the deleted node's workloads can start on this node once it is
+      // replaced.
       await replaceDeletedNode(context, takeover, wanted, await claimPathsOf(context, groupsIn(plan), wanted));
       plan = { ...plan, takeover: { ...takeover, ...plan.takeover, expected } };
       await save(plan);
@@ -115,7 +121,10 @@ export async function completeClusterRestore(
 
 interface Context extends GroupContext {
   readonly plan: ClusterPlan;
-  /** Nodes that were not ready earlier in this pass. They are skipped until the next, so their steps stay in order. */
+  /**
+   * The nodes that were not ready earlier in this pass over the steps. They are skipped until the next pass, so that
+   * each node's steps run in order.
+   */
   readonly absent: Set<string>;
 }
 

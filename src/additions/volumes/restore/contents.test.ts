@@ -32,7 +32,7 @@ const [alone, pair] = [itemsOf(["data"]), itemsOf(["data", "wal"])];
 const idsOf = (contents: BackupContents, items = pair) =>
   [...contents.group(items).chosen.values()].map(({ snapshot }) => snapshot.id);
 
-test("an older or inconsistent snapshot comes with a warning, and a later one is never used", () => {
+test("warns if the chosen snapshot is older than the backup or is inconsistent", () => {
   const snapshots = [
     volumeSnapshot("data", 2),
     volumeSnapshot("data", 4, "inconsistent"),
@@ -51,7 +51,7 @@ test("an older or inconsistent snapshot comes with a warning, and a later one is
   ]);
 });
 
-test("the volumes of a group are restored from one backup, in which they were saved at the same instant", () => {
+test("restores volumes that are used together from a backup that saved them at the same instant", () => {
   const snapshots = [
     volumeSnapshot("data", 1),
     volumeSnapshot("wal", 1),
@@ -65,7 +65,7 @@ test("the volumes of a group are restored from one backup, in which they were sa
   expect(apart.group(pair).missing.get("claim/shop/data")?.reason).toContain(day(1));
 });
 
-test("a manifest overrides the tags, and a damaged one is an error only if its backup is needed", () => {
+test("a backup's manifest takes precedence over snapshot tags, and is checked only if needed", () => {
   const snapshots = [volumeSnapshot("data", 1), volumeSnapshot("data", 2)];
   const failed = { items: [{ id: "claim/shop/data", gap: { cause: "failed", reason: "full" } }] } as never;
   expect(idsOf(contentsOf(2, snapshots, new Map([[day(2), failed]])), alone)).toEqual(["data1f"]);
@@ -74,7 +74,7 @@ test("a manifest overrides the tags, and a damaged one is an error only if its b
   expect(() => idsOf(contentsOf(2, snapshots.slice(0, 1), damaged), alone)).toThrow("damaged");
 });
 
-test("a claim gets no data of another claim, of an earlier namespace, or from before it was excluded", () => {
+test("ignores snapshots from another PVC, an earlier namespace, or before the PVC was excluded", () => {
   expect(idsOf(contentsOf(2, [volumeSnapshot("data", 1, "frozen", { claim: "bank/data" })]), alone)).toEqual([]);
   const earlier = [volumeSnapshot("data", 1, "frozen", { volume: "pv-deleted" })];
   expect(idsOf(contentsOf(2, earlier), alone)).toEqual(["data1f"]);
@@ -83,7 +83,7 @@ test("a claim gets no data of another claim, of an earlier namespace, or from be
   expect(idsOf(contentsOf(2, [volumeSnapshot("data", 1)]), excluded)).toEqual([]);
 });
 
-test("a missing image comes from an earlier backup only if it is in use, and a dump only for the same workload", () => {
+test("falls back to earlier backups for images that are in use and for dumps of the same workload", () => {
   const image = (id: string, number: number, name: string) =>
     snapshot(id, { kind: "image", backup: day(number), node: "n1", image: name, imageId: id });
   const dump = snapshot("d", { kind: "dump", backup: day(1), node: "n1", pod: "shop/db-a", item: "dump/shop/db" });
@@ -99,7 +99,7 @@ test("a missing image comes from an earlier backup only if it is in use, and a d
   expect(contents.dump("shop/db-b")).toBeUndefined();
 });
 
-test("an image volume is matched by its service and path, and a new replica never takes over from a live one", () => {
+test("matches a volume for an image's VOLUME path by service and path, without displacing a live one", () => {
   const imageVolumes = (slots: Readonly<Record<string, string>>) => {
     const record = { namespace: "shop", project: "p", service: "db", path: "/state", node: "n1", dockerVolume: "v" };
     const claims = Object.keys(slots).map((name) => claim(name));

@@ -24,32 +24,35 @@ export interface Origin {
 
 export interface ChosenSnapshot extends Origin {
   readonly snapshot: LabelledSnapshot;
-  /** Patterns of the files that the snapshot lacks. */
+  /** The exclude patterns of the files that the snapshot omits. */
   readonly excludes: readonly string[];
-  /** Why the data may not be what the user expects. The caller must show these. */
+  /** Reasons why the data may not be what the user expects. The caller must show them. */
   readonly warnings: readonly string[];
   /** True if the manifest says that the snapshot has no bytes. */
   readonly isEmpty?: boolean | undefined;
 }
 
-/** A group, as an earlier backup's manifest lists it. */
+/** The volumes and paths that were used together according to an earlier backup's manifest. */
 export interface FormerGroup {
   readonly backup: string;
   readonly members: readonly ManifestItem[];
 }
 
 export interface MissingData {
-  /** Completes "It has no data because ...". It names a backup that has the data, if there is one. */
+  /**
+   * The end of the sentence "It has no data because ...". It mentions another backup that has the data, if there is
+   * one.
+   */
   readonly reason: string;
   /** True if backups were not meant to contain the item. */
   readonly isIntended: boolean;
-  /** True if the reason names a backup. */
+  /** True if another backup has the data. */
   readonly isElsewhere: boolean;
 }
 
-/** The choice for a group of items that the same pods use. Every item is in one of the two maps, by its ID. */
+/** The snapshots chosen for a group of items that the same pods use. Each item's ID is a key in one of the two maps. */
 export interface GroupChoice {
-  /** All of these are from one backup. */
+  /** The items that have data. All snapshots are from the same backup. */
   readonly chosen: ReadonlyMap<string, ChosenSnapshot>;
   readonly missing: ReadonlyMap<string, MissingData>;
 }
@@ -57,7 +60,7 @@ export interface GroupChoice {
 export interface SavedImage {
   readonly snapshot: Snapshot;
   readonly image: string;
-  /** The node that saved it. */
+  /** The node that saved the image. */
   readonly node: string;
 }
 
@@ -86,7 +89,7 @@ export const lostKeyFileError = (path: string): BackupError =>
 export class BackupContents {
   readonly #backup: string;
   readonly #manifests: Manifests;
-  /** Newest first. */
+  /** The snapshots of this backup and of earlier backups, newest first. */
   readonly #saved: readonly SavedSnapshot[];
   readonly #namespaces: InventoryInput["namespaces"];
 
@@ -127,8 +130,8 @@ export class BackupContents {
   group(items: readonly Item[]): GroupChoice {
     const copies = new Map(items.map((item) => [item, this.#saved.filter((saved) => this.#isUsable(item, saved))]));
     const inBackup = (backup: string) => [...copies.values()].flatMap((all) => all.find(isFromBackup(backup)) ?? []);
-    // Prefer the backup with the most members. Consistency breaks ties only for several volumes, because a recent
-    // inconsistent copy of a single volume is more useful than an old one.
+    // Prefer the backup that has the most items. Use consistency as a tie-breaker only for several volumes, because for
+    // a single volume a recent inconsistent copy is more useful than an old consistent one.
     const score = (members: readonly SavedSnapshot[]) =>
       members.length * 2 + Number(members.length > 1 && members.every(isGood));
     const backups = [...new Set(this.#saved.map(({ backup }) => backup))];
@@ -144,8 +147,8 @@ export class BackupContents {
   }
 
   /**
-   * Returns this backup's images. For an image that it lacks but `isUsed` accepts, it returns the newest copy from an
-   * earlier backup.
+   * Returns this backup's images. If an image is missing from this backup but `isUsed` accepts it, returns the newest
+   * copy from an earlier backup.
    */
   images(isUsed: (image: string) => boolean): (SavedImage & Origin)[] {
     const images = this.#saved.flatMap(({ snapshot: { label, ...snapshot }, backup, time }) =>
@@ -157,7 +160,10 @@ export class BackupContents {
     });
   }
 
-  /** The newest dump of the pod "NAMESPACE/NAME". An earlier pod of the same workload counts if `itemId` is given. */
+  /**
+   * Returns the newest database dump of the pod "NAMESPACE/NAME". If `itemId` is given, also accepts an earlier
+   * backup's dump of another pod of the same workload.
+   */
   dump(pod: string, itemId?: string): ChosenSnapshot | undefined {
     const saved = this.#saved.find(
       ({ snapshot: { label }, backup }) =>
@@ -196,7 +202,9 @@ export class BackupContents {
     return [...Map.groupBy(all, ({ path }) => path).values()].flatMap((copies) => copies.slice(0, 1));
   }
 
-  /** The group that a volume without a workload was in when it was last used. Undefined if it was alone. */
+  /**
+   * For a volume that no workload uses now, returns the group that it was last used in. Undefined if it was used alone.
+   */
   formerGroupOf(item: Item): FormerGroup | undefined {
     if (item.claim === undefined || item.workloads.length > 0) return undefined;
     for (const { backup, time, entry } of this.#saved) {
@@ -236,8 +244,8 @@ export class BackupContents {
   }
 
   /**
-   * Why this backup was not meant to contain the item, or undefined if it was. Older data never replaces an item that
-   * was left out.
+   * Returns why this backup intentionally omits the item, or undefined if it does not. Such an item is never restored
+   * from an older backup.
    */
   #whyLeftOut({ id, coverage }: Item): string | undefined {
     if (coverage.action !== "save" && coverage.action !== "invalid") return coverage.reason;
@@ -305,8 +313,8 @@ const isFromBackup = (name: string) => (each: Origin) => each.backup === name;
 const olderData = (backup: string) => `this backup does not have its data, so the older data of ${backup} is used`;
 
 /**
- * Whether the snapshot is of this volume and this claim. If the volume was bound to another claim then, the snapshot
- * has that claim's data.
+ * Whether the snapshot was taken of this volume while it was bound to the same PVC. If it was bound to another PVC at
+ * the time, the snapshot contains that PVC's data.
  */
 function isSameVolume({ volume }: Item, { snapshot: { label } }: SavedSnapshot): boolean {
   if (label.kind !== "volume" || label.volume !== volume?.metadata.name) return false;
@@ -320,8 +328,8 @@ function hasSameId({ id, kind }: Item, { snapshot: { label } }: SavedSnapshot): 
 }
 
 /**
- * Returns a function that tells whether any `image` field of the objects names an image. The objects are read on first
- * use.
+ * Returns a predicate that tests whether any `image` field in the objects refers to a given image. The objects are read
+ * on the first call.
  */
 export function imageFilter(objects: () => unknown): (image: string) => boolean {
   let names: Set<string> | undefined;

@@ -5,7 +5,7 @@ import type { VolumeCluster } from "../cluster.ts";
 import type { Manifests } from "./contents.ts";
 import type { RestoreProgress } from "./operations.ts";
 
-/** The dependencies of a restore into a running cluster. The CLI reports to a terminal, and a server to the console. */
+/** The dependencies of a restore into a running cluster. Output goes to a terminal, or to the web console. */
 export interface RestoreContext extends VolumeCluster {
   readonly random: Random;
   print(line: string): Promise<void>;
@@ -19,15 +19,18 @@ export interface RestoreSource {
   /** The archive's path or URL. */
   readonly path: string;
   readonly backup: Backup;
-  /** Undefined if neither this backup nor an earlier one has volume data, or if the user declined it. */
+  /**
+   * The restic repository. Undefined if no backup up to this one has volume data, or if the user chose to skip the
+   * data.
+   */
   readonly repository: Repository | undefined;
   /** The lists of saved data for this backup and the earlier ones. Backups made by older Wherry releases have none. */
   readonly manifests?: Manifests | undefined;
   /**
-   * True if the backup has no key file (the encrypted repository password). That is an error if it turns out to have
-   * volume data.
+   * True if the backup has no key file (the encrypted repository password). This is an error if the backup has volume
+   * data.
    */
   readonly lacksKeyFile?: boolean | undefined;
-  /** True if the user asked for the password in the archive to stand in for the key file. */
+  /** True if the user asked to use the password stored in the archive instead of the key file. */
   readonly isKeyRecovered?: boolean | undefined;
 }

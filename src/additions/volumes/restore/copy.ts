@@ -8,7 +8,7 @@ import { isRecord } from "../../../lib/record.ts";
 import { type AnyRecord, type RestorableObject, withoutAllocatedAddresses } from "../../backup/restored_objects.ts";
 import { podSpecsOf, withPodSpecs } from "./pod_specs.ts";
 
-/** Moves an object to another namespace. References to the old one are changed only in role bindings. */
+/** Moves an object from the namespace `from` to `to`. References to `from` are updated only in RoleBinding subjects. */
 export function inNamespace({ plural, object }: RestorableObject, from: string, to: string): RestorableObject {
   if (from === to) return { plural, object };
   const metadata = isRecord(object.metadata) ? object.metadata : {};
@@ -26,7 +26,10 @@ export function inNamespace({ plural, object }: RestorableObject, from: string, 
   return { plural, object: { ...moved, subjects } };
 }
 
-/** Volume sources that belong to the pod or its namespace. A copy's claim never binds to the original's volume. */
+/**
+ * The keys of pod volumes that are private to the pod or its namespace. PVCs are included, because a copied PVC never
+ * binds to the original's volume.
+ */
 const ownSources = new Set([
   ...["name", "configMap", "secret", "downwardAPI", "projected", "image", "gitRepo"],
   ...["emptyDir", "ephemeral", "persistentVolumeClaim"],
@@ -34,7 +37,7 @@ const ownSources = new Set([
 /** Host paths that hold no workload data, although many Compose files mount them without ":ro". */
 const statelessPaths = /^\/etc\/(localtime|timezone)$|\.sock$/;
 
-/** The storage that the pod can write to, and that is the same in every namespace. */
+/** Lists the pod's writable storage that is not namespaced, and that a copy would therefore share with the original. */
 function sharedStorage({ volumes, containers, initContainers }: PodSpec): string[] {
   const mounts = [...containers, ...(initContainers ?? [])].flatMap((container) => container?.volumeMounts ?? []);
   return (Array.isArray(volumes) ? volumes : []).flatMap((volume) => {
@@ -72,7 +75,7 @@ function stopped({
 export interface CopiedObject {
   /** Undefined if the object cannot be created without starting a pod. */
   readonly copy: RestorableObject | undefined;
-  /** Completes a sentence that starts with the object's name. */
+  /** A warning to print after the object's name, such as "is scaled to zero, because ...". */
   readonly warning?: string;
 }
 

@@ -3,7 +3,7 @@ export interface RestoreFiles {
   kindOf(path: string): Promise<"directory" | "symlink" | "other" | undefined>;
   /** Lists a directory. Returns an empty list if it does not exist. */
   list(directory: string): Promise<readonly string[]>;
-  /** The path with every symbolic link resolved. The parts that do not exist are kept. */
+  /** Returns the path with every symbolic link resolved. Components that do not exist are left unchanged. */
   resolve(path: string): Promise<string>;
   isMountPoint(path: string): Promise<boolean>;
   /** The mount points at `path` and below. */
@@ -15,18 +15,22 @@ export interface RestoreFiles {
   /** Renames a path atomically and durably. */
   rename(from: string, to: string): Promise<void>;
   /**
-   * Like `rename`, but copies if it must, as into a project quota or another subvolume. It is not atomic or durable.
+   * Like `rename`, but falls back to copying, for example across project quotas or btrfs subvolumes. It is not atomic
+   * or durable.
    */
   move(from: string, to: string): Promise<void>;
-  /** Gives the directory `to` the entries, owner, mode and times of `from`, and removes `from` and its empty parent. */
+  /**
+   * Moves the entries of `from` into `to`, and copies its owner, mode and times. Then removes `from` and its empty
+   * parent.
+   */
   moveContents(from: string, to: string): Promise<void>;
   /** Renames these entries of the directory `from` into the directory `to`. It is not durable. */
   renameEntries(from: string, to: string, names: readonly string[]): Promise<void>;
   /** Gives the directory `to` the owner, mode and times of the directory `from`. */
   copyAttributes(from: string, to: string): Promise<void>;
-  /** Creates `to` as a copy of the file or tree `from` that shares its files by hard links. */
+  /** Copies the file or directory tree `from` to `to`, using hard links for the files. */
   linkTree(from: string, to: string): Promise<void>;
-  /** Like `linkTree`, but clones or copies the files if it must, as into a project quota or another subvolume. */
+  /** Like `linkTree`, but falls back to reflinks or copies, for example across project quotas or btrfs subvolumes. */
   shareTree(from: string, to: string): Promise<void>;
   /** Writes everything on the file system of `path` to disk. */
   sync(path: string): Promise<void>;

@@ -1,6 +1,6 @@
 /**
  * Chooses the node that a restore writes to when the data has no node yet: for a new volume, or for one whose node has
- * left the cluster.
+ * left the cluster. A "group" is the volumes and host paths that the same pods use, and each of them is a "member".
  */
 
 import { nodeKind } from "../../../kinds/core/node.ts";
@@ -17,7 +17,7 @@ import { repinnedFields } from "./repin.ts";
 export interface GroupNode {
   readonly node: string;
   readonly warning?: string;
-  /** Why nothing may be written to the node: the user chose it, and the workloads could run only on another one. */
+  /** An error message, set if the user chose this node but the workloads could only run on another one. */
   readonly rejection?: string;
 }
 
@@ -35,7 +35,7 @@ export async function readyNodes({ client }: Pick<VolumeCluster, "client">): Pro
 
 /** The placement decisions of one restore. */
 export class NodeChooser {
-  /** The node that took over from each node that is gone or mapped. Workloads that select the old node follow. */
+  /** The replacement for each node that is gone or mapped. Workloads that select the old node are updated to match. */
   readonly moves: Record<string, string>;
   readonly #cluster: VolumeCluster;
   readonly #nodeMap: NodeMap;
@@ -60,17 +60,17 @@ export class NodeChooser {
     return new NodeChooser(cluster, nodeMap, names, await readyNodes(cluster));
   }
 
-  /** The mapped node, or else the node itself if it is in the cluster. */
+  /** Returns the node that `--map-node` maps this node to, or else the node itself if it is still in the cluster. */
   successorOf(node: string | undefined): string | undefined {
     return mappedNode(this.#nodeMap, node ?? "") ?? this.#names.find((name) => name === node);
   }
 
-  /** The node for an image that `node` saved. */
+  /** Returns the node on which to restore a container image that was saved on `node`. */
   forImage(node: string): string {
     return mappedNode(this.moves, node) ?? this.successorOf(node) ?? this.#ready[0];
   }
 
-  /** The node that the member is on, or must go to. Undefined if it may go anywhere. */
+  /** Returns the node that the member is on or must be restored to, or undefined if any node will do. */
   fixedNodeOf({ live, saved, claimName }: ChosenMember): string | undefined {
     return this.successorOf(live?.node ?? (claimName === undefined ? saved?.node : undefined));
   }
@@ -112,7 +112,7 @@ export class NodeChooser {
     const isChecked = (this.#names.length > 1 || isMoved) && workloads.length > 0;
     const reasons = isChecked ? await whyNotPlaceable(this.#cluster, group, candidates) : new Map<string, string>();
     const fitting = candidates.find((name) => !reasons.has(name));
-    // Data on a node where its pods cannot run yet is better than no data.
+    // Restore the data even if the pods cannot run on any node yet.
     const node = requiredNode ?? fitting ?? candidates[0] ?? this.#ready[0];
     if (isMoved && isPinned) this.moves[oldNode] = node;
     const reason = reasons.get(node);
@@ -133,7 +133,8 @@ function workloadsOf(members: readonly ChosenMember[], namespace: string): Workl
   const names = new Set([...live].map(({ name }) => name));
   const saved = [...new Set(members.flatMap((member) => member.saved?.workloads ?? []))]
     .filter(({ name }) => !names.has(name))
-    // Keep the saved pod only in its own namespace. In a copy, the original's pods keep running and use capacity.
+    // Associate the saved pod only when restoring into its original namespace. When restoring a copy, the original pod
+    // keeps running and uses its own capacity.
     .map(({ pod, ...workload }) => ({
       ...workload,
       ...(pod && workload.namespace === namespace && { pod }),
@@ -142,7 +143,10 @@ function workloadsOf(members: readonly ChosenMember[], namespace: string): Workl
   return [...live, ...saved];
 }
 
-/** The workload after its data has left `oldNode`, for `newNode` if that is already decided. */
+/**
+ * Returns the workload as it will be after its data has moved from `oldNode` to `newNode` (undefined if not chosen
+ * yet).
+ */
 function afterDataMove(workload: Workload, oldNode: string, newNode: string | undefined): Workload {
   const { [hostNameLabel]: pinned, ...nodeSelector } = workload.spec.nodeSelector ?? {};
   const spec = pinned === oldNode ? { ...workload.spec, nodeSelector } : workload.spec;

@@ -10,11 +10,11 @@ import { planSwap } from "./paths/swap.ts";
 import { unsafePathReason } from "./replace_path.ts";
 
 export interface ExcludedFiles {
-  /** The roots of the volume and of the staged data. */
+  /** The root directories of the live volume and of the staged data. */
   readonly live: string;
   readonly staged: string;
   readonly excludes: readonly string[];
-  /** If only this path is restored, only the files below it matter. */
+  /** Set if only this path is restored. Excluded files outside it are then ignored. */
   readonly path?: string | undefined;
 }
 
@@ -25,7 +25,8 @@ export interface ExcludedFiles {
 export async function planExcluded(files: RestoreFiles, { live, staged, excludes, path }: ExcludedFiles) {
   const kept: string[] = [];
   for (const entry of await findKept(files, live, excludes)) {
-    // An empty directory must not hide files that were saved before they were excluded.
+    // Do not preserve an empty excluded directory if the backup has that path, because it would hide files that were
+    // saved before the exclusion was added.
     const isEmpty =
       (await files.kindOf(`${live}/${entry}`)) === "directory" && (await files.list(`${live}/${entry}`)).length === 0;
     const isHiding = isEmpty && (await files.kindOf(`${staged}/${entry}`).catch(() => undefined)) !== undefined;

@@ -7,13 +7,15 @@ import type { Item } from "../../inventory/item.ts";
 import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import type { Claim } from "./restored_claims.ts";
 
-/** A claim, a bind mount or a host path. At least one of `saved` and `live` is set. */
+/**
+ * A PVC, bind mount or host path, as it is in the backup (`saved`) and in the cluster (`live`). At least one is set.
+ */
 export interface Member {
   readonly saved?: Item | undefined;
   readonly live?: Item | undefined;
-  /** The claim that gets the data. Absent for a path. */
+  /** The name of the PVC to restore into. Absent for a path. */
   readonly claimName?: string | undefined;
-  /** That claim, if it exists. It need not be bound. */
+  /** The PVC named `claimName`, if it exists. It may be unbound. */
   readonly claim?: Claim | undefined;
 }
 
@@ -26,14 +28,14 @@ export interface LiveState {
 
 export const isPath = ({ kind }: Item): boolean => kind === "bind-mount" || kind === "host-path";
 
-/** A volume without an owner is never restored into a namespace, and a system path is never restored. */
+/** Whether the item can be restored into a namespace. Volumes without a PVC and system paths cannot. */
 export const isMember = (item: Item): boolean =>
   item.claim !== undefined || (isPath(item) && item.coverage.action !== "system");
 
 /** The ID that the item has in another namespace. */
 export const idIn = ({ id }: Item, namespace: string): string => id.replace(/\/[^/]+\//, `/${namespace}/`);
 
-/** The claim with this name, whatever it holds now. */
+/** Pairs a saved item with the live PVC that has the given name. */
 export function memberNamed(saved: Item, claimName: string, { items, claims }: LiveState): Member {
   const claim = claims.find(({ metadata }) => metadata.name === claimName);
   return { saved, claimName, claim, live: items.find((item) => item.claim?.metadata.name === claimName) };
@@ -59,8 +61,8 @@ export function matchMembers(saved: readonly Item[], state: LiveState): Member[]
 }
 
 /**
- * Two members are restored together if they are in one group in the backup, or in the cluster. The other members of
- * the cluster's groups are added, because their data must fit too.
+ * Partitions the members into groups. Two members are in the same group if they are used together in either the backup
+ * or the cluster. Live items that are used with a member are added, because their data must stay consistent too.
  */
 export function joinGroups(members: readonly Member[], state: LiveState): Member[][] {
   const matched = new Set(members.map(({ live }) => live));
@@ -79,7 +81,7 @@ export function joinGroups(members: readonly Member[], state: LiveState): Member
   return groups;
 }
 
-/** "persistentvolumeclaims/data" or "bind mount /srv/shop/pgdata". */
+/** Returns the member's display name, such as "persistentvolumeclaims/data" or "bind mount /srv/shop/pgdata". */
 export function labelOf({ saved, live, claimName }: Member): string {
   const item = saved ?? live;
   return claimName === undefined
@@ -88,8 +90,9 @@ export function labelOf({ saved, live, claimName }: Member): string {
 }
 
 /**
- * The slot for a new image volume of a service that has others, or undefined if it has none. The backup's slot is not
- * reused, because a service prefers its oldest slot, and would switch to it at the next restart.
+ * Chooses the "slot" for a restored volume that backs a VOLUME path of a Compose service's image. A slot identifies the
+ * volumes of one replica. Returns undefined if the service has no such volumes. The slot from the backup is not reused,
+ * because a service prefers its oldest slot and would switch to it at the next restart.
  */
 export function slotFor(saved: Item, { namespace, items }: LiveState): string | undefined {
   const replicaOf = (id: string) => id.split("/").slice(0, 4).join("/");

@@ -27,9 +27,9 @@ const isReady = ({ status }: Observed<Node>) =>
 type Context = VolumeCluster & { readonly signal: AbortSignal };
 
 /**
- * The data on ready nodes, as "PATH on NODE", that no volume owns and that may be a later version of this volume's. A
- * directory is recognized by its name. A pool does not know the claims of its volumes, so all unowned ones count.
- * `placed` are the volumes of its group, with the paths that they are about to get.
+ * Searches the ready nodes for unowned data that may be a newer version of this volume, and returns each match as "PATH
+ * on NODE". Directories are matched by name. All unowned replicated volumes match, because a node does not record their
+ * PVCs. `placed` lists the volumes that are restored together with this one, with their new paths.
  */
 export async function findLaterData(context: Context, volume: Volume, placed: readonly Volume[]): Promise<string[]> {
   const { client } = context;
@@ -75,7 +75,7 @@ async function candidatesOn({ caller, signal }: Context, node: string, volume: V
 
 const trashTimeoutMs = 5000;
 
-/** The claim's data that went to the trash after its backup was taken. Nodes that do not respond are skipped. */
+/** Finds the PVC's data that was moved to the trash after the backup. Nodes that do not respond are skipped. */
 export async function findTrashedData(context: Context, { volume, snapshot }: PendingVolume): Promise<NodeEntry[]> {
   const { namespace, name } = volume.spec.claimRef ?? {};
   if (!name) return [];
@@ -89,9 +89,11 @@ export async function findTrashedData(context: Context, { volume, snapshot }: Pe
 }
 
 /**
- * Returns the node that has the data of a group whose directories are all missing on `home`. If the group's own node
- * has survived without them, they have probably moved, so this throws while another node is not ready. After an
- * uninstall, only the trash shows that the node has survived.
+ * Finds the node that has the volumes' data if all their directories are missing on the node `home`.
+ *
+ * If the original host survived without the directories, they were probably moved. In that case this throws while any
+ * other node is not ready, because that node may have them. After an uninstall, a "moved" entry in the trash is the
+ * only evidence that the host survived.
  */
 export async function findMovedData(
   context: Context & { readonly takeover: Takeover; readyNode(wanted: string): Promise<string> },

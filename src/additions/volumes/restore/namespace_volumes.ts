@@ -23,7 +23,10 @@ const bindTimeoutMs = 30_000;
 const pollMs = 250;
 
 export interface BackedUpStorage {
-  /** Undefined if the namespace is restored under a new name, which must not take over the original's storage. */
+  /**
+   * The UID of the backup's cluster. Undefined if the namespace is restored under a new name, because the copy must not
+   * take over the original's storage.
+   */
   readonly clusterUid: string | undefined;
   readonly claims: readonly Claim[];
   readonly volumes: readonly Volume[];
@@ -45,7 +48,9 @@ export async function readVolumeState(client: Client, namespace: string, { clust
   return { state, existing: existing.items };
 }
 
-/** Makes a claim wait instead of getting an empty volume, which could be mistaken for the restored one. */
+/**
+ * Changes the plan so that the PVC waits instead of getting an empty volume, which could be mistaken for restored data.
+ */
 function withoutEmptyVolume(claim: Claim, plan: ClaimPlan): ClaimPlan {
   const { volumeName } = claim.spec;
   if (plan.action !== "provision" || !volumeName) return plan;
@@ -59,7 +64,7 @@ function withoutEmptyVolume(claim: Claim, plan: ClaimPlan): ClaimPlan {
 export class VolumeRestore {
   readonly #context: RestoreContext;
   readonly #namespace: string;
-  /** By claim name. Claims that are left as they are have no plan. */
+  /** The plan for each PVC, by name. PVCs that are left unchanged have no entry. */
   readonly #plans = new Map<string, ClaimPlan>();
   #present: readonly Volume[] = [];
 
@@ -122,7 +127,9 @@ export class VolumeRestore {
     await this.#context.client.create(persistentVolumeKind, { metadata, spec: { ...spec, claimRef } });
   }
 
-  /** The claim to create, given its restorable form and the original. Undefined if its controller creates it. */
+  /**
+   * Returns the PVC manifest to create, based on `restorable`. Returns undefined if a controller will create the PVC.
+   */
   claimToCreate(restorable: AnyRecord, original: Claim): AnyRecord | undefined {
     const plan = this.#plans.get(original.metadata.name) ?? { action: "keep" };
     const isOwned =
@@ -140,7 +147,7 @@ export class VolumeRestore {
     const metadata = isRecord(restorable.metadata) ? restorable.metadata : {};
     const annotations = {
       ...(isRecord(metadata.annotations) ? metadata.annotations : {}),
-      // A later restore needs to know whether the claim's author chose the volume.
+      // Preserve whether the controller or the PVC's author chose the volume, because a later restore depends on that.
       ...(volumeName && (!original.spec.volumeName || original.metadata.annotations?.[boundByController])
         ? { [boundByController]: "yes" }
         : {}),
@@ -200,7 +207,7 @@ export class VolumeRestore {
     return isComplete;
   }
 
-  /** Puts the reclaim policy back once the volume is bound. */
+  /** Waits until the volume is bound, and then restores its original reclaim policy. Returns false on a timeout. */
   async #awaitBinding({ metadata: { name }, spec }: Volume, claim: string): Promise<boolean> {
     const { client, warn } = this.#context;
     const isBound = await this.#becomesBound(name);

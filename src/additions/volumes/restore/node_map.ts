@@ -1,4 +1,4 @@
-/** Which node takes the place of each node in a backup: the values of `--map-node OLD=NEW`. */
+/** Parses `--map-node OLD=NEW`, which specifies the node that replaces a node in a backup. */
 import { BackupError } from "../../backup/backup_error.ts";
 
 export type NodeMap = Readonly<Record<string, string>>;

@@ -1,4 +1,4 @@
-/** Tests the node's side of a restore on real files: with restic, and with a plain copy where many runs are needed. */
+/** Tests the node's part of a restore on real files. Most tests replace restic with a plain file copy, for speed. */
 import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import * as fs from "node:fs";
 import { tmpdir } from "node:os";
@@ -99,7 +99,7 @@ test.each([
     { "orders/1": "saved 1", "orders/[2]*": "saved 2", note: "live note" },
     { "orders/1": "live 1", "orders/3": "live 3" },
   ],
-])("a crash at any step of restoring %s loses nothing, and a second run finishes", async (_, path, after, replaced) => {
+])("restoring %s loses no data after a crash at any step, and can be repeated", async (_, path, after, replaced) => {
   for (let steps = 0, hasCrashed = true; hasCrashed; steps++) {
     const { directory, trashed, options, restore } = host();
     let left = steps;
@@ -122,7 +122,7 @@ test.each([
   }
 });
 
-test("excluded files stay, also if the restore crashes at any step", async () => {
+test("preserves files that backups exclude, even if the restore crashes at any step", async () => {
   const excludes = ["/videos", "*.log"];
   const kept = { "videos/a": "film", "orders/x.log": "log", "new/deep/y.log": "log" };
   for (let steps = 0, hasCrashed = true; hasCrashed; steps++) {
@@ -159,7 +159,7 @@ test("excluded files stay, also if the restore crashes at any step", async () =>
   await expect(restore({ excludes })).rejects.toThrow("is not a directory in the backup");
 });
 
-test("a path restore neither follows a link that a pod planted, nor deletes through one", async () => {
+test("restoring a path does not follow a symbolic link that a pod created", async () => {
   const { root, directory, claims, restore } = host();
   const outside = write(join(root, "outside"), { "big/a.png": "secret", "1": "secret" });
   for (const name of ["logo", ".wherry-restore"]) fs.symlinkSync(outside, join(directory, name));
@@ -180,7 +180,7 @@ test("a request for a path outside the volume is invalid", () => {
   expect(["a/b", "../b", "a/../../b", "/etc", ""].map(isValid)).toEqual([true, false, false, false, false]);
 });
 
-test("too little space, a volume in use and a stage from before a restart leave the volume as it is", async () => {
+test("leaves the volume unchanged if space is low, the volume is in use, or the node restarted", async () => {
   const full = host({ files: { ...realRestoreFiles, freeBytes: async () => 1e6 } });
   await expect(full.restore()).rejects.toThrow(/node n1 has 1.0 MB free in .*, and the restore needs 64 MB/);
   full.isUntouched();
@@ -214,7 +214,7 @@ describe.skipIf(Bun.which("restic") === null)("from a repository (needs restic)"
     return prepared;
   };
 
-  test("a volume, and a file whose directories are gone, come back with their modes", async () => {
+  test("restores a volume or a single file with the original directory modes", async () => {
     const snapshot = await snapshotOfSource();
     const { directory, trashed, restore } = host({ restic });
     const modeOf = (path: string) => fs.statSync(join(directory, path)).mode & 0o7777;
@@ -224,7 +224,7 @@ describe.skipIf(Bun.which("restic") === null)("from a repository (needs restic)"
     expect([read(directory), modeOf(""), trashed.length]).toEqual([saved, 0o2750, 1]);
   });
 
-  test("a wrong password, a missing snapshot and damaged data leave the volume as it is", async () => {
+  test("leaves the volume unchanged if the password is wrong or the snapshot is missing or damaged", async () => {
     const snapshot = await snapshotOfSource();
     const { root, restore, isUntouched } = host({ restic });
     const copy = (password: string) => {

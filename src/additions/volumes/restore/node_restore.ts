@@ -41,7 +41,9 @@ export interface NodeRestoreOptions {
 interface Stage {
   readonly id: string;
   readonly target: Target;
-  /** Removed after the commit. For a volume in the pool, it is the subvolume that becomes the data. */
+  /**
+   * The staging directory, which is removed after the commit. In the pool, it is the subvolume that becomes the data.
+   */
   readonly directory: string;
   /** The restored root directory of the volume. */
   readonly root: string;
@@ -83,7 +85,8 @@ export class NodeRestore {
       try {
         const directory = await this.#createStage(target, bytes);
         const id = Buffer.from(random.bytes(8)).toString("hex");
-        // The name is random because, in the pool, the volume's own entries are moved up beside it.
+        // Use a random name, because in the pool the restored files are later moved up into `directory` and must not
+        // collide with it.
         const output = `${directory}/${id}`;
         const root = `${output}/${snapshot.root}`;
         await files.makeDirectory(root);
@@ -96,7 +99,8 @@ export class NodeRestore {
         if ((await files.kindOf(root)) !== "directory") throw rejection(`snapshot ${snapshot.id} is not a directory`);
         if (path !== undefined && (await findInnerPath(files, root, path)) !== path)
           throw rejection(`the backup does not contain ${path}`);
-        // Check the excluded files now, so that a conflict is found before another member of the group is committed.
+        // Check the excluded files now, so that a conflict is found before any volume of the same workload is
+        // committed.
         if (excludes.length > 0)
           await planExcluded(files, { live: this.#dataOf(target), staged: root, excludes, path });
         await files.sync(directory);
@@ -123,7 +127,7 @@ export class NodeRestore {
       this.#stages.delete(volume);
       const { directory } = stage.target;
       try {
-        // A cluster restore can bring back a claim that was deleted after the backup.
+        // A cluster restore can re-create a PVC that was deleted after the backup, so mark its trash entry as restored.
         const claimUid = request.volume.spec.claimRef?.uid;
         if (claimUid) await trash.markRestored(claimUid);
         const wasSwapped = directory !== undefined && (await this.#finishSwap(volume, directory));
@@ -167,18 +171,19 @@ export class NodeRestore {
     if (path === undefined) {
       // An empty directory is overwritten, not trashed, so that it cannot later be undeleted in place of the data.
       const isEmpty = (await files.list(directory)).length === 0;
-      // If the stage contains excluded files, move it out first. Stages are deleted after a crash, and these files must
-      // survive one between the two renames.
+      // If the staging directory contains preserved excluded files, move the data out of it first. Staging directories
+      // are deleted after a crash, and those files must survive a crash between the two renames.
       const source = stage.excludes.length === 0 ? stage.root : incomingDirectory(stage.target.volume, directory);
       if (source !== stage.root) await files.rename(stage.root, source);
-      // After an interrupted swap, the workload's own data is in the trash already.
+      // After an interrupted swap, the workload's original data is already in the trash, so do not record this
+      // directory as the volume's data.
       const owner = wasSwapped ? { volume: pathTrashVolume } : { volume, group };
       const trashPath = isEmpty ? undefined : (await trash.put({ path: directory, ...trashFields, ...owner }))?.path;
       await files.rename(source, directory);
       return { trashPath };
     }
     const keep = async (old: string) => (await trash.put({ path: old, ...trashFields, volume: pathTrashVolume }))?.path;
-    // This is outside the stage, so that cleaning up after a crash cannot delete what was replaced.
+    // Keep the replaced files outside the staging directory, so that cleaning up after a crash cannot delete them.
     const aside = `${parentOf(directory)}/.replaced-${stage.target.volume}`;
     await keep(aside);
     await replacePath(files, { from: stage.root, to: directory, path, aside });
@@ -207,7 +212,8 @@ export class NodeRestore {
     const { volume, limitBytes } = target;
     if (limitBytes === undefined) throw rejection(`volume ${volume} has no capacity`);
     const time = new Date(clock.now()).toISOString().replace(/\D/g, "").slice(0, 14);
-    // The members of a group share the name, so that a rollback finds them all. A repeated commit needs another one.
+    // Volumes that are restored together share the snapshot name, so that a rollback finds all of them. If a repeated
+    // commit finds the name in use, it generates another.
     const shared = `${snapshotPrefixes.kept}restore-${runId}`;
     const isFree = runId !== undefined && !(await pool.snapshots(volume)).some(({ name }) => name === shared);
     const keepAs = isFree ? shared : `${snapshotPrefixes.kept}restore-${time}-${stage.id.slice(0, 4)}`;
@@ -281,7 +287,10 @@ export class NodeRestore {
 const incomingDirectory = (volume: string, directory: string) => `${parentOf(directory)}/.incoming-${volume}`;
 const stageDirectory = (volume: string, directory: string) => `${parentOf(directory)}/.restore-${volume}`;
 
-/** More directories than this are not listed one by one; the size of the snapshot is used as an upper bound. */
+/**
+ * The maximum number of directories to list when sizing a path. Beyond it, the snapshot's size is used as an upper
+ * bound.
+ */
 const maxListedDirectories = 20;
 
 async function sizeOf(repository: ResticRepository, { snapshot, path }: StageRequest): Promise<number> {

@@ -17,7 +17,7 @@ export const Snapshot = z.object({
 
 const isPlain = (path: string) =>
   path.split("/").every((part) => !["", ".", ".."].includes(part) && !part.includes("\0"));
-/** Relative to a volume's root. */
+/** A path relative to a volume's root. */
 export const InnerPath = z.string().refine(isPlain, 'must be a relative path without "." or ".."');
 
 const DockerVolumeName = z.string().regex(/^[a-zA-Z0-9][\w.-]*$/);
@@ -51,10 +51,12 @@ function operation<Request, Result>(
 
 export const listSnapshots = operation("restore-list", z.object({ repository: Repository }), z.array(Snapshot));
 
-/** A directory can have millions of entries, so only this many are returned. */
+/** The maximum number of entries that `listFiles` returns, because a directory can have millions. */
 export const maxListedFiles = 2000;
 
-/** `entries` starts with `path` itself. `omitted` counts the children beyond `maxListedFiles`. */
+/**
+ * Lists a directory in a snapshot. `entries` starts with `path` itself. `omitted` counts the entries over the limit.
+ */
 export const listFiles = operation(
   "restore-files",
   z.object({ repository: Repository, snapshot: Snapshot, path: InnerPath.optional() }),
@@ -64,7 +66,7 @@ export const listFiles = operation(
   }),
 );
 
-/** Where the node creates `local-path` volumes. */
+/** Returns the directory in which the node creates `local-path` volumes. */
 export const describeStorage = operation("restore-storage", z.object({}), z.object({ baseDirectory: z.string() }));
 
 /** Creates the Docker volume behind an image's VOLUME if it does not exist, and returns its directory. */
@@ -78,21 +80,26 @@ export const inspectTarget = operation(
   "restore-inspect",
   z.object({ target: Target }),
   z.object({
-    /** "nothing" includes an empty directory. "copies": the pool has snapshots of the volume, but no data. */
+    /**
+     * An empty directory counts as "nothing". "copies" means that the pool has snapshots of the volume, but no data.
+     */
     contains: z.enum(["nothing", "copies", "data"]),
     /** The volume's epoch (the counter of its node changes), as recorded in the pool. */
     epoch: z.number().optional(),
   }),
 );
 
-/** The directories with data that `local-path` has named after a claim, in `directory` and in the node's storage. */
+/**
+ * Finds non-empty `local-path` directories that are named after a PVC, in `directory` and in the node's storage
+ * directory.
+ */
 export const findClaimDirectories = operation(
   "restore-claim-directories",
   z.object({ directory: z.string().startsWith("/"), namespace: z.string(), claim: z.string() }),
   z.array(z.string()),
 );
 
-/** The directories with data of the Docker volumes in `directory` that are named after a Compose service. */
+/** Finds the non-empty Docker volumes in `directory` that are named after a Compose service. */
 export const findServiceDirectories = operation(
   "restore-service-directories",
   z.object({ directory: z.string().startsWith("/"), namespace: z.string(), project: z.string(), service: z.string() }),
@@ -104,15 +111,15 @@ const StageRequest = z.object({
   snapshot: Snapshot,
   target: Target,
   path: InnerPath.optional(),
-  /** Patterns of the files that the commit leaves in the target. */
+  /** The exclude patterns. Matching files in the target are preserved by the commit. */
   excludes: z.array(z.string()).readonly().optional(),
 });
 export type StageRequest = z.infer<typeof StageRequest>;
 
-/** A node that runs an older Wherry release ignores `excludes`, and does not return `keepsExcluded`. */
+/** The result of staging. A node with an older Wherry release ignores `excludes`, and omits `keepsExcluded`. */
 const Staged = z.object({ stageId: z.string(), bytes: z.number(), keepsExcluded: z.boolean().optional() });
 
-/** Writes a snapshot beside the target, and syncs it. The target is not changed, so its pods may be running. */
+/** Restores a snapshot into a directory next to the target, and syncs it. The target's pods may keep running. */
 export const stageData: Operation<StageRequest, z.infer<typeof Staged>, RestoreProgress> = {
   name: "restore-stage",
   allowed: "admins",
@@ -126,14 +133,14 @@ const CommitRequest = z.object({
   stageId: z.string(),
   /** Replace only this path, and leave the rest of the target as it is. */
   path: InnerPath.optional(),
-  /** Recorded in the trash with the data that is replaced. */
+  /** The PersistentVolume to record in the trash entry of the replaced data. */
   volume: TrashEntry.shape.volume,
   backupTimeMs: z.number().optional(),
   runId: z
     .string()
     .regex(/^\d{14}-[0-9a-f]+$/)
     .optional(),
-  /** Written as the pool's epoch marker. */
+  /** The epoch (the counter of the volume's node changes) to record in the pool. */
   epoch: z.int().positive().optional(),
 });
 export type CommitRequest = z.infer<typeof CommitRequest>;

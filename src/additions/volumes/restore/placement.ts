@@ -43,7 +43,7 @@ export function targetOf(volume: Volume): Target {
 export const directoryName = ({ metadata, spec: { claimRef } }: Volume): string =>
   `${metadata.name}_${claimRef?.namespace ?? ""}_${claimRef?.name ?? ""}`;
 
-/** A `local` volume at another path or on another node. */
+/** Returns a copy of a `local` volume that points at the given node and path. */
 export function relocated(volume: Volume, nodeName: string, path: string): Volume {
   const { metadata, spec } = volume;
   const nodeSelectorTerms = [{ matchExpressions: [{ key: hostName, operator: "In", values: [nodeName] }] }];
@@ -64,13 +64,16 @@ export interface NewIdentity {
   readonly namespace: string;
   readonly claimName: string;
   readonly claimUid: string | undefined;
-  /** Makes a Compose service's image volume an ordinary volume, so that the service does not mount it. */
+  /**
+   * If true, a volume for a VOLUME path of a Compose service's image becomes an ordinary volume, which the service does
+   * not mount.
+   */
   readonly isDetached: boolean;
-  /** For an image volume (default: its old slot). */
+  /** For such an image volume, the ID of the service replica that it belongs to (default: unchanged). */
   readonly slot?: string | undefined;
 }
 
-/** A new volume with the settings of one in a backup. It still has to be placed on a node. */
+/** Returns a new volume with the settings of a volume from a backup. The caller must still place it on a node. */
 export function renamed(old: Volume, identity: NewIdentity): Volume {
   const { volumeName, namespace, claimName, claimUid, isDetached, slot } = identity;
   const record = imageVolumeOf(old);

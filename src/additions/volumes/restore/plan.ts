@@ -11,11 +11,11 @@ export interface DataOptions {
   readonly inPlace?: boolean | undefined;
   /** Restore members of a group even if others keep newer data. */
   readonly allowMixed?: boolean | undefined;
-  /** Create a workload although another one has taken over its data. */
+  /** Re-create a workload even if another workload now writes to its data. */
   readonly allowSecondWriter?: boolean | undefined;
-  /** Allows a namespace of the same name that was created again for other users. */
+  /** Restore into a namespace even if it was deleted and re-created for different users. */
   readonly allowNewUsers?: boolean | undefined;
-  /** Start a workload even if its data is gone, and is not in the backup. */
+  /** Start a workload even if its data is neither in the cluster nor in the backup. */
   readonly allowEmpty?: boolean | undefined;
   /** Allow another cluster's backup to replace data. */
   readonly fromOtherCluster?: boolean | undefined;
@@ -23,13 +23,19 @@ export interface DataOptions {
   readonly path?: string | undefined;
 }
 
-/** A member of the backup has `data` or `missing`. A member that exists only in the cluster has neither. */
+/**
+ * A member with its chosen snapshot (`data`), or the reason why it has none (`missing`). A member that exists only in
+ * the cluster has neither.
+ */
 export interface ChosenMember extends Member {
   readonly data?: ChosenSnapshot | undefined;
   readonly missing?: MissingData | undefined;
 }
 
-/** "unfinished": an interrupted restore has created it, and no pod has used it. */
+/**
+ * Whether the cluster has the member's data. "unfinished" means that an interrupted restore created it, and that no pod
+ * has used it.
+ */
 export type Presence = "absent" | "unfinished" | "present";
 
 export interface PlannedMember extends ChosenMember {
@@ -48,14 +54,17 @@ export function chooseData(members: readonly Member[], contents: BackupContents)
   });
 }
 
-/** `otherCluster` is the backup's cluster if that is not the running one. Throws if the restore must not run. */
+/**
+ * Decides the action for each member, and throws if the restore must not run. `otherCluster` is set if the backup is
+ * from a different cluster.
+ */
 export function planGroup<T extends ChosenMember & { readonly presence: Presence }>(
   members: readonly T[],
   options: DataOptions,
   otherCluster: string | undefined,
 ): (T & PlannedMember)[] {
   const { inPlace = false, allowMixed = false, fromOtherCluster = false, path } = options;
-  // A directory that is as empty as it was in the backup has lost nothing.
+  // Treat an empty directory as intact if it was also empty in the backup.
   const isIntact = ({ claimName, data, presence }: T) =>
     data === undefined || presence === "present" || (presence === "absent" && claimName === undefined && data.isEmpty);
   const isInUse = members.some(({ data, presence, live }) => data && (presence === "present" || live !== undefined));
@@ -67,7 +76,8 @@ export function planGroup<T extends ChosenMember & { readonly presence: Presence
   };
   const planned = members.map((member) => ({ ...member, action: actionOf(member), warnings: [] as string[] }));
   const written = planned.filter(isWritten);
-  // Reject a path without data, because its pod would start on an empty directory. A claim without data waits instead.
+  // Reject a host path without data, because its pod would start on an empty directory. A PVC without data is safe,
+  // because its pod waits.
   const empty = planned.find(
     ({ claimName, missing, presence, live }) =>
       claimName === undefined &&

@@ -52,19 +52,22 @@ export interface DataRequest extends DataOptions {
   /** The namespace's name in the backup. */
   readonly namespace: string;
   readonly revision?: number | undefined;
-  /** Restore only this claim, with its group. It may also be a volume's name, or a path on the host. */
+  /**
+   * Restore only this PVC and the other members of its group. It may also be a PersistentVolume's name or a host path.
+   */
   readonly claim?: string | undefined;
-  /** The new name of the claim if one is given, and otherwise of the namespace. */
+  /** The new name of the PVC if `claim` is set, and otherwise of the namespace. */
   readonly newName?: string | undefined;
 }
 
 export interface StageSettings {
+  /** The command that finishes this restore if it is interrupted. */
   readonly finish: string;
   readonly runId: string;
 }
 
 export interface ReadyMember extends PlannedMember {
-  /** Set for the members that are written. */
+  /** The target node, and a function that downloads the data there. Set only if the restore writes this member. */
   readonly write?: {
     readonly nodeName: string;
     stage(settings: StageSettings, listener: RestoreListener): Promise<StagedMember>;
@@ -82,7 +85,7 @@ export interface DataPlan {
 /** The state of the backup's claims during a namespace restore, by name. */
 export interface SavedClaims {
   readonly restorable: ReadonlySet<string>;
-  /** The claim is missing, and will be bound to a volume that still has its data. */
+  /** The missing PVCs that will be bound to a volume that still has their data. */
   readonly surviving: ReadonlySet<string>;
 }
 
@@ -113,7 +116,7 @@ export async function planData(
   const isCopy = namespace !== request.namespace;
   const saved = data.saved(request.namespace, request.revision);
   const input = await readInventoryInput(context.client, namespace);
-  // A copy has the same paths as its original, so they are neither restored nor used.
+  // When restoring under a new namespace name, skip host paths, because they still belong to the original.
   const isRestored = (item: Item) => isMember(item) && !(isCopy && isPath(item));
   const live = { namespace, input, items: takeInventory(input).filter(isRestored), claims: input.claims ?? [] };
   const items = saved.items.filter(
@@ -136,7 +139,10 @@ export async function planData(
   return { request, namespace, groups, nodes };
 }
 
-/** The claim that was asked for, and the members of its group. Those without data are only checked. */
+/**
+ * Chooses the snapshots for the requested PVC and the other members of its group. A member without a snapshot is
+ * included only for the consistency checks.
+ */
 async function chooseForClaim(
   { client }: RestoreContext,
   data: DataRestore,
@@ -227,14 +233,14 @@ async function prepareGroup(
     ready.push({ ...member, write, warnings: placementWarning ? [...warnings, placementWarning] : warnings });
     placementWarning = undefined;
   }
-  // A path that is inside another one is committed first, because its stage would be replaced with the outer path.
+  // Commit a nested path before its parent, because replacing the parent would remove the nested path's staged data.
   const depthOf = ({ claimName, saved }: ReadyMember) => (claimName === undefined ? (saved?.path?.length ?? 0) : 0);
   return ready.sort((a, b) => depthOf(b) - depthOf(a));
 }
 
 /**
- * Checks that a path's snapshot of zero bytes is really empty. It may contain directories, symbolic links and empty
- * files.
+ * Sets `isEmpty` accurately for a host path's snapshot. A snapshot of zero bytes may still contain directories,
+ * symbolic links and empty files.
  */
 async function withEmptinessChecked(planning: Planning, member: ChosenMember, nodeName: string): Promise<ChosenMember> {
   const { claimName, data } = member;
@@ -250,8 +256,8 @@ async function withEmptinessChecked(planning: Planning, member: ChosenMember, no
 }
 
 /**
- * Returns a warning if the member's workload no longer mounts it. Throws instead if an in-place restore of the
- * namespace would miss the workload.
+ * Returns a warning if the member's workload no longer mounts it. Throws instead during an in-place restore of the
+ * namespace, if the workload now mounts other storage and so would not get the restored data.
  */
 function checkUsed({ request, live }: Planning, member: PlannedMember): string[] {
   const user = formerUserOf(member, workloadsOf(live.input));
@@ -284,7 +290,10 @@ function checkFormerPaths({ request, saved, live }: Planning, member: PlannedMem
   return [`it ${problem}. ${former?.backup} has all of them`];
 }
 
-/** `hasData` says whether the backup has any member of the group. If it has none, most members need no check. */
+/**
+ * Determines whether the cluster has the member's data. `hasData` is whether the backup has data for any member of the
+ * group. If not, most checks are skipped.
+ */
 async function presenceOf(
   planning: Planning,
   member: ChosenMember,
@@ -304,7 +313,8 @@ async function presenceOf(
       return data?.isEmpty && (await pathHoldOf(context.client, target)) ? "unfinished" : "absent";
     const hold = request.inPlace ? undefined : await pathHoldOf(context.client, target);
     if (hold === undefined) return "present";
-    // Any other hold may be on the workload's own data, which only --in-place replaces.
+    // The path has a hold from an interrupted restore. Unless that restore created the path, it may still contain the
+    // workload's own data, which only --in-place may replace.
     if (hold.data?.isNew === undefined) throw new BackupError(describePathHold(hold));
     return "unfinished";
   }

@@ -22,7 +22,10 @@ function setUp(script: string) {
   return { root, source, target, shell };
 }
 
-/** Runs both passes with `change` between them, and returns the size of the second archive. */
+/**
+ * Copies `source` in two passes (everything, then only the changes) and calls `change` in between. Returns the size of
+ * the second pass's archive.
+ */
 async function copyTwice(source: string, target: string, change: () => void): Promise<number> {
   // Advance the clock, so that the baseline does not treat the new files as recently changed.
   setSystemTime(Date.now() + 10_000);
@@ -73,7 +76,7 @@ test.skipIf(process.getuid?.() !== 0)("owners, setuid bits and extended attribut
   expect(python('print(os.getxattr("d/f", "user.note"))', target)).toBe("b'kept'\n");
 });
 
-test("a stream that fails halfway, or after its last byte, fails the extraction with its own error", async () => {
+test("extraction throws the input stream's error, even if it comes after the last byte", async () => {
   const { source, target } = setUp("head -c 1000000 /dev/urandom > f");
   const archive = Buffer.concat(await Array.fromAsync(copies.archive(source, false, signal)));
   for (const length of [archive.length / 2, archive.length]) {

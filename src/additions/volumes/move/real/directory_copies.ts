@@ -9,7 +9,8 @@ import { digestBytes, digestOf, type Entry, listEntries } from "./directory_entr
 import { runTool, toolOutput } from "./tool_stream.ts";
 
 /**
- * The extended attributes include ACLs and capabilities. A large blocking factor reduces the number of system calls.
+ * Options for both creating and extracting archives. `--xattrs` also preserves ACLs and file capabilities. The large
+ * blocking factor reduces the number of system calls.
  */
 const tarOptions = ["--file=-", "--numeric-owner", "--xattrs", "--xattrs-include=*", "--blocking-factor=128"];
 const createOptions = ["--create", "--format=posix", "--sparse", ...tarOptions];
@@ -19,14 +20,14 @@ const extractOptions = [
   "--same-permissions",
   "--delay-directory-restore",
   "--read-full-records",
-  // Read the input to its end, so that a stream that is cut late is still an error.
+  // Read the input to its end, so that a stream that fails after the end-of-archive marker is still an error.
   "--ignore-zeros",
   ...tarOptions,
 ];
 
 /**
- * Files that changed this recently are always copied again. Timestamps are coarse, so such a file could change again
- * and keep its ctime.
+ * A file that changed within this time before the first pass is always copied again in the second pass. Timestamps are
+ * coarse, so such a file could be modified again without getting a new ctime.
  */
 const settleMs = 2000;
 

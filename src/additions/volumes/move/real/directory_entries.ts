@@ -14,7 +14,7 @@ export interface Entry {
   readonly links: number;
   /** The ctime in seconds, with a fraction. */
   readonly changed: string;
-  /** Everything that a copy preserves and that is cheap to compare. */
+  /** The metadata that a copy must preserve, as one string: type, size, mode, owner, mtime, link target and path. */
   readonly attributes: string;
 }
 

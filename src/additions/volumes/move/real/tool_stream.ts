@@ -14,8 +14,8 @@ interface ToolOptions {
 const maxErrorLength = 1000;
 
 /**
- * Runs a program and yields its output. Throws if the input stream or the program fails. However the iteration ends,
- * the program has exited by then.
+ * Runs a program and yields its standard output. Throws if the input stream or the program fails. The program has
+ * always exited when the iteration ends, even if the caller stops early.
  */
 export async function* toolOutput(
   program: string,
@@ -37,7 +37,7 @@ export async function* toolOutput(
     child.on("close", (code) => resolve(code ?? -1));
   });
 
-  // A write fails if the program has exited, and its exit code then explains why.
+  // Ignore write errors. They occur if the program has already exited, and its exit code is the more useful error.
   child.stdin.on("error", () => undefined);
   let inputFailure: { readonly error: unknown } | undefined;
   let hasExited = false;

@@ -5,9 +5,10 @@ import { pipeline } from "node:stream/promises";
 import { toolEnvironment } from "../../../../env/real/host/run_tool.ts";
 import { PoolError, type PoolErrorCode } from "../pool.ts";
 
-/** A snapshot first writes out all of a volume's dirty pages, which can take minutes on a slow disk. */
+/** The command timeout. It is long because a snapshot first flushes all dirty pages, which can take minutes. */
 const commandTimeoutMs = 300_000;
 
+/** The Debian package that provides each program, for error messages. */
 const packages: Readonly<Record<string, string>> = {
   btrfs: "btrfs-progs",
   "mkfs.btrfs": "btrfs-progs",
@@ -16,6 +17,7 @@ const packages: Readonly<Record<string, string>> = {
 
 interface StartOptions {
   readonly signal: AbortSignal;
+  /** The error code to report if the program fails (default: "Failed"). */
   readonly failure?: PoolErrorCode;
   /** The exit codes that are not a failure (default: 0). */
   readonly exitCodes?: readonly number[];
@@ -90,8 +92,8 @@ export async function* sendStream(path: string, parent: string | undefined, sign
 }
 
 /**
- * Runs `btrfs receive` on the stream. It returns or throws only after btrfs has exited, so that the caller can clean
- * up. If both fail, it throws the stream's error.
+ * Runs `btrfs receive` on the stream. Returns or throws only after btrfs has exited, so that the caller can clean up.
+ * If both the stream and btrfs fail, throws the stream's error.
  */
 export async function receiveStream(directory: string, stream: AsyncIterable<Uint8Array>, signal: AbortSignal) {
   const { child, exited, kill } = start("btrfs", ["-q", "receive", directory], { signal, failure: "BadStream" });
@@ -106,7 +108,7 @@ export async function receiveStream(directory: string, stream: AsyncIterable<Uin
         isWriting = false;
       }
     } catch (error) {
-      // The pipeline throws a broken pipe into this generator. That is not the stream's error.
+      // If a write to btrfs fails, `pipeline` throws that error into this generator. Do not blame the input stream.
       if (isWriting) return;
       failure = { error };
       kill();
@@ -128,7 +130,7 @@ export interface Subvolume {
   readonly parentUuid: string | undefined;
   readonly receivedUuid: string | undefined;
   readonly createdAtMs: number;
-  /** The last committed transaction that changed it. */
+  /** The ID of the last committed transaction that changed the subvolume. */
   readonly generation: number;
   readonly generationAtCreation: number;
   readonly isReadOnly: boolean;
@@ -154,7 +156,7 @@ export async function showSubvolume(path: string): Promise<Subvolume> {
   };
 }
 
-/** The subvolumes directly inside a subvolume. A pod chose their names, so the paths are only for display. */
+/** Lists the subvolumes directly inside a subvolume. Pods choose these names, so use the paths only for display. */
 export async function childSubvolumes(path: string): Promise<string[]> {
   const lines = (await btrfs("subvolume", "list", "-o", path)).matchAll(/^ID \d+ gen \d+ top level \d+ path (.*)$/gm);
   return [...lines].map(([, child = ""]) => child);

@@ -82,7 +82,7 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     async () => node("on-partition", await mountDisk("partition", 200 * mebibyte, "mkfs.btrfs", "-q")),
   );
 
-  test("a sparse file stays sparse in a copy, and the copy can be the parent of incremental streams in both directions", async () => {
+  test("sparse files stay sparse through incremental transfers in both directions", async () => {
     const [{ pool: a }, { pool: b }] = nodes;
     const describeFiles = async (path: string) => (await shell(path, "stat -c '%n %s %y' *; cksum *")).stdout;
     await a.create("sparse", 64 * mebibyte);
@@ -105,7 +105,7 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     expect(await describeFiles(a.snapshotPath("sparse", "third"))).toBe(await describeFiles(b.dataPath("sparse")));
   });
 
-  test("a copy whose holes were received as zeros is writable after a takeover", async () => {
+  test("a clone is writable even if its holes were received as zeros", async () => {
     const [{ pool, write }] = nodes;
     await pool.create("zeros", 64 * mebibyte);
     await shell(pool.dataPath("zeros"), "head -c 20M /dev/zero >log; touch -d @1000 log");
@@ -115,7 +115,7 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     expect(statSync(join(pool.dataPath("zeros"), "log"))).toMatchObject({ size: 20 * mebibyte, mtimeMs: 1_000_000 });
   });
 
-  test("overwriting a file in place does not use up the size, but new files still do", async () => {
+  test("overwriting a file in place does not count towards the size limit", async () => {
     const [{ pool }] = nodes;
     const [sizeBytes, data] = [50 * mebibyte, pool.dataPath("table")];
     await pool.create("table", sizeBytes);
@@ -140,7 +140,7 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     await expect(copy(a, b, "orphan", "second", "first")).rejects.toThrow("parent subvol");
   });
 
-  test("the image stays above the eviction thresholds, and gives space back when its disk is short", async () => {
+  test("the image file grows and shrinks so that the disk stays above the eviction thresholds", async () => {
     const disk = await mountDisk("shared", 1024 * mebibyte, "mkfs.ext4", "-q", "-m", "0");
     const { pool, image, write, read } = node("shared");
     const thresholds = parseThresholds({
@@ -166,7 +166,7 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     await unmountAll(disk);
   });
 
-  test("a scrub finds a damaged copy, which rejects increments until a full stream has replaced it", async () => {
+  test("a copy that a scrub found damaged can be replaced only by a full transfer", async () => {
     const [{ pool: a, write }] = nodes;
     const { pool, image } = node("rotten");
     const text = "this block will rot ".repeat(1000);
@@ -190,7 +190,7 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     expect(readFileSync(join(pool.snapshotPath("rotten", "copy-1-1"), "file"), "utf8")).toBe(text);
   });
 
-  test("damaged data stays damaged through a rollback, and as the copy of a former holder", async () => {
+  test("a volume is still reported as damaged after a rollback, or after it becomes a standby copy", async () => {
     const { pool, image, write } = node("former");
     const text = "this block will rot ".repeat(1000);
     await pool.create("v", 8 * mebibyte);
@@ -213,7 +213,7 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     expect(await damagedParts()).toEqual([]);
   });
 
-  test("checking an idle volume writes nothing, and a write through mmap is a change", async () => {
+  test("hasChangedSince causes no disk writes, and detects a write through mmap", async () => {
     const { pool, image, write } = node("idle");
     await pool.create("v", 8 * mebibyte);
     await write("v", "file", "x".repeat(8192));
@@ -247,7 +247,7 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     expect(statSync(image).size).toBe(size);
   });
 
-  test("on a full disk, a full pool rejects writes and streams, keeps its data, and recovers", async () => {
+  test("a full pool rejects writes without losing data, and recovers when space is freed", async () => {
     const disk = join(directory, "small");
     mkdirSync(disk);
     await execute("mkfs.ext4", "-q", "-m", "0", `${disk}.img`, "330M");
@@ -271,7 +271,7 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     await unmountAll(disk);
   });
 
-  test("a restarted node mounts its pool, and a missing image is an error and is not created again", async () => {
+  test("after a restart, a missing image file is reported instead of being re-created", async () => {
     const { pool, image, dataDir, write } = node("restarted");
     await pool.create("v", 8 * mebibyte);
     await write("v", "file", "one");
@@ -298,7 +298,7 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     expect(readdirSync(pool.directoryOf("torn"))).toEqual(["data"]);
   });
 
-  test("a user-provided pool directory must be on btrfs, and must keep containing the same pool", async () => {
+  test("rejects a user-provided pool directory that is not on btrfs or has been replaced", async () => {
     await expectCode(node("wrong", directory).pool.create("v", 8 * mebibyte), "Unsupported");
     const path = join(nodes[1].pool.root, "owner");
     mkdirSync(path);

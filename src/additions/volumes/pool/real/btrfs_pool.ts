@@ -24,7 +24,10 @@ import { removeWithSubvolumes } from "./subvolume_removal.ts";
 import { Subvolumes } from "./subvolumes.ts";
 import { VolumeQuotas } from "./volume_quotas.ts";
 
-/** Stale quota groups are cleared this often, because before Linux 6.11 every deleted snapshot leaves one behind. */
+/**
+ * How many snapshot deletions to allow between cleanups of stale btrfs quota groups. Before Linux 6.11, every deleted
+ * snapshot leaves its quota group behind.
+ */
 const deletionsPerQuotaCleanup = 100;
 
 export class BtrfsPool implements Pool {
@@ -230,7 +233,7 @@ export class BtrfsPool implements Pool {
       await this.#subvolumes.find(volume, snapshot);
       const hadData = await this.#subvolumes.keep(volume, options.keepAs);
       await btrfs("subvolume", "snapshot", this.snapshotPath(volume, snapshot), `${data}.new`);
-      // The clone may share the damaged blocks. It counts as damaged until the next scrub has read it.
+      // If the volume is damaged, the clone may share the damaged blocks, so mark it as damaged until the next scrub.
       await this.#scrubber.passDamageOn(volume, "data", `${data}.new`);
       await this.#quotas.restoreHoles(`${data}.new`, options.limitBytes);
       await this.#quotas.limit(volume, `${data}.new`, options.limitBytes);

@@ -10,7 +10,7 @@ import { exists, listNames, readText } from "./files.ts";
 const sysfs = "/sys/fs/btrfs";
 
 export class Counters {
-  /** Undefined if sysfs does not show the file system. */
+  /** The file system's directory in sysfs. Undefined if sysfs does not list the file system. */
   readonly #directory: string | undefined;
 
   constructor(directory?: string) {

@@ -21,14 +21,17 @@ const zfsMagic = 0x2fc12fc1;
 const smallestImageBytes = 256 * 2 ** 20;
 
 export interface PoolOptions extends PoolLocation {
-  /** The minimum free space that an image maintains (default: 1 GiB). A new image has twice this size if it fits. */
+  /**
+   * The minimum free space to keep inside the image file (default: 1 GiB). A new image file is twice this size, if the
+   * disk has enough space.
+   */
   readonly headroomBytes?: number;
 }
 
 const typeOf = async (path: string) => (await statfs(path).catch(() => undefined))?.type;
 const isType = (type: number | undefined, magic: number) => type !== undefined && type >>> 0 === magic;
 
-/** The caller must not run `open`, `grow` and `shrink` concurrently. */
+/** The pool's file system. The caller must not run `open`, `grow` and `shrink` concurrently. */
 export class PoolFileSystem {
   readonly root: string;
   readonly headroomBytes: number;
@@ -56,7 +59,7 @@ export class PoolFileSystem {
     return (await exists(this.#expectedIdFile)) || exists(this.#image ?? this.#idFile);
   }
 
-  /** Checked before every operation, because the pool can be unmounted while Wherry runs. */
+  /** Whether the pool is still mounted. Call this before every operation, because it can be unmounted at any time. */
   async isOpen(): Promise<boolean> {
     return this.#openId !== undefined && (await readText(this.#idFile)) === this.#openId;
   }

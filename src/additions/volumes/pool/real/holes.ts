@@ -8,7 +8,7 @@ import { PoolError } from "../pool.ts";
 import { run } from "./btrfs.ts";
 
 const streamHeader = Buffer.from("btrfs-stream\0\x01\0\0\0", "latin1");
-/** Length (4 bytes), type (2) and checksum (4). */
+/** The size of a command's header: length (4 bytes), type (2) and checksum (4). */
 const commandHeaderBytes = 10;
 const longestCommandBytes = 64 * 1024;
 const commands = { subvolume: 1, snapshot: 2, mkfile: 3, rename: 9, write: 15, end: 21, fallocate: 23 } as const;
@@ -39,7 +39,9 @@ const crcTable = Uint32Array.from({ length: 256 }, (_, byte) => {
   return crc;
 });
 
-/** CRC-32C without its two inversions. The checksum's own field counts as zeros. */
+/**
+ * Computes a command's checksum: CRC-32C without the initial and final inversion. The checksum field is read as zeros.
+ */
 function checksumOf(command: Buffer): number {
   let crc = 0;
   for (let offset = 0; offset < command.length; offset++) {
@@ -77,8 +79,8 @@ function fallocate(path: Buffer, mode: number, start: bigint, end: bigint): Buff
 }
 
 /**
- * The commands that replace writes of zeros. The first allocates the last byte, because the writes may have extended
- * the file, and punching a hole does not.
+ * Returns the two fallocate commands that replace writes of zeros. The first allocates the last byte, because the
+ * writes may have extended the file and punching a hole would not. The second punches the hole.
  */
 const punch = ({ path, start, end }: Hole) => [
   fallocate(path, 0, end - 1n, end),
@@ -110,7 +112,7 @@ class HoleFilter {
    */
   #newFile: Buffer | undefined;
 
-  /** Returns the commands to pass on. */
+  /** Processes one stream command, and returns the commands to forward in its place. */
   accept(command: Buffer): Buffer[] {
     const type = command.readUInt16LE(4);
     const path = attributeOf(command, attributes.path);
@@ -128,7 +130,7 @@ class HoleFilter {
   }
 }
 
-/** Converts writes of zeros into holes. A stream that is not an increment in protocol 1 passes unchanged. */
+/** Converts writes of zeros into holes. Only incremental streams in protocol version 1 are changed. */
 export async function* withHoles(stream: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
   const filter = new HoleFilter();
   let state: "header" | "commands" | "unchanged" = "header";

@@ -46,7 +46,7 @@ export async function mountImage(image: string, target: string): Promise<void> {
     await writeFile(`/sys/block/${basename(device)}/queue/discard_max_bytes`, "0");
     await mount(["-t", "btrfs", "-o", "noatime,nodiscard", device], target);
   } finally {
-    // If the device is mounted, this only marks it, and the kernel detaches it at the unmount.
+    // If the device is mounted, this only sets its autoclear flag, and the kernel detaches it on unmount.
     await execute("losetup", "--detach", device);
   }
 }
@@ -56,7 +56,9 @@ async function updateLoopDevice(image: string): Promise<void> {
   await execute("losetup", "--set-capacity", stdout.trim());
 }
 
-/** Makes the file system fill the image. After a crash, this completes a growth or undoes a shrink. */
+/**
+ * Grows the file system to fill the image file. After a crash, this finishes an interrupted grow or undoes a shrink.
+ */
 export async function fillImage(image: string, target: string): Promise<void> {
   const [{ size }, { blocks, bsize }] = await Promise.all([stat(image), statfs(target)]);
   if (blocks * bsize >= size) return;
@@ -67,13 +69,13 @@ export async function fillImage(image: string, target: string): Promise<void> {
 
 export async function growImage(image: string, target: string, bytes: number): Promise<void> {
   const { size, blocks } = await stat(image);
-  // Allocate from offset 0 only if the image has holes, because XFS then requires free space for the whole range.
+  // Allocate from offset 0 only if the image has holes, because XFS requires free space for the whole requested range.
   const offset = blocks * 512 < size ? 0 : size;
   await allocate(image, offset, size + bytes - offset);
   await fillImage(image, target);
 }
 
-/** Shrinks the file system from `size` by `bytes`, or by less if btrfs cannot clear that much. */
+/** Shrinks the file system from `size` by `bytes`, or by less if btrfs cannot free that much space. */
 async function shrinkFileSystem(target: string, size: number, bytes: number): Promise<void> {
   // If the timeout interrupts a resize, the next attempt continues from the chunks that were already moved.
   const signal = AbortSignal.timeout(shrinkLimitMs);
@@ -83,8 +85,8 @@ async function shrinkFileSystem(target: string, size: number, bytes: number): Pr
   };
   await resize(bytes).catch(async (error: unknown) => {
     if (!(error instanceof PoolError) || error.code !== "NoSpace") throw error;
-    // Compact half-empty chunks and retry. A chunk from the end can move only to unallocated space, not to free space
-    // inside other chunks.
+    // Compact half-empty chunks and retry. To shrink, btrfs must relocate the chunks at the end of the device, and it
+    // can move them only to unallocated space, not to free space inside other chunks.
     for (const usage of [0, 50])
       await run("btrfs", ["balance", "start", `-dusage=${usage}`, target], { signal }).catch(() => undefined);
     await resize(bytes)
@@ -99,8 +101,8 @@ async function shrinkFileSystem(target: string, size: number, bytes: number): Pr
  */
 export async function shrinkImage(image: string, target: string, bytes: number): Promise<void> {
   const { size } = await stat(image);
-  // Create a small file first. In a pool without any data, btrfs allocates a chunk before it removes one, and may have
-  // no space for it.
+  // Create a small file first. If the file system has no data at all, btrfs allocates a new chunk before it removes the
+  // last one, and that allocation can fail for lack of space.
   const placeholderFile = `${target}/shrinking`;
   try {
     await execute("fallocate", "--length", "4096", placeholderFile);

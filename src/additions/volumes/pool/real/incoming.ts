@@ -42,8 +42,8 @@ export class Incoming {
   }
 
   /**
-   * Aborts the streams if the pool is short of space. This also covers a stalled stream, which never reaches its own
-   * next check.
+   * Aborts the incoming streams if the pool is short of space. This is needed for stalled streams, because `limit`
+   * checks the space only when a chunk arrives.
    */
   stopIfShort(input: BudgetInput): void {
     if (!planBudget(input).isShort) return;
@@ -52,8 +52,8 @@ export class Incoming {
   }
 
   /**
-   * Passes the chunks on, and throws when the budget for copies is used up. It checks before the first chunk, and more
-   * often as space runs out.
+   * Yields the chunks unchanged, and throws when the space allowed for copies is used up. It checks the space before
+   * the first chunk, and then at intervals that get shorter as space runs out.
    */
   async *limit(stream: IncomingStream, chunks: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
     let checkAtBytes = 0;

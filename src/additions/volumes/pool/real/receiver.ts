@@ -37,7 +37,7 @@ export class Receiver {
     signal: AbortSignal,
   ): Promise<Snapshot> {
     await this.#subvolumes.open({ mayCreate: true });
-    // A stream can take hours, so it does not hold the volume's own lock.
+    // Use a separate lock instead of the volume's main lock, because receiving a stream can take hours.
     return this.#subvolumes.locks.run(`receive ${volume}`, () =>
       this.#space.incoming.track(volume, (tracked) => this.#receive(tracked, name, stream, signal)),
     );

@@ -13,25 +13,27 @@ import { removeWithSubvolumes } from "./subvolume_removal.ts";
 
 const hourMs = 3_600_000;
 const intervalMs = 7 * 24 * hourMs;
-/** The interval is shorter after errors, so that a report of damage is cleared soon after the repair. */
+/**
+ * The scrub interval after errors were found. It is shorter, so that a damage report is cleared soon after a repair.
+ */
 const intervalAfterErrorsMs = 24 * hourMs;
 const timeoutMs = 72 * hourMs;
 /** The scrub's speed limit. It is needed because most I/O schedulers ignore the idle class. */
 const bytesPerSecond = 64 * 2 ** 20;
 
 const ScrubRecord = z.object({
-  /** 0 until every volume has been checked. */
+  /** When the last scrub finished. It is 0 while a scrub still has volumes to check. */
   finishedAtMs: z.number(),
   /** Blocks that could not be read or repaired. */
   errors: z.number(),
-  /** The devices' error counter after the scrub. If it has risen since, a read has failed. */
+  /** The kernel's device error count after the scrub. A higher count later means that a read has failed since. */
   deviceErrors: z.number(),
   damaged: z.array(
     z.object({
       volume: z.string(),
       part: z.enum(["data", "copy"]),
       file: z.string(),
-      /** Subvolumes with a higher number were created after the check. */
+      /** The highest subvolume ID that is affected. Subvolumes with a higher ID were created after the check. */
       lastSubvolume: z.number(),
     }),
   ),
@@ -42,15 +44,15 @@ export type Damage = ScrubRecord["damaged"][number];
 export interface ScrubTarget {
   readonly volume: string;
   /**
-   * Calls `use` with the path of the volume's data, or else of its newest copy, and prevents its deletion meanwhile.
-   * Resolves to false if the volume has neither.
+   * Calls `use` with the path of the volume's data or, on a standby node, of its newest copy. The path cannot be
+   * deleted during the call. Returns false if the volume has neither.
    */
   withPath(use: (path: string, part: Damage["part"]) => Promise<void>): Promise<boolean>;
 }
 
 const recordPath = (root: string) => `${root}/scrub.json`;
 
-/** An unreadable record is treated as none, so that the next scrub replaces it. */
+/** Reads the result of the last scrub. Returns undefined if it is missing or unreadable, which triggers a new scrub. */
 export async function readScrubRecord(root: string): Promise<ScrubRecord | undefined> {
   try {
     return ScrubRecord.parse(JSON.parse((await readText(recordPath(root))) ?? ""));
@@ -84,8 +86,8 @@ export async function isScrubDue(root: string, counters: Counters): Promise<bool
   const record = await readScrubRecord(root);
   if (record === undefined) return true;
   const ageMs = Math.abs(Date.now() - record.finishedAtMs);
-  // New read errors make a scrub due, but at most hourly once damage is known, because a pod may keep reading a damaged
-  // file.
+  // New read errors trigger a scrub. If damage is already known, they do so at most once an hour, because a pod may
+  // keep reading a damaged file.
   if ((record.errors === 0 || ageMs >= hourMs) && (await counters.readErrors()) > record.deviceErrors) return true;
   return ageMs >= (record.errors > 0 ? intervalAfterErrorsMs : intervalMs);
 }
@@ -103,8 +105,8 @@ export async function scrub(root: string, counters: Counters, targets: readonly 
     try {
       const file = await firstUnreadableFile(scratch, signal);
       if (file === undefined) continue;
-      // Record the damage against the latest subvolume, under the volume's lock. Increments that arrived during the
-      // check share the damaged blocks.
+      // Record the damage against the latest subvolume, under the volume's lock, because snapshots that were received
+      // during the check share the damaged blocks.
       await withPath(async (path, part) => {
         damagedVolumes.add(volume);
         await recordDamage(root, { volume, part, file, lastSubvolume: (await showSubvolume(path)).number });

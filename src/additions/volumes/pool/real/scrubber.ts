@@ -23,7 +23,8 @@ export class Scrubber {
     for (const volume of await listNames(`${this.#subvolumes.root}/volumes`)) {
       const withPath: ScrubTarget["withPath"] = (use) =>
         this.#subvolumes.locked(volume, async () => {
-          // Decide between data and copy only now, because the node's role can change during a scrub of several hours.
+          // Check only now whether this node has the volume's writable data or a standby copy, because that can change
+          // during a scrub of several hours.
           const part = (await exists(this.#subvolumes.dataPath(volume))) ? "data" : "copy";
           const path = await this.#subvolumes.pathOf(volume, part);
           if (path !== undefined) await use(path, part);
@@ -59,7 +60,9 @@ export class Scrubber {
     });
   }
 
-  /** The damage that the last scrub found in the volume, unless that part has been replaced since. */
+  /**
+   * Returns the damage that the last scrub found in the volume, unless the damaged subvolume has since been replaced.
+   */
   async #damageOf(volume: string): Promise<Damage | undefined> {
     const damage = (await readScrubRecord(this.#subvolumes.root))?.damaged.find((each) => each.volume === volume);
     const path = damage && (await this.#subvolumes.pathOf(volume, damage.part));
@@ -67,13 +70,14 @@ export class Scrubber {
     return (await showSubvolume(path)).number <= damage.lastSubvolume ? damage : undefined;
   }
 
-  /** If the volume is damaged, marks all of its subvolumes up to the one at `path` as damaged too. */
+  /** If the volume is damaged, extends the damage record to the subvolume at `path` and all older subvolumes. */
   async passDamageOn(volume: string, part: Damage["part"], path: string): Promise<void> {
     const damage = await this.#damageOf(volume);
     if (damage === undefined) return;
     await recordDamage(this.#subvolumes.root, { ...damage, part, lastSubvolume: (await showSubvolume(path)).number });
   }
 
+  /** Returns a predicate that tests whether a replication snapshot of the volume is damaged. */
   async damageCheck(volume: string): Promise<(name: string, subvolume: Subvolume) => boolean> {
     const damaged = (await readScrubRecord(this.#subvolumes.root))?.damaged ?? [];
     const last = damaged.find((each) => each.volume === volume && each.part === "copy")?.lastSubvolume ?? 0;

@@ -11,14 +11,14 @@ import type { Subvolumes } from "./subvolumes.ts";
 import type { VolumeQuotas } from "./volume_quotas.ts";
 
 /**
- * The image file is shrunk only after it has had surplus space for this long, because a volume that was emptied often
- * fills again.
+ * How long the pool must have surplus space before its image file is shrunk. The delay exists because a volume that was
+ * emptied often fills up again.
  */
 const surplusDelayMs = 30_000;
 
 export class Space {
   readonly incoming = new Incoming({ measure: () => this.grow(), freeDeleted: () => this.freeDeleted() });
-  /** The expected size of each staged restore, by volume name. */
+  /** The expected size of each restore in progress, by volume name. */
   readonly stages = new Map<string, number>();
   readonly #subvolumes: Subvolumes;
   readonly #quotas: VolumeQuotas;
@@ -54,7 +54,7 @@ export class Space {
 
   async freeDeleted(): Promise<void> {
     await this.#subvolumes.open();
-    // The first command wakes the kernel's cleaner.
+    // `filesystem sync` wakes the btrfs cleaner thread, and `subvolume sync` waits until it has freed the space.
     await btrfs("filesystem", "sync", this.#subvolumes.root);
     await btrfs("subvolume", "sync", this.#subvolumes.root);
     await syncFileSystem(this.#subvolumes.root);

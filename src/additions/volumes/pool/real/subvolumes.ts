@@ -71,6 +71,7 @@ export class Subvolumes {
     });
   }
 
+  /** Like `locked`, but also syncs the file system afterwards, so that the change is durable. */
   change(volume: string, action: () => Promise<void>): Promise<void> {
     return this.locked(volume, async () => {
       await action();
@@ -89,6 +90,7 @@ export class Subvolumes {
     if (hadData) await btrfs("subvolume", "delete", `${data}.old`);
   }
 
+  /** Returns the path of the volume's writable subvolume. Throws if it does not exist. */
   async data(volume: string): Promise<string> {
     if (await exists(this.dataPath(volume))) return this.dataPath(volume);
     throw new PoolError("NotFound", `volume ${volume} has no data in this node's pool`);
@@ -130,6 +132,7 @@ export class Subvolumes {
     return snapshot.parentUuid !== data.uuid || data.generation > snapshot.generationAtCreation;
   }
 
+  /** Returns the relative paths of the subvolumes that were created inside the volume's data. */
   async nested(volume: string): Promise<string[]> {
     const children = await childSubvolumes(await this.data(volume));
     return children.map((path) => path.split(`${volume}/data/`).at(-1) ?? path);

@@ -11,6 +11,7 @@ const measureTimeoutMs = 60_000;
 const remeasureMs = 60_000;
 /** The largest fraction of time that is spent measuring a volume with du. */
 const measuringShare = 0.05;
+/** The time limit for making a clone's files sparse again with `fallocate --dig-holes`. */
 const digLimitSeconds = 20;
 
 interface Entry {
@@ -37,11 +38,11 @@ export class VolumeQuotas {
     this.#counters = counters;
   }
 
-  /** Sets the size of a subvolume that is, or is about to become, the volume's data. */
+  /** Sets the size limit of a subvolume that is, or is about to become, the volume's writable data. */
   async limit(volume: string, path: string, sizeBytes: number): Promise<void> {
     const { usedBytes } = await showQuota(path);
-    // Leave room above the current usage, so that data that fitted on the volume's previous node stays writable until
-    // `planFit` has measured it.
+    // Set the quota above the current usage. Otherwise, a volume that was within its quota on its previous node could
+    // be unwritable here until `planFit` has measured it.
     const quotaBytes = Math.ceil(Math.max(sizeBytes, usedBytes + sizeBytes / 10));
     await btrfs("qgroup", "limit", String(quotaBytes), path);
     const { number } = await showSubvolume(path);

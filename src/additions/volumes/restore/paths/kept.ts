@@ -1,12 +1,14 @@
 /** Finds the files that a restore leaves alone, because its backup excluded them. */
 import type { RestoreFiles } from "../files.ts";
 
-/** A pattern's segments. Undefined stands for "**". */
+/** A compiled exclude pattern: one regular expression per path segment, or undefined for "**". */
 type Pattern = readonly (RegExp | undefined)[];
 
 const quote = (character: string) => `\\u{${character.codePointAt(0)?.toString(16)}}`;
 
-/** The syntax of Go's filepath.Match, which restic uses. */
+/**
+ * Converts one pattern segment to a regular expression. The syntax is that of Go's filepath.Match, which restic uses.
+ */
 function segmentExpression(segment: string): RegExp {
   const source = segment.replace(/\\(.)|\[(\^?)((?:\\.|[^\]\\])+)\]|./gsu, (text, escaped, negation, members) => {
     if (members !== undefined) {
@@ -30,7 +32,10 @@ function compile(pattern: string): Pattern {
   );
 }
 
-/** The rest of the pattern below an entry of this name. An empty remainder means that the entry matches. */
+/**
+ * Matches a directory entry's name against the pattern, and returns the possible remainders of the pattern for the
+ * entry's children. An empty remainder means that the entry itself matches.
+ */
 function advance(pattern: Pattern, name: string): Pattern[] {
   const [first, ...rest] = pattern;
   if (first !== undefined) return first.test(name) ? [rest] : [];

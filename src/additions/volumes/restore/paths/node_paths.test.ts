@@ -83,7 +83,7 @@ function nodeWith(saved: Tree, changes: Partial<RestoreFiles> = {}, options: Par
   return { node, restore };
 }
 
-test("a directory or a file is replaced, kept in the trash, and swapped back", async () => {
+test("moves a replaced directory or file to the trash, from where it can be restored", async () => {
   for (const name of ["", "sub/file"]) {
     const path = `${top}/data${name.length}`;
     write(path, { [name]: "new" });
@@ -95,7 +95,7 @@ test("a directory or a file is replaced, kept in the trash, and swapped back", a
   }
 });
 
-test("a path whose parents are missing is created, and nothing else is left", async () => {
+test("creates missing parent directories and leaves no temporary files", async () => {
   const { node, restore } = nodeWith({ file: "saved" });
   const path = `${top}/shop/db/data`;
   expect(await node.inspect({ path })).toEqual({ contains: "nothing", exists: false });
@@ -117,7 +117,7 @@ test("a restore leaves excluded files, other bind mounts, mount points and the b
   expect(read(path)).toEqual({ ...staying, "app/code": "saved" });
 });
 
-test("a mount point keeps its directory, also with names that are not UTF-8 and after an interruption", async () => {
+test("restores into a mount point without replacing the directory itself", async () => {
   const path = `${top}/data`;
   write(path, { a: "new", b: "new" });
   const { ino } = statSync(path);
@@ -162,7 +162,7 @@ test("refuses to restore into Wherry's own directory or a system path, even thro
   await expect(node.inspect({ path: `${top}/system` })).rejects.toThrow("part of the host's system");
 });
 
-test("nothing is committed without a hold, or while a container runs", async () => {
+test("rejects a commit if pods are not blocked from the path, or a container still uses it", async () => {
   const path = `${top}/data`;
   write(path, { file: "new" });
   await expect(nodeWith({ file: "saved" }, {}, { isHeld: async () => false }).restore({ path })).rejects.toThrow(
@@ -180,7 +180,7 @@ test.each([
   ["/a/**/y.[s-u]mp", ["a/b/y.tmp"]],
   ["/\\[1]", ["[1]"]],
   ["?.tmp", ["a/b/y.tmp", "a/x.tmp"]],
-])("the pattern %s keeps %j", async (pattern, kept) => {
+])("the exclude pattern %s preserves %j", async (pattern, kept) => {
   write(top, { "cache/f": "", "a/cache/f": "", "a/x.tmp": "", "a/b/y.tmp": "", "[1]": "" });
   expect((await findKept(realRestoreFiles, top, [pattern])).sort()).toEqual(kept);
 });

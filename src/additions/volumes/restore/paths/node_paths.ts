@@ -55,6 +55,7 @@ interface Stage {
   readonly scope: PathScope;
   /** The path with its symbolic links resolved. */
   readonly target: string;
+  /** The work directory, which contains the staged data. */
   readonly work: string;
   /** The restored directory or file. */
   readonly root: string;
@@ -180,7 +181,7 @@ export class NodePaths {
     return { root: `${directory}/${snapshot.root}`, bytes };
   }
 
-  /** Resolves to the places in the trash that have the replaced data. */
+  /** Replaces the target with the staged data. Returns the trash paths of the replaced data. */
   async #swap({ scope, target, work, root }: Stage, request: CommitPath): Promise<string[]> {
     const { files, trash } = this.#options;
     const { itemId: id, namespace, path, group, replacement } = request;
@@ -200,7 +201,7 @@ export class NodePaths {
     const kept = await this.#kept(target, scope);
     const isInPlace = kept.length > 0 || (await files.isMountPoint(target));
     const swaps = isInPlace ? await planSwap(files, target, root, kept) : [];
-    // This is outside the stage, so that cleaning up after a crash cannot delete what was replaced.
+    // Keep the replaced files outside the staged data, so that cleaning up after a crash cannot delete them.
     const aside = `${work}/old-${pathDigest(target)}-${nameOf(target).slice(0, 100)}`;
     await putInTrash(aside);
     if (isInPlace) {
@@ -218,7 +219,7 @@ export class NodePaths {
     return trashPaths;
   }
 
-  /** The existing entries that stay, relative to `target`. */
+  /** Lists the existing entries that the restore must preserve, relative to `target`. */
   async #kept(target: string, { excludes = [], keep = [] }: PathScope): Promise<string[]> {
     const { files, ownDirectories } = this.#options;
     const named = [...keep, ...(await ownDirectories())].filter((path) => path.startsWith("/"));
@@ -231,7 +232,7 @@ export class NodePaths {
     return findKept(files, target, [...excludes, ...inside.map((path) => exactPattern(path.slice(target.length + 1)))]);
   }
 
-  /** Resolves symbolic links, and rejects if a restore must not write there. */
+  /** Resolves symbolic links in the path. Throws if a restore must not write there. */
   async #resolve(path: string): Promise<string> {
     const { files, nodeName, ownDirectories } = this.#options;
     const target = await files.resolve(path);
@@ -248,7 +249,10 @@ export class NodePaths {
     return target;
   }
 
-  /** On the target's file system: inside a mount point, and otherwise in the nearest directory above that exists. */
+  /**
+   * Returns a work directory on the target's file system. It is inside the target if that is a mount point, and
+   * otherwise in the nearest existing parent directory.
+   */
   async #workDirectory(target: string): Promise<string> {
     const { files, nodeName } = this.#options;
     const candidates = ancestry((await files.isMountPoint(target)) ? target : parentOf(target));
@@ -278,7 +282,8 @@ export class NodePaths {
         if ((await files.kindOf(directory || "/")) !== "directory" || (await files.kindOf(work)) !== "directory")
           continue;
         await files.remove(stageIn(work, target));
-        // Remove an empty work directory only if no other restore is running, because that one may be about to use it.
+        // Remove an empty work directory only if no other restore is running, because another restore may be about to
+        // use it.
         if ((await files.list(work)).length === 0 && this.#busy.size === 1) await files.remove(work);
       }
     } catch (error) {

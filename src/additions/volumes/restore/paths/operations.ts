@@ -11,9 +11,9 @@ const AbsolutePath = z
 
 const PathScope = z.object({
   path: AbsolutePath,
-  /** restic's patterns. Files that match stay as they are. */
+  /** Exclude patterns in restic's syntax. The restore leaves matching files unchanged. */
   excludes: z.array(z.string()).readonly().optional(),
-  /** Other paths of the node. Those inside `path` stay as they are. */
+  /** Other host paths on the node. The restore leaves those inside `path` unchanged. */
   keep: z.array(z.string()).readonly().optional(),
 });
 export type PathScope = z.infer<typeof PathScope>;
@@ -23,7 +23,9 @@ function operation<Request, Result>(name: string, request: z.ZodType<Request>, r
 }
 
 const PathState = z.object({
-  /** "nothing" includes a directory that has only placeholders such as .gitkeep, or entries that stay. */
+  /**
+   * A directory counts as "nothing" if it has only placeholders such as .gitkeep, or entries that a restore preserves.
+   */
   contains: z.enum(["nothing", "data"]),
   exists: z.boolean(),
 });
@@ -47,7 +49,7 @@ export const hostPathUse = operation(
 
 export const PathSource = z.union([
   z.object({ repository: Repository, snapshot: Snapshot }),
-  /** The entry stays in the trash, and shares its files with the path after the commit. */
+  /** Restore from a trash entry. The entry stays in the trash, and its files are hard-linked to the restored path. */
   z.object({ trashId: z.string() }),
 ]);
 export type PathSource = z.infer<typeof PathSource>;
@@ -55,7 +57,7 @@ export type PathSource = z.infer<typeof PathSource>;
 const StagePath = PathScope.extend({ source: PathSource });
 export type StagePath = z.infer<typeof StagePath>;
 
-/** Writes the data beside the path, and syncs it. The path is not changed, so its pods may be running. */
+/** Writes the data to a temporary directory near the path, and syncs it. The path's pods may keep running. */
 export const stageHostPath: Operation<StagePath, { stageId: string; bytes: number }, RestoreProgress> = {
   ...operation("restore-path-stage", StagePath, z.object({ stageId: z.string(), bytes: z.number() })),
   progress: RestoreProgress,
@@ -63,7 +65,7 @@ export const stageHostPath: Operation<StagePath, { stageId: string; bytes: numbe
 
 const StageName = z.object({ path: AbsolutePath, stageId: z.string() });
 
-/** The other fields are recorded in the trash with the data that is replaced. */
+/** A commit request. The fields after `path` and `stageId` are recorded in the trash entry of the replaced data. */
 const CommitPath = StageName.extend({
   itemId: z.string(),
   namespace: z.string(),
@@ -73,8 +75,8 @@ const CommitPath = StageName.extend({
 export type CommitPath = z.infer<typeof CommitPath>;
 
 /**
- * Replaces the path's contents with the staged data. The path must have a hold, and no pod may be using it. The result
- * says where the replaced data is, oldest first.
+ * Replaces the path's contents with the staged data. The path must have a hold (a marker that keeps pods from mounting
+ * it), and no pod may be using it. Returns the trash paths of the replaced data, oldest first.
  */
 export const commitHostPath = operation(
   "restore-path-commit",

@@ -85,8 +85,9 @@ export async function stoppablePodsOf({ client, caller }: VolumeCluster, target:
 }
 
 /**
- * Stops the pods that use a held path. Once it returns, no container uses the path until `releasePathHold`. `podUids`
- * are the pods that used it just after the hold was taken. Later pods wait for the hold, so they need not be stopped.
+ * Stops the pods that use a held path. Afterwards, no container uses the path until `releasePathHold` is called.
+ * `podUids` limits this to the pods that used the path when the hold was taken. Newer pods need not be stopped, because
+ * the hold keeps them from starting.
  */
 export async function stopPathPods(
   cluster: VolumeCluster,
@@ -94,7 +95,7 @@ export async function stopPathPods(
   options: GroupStopOptions & { readonly podUids?: readonly string[] | undefined },
 ): Promise<void> {
   const subject = subjectOf(target);
-  // A pod that is assigned after this list was read finds the hold when its volumes are set up.
+  // A pod that is scheduled after this list is read cannot start, because its volume setup checks the hold.
   const users = await stoppablePodsOf(cluster, target, options.force);
   const pods = users.filter(({ metadata }) => options.podUids?.includes(metadata.uid) ?? true);
   await updatePathHold(cluster.client, target, (hold) => {

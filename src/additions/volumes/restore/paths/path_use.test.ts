@@ -1,7 +1,10 @@
 import { expect, test } from "bun:test";
 import { findPathUse, type PathUseOptions } from "./path_use.ts";
 
-/** The API has one pod, which mirrors the static pod "static". `uid` is the pod of the only running container. */
+/**
+ * Runs `findPathUse` on a node with one running container, which belongs to the pod `uid`. The API has only the mirror
+ * pod of a static pod with the UID "static".
+ */
 function useWith(uid: string) {
   const mirror = { metadata: { uid: "mirror", annotations: { "kubernetes.io/config.mirror": "static" } } };
   const options = {
@@ -13,7 +16,7 @@ function useWith(uid: string) {
   return findPathUse(options as unknown as PathUseOptions, "/srv/db");
 }
 
-test("a static pod is not mistaken for a deleted pod, whose mounts are unknown", async () => {
+test("reports a deleted pod's running container as orphaned, but not a static pod's", async () => {
   expect(await useWith("static")).toEqual({ podUids: [], running: undefined, orphaned: undefined });
   expect(await useWith("deleted")).toEqual({ podUids: [], running: "a/b", orphaned: "a/b" });
 });

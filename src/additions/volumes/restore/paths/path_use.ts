@@ -14,7 +14,7 @@ export interface PathUseOptions {
 }
 
 export async function findPathUse({ nodeName, client, runtime, files }: PathUseOptions, path: string) {
-  // Containers are listed first, so that one whose pod is missing from the second list belongs to a deleted pod.
+  // List containers before pods, so that a container whose pod is missing from the list must belong to a deleted pod.
   const { containers } = await runtime.list();
   const { items } = await client.listAll(podKind, { fieldSelector: `spec.nodeName=${nodeName}` });
   const podUids: string[] = [];
@@ -22,7 +22,7 @@ export async function findPathUse({ nodeName, client, runtime, files }: PathUseO
   for (const pod of items)
     if ((await volumeUsingPath(files, pod, path)) === undefined) others.add(mirroredUid(pod) ?? pod.metadata.uid);
     else if (pod.status.phase !== "Succeeded" && pod.status.phase !== "Failed") podUids.push(pod.metadata.uid);
-  // The mounts of a force-deleted pod are unknown, so its containers count until the kubelet has stopped them.
+  // The mounts of a force-deleted pod are unknown, so assume that its containers use the path until they stop.
   const user = containers.find(({ state, pod }) => state === "running" && !others.has(pod.uid))?.pod;
   const known = new Set(items.map((pod) => mirroredUid(pod) ?? pod.metadata.uid));
   const orphan = containers.find(({ state, pod }) => state === "running" && !known.has(pod.uid))?.pod;

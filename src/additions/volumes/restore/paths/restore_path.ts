@@ -24,14 +24,15 @@ export type PathRestore = PathTarget &
   PathSource & {
     /** The command that finishes this restore if it is interrupted. */
     readonly finish: string;
-    /** The inventory's ID of the path. */
+    /** The path's ID in the inventory of backed-up data. */
     readonly itemId: string;
-    /** This field and the next have the same meaning as in `TrashItem`. */
+    /** An ID that links the trash entries of all data that this restore replaces. */
     readonly group?: string | undefined;
+    /** Describes the data that replaces the path's contents. It is recorded in the trash entry. */
     readonly replacement?: Replacement | undefined;
-    /** The path had no data, so the restore can be repeated without --in-place. */
+    /** True if the path had no data, so that the restore can be repeated without --in-place. */
     readonly isNew?: boolean | undefined;
-    /** As in `StopOptions`. */
+    /** Also stops running Job pods and pods with restartPolicy Never. */
     readonly force?: boolean | undefined;
   };
 
@@ -82,8 +83,8 @@ export async function stagePath(
         isNew = held === undefined;
         return { ...own, since: held?.since ?? rfc3339(clock.now()), pods: held?.pods };
       });
-      // Record the current pods, so that this member does not stop the replacements of pods that an earlier member
-      // stopped.
+      // Record which pods use the path now. Restoring another volume of the same workload may re-create them before
+      // `stop` is called, and the new pods need not be stopped.
       podUids = (await caller.call(nodeName, hostPathUse, { path }).catch(() => undefined))?.podUids;
       return isNew;
     },

@@ -6,7 +6,10 @@ import { StatusError } from "../../../../kinds/meta/status_error.ts";
 import type { RestoreFiles } from "../files.ts";
 import { unsafePathReason } from "../replace_path.ts";
 
-/** The work in one directory. `suffix` is "" for the root, and otherwise its relative path with a leading "/". */
+/**
+ * The entries to move out of and into one directory. `suffix` is "" for the root, and otherwise "/" and the relative
+ * path.
+ */
 export interface DirectorySwap {
   readonly suffix: string;
   readonly outgoing: readonly string[];
@@ -16,8 +19,9 @@ export interface DirectorySwap {
 }
 
 /**
- * Plans the replacement without changing anything. `kept` are the entries that stay, relative to `target`. In the
- * result, parents come before their children. Without `staged`, the result lists what a restore would replace.
+ * Plans the replacement without changing anything. `kept` lists the entries to preserve, relative to `target`. `staged`
+ * is the directory with the restored data. If it is undefined, the plan only lists what a restore would replace. In the
+ * result, parents come before their children.
  */
 export async function planSwap(
   files: RestoreFiles,
