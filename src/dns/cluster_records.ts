@@ -20,7 +20,7 @@ export interface ClusterRecords {
   readonly services: readonly NamedService[];
   /** Host entries: the user-defined entries and the nodes' names. */
   readonly hosts?: readonly HostEntry[];
-  /** Rewrites of single names. They apply in every zone unless a rewrite in `rules` matches. */
+  /** Rewrites of one exact name each. They apply in every zone, but a matching rewrite in `rules` takes precedence. */
   readonly aliases?: readonly NameAlias[];
   readonly rules?: readonly RuleBlock[];
   /** Zones whose queries are forwarded to custom upstream servers instead of the host's DNS servers. */
@@ -64,7 +64,10 @@ export interface NamedService {
    * Additional names for the Service in its namespace. If another Service already has such a name, that Service wins.
    */
   readonly otherNames?: readonly string[];
-  /** For a Docker Compose service: the Compose networks in which its short names resolve (see short_names.ts). */
+  /**
+   * For a Docker Compose service: the Compose networks whose members can resolve it by its unqualified name, such as
+   * "db" (see short_names.ts).
+   */
   readonly networks?: readonly string[];
   /** For a Compose service: its pods, whether ready or not. */
   readonly pods?: readonly { readonly name: string; readonly address: string }[];
@@ -163,7 +166,7 @@ function podsIn(slices: readonly Observed<EndpointSlice>[]): NonNullable<NamedSe
     .sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-/** Returns undefined if the slice has no ready IP endpoints. */
+/** Returns the slice's ports and ready endpoints, or undefined if the slice has no ready IP endpoints. */
 function groupOf({ addressType, endpoints, ports }: Observed<EndpointSlice>): EndpointGroup | undefined {
   if (addressType !== "IPv4" && addressType !== "IPv6") return undefined;
   const members = endpoints

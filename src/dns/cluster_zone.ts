@@ -46,7 +46,7 @@ export class ClusterZone {
       }
   }
 
-  /** Returns undefined if the name does not belong to the cluster. */
+  /** Answers a query from the cluster's records. Returns undefined if the name does not belong to the cluster. */
   answer(name: string, type: number): ZoneAnswer | undefined {
     const { domain } = this.#records;
     // The cluster domain itself may be under .arpa, as home.arpa is (RFC 8375).

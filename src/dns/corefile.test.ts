@@ -117,7 +117,7 @@ test.each([
   ["10.0.0.0/12 {\n log\n}", "reverse zones"],
   ["forward . 192.0.2.1", "expected a server block"],
   ["a.example {\n log", "is not closed"],
-])("%j is reported", (text, part) => {
+])("reports an ignored line in %j", (text, part) => {
   expect(serverRecords(text).ignored.map(({ line, reason }) => `${line}: ${reason}`)).toEqual([
     expect.stringContaining(part),
   ]);

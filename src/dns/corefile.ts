@@ -28,7 +28,7 @@ const builtInDirectives = setOf(
   "bind cache cancel debug errors health kubernetes loadbalance log loop minimal nsid prometheus ready reload " +
     "bufsize ttl header any",
 );
-/** Options that do not change which records a query gets. */
+/** Options of the `hosts` and `forward` directives that are ignored because they do not affect the returned records. */
 const hostsTuning = setOf("fallthrough reload ttl");
 const forwardTuning = setOf("expire health_check max_concurrent max_fails policy prefer_udp");
 

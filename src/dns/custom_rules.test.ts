@@ -119,7 +119,10 @@ const cases: [name: string, type: RecordType, expected: string][] = [
   ["b.own.wild.example", "A", "NXDOMAIN"],
 ];
 
-/** A fake upstream server for all names under up.example. An address's last byte is the length of the name. */
+/**
+ * A fake upstream server for all names under up.example. The last byte of each A record is the length of the queried
+ * name.
+ */
 function upstream(query: Uint8Array): Buffer {
   const { id = 0, questions = [] } = decode(Buffer.from(query));
   const name = questions[0]?.name.toLowerCase() ?? "";
@@ -182,7 +185,7 @@ describe("Wherry", () => {
     ).toEqual(new Array(3).fill(sorted(expected)));
   });
 
-  test("chains `rewrite continue` rules and restores the name through both", async () => {
+  test("chains `rewrite continue` rules and restores the original name in the response", async () => {
     expect(await resolveName("a.first.example", "TXT")).toBe("NOERROR; a.first.example 30 TXT a.up.example");
   });
 
@@ -262,7 +265,7 @@ test("a rewritten query is forwarded to the upstream servers of the block that r
   expect(queried).toEqual(["192.0.2.1:53", "192.0.2.53:53"]);
 });
 
-test("in a zone without `forward`, a name from a template exists for every type", async () => {
+test("a name defined by a template never gets NXDOMAIN in a zone without `forward`", async () => {
   const { ask: resolveName } = resolverOf(
     serverRecords(`lan {
       template IN A {

@@ -63,7 +63,10 @@ export class CustomRules {
     }
   }
 
-  /** As in CoreDNS, only the server block with the closest zone handles a query. */
+  /**
+   * Returns the rules of the server block whose zone is the longest match for `name`. As in CoreDNS, no other block
+   * applies.
+   */
   #rulesFor(name: string): ZoneRules | undefined {
     return this.#byZone.get(closestZone(name, this.#zones) ?? "");
   }

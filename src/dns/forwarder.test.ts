@@ -77,7 +77,7 @@ describe("Forwarder", () => {
     expect(await resolveName()).toBe("1 after 10");
   });
 
-  test("retries after a lost datagram, long before a pod's resolver would", async () => {
+  test("retries soon after a datagram is lost", async () => {
     behaviour = { [first]: "silent", [second]: "silent" };
     clock.schedule(1000, () => {
       behaviour[first] = "answers";

@@ -40,13 +40,13 @@ const retryDelayMs = 400;
  */
 const timeoutMs = 3000;
 /**
- * The shorter timeout that applies while no upstream server is reachable. A response that arrives later still clears
- * the offline state.
+ * The shorter timeout that applies while no upstream server is reachable. A response that arrives after this timeout
+ * still resets `#isOffline`.
  */
 const offlineTimeoutMs = 300;
 /** The maximum number of concurrent queries, each of which holds a few sockets. Further queries fail immediately. */
 const maxQueriesInFlight = 256;
-/** How long an unresponsive server stays at the end of the order in which servers are tried. */
+/** How long an unresponsive server is tried only after all the other servers. */
 const unresponsiveMs = 10_000;
 
 /**

@@ -56,7 +56,8 @@ export interface Query {
   /** The complete message as received. */
   readonly bytes: Uint8Array;
   /**
-   * Lower case, without a trailing dot. A dot within a label is escaped as "\.", so it never matches a cluster name.
+   * The queried name, in lower case and without a trailing dot. A dot within a label is escaped as "\.", so such a name
+   * never matches a cluster name.
    */
   readonly name: string;
   readonly type: number;
@@ -350,7 +351,8 @@ class Writer {
       case "SOA":
         this.#name(record.server);
         this.#name(record.mailbox);
-        // Serial, refresh, retry, expire and the negative caching TTL. Only the last matters without secondary servers.
+        // Serial, refresh, retry, expire and the negative caching TTL. There are no secondary servers, so only the TTL
+        // matters.
         for (const value of [record.serial, 7200, 1800, 86_400, record.ttl]) this.#uint32(value);
     }
   }

@@ -16,7 +16,7 @@ const maxQueryBytes = 300;
 
 /**
  * Caches encoded replies by the bytes of the query. Pods repeat the same queries, and parsing and encoding are most of
- * the cost. The owner must clear the cache whenever the records change.
+ * the cost. The caller must clear the cache whenever the records change.
  */
 export class PacketCache {
   readonly #limit: number;
@@ -43,7 +43,7 @@ export class PacketCache {
 
   put(query: Uint8Array, questionEnd: number, reply: Uint8Array, untilMs = Number.POSITIVE_INFINITY): void {
     if (query.length > maxQueryBytes) return;
-    // Clearing everything is enough, because frequent queries are soon cached again.
+    // Clear the whole cache instead of tracking usage. Frequent queries are soon cached again.
     if (this.#entries.size >= this.#limit) this.#entries.clear();
     this.#entries.set(hashOf(query), {
       query,

@@ -282,7 +282,7 @@ describe("the resolver", () => {
       }
   });
 
-  test("looks up addresses for the proxy, even before cluster records are loaded", async () => {
+  test("looks up addresses with and without cluster records", async () => {
     expect(await resolver.lookup("Inner.default.svc.cluster.local.")).toEqual({
       addresses: ["10.43.0.5"],
       ttlSeconds: 5,

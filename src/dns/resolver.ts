@@ -50,6 +50,7 @@ export class Resolver {
   #staticZone: StaticZone | undefined;
   #shortNames: ShortNames | undefined;
   #earlyQueries = 0;
+  /** The JSON of the current forwarded zones, used to detect changes. */
   #forwards = "";
   #rules = new CustomRules([]);
   /** The JSON that `#rules` was compiled from. The rules are recompiled only if it changes. */
@@ -61,6 +62,7 @@ export class Resolver {
     this.#options = options;
   }
 
+  /** Replaces the records that are served. `networks` are the cluster's CIDRs. */
   use(records: ClusterRecords, networks: readonly string[]): void {
     this.#packetCache.clear();
     const forwards = JSON.stringify(records.forwards ?? []);
@@ -99,13 +101,17 @@ export class Resolver {
     else if (localAnswer === undefined && ruleResult === undefined) reply = this.#forward(query, maxBytes);
     else
       reply = andThen(this.#resolve(query, query.name, ruleResult, 0), (found) => writeReply(query, found, maxBytes));
-    // Cache other replies for only a second, because they may contain upstream records, whose TTL counts down.
+    // A reply that is not purely local may contain upstream records, whose TTL counts down, so cache it for only a
+    // second.
     if (transport === "udp" && !(reply instanceof Promise))
       this.#packetCache.put(query.bytes, query.questionEnd, reply, isFinal ? undefined : nowMs + 1000);
     return reply;
   }
 
-  /** Answers a query for a short name in one of the client's Compose networks. Returns undefined for other queries. */
+  /**
+   * Answers a query for the unqualified name (such as "db") of a Docker Compose service in one of the client's Compose
+   * networks. Returns undefined for other queries.
+   */
   #answerShort(message: Uint8Array, client: string): MaybePromise<Uint8Array> | undefined {
     const query = readQuery(new Uint8Array(message));
     if (query === undefined || "code" in query) return undefined;

@@ -1,7 +1,7 @@
 /**
- * Resolves short names in Docker Compose networks, where the answer depends on the client. As with Docker's DNS server,
- * these names resolve without the search list (nginx and HAProxy ignore it), work across projects that share a network,
- * and include pod hostnames.
+ * Resolves short names (unqualified names such as "db") in Docker Compose networks, where the answer depends on the
+ * client. As with Docker's DNS server, short names resolve without the search list (nginx and HAProxy ignore it), work
+ * across projects that share a network, and include pod hostnames.
  */
 import type { ClusterRecords, NamedService } from "./cluster_records.ts";
 

@@ -38,7 +38,7 @@ const defaultNegativeTtlSeconds = 5;
  */
 const maxNegativeTtlSeconds = 1800;
 
-/** Returns undefined if the response is malformed. */
+/** Parses an upstream server's response. Returns undefined if the response is malformed. */
 export function readUpstreamReply(bytes: Uint8Array): UpstreamReply | undefined {
   const nameEnd = skipName(bytes, headerBytes);
   if (nameEnd === undefined || uint16(bytes, 4) !== 1) return undefined;

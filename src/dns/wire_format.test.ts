@@ -65,7 +65,7 @@ function resolverWith(exchange: Exchange): Resolver {
 }
 
 describe("properties", () => {
-  test("forwarding or re-encoding a response preserves its records, or truncates them and sets the TC bit", () => {
+  test("forwarding or re-encoding a response preserves every record that fits", () => {
     const limit = fc.constantFrom(512, 1232, 65_535);
     fc.assert(
       fc.property(name, records, records, limit, fc.boolean(), (queryName, answers, authorities, maxBytes, hasEdns) => {

@@ -190,9 +190,7 @@ export interface KindDefinition<T extends KubeObject> {
   readonly columns: readonly Column<T>[];
   /** Field selectors beyond metadata.name and metadata.namespace. */
   readonly selectableFields?: Readonly<Record<string, FieldGetter<T>>>;
-  /**
-   * Replaces the type check against `schema`, for kinds that descriptors cannot fully describe. Throws TypeMismatch.
-   */
+  /** Replaces the type check against `schema`, for kinds that `schema` cannot fully describe. Throws TypeMismatch. */
   check?(value: unknown, options?: CheckOptions): Checked<T>;
   /** The grace period of a DELETE request that specifies none. If 0 or absent, the object is deleted immediately. */
   gracePeriodSeconds?(object: Observed<T>): number;
@@ -248,8 +246,8 @@ export interface Kind<T extends KubeObject = KubeObject> extends KindDefinition<
 export type AnyKind = Kind<KubeObject>;
 
 /**
- * Whether this version is the one to use when iterating over all objects. This is true for exactly one served version
- * of each resource, normally the storage version, so that each object is visited once.
+ * Whether this version is the one to use when iterating over all objects. Exactly one served version of each resource
+ * qualifies, normally the storage version, so that each object is visited once.
  */
 export function isStoredVersion({ apiVersion, versions }: AnyKind): boolean {
   return versions === undefined || (versions.controllerVersion ?? versions.storedVersion) === apiVersion;

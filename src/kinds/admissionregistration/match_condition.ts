@@ -11,7 +11,7 @@ export type MatchCondition = Infer<typeof MatchCondition>;
 
 const maxConditions = 64;
 
-/** Validates the list and its names. The expressions are compiled during admission. */
+/** Validates the number of conditions and their names. The expressions are compiled later, during admission. */
 export function validateMatchConditions(conditions: readonly DeepReadonly<MatchCondition>[], path: string): Errors {
   const errors: Errors = [];
   if (conditions.length > maxConditions) errors.push(tooMany(path, conditions.length, maxConditions));

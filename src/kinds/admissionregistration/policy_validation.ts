@@ -58,6 +58,7 @@ export function validateBinding(spec: DeepReadonly<BindingSpec>): Errors {
   const errors = requireName(dnsSubdomainProblems, spec.policyName, "spec.policyName");
   if (spec.paramRef !== undefined) errors.push(...validateParamRef(spec.paramRef, "spec.paramRef"));
   if (spec.matchResources !== undefined)
+    // The misspelling in the field path matches Kubernetes' error message.
     errors.push(...validateMatchResources(spec.matchResources, "spec.matchResouces"));
   return errors;
 }

@@ -41,7 +41,8 @@ function checkList(values: readonly string[], path: string, description: string)
 }
 
 /**
- * Entries look like "pods", "pods/status", "pods/*" or "*". A wildcard may not be listed with a name that it covers.
+ * Validates a rule's `resources`, whose entries look like "pods", "pods/status", "pods/*" or "*". A wildcard may not be
+ * listed together with a name that it covers.
  */
 function checkResources(resources: readonly string[], path: string): Errors {
   if (resources.length === 0) return [requiredValue(path)];

@@ -71,7 +71,7 @@ export const customResourceDefinitionKind = defineKind<typeof CustomResourceDefi
     const versions = object.spec?.versions?.map((version) => {
       const before = version.schema?.openAPIV3Schema;
       const after = checkNested(before);
-      // Safe cast: `checkNested` checked the value against the same descriptor.
+      // Safe cast: `checkNested` keeps the shape of the JSON schema that it is given.
       return after === before ? version : { ...version, schema: { openAPIV3Schema: after as typeof before } };
     });
     return { object: versions ? { ...object, spec: { ...object.spec, versions } } : object, problems };

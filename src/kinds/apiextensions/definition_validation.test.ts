@@ -162,7 +162,7 @@ describe("a definition is rejected for", () => {
       for (const [index, text] of texts.entries()) expect(found[index]).toContain(text);
     });
 
-  test("an invalid CA bundle, once it is established", () => {
+  test("an invalid CA bundle in an update of an established CRD", () => {
     const webhook = (caBundle: string) => ({
       conversion: {
         strategy: "Webhook",

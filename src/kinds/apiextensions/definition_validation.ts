@@ -23,9 +23,9 @@ type Definition = DeepReadonly<CustomResourceDefinition>;
 type Version = Definition["spec"]["versions"][number];
 
 /**
- * Validates a CRD with Kubernetes' rules and messages. If all versions are equal, or there is only one, errors use the
- * field paths of Kubernetes' internal type: "spec.validation.openAPIV3Schema", "spec.subresources". `old` is absent on
- * create. With `compiler`, patterns and CEL rules are validated too.
+ * Validates a CRD with Kubernetes' rules and messages. If a per-version field is the same in all versions, its errors
+ * use the field path of Kubernetes' internal type, such as "spec.validation.openAPIV3Schema" or "spec.subresources".
+ * `old` is absent on create. If `compiler` is given, patterns and CEL rules are validated too.
  */
 export function validateDefinition(
   definition: Definition,

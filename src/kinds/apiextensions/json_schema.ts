@@ -137,8 +137,9 @@ export interface JsonSchema {
 }
 
 /**
- * Checks the nested schemas in fields that the descriptor declares as `json`. Their unknown fields are dropped
- * silently, as in Kubernetes. Returns the same object if nothing changed. Throws TypeMismatch.
+ * Checks the nested schemas in the fields that `JsonSchemaProps` declares as `json`. Unknown fields of nested schemas
+ * are dropped silently, as in Kubernetes. Returns the same object if nothing changed. Throws TypeMismatch if a field
+ * has the wrong type.
  */
 export function checkNested(schema: unknown): unknown {
   if (!isRecord(schema)) return schema;

@@ -164,7 +164,7 @@ describe("a cron schedule", () => {
     test(`may be ${schedule}`, () => expect(scheduleProblem(schedule)).toBeUndefined());
   const invalidSchedules: [string, string][] = [
     ["* * * *", "expected exactly 5 fields, found 4: [* * * *]"],
-    // A property of Object.prototype must not be mistaken for a descriptor.
+    // The name of an Object.prototype property must not be mistaken for a predefined schedule such as "@daily".
     ["toString", "expected exactly 5 fields, found 1: [toString]"],
     ["60 * * * *", "end of range (60) above maximum (59): 60"],
     ["* * 0 * *", "beginning of range (0) below minimum (1): 0"],

@@ -48,7 +48,9 @@ export const CronJob = message("io.k8s.api.batch.v1.CronJob", {
 });
 export type CronJob = Infer<typeof CronJob>;
 
-/** The maximum length of a CronJob's name. Its Jobs' names add 11 characters and must fit in 63. */
+/**
+ * The maximum length of a CronJob's name. A Job's name adds an 11-character suffix, and is limited to 63 characters.
+ */
 const maxNameLength = 63 - 11;
 
 function checkSchedule(schedule: string, timeZone: string | undefined, old: string | undefined): Errors {

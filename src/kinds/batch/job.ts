@@ -42,8 +42,8 @@ function defaultJob(job: Job): void {
 }
 
 /**
- * Gives a Job without labels the labels of its template. Both share the same object, so that `prepareForCreate` can
- * detect that the labels were inherited.
+ * Gives a Job without labels the labels of its template. The Job and the template then share one labels object, so that
+ * `prepareForCreate` can detect that the labels were inherited.
  */
 function inheritTemplateLabels(job: Job): void {
   const labels = job.spec?.template.metadata?.labels;

@@ -43,6 +43,7 @@ export function validateSpec(spec: Spec): Errors {
   return [...errors, ...validateStub(Buffer.from(spec.stubPKCS10Request, "base64"))];
 }
 
+/** Validates `spec.stubPKCS10Request`, the signing request that carries the pod's public key. */
 function validateStub(der: Uint8Array): Errors {
   if (der.length === 0) return [requiredValue(stubPath)];
   if (der.length > maxStubBytes) return [tooLongValue(stubPath, maxStubBytes)];

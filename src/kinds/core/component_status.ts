@@ -27,7 +27,10 @@ export type ComponentStatus = Infer<typeof ComponentStatus>;
 const healthyCondition = ({ conditions = [] }: Observed<ComponentStatus>) =>
   conditions.find(({ type }) => type === "Healthy");
 
-/** The health of control plane components, checked on request. Deprecated, but `kubectl get cs` still shows it. */
+/**
+ * Reports the health of control plane components, which is checked on each request. The kind is deprecated, but
+ * `kubectl get cs` still uses it.
+ */
 export const componentStatusKind = defineKind<typeof ComponentStatus>({
   group: "",
   version: "v1",

@@ -30,8 +30,8 @@ export const limitRangeKind = defineKind<typeof LimitRange>({
 });
 
 /**
- * The default limit falls back to the maximum. The default request falls back to the default limit, and then to the
- * minimum.
+ * Fills in the missing defaults of a Container limit. The default limit falls back to the maximum. The default request
+ * falls back to the default limit, and then to the minimum.
  */
 function defaultContainerLimits(item: LimitRangeItem): void {
   const limits = { ...item.max, ...item.default };

@@ -155,8 +155,9 @@ export const persistentVolumeKind = defineKind<typeof PersistentVolume>({
   validate({ spec }, { old }) {
     const errors = validatePersistentVolumeSpec(spec ?? {}, "spec");
     if (old === undefined) return errors;
-    // While a local volume is being relocated to another node, its path and node affinity may change. This lets a
-    // single update move the volume; deleting and re-creating it could be interrupted halfway.
+    // Wherry can move a local volume to another node. During such a move, the volume's path and node affinity may
+    // change. A single update can then move the volume, whereas deleting and re-creating it could be interrupted
+    // halfway.
     const local = isRelocating(old) && old.spec.local !== undefined ? spec?.local : undefined;
     const before = local === undefined ? old.spec : { ...old.spec, local, nodeAffinity: undefined };
     return [...errors, ...validateVolumeUpdate(spec ?? {}, before)];

@@ -113,6 +113,7 @@ export const replicationControllerKind = defineKind<typeof ReplicationController
   schema: ReplicationController,
   status: true,
   generation: true,
+  // By default, a DELETE orphans the pods, and returns no warning about it.
   leavesDependents: "",
   scale: {
     replicas: (object) => object.spec.replicas ?? 1,

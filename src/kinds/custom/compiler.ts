@@ -2,9 +2,9 @@ import type { JsonSchema } from "../apiextensions/json_schema.ts";
 import type { FieldError } from "../meta/status_error.ts";
 
 /**
- * Compiles the schema features whose code is too large to load in every process: regular expressions (with a
- * linear-time engine) and CEL rules. The API server injects it, and api/schema_compiler.ts loads it for the first
- * schema that needs it. Clients run without a compiler.
+ * Compiles the regular expressions (with a linear-time engine) and CEL rules in a CRD's schema. The implementation is
+ * too large to load in every process, so the API server loads it when a schema first needs it (see
+ * api/schema_compiler.ts). Clients run without a compiler.
  */
 export interface SchemaCompiler {
   /** Compiles a pattern. Throws if the pattern is invalid. */

@@ -20,8 +20,8 @@ import {
 import { itemsOf, valuesOf } from "./prune.ts";
 
 /**
- * Converts a structural schema to descriptors, which server-side apply uses to track field ownership. Nested levels are
- * converted lazily.
+ * Converts a CRD's structural schema to the type descriptors that built-in kinds are declared with (see ../schema.ts).
+ * Server-side apply uses the descriptors to track field ownership. Nested levels are converted lazily.
  */
 export function rootDescriptor(name: string, schema: JsonSchema): Message {
   const fields = fieldsOf(name, schema);

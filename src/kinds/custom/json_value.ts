@@ -1,6 +1,6 @@
 export type JsonObject = { [field: string]: unknown };
 
-/** Returns an own property, ignoring the prototype, because names are untrusted and may be "constructor". */
+/** Returns an own property. The prototype is ignored, because `name` is untrusted and may be "constructor". */
 export function own<T>(object: Readonly<Record<string, T>> | undefined, name: string): T | undefined {
   return object !== undefined && Object.hasOwn(object, name) ? object[name] : undefined;
 }

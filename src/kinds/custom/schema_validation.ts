@@ -67,7 +67,10 @@ interface SchemaContext {
   readonly root: boolean;
   /** True inside an object's apiVersion, kind or metadata. */
   readonly inMetadata: boolean;
-  /** Set if defaults are forbidden here. It completes the message "must not be set ...". */
+  /**
+   * Set if defaults are forbidden at this position in the schema. The value completes the error message "must not be
+   * set ...".
+   */
   readonly noDefault?: string;
 }
 

@@ -165,8 +165,8 @@ function nestedValidationErrors(schema: JsonSchema, level: Level, path: string):
 }
 
 /**
- * Checks that every field used in allOf, anyOf, oneOf or not is also declared outside them. As in Kubernetes, the check
- * starts only from these keywords in the root schema.
+ * Checks that every field used in allOf, anyOf, oneOf or not is also declared outside these keywords. As in Kubernetes,
+ * only the root schema's allOf, anyOf, oneOf and not are checked.
  */
 function completenessErrors(nested: JsonSchema, schema: JsonSchema, at: string, nestedPath: string): FieldError[] {
   const { allOf = [], anyOf = [], oneOf = [], not } = nested;

@@ -11,7 +11,7 @@ const objectOf = (properties: Readonly<Record<string, JsonSchema>>, overrides: J
 const problems = (schema: JsonSchema, value: unknown, old?: unknown) =>
   validateValue(schema, value, { old }).map(({ field, message }) => `${field}: ${message}`);
 
-describe("a value of a custom resource is rejected with Kubernetes' message", () => {
+describe("an invalid custom resource value gets Kubernetes' error message", () => {
   const cases: [string, JsonSchema, unknown, string][] = [
     ["type", { type: "integer" }, "x", 'v: Invalid value: "string": v in body must be of type integer: "string"'],
     [

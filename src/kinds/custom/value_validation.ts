@@ -12,8 +12,8 @@ import { itemsOf, valuesOf } from "./prune.ts";
 
 const errorLimit = 100;
 /**
- * The default work budget, counted in values visited plus pattern matching cost. It corresponds to one or two seconds
- * of validation.
+ * The default work limit. Each visited value costs one unit, and pattern matching costs extra. The limit corresponds to
+ * one or two seconds of validation.
  */
 const defaultWorkLimit = 1_000_000;
 
@@ -22,7 +22,9 @@ export interface ValueCheck {
   readonly old?: unknown;
   /** If absent, patterns are not checked. */
   readonly compiler?: SchemaCompiler | undefined;
-  /** The maximum number of values to visit, across all alternatives, before validation fails. */
+  /**
+   * The maximum number of values to visit, including repeat visits for allOf, anyOf and oneOf, before validation fails.
+   */
   readonly workLimit?: number;
 }
 

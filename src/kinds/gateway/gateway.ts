@@ -14,7 +14,7 @@ export interface GatewayListener {
   protocol: string;
   tls?: { mode?: string | undefined; certificateRefs?: ObjectRef[]; options?: Record<string, string> } | undefined;
   allowedRoutes?: { kinds?: RouteKind[]; namespaces?: AllowedNamespaces };
-  /** Only in the experimental channel. */
+  /** This field exists only in the Gateway API's experimental channel. */
   filters?: object[];
 }
 

@@ -14,7 +14,7 @@ export interface HttpRouteRule {
   filters?: RouteFilter[];
   backendRefs?: BackendRef[];
   retry?: { codes?: number[]; attempts?: number | undefined; backoff?: string | undefined };
-  /** Only in the experimental channel. */
+  /** This field exists only in the Gateway API's experimental channel. */
   sessionPersistence?: object;
   timeouts?: { request?: string | undefined; backendRequest?: string | undefined };
 }

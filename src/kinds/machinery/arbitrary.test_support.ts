@@ -2,8 +2,8 @@ import fc from "fast-check";
 import { fieldType, type Message, type Type } from "../schema.ts";
 
 /**
- * Generates values of a descriptor's type. Values come from small sets of typical and edge cases, so that duplicates
- * and matches are likely.
+ * Generates arbitrary values of a schema type. Values come from small sets of typical and edge cases, so that
+ * duplicates and matches are likely.
  */
 export function valuesOf(type: Type, depth: number): fc.Arbitrary<unknown> {
   switch (type.type) {
@@ -61,8 +61,8 @@ export function valuesOf(type: Type, depth: number): fc.Arbitrary<unknown> {
 const messages = new Map<string, fc.Arbitrary<unknown>>();
 
 /**
- * Generates objects for a message. It picks a few fields first and generates only those, because generating complete
- * pods would take seconds.
+ * Generates objects for a message (an object type in the schema). Only a few randomly chosen fields are generated,
+ * because generating complete pods would take seconds.
  */
 function messagesOf(message: Message, depth: number): fc.Arbitrary<unknown> {
   const key = `${message.name} ${depth}`;

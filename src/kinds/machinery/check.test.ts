@@ -236,7 +236,7 @@ describe("a value of the wrong type", () => {
       );
     });
 
-  test("is also rejected in a message that has no kind", () => {
+  test("is also rejected by checkMessage", () => {
     expect(() => checkMessage(DeleteOptions, { gracePeriodSeconds: "0" })).toThrow(TypeMismatch);
   });
 

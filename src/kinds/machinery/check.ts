@@ -8,13 +8,17 @@ import { goFieldType, goType, shortName, zeroValue } from "./go_type.ts";
 import { isZero, omitsZero } from "./omitted_zeroes.ts";
 import { canonicalQuantity, formatQuantity, parseQuantity, QuantityError } from "./quantity.ts";
 
-/** A value has the wrong type. `message` is the text that follows "cannot be handled as a Pod: ". */
+/**
+ * Thrown if a value has the wrong type. The client sees `message` after a prefix such as "cannot be handled as a Pod:
+ * ".
+ */
 export class TypeMismatch extends Error {
   override readonly name = "TypeMismatch";
 }
 
 /**
- * Checks untyped JSON against a descriptor, with the same behaviour as Kubernetes' decoder:
+ * Checks untyped JSON against a message descriptor (the runtime description of a type, see ../schema.ts), with the same
+ * behaviour as Kubernetes' decoder:
  * - a value of the wrong type is rejected with Go's error message;
  * - an unknown field is reported and dropped;
  * - a field whose feature gate is off is reported and dropped;
@@ -327,8 +331,8 @@ function checkInteger(minimum: number, maximum: number): Check {
 
 const checkInt32 = checkInteger(-(2 ** 31), 2 ** 31 - 1);
 /**
- * Checks an int64 that was parsed as a number. The maximum is the largest double below 2 ** 63. Valid integers beyond 2
- * ** 53 are parsed as bigints instead.
+ * Checks an int64 that was parsed as a number. The maximum is the largest double below 2^63. Valid integers beyond 2^53
+ * are parsed as bigints instead.
  */
 const checkExactInt64 = checkInteger(-(2 ** 63), 2 ** 63 - 2 ** 10);
 const checkInt64: Check = (value, run, goType) =>

@@ -2,7 +2,7 @@ import type { Field, Message, Type } from "../schema.ts";
 
 /**
  * The Go type names of fields that have a named type. Kubernetes' error messages include these names, and users search
- * for them. The type names of all other fields are derived from the descriptor.
+ * for them. The type names of all other fields are derived from their schema types.
  */
 const namedTypes: Readonly<Record<string, string>> = {
   "ObjectMeta.uid": "types.UID",

@@ -1,7 +1,7 @@
 import { strictIpProblems } from "../../lib/ip.ts";
 
 /**
- * Validates a name. Each function returns the error messages, or none if the value is valid. The messages match
+ * Validates a name, and returns the error messages, or an empty list if the name is valid. The messages match
  * Kubernetes, because users know them and search for them.
  */
 export type NameCheck = (value: string) => string[];

@@ -10,7 +10,7 @@ import { omitsZero } from "./omitted_zeroes.ts";
 
 const zeroes = { string: "", bytes: "", boolean: false, int32: 0, int64: 0, double: 0, list: [], map: {} };
 
-/** Recursively sets every absent field whose zero value is omitted. Returns the number of fields set. */
+/** Recursively sets each absent `omitempty` field to its zero value. Returns the number of fields set. */
 function addZeroValues(schema: Message, object: Record<string, unknown>): number {
   let written = 0;
   for (const [name, field] of Object.entries(schema.fields)) {

@@ -1,6 +1,6 @@
 /**
- * Records which zero values Kubernetes omits from JSON. This information exists only in its Go types. A typed
- * (protobuf) client sends every non-pointer field even if it is empty, whereas JSON would omit the field. In a pointer
+ * Records which zero values Kubernetes omits from JSON. This information exists only in Kubernetes' Go types. A
+ * protobuf client sends every non-pointer field even if it is empty, whereas JSON would omit the field. In a pointer
  * field, 0, false and "" are meaningful and are kept. `scripts/api_gaps.ts` compares these tables with k8s.io/api.
  */
 
@@ -214,8 +214,8 @@ const keptLists: Readonly<Record<string, string>> = {
 };
 
 /**
- * Whether a zero value (0, false, "", an empty list or map) in this optional field means "not set". An empty message is
- * never omitted, because it is meaningful: `emptyDir: {}`.
+ * Whether a zero value (0, false, "", an empty list or map) in this optional field means "not set". An empty object is
+ * never omitted, because it can be meaningful, as in `emptyDir: {}`.
  */
 export function omitsZero(message: string, field: string, type: string): boolean {
   const isListedIn = (table: Readonly<Record<string, string>>) => table[message]?.split(" ").includes(field) === true;

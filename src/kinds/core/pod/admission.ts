@@ -28,8 +28,8 @@ export function isMirrorPod({ metadata }: Pick<NewPod, "metadata">): boolean {
 
 /**
  * Sets a new pod's initial status, and the fields that Kubernetes' standard admission plugins set (the ServiceAccount
- * name, the default priority, DefaultTolerationSeconds). This does not apply to templates. The API server adds the
- * token volume, because that requires reading the ServiceAccount.
+ * name, the default priority, DefaultTolerationSeconds). Pod templates do not get these fields. The ServiceAccount
+ * token volume is added separately by the API server, because adding it requires reading the ServiceAccount.
  */
 export function preparePod(pod: NewPod): void {
   const spec = pod.spec;

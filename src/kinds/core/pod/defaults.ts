@@ -48,7 +48,7 @@ function defaultContainer(container: Container | EphemeralContainer): void {
   container.imagePullPolicy ||= defaultPullPolicy(container.image ?? "");
   container.terminationMessagePath ||= "/dev/termination-log";
   container.terminationMessagePolicy ||= "File";
-  // Always set, because the field is not a pointer in Go and so is always serialized.
+  // `resources` is always set, because it is not a pointer in Go and so Kubernetes always serializes it.
   container.resources ??= {};
   roundUp(container.resources.limits);
   roundUp(container.resources.requests);

@@ -2,7 +2,8 @@ import type { DeepReadonly } from "../../schema.ts";
 import type { PodCondition } from "../pod.ts";
 
 /**
- * The machine-readable cause of a pod's disruption. For example, a Job's failure policy can ignore such terminations.
+ * The machine-readable reason why a pod is being disrupted. A Job's failure policy, for example, can ignore pods that
+ * were terminated by a disruption.
  */
 export type Disruption =
   | "EvictionByEvictionAPI"

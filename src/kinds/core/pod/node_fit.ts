@@ -1,6 +1,6 @@
 /**
- * Checks whether a pod fits a node. The scheduler uses this before binding, and the kubelet for pods that bypass the
- * scheduler.
+ * Checks whether a pod fits a node. The scheduler runs these checks before binding a pod. The kubelet runs them for
+ * pods that bypass the scheduler.
  */
 import type { Observed } from "../../kind.ts";
 import type { DeepReadonly } from "../../schema.ts";

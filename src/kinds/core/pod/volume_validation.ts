@@ -64,6 +64,7 @@ function validateSource(volume: DeepReadonly<Volume>, path: string, isPod: boole
   }
   if (volume.image !== undefined) {
     if (isPod) requireField(volume.image.reference, "image.reference");
+    // A "ratcheted" error does not block an update if the stored object already had the same error.
     else if (!volume.image.reference) errors.push(...ratcheted([requiredValue(`${path}.image.reference`)]));
     const policies = ["Always", "IfNotPresent", "Never"];
     errors.push(...checkOneOf(volume.image.pullPolicy, policies, `${path}.image.pullPolicy`, "required"));

@@ -88,7 +88,8 @@ export function podTemplateWarnings({ metadata, spec }: PodOrTemplate, path: str
       const { name, securityContext } = container;
       if (securityContext?.seccompProfile === undefined)
         warnings.push(...annotationWarnings(`${containerSeccomp}${name}`, seccompText));
-      // Also warn if the field matches the annotation, because it may have been copied from the annotation.
+      // Also warn if the appArmorProfile field matches the annotation, because the field may have been copied from the
+      // annotation.
       const annotation = profileOfAnnotation(annotations[appArmorAnnotation + name] ?? "");
       if (securityContext?.appArmorProfile === undefined || securityContext.appArmorProfile.type === annotation?.type)
         warnings.push(

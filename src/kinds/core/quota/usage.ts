@@ -18,7 +18,8 @@ import type {
 } from "./resource_quota_spec.ts";
 
 /**
- * Computes the quota usage of objects. Admission and the quota controller both use it, because they must agree exactly.
+ * Computes the quota usage of objects. Admission and the quota controller both use this module, because their results
+ * must agree exactly.
  */
 
 /** An API object that has been checked against its schema. */
@@ -241,8 +242,8 @@ export function missingQuotaResources(names: readonly string[], spec: DeepReadon
 
 /**
  * Returns the time at which a terminating pod stops counting against quota, so that a pod on a lost node does not block
- * its replacement. This is `deletionTimestamp` plus another grace period, plus one minute for clock skew between
- * servers.
+ * its replacement. The time is `deletionTimestamp` plus one more grace period, plus one minute to allow for clock skew
+ * between servers.
  */
 export function overdueAtMs({ metadata }: { readonly metadata?: DeepReadonly<ObjectMeta> | undefined }): number {
   const { deletionTimestamp, deletionGracePeriodSeconds = 0 } = metadata ?? {};

@@ -53,7 +53,7 @@ function decideFamilies(spec: ServiceSpec): void {
     const clusterIpFamilies = (spec.clusterIPs ?? []).map(ipFamily).filter((family) => family !== undefined);
     spec.ipFamilies = clusterIpFamilies.length > 0 ? clusterIpFamilies : ["IPv4"];
   }
-  // The user manages the endpoints of a headless Service without a selector, and they may be of both IP families.
+  // A headless Service without a selector has user-managed endpoints, which may be of both IP families.
   if (headless && !hasSelector && spec.ipFamilyPolicy !== "SingleStack" && spec.ipFamilies.length === 1)
     spec.ipFamilies.push(spec.ipFamilies[0] === "IPv4" ? "IPv6" : "IPv4");
 }

@@ -5,8 +5,9 @@ import { type Field, fieldType, type Message, type Type } from "../../schema.ts"
 import { PatchError } from "./patch_error.ts";
 
 /**
- * Kubernetes' strategic merge patch, driven by the descriptors. Objects are merged. A list is replaced, unless its
- * field has the merge strategy: it is then merged by its merge key, or as a set if it contains scalars. Directives:
+ * Applies Kubernetes' strategic merge patch, using the patch strategies in `schema`. Objects are merged. A list is
+ * replaced, unless its field has the merge strategy: it is then merged by its merge key, or as a set if it contains
+ * scalars. Directives:
  * - `$patch: replace|delete` in an object, or in an item of a merged list;
  * - `$retainKeys: [...]` clears the object's other fields;
  * - `$deleteFromPrimitiveList/FIELD: [...]` removes values from a list of scalars;
@@ -22,6 +23,7 @@ const orderPrefix = "$setElementOrder/";
 const deletePrefix = "$deleteFromPrimitiveList/";
 
 interface Strategy {
+  /** The type of the field's value, if the schema declares it. */
   readonly of: Type | undefined;
   readonly merges: boolean;
   readonly replaces: boolean;
