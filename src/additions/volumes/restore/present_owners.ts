@@ -22,8 +22,8 @@ import { metadataOf } from "../trash/undeleted_objects.ts";
 type Listing<T> = Promise<{ readonly items: readonly T[] }>;
 
 /**
- * Resolves to undefined on 403, because a namespace's users can restore its objects but may be unable to list these
- * kinds.
+ * Returns the listed items, or undefined on 403. A namespace's users may be allowed to restore its objects without
+ * being allowed to list these kinds.
  */
 async function visibleOrUndefined<T>(listing: Listing<T>): Promise<readonly T[] | undefined> {
   try {
@@ -51,8 +51,9 @@ function subjectsOnlyIn(bindings: readonly Observed<RoleBinding>[], others: read
 }
 
 /**
- * Why the saved objects must not go into the namespace that has their name now, or undefined if they may. The UID alone
- * does not decide it, because a reinstall, a restore and an interrupted undelete all create the namespace again.
+ * Returns an error message if the namespace name now belongs to different users, so that restoring into it would expose
+ * data. A different UID alone is not enough to decide that, because a reinstall, a restore and an interrupted undelete
+ * all re-create the namespace.
  */
 export async function whyOtherUsers(
   client: Client,
@@ -81,13 +82,15 @@ export async function whyOtherUsers(
   return `the namespace ${namespace} ${isCopy ? "already exists" : "was created again"}, and ${problem}. If that is intended, add --allow-new-users`;
 }
 
-/** Finds an object that the saved namespace lacked, which shows that the present one is not just a reinstall. */
+/**
+ * Finds an object that is not in the saved namespace. Such an object shows that the namespace was not just reinstalled.
+ */
 async function newObject(client: Client, namespace: string, saved: readonly RestorableObject[]) {
   const known = new Set(saved.map(({ plural, object }) => `${plural}/${metadataOf(object).name}`));
   const claims = await visible(client.listAll(persistentVolumeClaimKind, { namespace }));
   const present = {
     secrets: await visible(client.listAll(secretKind, { namespace })),
-    // Ignore the claims of image volumes, because they get a new name at every install.
+    // Ignore the PVCs for the VOLUME paths of container images, because they get a new name at every install.
     persistentvolumeclaims: claims.filter((claim) => imageVolumeOf(claim) === undefined),
     deployments: await visible(client.listAll(deploymentKind, { namespace })),
   };
@@ -96,7 +99,9 @@ async function newObject(client: Client, namespace: string, saved: readonly Rest
     .find((label) => !known.has(label));
 }
 
-/** Warnings about the namespace's Ingress hosts and load balancer ports that other namespaces hold. */
+/**
+ * Returns a warning for each of the namespace's Ingress hosts and load balancer ports that another namespace now owns.
+ */
 export async function describeTakenEntrances(client: Client, namespace: string): Promise<string[]> {
   return [...(await takenHosts(client, namespace)), ...(await takenPorts(client, namespace))];
 }

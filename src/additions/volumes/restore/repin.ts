@@ -19,7 +19,7 @@ type Spec = DeepReadonly<PodSpec>;
 
 const hostName = "kubernetes.io/hostname";
 
-/** The fields of the pod spec that change. Empty if it names no node that is mapped to another. */
+/** Returns the pod spec fields that must change to apply the node map. Empty if the spec selects no remapped node. */
 export function repinnedFields({ nodeName, nodeSelector, affinity }: Spec, map: NodeMap): Partial<Spec> {
   const mapped = (node: string) => mappedNode(map, node) ?? node;
   const changes = (node: string | undefined): node is string => node !== undefined && mapped(node) !== node;
@@ -42,7 +42,10 @@ export function repinnedFields({ nodeName, nodeSelector, affinity }: Spec, map: 
   };
 }
 
-/** A change to one controller's pod template. It is stored, because mapping a name twice could give another result. */
+/**
+ * A change to one workload's pod template. It is computed once and stored, because applying the node map a second time
+ * could give a different result.
+ */
 export const Repin = z.object({
   resource: z.enum(["deployments", "statefulSets", "daemonSets", "cronJobs"]),
   namespace: z.string(),

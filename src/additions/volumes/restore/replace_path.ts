@@ -6,8 +6,8 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { RestoreFiles } from "./files.ts";
 
 /**
- * The error reason for a path that leads through a link or a file. Nothing was changed, so the volume's pods may start
- * again.
+ * The error reason for a path whose parent is a symbolic link or a file. It means that nothing was changed, so the
+ * volume's pods may start again.
  */
 export const unsafePathReason = "UnsafePath";
 
@@ -32,11 +32,11 @@ export async function findInnerPath(files: RestoreFiles, root: string, path: str
 }
 
 export interface PathReplacement {
-  /** The roots of the staged data and of the volume. */
+  /** The root directories of the restored data (`from`) and of the volume (`to`). */
   readonly from: string;
   readonly to: string;
   readonly path: string;
-  /** The replaced entry is moved to its relative path below this new directory. Without it, the entry is deleted. */
+  /** A new directory that receives the replaced entry, under its relative path. If unset, the entry is deleted. */
   readonly aside?: string;
 }
 
@@ -44,11 +44,11 @@ export async function replacePath(files: RestoreFiles, { from, to, path, aside }
   if ((await files.kindOf(to)) !== "directory")
     throw new StatusError(409, unsafePathReason, `the volume's directory ${to} is missing: restore the entire volume`);
   const existing = await findInnerPath(files, to, path);
-  // A missing parent is taken from the backup too, so that it has its owner and mode.
+  // If a parent directory is missing, restore it from the backup too, so that it gets its original owner and mode.
   const depth = existing === "" ? 0 : existing.split("/").length;
   const parts = path.split("/").slice(0, depth + 1);
   const [replaced, parent] = [parts.join("/"), parts.slice(0, -1).join("/")];
-  // The move may be a copy, so it must be complete before the old entry is touched.
+  // `move` may fall back to a slow copy, so finish it under a temporary name before touching the old entry.
   const incoming = `${to}/.wherry-restore`;
   await files.remove(incoming);
   try {

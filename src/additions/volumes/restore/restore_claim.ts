@@ -41,7 +41,10 @@ export interface ClaimRestore {
   readonly into: { readonly namespace: string; readonly name: string };
   readonly nodeName: string;
   readonly path?: string | undefined;
-  /** Makes a new image volume an ordinary volume, or gives it another slot. */
+  /**
+   * If true, a volume for a VOLUME path of a Compose service's image is restored as an ordinary volume. Otherwise,
+   * `slot` selects the service replica that it belongs to.
+   */
   readonly isDetached: boolean;
   readonly slot?: string | undefined;
 }
@@ -96,8 +99,8 @@ export async function prepareClaim(cluster: VolumeCluster, request: ClaimRestore
 }
 
 /**
- * Finds the volume that an interrupted restore created for the claim. A volume that an administrator reserved has other
- * data, and does not count.
+ * Finds the volume that an interrupted restore created for the claim. Ignores a volume that an administrator reserved
+ * for the claim, because it contains other data.
  */
 async function findUnclaimed(client: Client, into: ClaimRestore["into"]): Promise<Volume | undefined> {
   const { items } = await client.listAll(persistentVolumeKind);
@@ -140,8 +143,8 @@ function placeNew(request: ClaimRestore, claim: Claim | undefined, volumeName: s
 }
 
 /**
- * A name that no volume has, in the cluster or in the trash. It is the same in a repeated run, which therefore removes
- * the stage of an interrupted one.
+ * Returns a name that no volume in the cluster or the trash has. The name is deterministic, so that a repeated restore
+ * finds and removes the temporary files of an interrupted one.
  */
 async function findVolumeName(cluster: VolumeCluster, { snapshot, into }: ClaimRestore): Promise<string> {
   const { client, caller } = cluster;
@@ -156,7 +159,9 @@ async function findVolumeName(cluster: VolumeCluster, { snapshot, into }: ClaimR
   }
 }
 
-/** Creates or binds the claim. Call it after the volume exists, so that no provisioner gives the claim an empty one. */
+/**
+ * Creates or binds the claim. Call this after the volume exists, so that no empty volume is provisioned for the claim.
+ */
 async function bindClaim({ client }: VolumeCluster, request: ClaimRestore, claim: Claim | undefined, volume: Volume) {
   const { into } = request;
   const volumeName = volume.metadata.name;

@@ -33,7 +33,7 @@ export class DataRestore {
   readonly source: RestoreSource;
   readonly repository: Repository;
   readonly nodeMap: NodeMap;
-  /** The backup's contents, without namespaces. To choose volumes, use `saved`, which has a namespace's objects. */
+  /** The backup's contents, without namespace information. To choose volumes, use the contents that `saved` returns. */
   readonly contents: BackupContents;
   readonly #context: RestoreContext;
   readonly #opened: Opened;
@@ -71,13 +71,13 @@ export class DataRestore {
     const input = savedInventoryInput(this.source.backup, [namespace], revision, this.#context.random);
     const contents = new BackupContents(this.source, this.#opened.snapshots, input.namespaces);
     const items = takeInventory(input).filter((item) => item.namespace === namespace);
-    // Volumes still belong together if their project was down during this backup.
+    // Volumes that were used together stay in one group even if their Compose project was down during this backup.
     const unused = new Set(items.flatMap(({ id, workloads }) => (workloads.length === 0 ? [id] : [])));
     const groupOf = (item: Item) => contents.formerGroupOf(item)?.members.find(({ id }) => unused.has(id))?.id;
     return { input, items: items.map((item) => ({ ...item, group: groupOf(item) ?? item.group })), contents };
   }
 
-  /** The newest earlier backup with data of the namespace or claim, if this backup's archive lacks that object. */
+  /** If this backup lacks the namespace or claim, returns the newest earlier backup that has its data. */
   earlierBackupFor(namespace: string, claim: string | undefined, revision?: number): string | undefined {
     const hasNamespace = namesIn(this.source.backup, "namespaces", revision).includes(namespace);
     if (hasNamespace && claim?.startsWith("/"))
@@ -87,13 +87,15 @@ export class DataRestore {
     return isThere ? undefined : this.contents.earlierBackupWith(namespace, claim);
   }
 
-  /** The namespace's paths that only earlier backups have, for example because the project was down during this one. */
+  /**
+   * Lists the namespace's host paths that only earlier backups have, for example because its Compose project was down.
+   */
   earlierPaths(namespace: string, revision?: number): { readonly path: string; readonly backup: string }[] {
     const { items, contents } = this.saved(namespace, revision);
     return contents.savedPaths(namespace).filter(({ path }) => !items.some((item) => item.path === path));
   }
 
-  /** The entry at `path` in a saved volume ("" is its root), and the first of its direct children. */
+  /** Lists the entry at `path` in a backed-up volume ("" is its root), and its direct children up to a limit. */
   async files(volumeName: string, path: string) {
     const { volumes = [] } = savedInventoryInput(this.source.backup, ["kube-system"], undefined, this.#context.random);
     const namespace = volumes.find(({ metadata }) => metadata.name === volumeName)?.spec.claimRef?.namespace;
@@ -126,7 +128,10 @@ export class DataRestore {
   }
 }
 
-/** The data for a copy of one item: that of its group if there is any, so that copies of several members match. */
+/**
+ * Chooses the snapshot for restoring one item under a new name. Prefers the backup that would be chosen for all data
+ * that the same pods use, so that separately restored copies are consistent with each other.
+ */
 export function dataOf({ items, contents }: SavedNamespace, item: Item): ChosenSnapshot | undefined {
   const group = items.filter((each) => each.group === item.group && isMember(each));
   return contents.group(group).chosen.get(item.id) ?? contents.group([item]).chosen.get(item.id);

@@ -7,7 +7,7 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { Committed } from "./operations.ts";
 import { unsafePathReason } from "./replace_path.ts";
 
-/** A volume or a host path whose restored data is complete, and not yet in its place. */
+/** A volume or host path whose restored data is ready in its staging location, but has not been committed yet. */
 export interface StagedMember {
   readonly bytes: number;
   /** Puts a hold on the member. Returns false if an interrupted restore had already left one. */
@@ -23,8 +23,8 @@ export interface RestoredMember extends Committed {
 }
 
 /**
- * Restores the members. If it fails before the first commit, no data is changed, and the holds that it took are
- * released. If it fails later, it calls `onHeld`, and all members stay held until another restore finishes them.
+ * Restores the members. On a failure before the first commit, no data is changed and the new holds are released. On a
+ * later failure, `onHeld` is called, and all members stay held until another restore completes them.
  */
 export async function restoreGroup(
   members: readonly (() => Promise<StagedMember>)[],

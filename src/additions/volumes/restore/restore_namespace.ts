@@ -37,7 +37,7 @@ export interface NamespacePlan {
   /** The namespace that is restored into. */
   readonly namespace: string;
   readonly origin: BackupOrigin;
-  /** The objects as they are in the backup, and as they are created if they are missing. */
+  /** The objects as they are in the backup (`originals`), and in the form in which they are created (`restorable`). */
   readonly originals: readonly BackedUpObject[];
   readonly restorable: readonly RestorableObject[];
   readonly storage: BackedUpStorage;
@@ -81,7 +81,7 @@ export async function planNamespaceRestore(
       restorable: claimNames,
       surviving: isCopy ? new Set() : await survivingClaims(client, namespace, storage),
     }));
-  // The claim of an image volume is not needed if its service has one under another name.
+  // Skip the PVC for an image's VOLUME path if its Compose service already has such a PVC under another name.
   const superseded = (dataPlan?.groups.flat() ?? []).flatMap(({ saved, claimName }) =>
     saved?.claim === undefined || saved.claim.metadata.name === claimName ? [] : [saved.claim.metadata.name],
   );
@@ -145,7 +145,7 @@ export function describeNamespacePlan({ origin, dataPlan, images, warnings }: Na
   ];
 }
 
-/** The objects that would be created, and those that exist, as "PLURAL/NAME". */
+/** Lists the objects that the restore would create, and those that already exist, as "PLURAL/NAME". */
 export async function previewObjects(client: Client, { namespace, restorable }: NamespacePlan) {
   const [created, unchanged]: [string[], string[]] = [[], []];
   for (const each of restorable) {
@@ -155,7 +155,7 @@ export async function previewObjects(client: Client, { namespace, restorable }: 
   return { created, unchanged };
 }
 
-/** Creates the objects that are missing, and leaves the others as they are. Resolves to whether that is complete. */
+/** Creates the missing objects, and leaves existing ones unchanged. Returns whether everything was restored. */
 export async function restoreNamespace(
   context: RestoreContext,
   backup: Backup,
@@ -171,7 +171,7 @@ export async function restoreNamespace(
   const isRestored = (name: string) => written.some(({ claimName }) => claimName === name);
   const objects = new ObjectCreator(context, written.length > 0);
 
-  // The data comes before any workload, because a StatefulSet would create its missing claim with an empty volume.
+  // Restore the data before any workload, because a StatefulSet would create its missing PVC with an empty volume.
   const [first, ...rest] = restorable;
   if (first !== undefined && !(await objects.create(first)) && data !== undefined) return false;
   let failed = false;

@@ -61,21 +61,21 @@ export interface RestoreListener {
 export interface VolumeRestore {
   readonly repository: Repository;
   readonly snapshot: Snapshot;
-  /** The volume as it will be. It need not exist yet. */
+  /** The PersistentVolume as it will be after the restore. It need not exist yet. */
   readonly volume: Volume;
   readonly nodeName: string;
   /** Restore only this path. The rest of an existing volume is not changed, and the rest of a new one is empty. */
   readonly path?: string | undefined;
   /**
-   * If set, a replicated volume's replication state is reset: `nodeName` serves it without a standby, and this is its
-   * epoch (the counter of node changes).
+   * If set, resets a replicated volume's replication state: `nodeName` serves the volume without a standby, and this
+   * value becomes its epoch (the counter of node changes).
    */
   readonly epoch?: number | undefined;
   /** The command that finishes this restore if it is interrupted. */
   readonly finish: string;
   /** Patterns of the files that backups leave out. An existing volume keeps these files. */
   readonly excludes?: readonly string[] | undefined;
-  /** For the trash: the time of the backup, and an ID that the members of one group share. */
+  /** The backup's time, and an ID shared by all volumes restored together. Both are recorded with the replaced data. */
   readonly backupTimeMs?: number | undefined;
   readonly runId?: string | undefined;
 }
@@ -97,7 +97,7 @@ export async function checkRestorable(client: Client, volume: Volume, path: stri
   await checkStoppable(client, volume.metadata.name);
 }
 
-/** Writes the data beside the volume, unless an interrupted restore has already committed it. */
+/** Writes the data to a staging location next to the volume, unless an interrupted restore has already committed it. */
 export async function stageVolume(
   cluster: VolumeCluster,
   request: VolumeRestore,
@@ -145,7 +145,7 @@ export async function stageVolume(
       const committed = await caller.call(nodeName, commitData, commit);
       const replica = epoch === undefined ? undefined : { holder: nodeName, epoch };
       if (existing === undefined) {
-        // A new volume is held too, so that its pods wait for the other members of its group.
+        // Put a hold on a new volume too, so that its pods wait until their other volumes are restored.
         const held = holdAnnotations(holdRequest(request, { ...done, isNew: "true" }), clock.now());
         const metadata = { ...volume.metadata, annotations: { ...volume.metadata.annotations, ...held } };
         await publishVolume(cluster, { ...volume, metadata }, replica);
@@ -159,15 +159,15 @@ export async function stageVolume(
   };
 }
 
-/** The hold of a restore that was interrupted, or is still running. */
+/** Returns the details of the volume's hold if it belongs to a running or interrupted restore. */
 export function restoreHoldOf(volume: Volume): { readonly isNew: boolean; readonly runId?: string } | undefined {
   const { operation, data: { isNew, runId } = {} } = holdOf(volume) ?? {};
   return operation === restoreOperation ? { isNew: isNew !== undefined, ...(runId && { runId }) } : undefined;
 }
 
 /**
- * Throws unless this restore may take over the hold. A restore of the entire volume takes over any interrupted restore,
- * and a restore of one path only a restore of that path.
+ * Throws unless this restore may take over the hold. A restore of the entire volume may take over from any interrupted
+ * restore. A restore of one path may take over only from a restore of the same path.
  */
 function checkHold(name: string, held: VolumeHold | undefined, path: string | undefined): void {
   if (held === undefined) return;
@@ -186,8 +186,8 @@ function holdRequest({ path, finish, runId }: VolumeRestore, data: Readonly<Reco
 }
 
 /**
- * Puts a hold on the volume. Returns false if an interrupted restore had already left one. `done` is given if this
- * restore relies on the data that the interrupted one committed.
+ * Puts a hold on the volume. Returns false if an interrupted restore had already left one. `done` is set if this
+ * restore reuses the data that the interrupted restore committed.
  */
 async function hold(
   { client, clock }: VolumeCluster,
@@ -217,8 +217,8 @@ async function checkUnmoved(client: Client, before: Volume): Promise<void> {
 }
 
 /**
- * The volume as it would be on a node. A `local` volume gets a directory in that node's storage, because another
- * node's path may hold unrelated data there.
+ * Returns the volume as it would be on the given node. A `local` volume gets a directory in that node's storage
+ * directory, because its old path may contain unrelated data on that node.
  */
 export async function placeVolume(
   { client, caller }: VolumeCluster,
@@ -237,7 +237,10 @@ export async function placeVolume(
   return relocated(volume, nodeName, `${base.replace(/\/+$/, "")}/${directoryName(volume)}`);
 }
 
-/** Makes the PersistentVolume describe data that is complete, in one write. An existing one must be held. */
+/**
+ * Creates or updates the PersistentVolume to point at the restored data, in one write. An existing volume must have a
+ * hold.
+ */
 export async function publishVolume(
   { client, clock }: VolumeCluster,
   volume: Volume,
@@ -254,7 +257,7 @@ export async function publishVolume(
     await client.create(persistentVolumeKind, { ...manifest, metadata: { ...manifest.metadata, annotations } });
   } else if (record !== undefined)
     await changeVolume(client, name, (latest) => {
-      // "chosen" makes every other node keep its copy as a snapshot, rather than overwrite it.
+      // The promotion kind "chosen" makes every other node preserve its copy as a snapshot instead of overwriting it.
       const promotion = { from: nodeOfVolume(latest) ?? record.holder, at: record.since, kind: "chosen" } as const;
       return replicaRecordPatch(latest, { ...record, promotion }, clock.now());
     });
@@ -268,7 +271,7 @@ export async function publishVolume(
 
 const maxAttempts = 50;
 
-/** Sends a merge patch for the latest version of the volume, and repeats that after a conflict. */
+/** Applies a merge patch that is computed from the latest version of the volume, retrying on a conflict. */
 export async function changeVolume(client: Client, name: string, patchOf: (volume: Volume) => unknown): Promise<void> {
   for (let attempt = 1; ; attempt++) {
     const patch = patchOf(await client.get(persistentVolumeKind, { name }));
@@ -282,8 +285,8 @@ export async function changeVolume(client: Client, name: string, patchOf: (volum
 }
 
 /**
- * The epoch for a volume restored from a backup. It is above all known epochs, so every other copy is kept as a
- * snapshot.
+ * Returns the epoch (the counter of node changes) for a replicated volume that is restored from a backup. It is higher
+ * than all known epochs, so that other nodes preserve their copies as snapshots.
  */
 export const nextEpoch = (volume: Volume, poolEpoch = 0): number =>
   Math.max(replicaRecordOf(volume)?.epoch ?? 0, poolEpoch) + 1;

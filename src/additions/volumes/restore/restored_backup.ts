@@ -43,8 +43,8 @@ export async function recordRestoredBackup(client: Client, plan: ClusterPlan): P
 }
 
 /**
- * The item's new status, or undefined if it stays as it is. It stays if the data has a warning, because such data is
- * inconsistent, or from an older backup that is already recorded.
+ * Returns the new backup status of a volume or path, or undefined to leave it unchanged. It is left unchanged if the
+ * data has a warning, because the data is then either inconsistent or from an older backup that is already recorded.
  */
 function statusOf(
   { repository }: ClusterPlan,
@@ -59,7 +59,7 @@ function statusOf(
 async function recordInSchedule(client: Client, { source, repository }: ClusterPlan): Promise<void> {
   const file = lastSegment(source);
   const [name, state] = [parseBackupName(file), await findBackupState(client)];
-  // Without the repository, nothing shows that the backup's volume data was saved.
+  // If volume backups are on but the plan has no repository, there is no evidence that the volume data was saved.
   if (name?.owner === undefined || state === undefined || (state.volumes === "on" && repository === undefined)) return;
   const data = { last: name.created, file, restored: "true", problem: null, tried: null };
   await client.patch(configMapKind, scheduleObject, mergePatch, { data });

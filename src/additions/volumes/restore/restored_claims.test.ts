@@ -23,7 +23,7 @@ const claimOf = (identity: typeof owner): Observed<PersistentVolumeClaim> => ({
   status: {},
 });
 
-test("a claim that only names a volume does not get it, even with the owner's namespace and name", () => {
+test("does not bind a PVC to a volume whose claimRef has a different UID", () => {
   const state = { backedUp: [volume], present: [volume], nodes: [], isSameCluster: true };
   expect(planRestoredClaim(claimOf(owner), state)).toMatchObject({ volume });
   expect(volumeOfClaim(claimOf(owner), [volume])).toBe(volume);

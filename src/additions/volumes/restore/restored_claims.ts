@@ -18,9 +18,9 @@ export type Volume = Observed<PersistentVolume>;
 export type ClaimPlan =
   /** The claim had no volume, and is restored as it was. */
   | { readonly action: "keep" }
-  /** `volume` is in the cluster. */
+  /** Bind the claim to `volume`, which still exists in the cluster. */
   | { readonly action: "rebind"; readonly volume: Volume }
-  /** `volume` is from the backup. Its object was deleted, but its storage was retained. */
+  /** Re-create `volume` from the backup. Its PersistentVolume was deleted, but its storage was retained. */
   | { readonly action: "recreate"; readonly volume: Volume }
   | { readonly action: "provision"; readonly why: string }
   /** The claim gets no volume until the user decides. Without `volumeName` it is restored as Lost. */
@@ -31,7 +31,7 @@ export interface VolumeState {
   /** Undefined if the user may not list volumes. */
   readonly present: readonly Volume[] | undefined;
   readonly nodes: readonly string[];
-  /** Whether the backup is of the cluster that it is restored into. */
+  /** Whether the backup is being restored into the cluster that it was taken from. */
   readonly isSameCluster: boolean;
 }
 
@@ -95,11 +95,11 @@ function planWithoutVolume(
   return planNewVolume(claim, old, why, present) ?? { action: "hold", volumeName, why };
 }
 
-/** Returns undefined unless `old` was provisioned for the claim. */
+/** Plans a new, empty volume for the claim. Returns undefined unless `old` was dynamically provisioned for it. */
 function planNewVolume(claim: Claim, old: Volume, why: string, present: readonly Volume[]): ClaimPlan | undefined {
   if (imageVolumeOf(claim) !== undefined) return { action: "provision", why };
   if (!has(old, volumeAnnotations.provisionedBy) || !has(claim, volumeAnnotations.boundByController)) return undefined;
-  // Binding prefers a free volume to a new one, and a free volume may hold other data.
+  // The binder prefers an existing unbound volume to provisioning a new one, and that volume may contain other data.
   const free = present.find((volume) => volume.spec.claimRef === undefined && classOf(volume) === classOf(claim));
   if (free === undefined) return { action: "provision", why };
   return { action: "hold", why: `${why}, and a new claim could bind to the unrelated volume ${free.metadata.name}` };

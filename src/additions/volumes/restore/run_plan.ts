@@ -32,7 +32,7 @@ export function readClusterUid(client: Client): Promise<string | undefined> {
 }
 
 export interface BackupOrigin {
-  /** The backup's cluster, unless that is known to be the running one. */
+  /** The UID of the backup's cluster. Undefined if the backup is known to be from the running cluster. */
   readonly otherCluster: string | undefined;
   readonly text: string;
 }
@@ -44,7 +44,10 @@ export async function readOrigin(client: Client, { manifest: { clusterUid, creat
   return { otherCluster: running === clusterUid ? undefined : clusterUid, text };
 }
 
-/** The members to report to the user. A host path that is saved only on request is not expected to be restored. */
+/**
+ * Returns the volumes and paths to report to the user. Omits host paths that are backed up only on request and have no
+ * data.
+ */
 export function shownMembers({ groups, request }: DataPlan): ReadyMember[] {
   return groups
     .flat()
@@ -80,7 +83,7 @@ export function describePlan(plan: DataPlan): string[] {
 
 const quoted = (text: string) => (/^[\w./:=@-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
 
-/** The command that finishes this group. If possible, it does not restore the finished groups again. */
+/** Returns the command that resumes the restore at this group. If possible, it skips the groups that are finished. */
 function finishCommand({ source, nodeMap }: DataRestore, plan: DataPlan, written: readonly ReadyMember[]): string {
   const { namespace, newName, path, revision, inPlace, allowMixed, fromOtherCluster } = plan.request;
   const isNarrowed = inPlace && !allowMixed && plan.namespace === namespace;
@@ -111,15 +114,15 @@ function finishCommand({ source, nodeMap }: DataRestore, plan: DataPlan, written
     .join(" ");
 }
 
-/** A new ID for this run. It becomes part of the names of the snapshots that keep replaced data. */
+/** Generates an ID for this restore. It becomes part of the names of the snapshots that preserve replaced data. */
 function newRunId({ clock, random }: RestoreContext): string {
   const time = new Date(clock.now()).toISOString().replace(/\D/g, "").slice(0, 14);
   return `${time}-${Buffer.from(random.bytes(2)).toString("hex")}`;
 }
 
 /**
- * The ID of an interrupted run. The run that finishes it reuses the ID, so that the trash groups the data that both
- * replaced.
+ * Returns the ID of an interrupted restore of the group. The ID is reused, so that the trash links the data that the
+ * two attempts replaced.
  */
 async function interruptedRunId({ client }: RestoreContext, group: readonly ReadyMember[]) {
   for (const { live, saved, claimName, write } of group) {
@@ -131,7 +134,7 @@ async function interruptedRunId({ client }: RestoreContext, group: readonly Read
   return undefined;
 }
 
-/** The written members of a group, and a function for each that stages it once. */
+/** Prepares a group's restore. Returns the members to write, and for each a function that stages it at most once. */
 async function prepareRun(context: RestoreContext, data: DataRestore, plan: DataPlan, group: readonly ReadyMember[]) {
   const writes = group.flatMap((member) => (member.write === undefined ? [] : [{ ...member, ...member.write }]));
   const finish = finishCommand(data, plan, writes);
@@ -151,8 +154,8 @@ async function prepareRun(context: RestoreContext, data: DataRestore, plan: Data
 type GroupRun = Awaited<ReturnType<typeof prepareRun>>;
 
 /**
- * Whether the groups have overlapping paths. They cannot be staged at once: a path has one stage at a time, and that
- * stage may be inside a parent path.
+ * Whether two groups have overlapping host paths. Such groups cannot be staged at the same time, because a path can
+ * have only one staging directory, which may be located inside the other group's path.
  */
 const sharePath = (one: GroupRun, other: GroupRun) =>
   one.paths.some((a) => other.paths.some((b) => isWithin(a, b) || isWithin(b, a)));
@@ -184,7 +187,7 @@ export async function runPlan(context: RestoreContext, data: DataRestore, plan: 
     }
   } catch (error) {
     const untouched = runs.slice(begun);
-    // If this fails, the next restore removes the stage.
+    // Ignore errors, because the next restore removes leftover staged data.
     for (const member of untouched.flatMap(({ staged }) => staged)) await member.discard().catch(() => undefined);
     if (done > 0) {
       const labels = runs.slice(0, done).map((run) => run.labels);
@@ -205,8 +208,8 @@ export async function runPlan(context: RestoreContext, data: DataRestore, plan: 
 }
 
 /**
- * Whether one command can undo the group's restore. An undelete restores only trash entries, and a rollback only
- * snapshots. True if nothing was replaced.
+ * Whether a single command can undo the group's restore. `wherry undelete` restores only trash entries, and `wherry
+ * volume rollback` only snapshots, so all replaced data must be of one kind. True if nothing was replaced.
  */
 function isUndoneTogether(group: readonly ReadyMember[], restored: readonly RestoredMember[]): boolean {
   const inTrash = restored.filter(({ trashPath }) => trashPath !== undefined).length;

@@ -24,7 +24,7 @@ export function objectsOfKind<T extends KubeObject>(objects: readonly BackedUpOb
   );
 }
 
-/** The input of `takeInventory`. It has all PersistentVolumes, but only those of `namespaces` have an owner. */
+/** Returns the input for `takeInventory`: all PersistentVolumes, and the PVCs and workloads of `namespaces`. */
 export function savedInventoryInput(
   backup: Backup,
   namespaces: readonly string[],

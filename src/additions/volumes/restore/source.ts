@@ -31,7 +31,7 @@ export interface SourceOptions extends Pick<Repository, "to" | "s3"> {
 
 const parallelReads = 8;
 
-/** The password of the cluster's repositories. Undefined if the cluster had never saved volume data. */
+/** Returns the restic password stored in the backup, or undefined if the cluster had never saved volume data. */
 export function passwordIn(backup: Backup, random: Random): string | undefined {
   const secrets = objectsOfKind(objectsOf(backup, passwordSecret.namespace, undefined, random).objects, secretKind);
   const encoded = secrets.find(({ metadata }) => metadata.name === passwordSecret.name)?.data?.password;
@@ -45,7 +45,7 @@ export async function readSource(options: SourceOptions): Promise<RestoreSource>
   const destination = { ...options.destination, list: async () => files };
   const path = `${to.replace(/\/+$/, "")}/${name}`;
   const ownPassword = await readKeyFile(destination, name, decryption);
-  // A backup without volume data has no key file. Its password still opens the data of earlier backups.
+  // A backup without volume data has no key file. Use the password in its archive, to read earlier backups' data.
   const password = ownPassword ?? passwordIn(backup, random);
   if (password === undefined) return { path, backup, repository: undefined };
   const manifest = await readManifest(destination, name, password);
@@ -75,8 +75,8 @@ export async function readSource(options: SourceOptions): Promise<RestoreSource>
 }
 
 /**
- * Returns a BackupError instead of throwing it, because it matters only if that backup is needed. The manifests of
- * other clusters are always unreadable.
+ * Reads a backup's manifest. Returns a BackupError instead of throwing it, because the error matters only if that
+ * backup is needed. The manifests of other clusters are always unreadable.
  */
 export function tryReadManifest(
   destination: Destination,

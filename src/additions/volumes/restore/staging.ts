@@ -26,8 +26,8 @@ export async function checkFreeSpace(files: RestoreFiles, nodeName: string, pare
 }
 
 /**
- * Runs `work` and reports its progress. restic reports none before 0.16, so the drop in free space serves as an
- * estimate.
+ * Runs `work` and reports its progress. Before version 0.16, restic reports no progress, so it is estimated from the
+ * drop in free space.
  */
 export async function withProgress(
   { clock, files }: { readonly clock: Clock; readonly files: RestoreFiles },

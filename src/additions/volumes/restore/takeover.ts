@@ -42,13 +42,15 @@ export interface RestoredHost {
   readonly wasNode: boolean;
 }
 
-/** Labels that describe a host, or that Wherry sets. */
+/**
+ * Matches the node labels that describe a specific host or that Wherry sets. They are not copied to a replacement node.
+ */
 const hostLabel = /^(beta\.kubernetes\.io|kubernetes\.io|node\.kubernetes\.io|node-role\.kubernetes\.io|wherry\.io)\//;
 
 /**
  * Decides which nodes this server replaces, without any I/O. If this host was one of the nodes, only the cluster store
- * was lost, so the other nodes are expected back with their data. On a new host, this server replaces every node that
- * the user did not map.
+ * was lost, so the other nodes are expected to rejoin with their data. On a new host, this server replaces every node
+ * that the user did not map with --map-node.
  */
 export function planTakeover(
   { nodeMap: given, paths }: Pick<ClusterPlan, "nodeMap" | "paths">,
@@ -90,14 +92,18 @@ type MapFor = (spec: DeepReadonly<PodSpec>) => NodeMap;
 type Manifest = Takeover["pods"][number];
 
 /**
- * Applies `nodeMap` except to workloads that mount one of `taken`, because they would run on another workload's data.
+ * Returns a function that gives the node map for a pod spec. Workloads that mount one of the `taken` paths are not
+ * remapped, because they would run on another workload's data.
  */
 const exceptPaths =
   (nodeMap: NodeMap, taken: readonly PendingPath[]): MapFor =>
   (spec) =>
     taken.some((each) => each.oldNode === pinnedNodeOf(spec) && mountsPath(spec, each)) ? {} : nodeMap;
 
-/** The pods of a node that no controller re-creates. One that mounts a saved path is tied to the node of that path. */
+/**
+ * Returns manifests for a node's pods that have no controller. A pod that mounts a backed-up host path gets a node
+ * selector for that path's node.
+ */
 function barePodsOf({ pods = [] }: WorkloadObjects, node: string, paths: readonly PendingPath[]): Manifest[] {
   return pods
     .filter((pod) => pod.spec.nodeName === node && needsRecreating(pod))
@@ -125,14 +131,16 @@ function replacedNodes({ nodeName, nodeMap }: Pick<Takeover, "nodeName" | "nodeM
   return Object.keys(nodeMap).filter((name) => !staying.includes(name));
 }
 
-/** Marks the holds of a cluster restore, which a restore of one volume may take over. */
+/** Identifies the holds that a cluster restore creates. A later restore of a single volume may take them over. */
 export const clusterHoldData = { scope: "cluster" };
 
 /**
- * Whether the volume must be held. A local volume without a backup needs no hold on a new host, because its missing
- * directory stops the pod. An image volume does, because Docker would create it empty. On the original host, any volume
- * may have moved, or be in use by a pod that the store lacks. A host with the name of the volume's node may be the
- * original one after an uninstall.
+ * Whether the volume needs a hold until it is restored or checked. That is the case if:
+ * - it has a backup to restore;
+ * - this is the original host, where the volume may have moved or be in use by a pod that the store lacks;
+ * - this host has the name of the volume's node, and so may be the original host after an uninstall; or
+ * - it backs an image's VOLUME path, which Docker would otherwise create empty.
+ * Any other local volume needs no hold, because its missing directory keeps its pod from starting.
  */
 export const needsHold = ({ snapshot, volume, oldNode }: PendingVolume, { isSameHost, nodeName }: Takeover): boolean =>
   snapshot !== undefined || isSameHost || oldNode === nodeName || imageVolumeOf(volume) !== undefined;
@@ -171,11 +179,11 @@ export function holdPath(
 export async function applyTakeover(options: TakeoverOptions, plan: ClusterPlan, takeover: Takeover): Promise<void> {
   const { client, log } = options;
   for (const pending of plan.volumes) await holdUntilRestored(options, plan, takeover, pending);
-  // A kubelet creates a missing host path empty, so a path without data is held too.
+  // Put holds on all host paths, even those without backup data, because the kubelet would create them empty.
   for (const pending of plan.paths) {
     const nodeName = successorOf(takeover, pending.oldNode);
     if (takeover.collisions.includes(pending.id)) continue;
-    // On a host that kept its data, a restore that was interrupted before the backup still has to be finished.
+    // If the host kept its data, leave the hold of a restore that was interrupted before the backup was taken.
     const isInterrupted =
       takeover.isSameHost && (await pathHoldOf(client, { nodeName, path: pending.path })) !== undefined;
     if (!isInterrupted) await holdPath(options, plan.source, pending, nodeName);
@@ -205,8 +213,9 @@ export async function applyTakeover(options: TakeoverOptions, plan: ClusterPlan,
 }
 
 /**
- * Gives this server the labels, workloads and pods of an expected node that the user has deleted. `taken` are that
- * node's paths that have other data on this server. It can be repeated after a crash.
+ * Gives this server the labels, workloads and pods of a node that was expected to rejoin, but that the user has
+ * deleted. `taken` lists that node's host paths that already contain other data on this server. It is safe to repeat
+ * after a crash.
  */
 export async function replaceDeletedNode(
   options: Pick<TakeoverOptions, "client" | "log">,
@@ -238,7 +247,7 @@ export async function addLabels(client: Client, name: string, wanted: Readonly<R
 async function applyRepins({ client, log }: Pick<TakeoverOptions, "client" | "log">, repins: readonly Repin[]) {
   for (const repin of repins) {
     const workload = `${repin.namespace}/${repin.name}`;
-    // An admission webhook, which may not be running yet, must not stop the restore.
+    // Only log a failure, because an admission webhook that is not running yet must not stop the restore.
     await applyRepin(client, repin).then(
       () => log.info("tied a workload to the node that replaces its node", { workload }),
       (error: unknown) =>
@@ -284,7 +293,7 @@ async function holdUntilRestored(
       const record = replicaRecordOf(latest);
       return record === undefined ? {} : replicaRecordPatch(latest, { ...record, armed: false }, clock.now());
     });
-  // On a host that kept its data, an operation that was interrupted before the backup still has to be finished.
+  // If the host kept its data, leave the hold of an operation that was interrupted before the backup was taken.
   if (!needsHold(pending, takeover) || (takeover.isSameHost && holdOf(current) !== undefined)) return;
   await updateHold(client, name, (held) => ({
     version: 1,

@@ -6,16 +6,17 @@ import { writableMounts } from "../../inventory/host_path_items.ts";
 import type { Workload } from "../../inventory/workloads.ts";
 import type { Member } from "./members.ts";
 
+/** A workload that mounted the data in the backup, but no longer does. */
 export interface FormerUser {
   /** The workload's name. */
   readonly name: string;
-  /** Whether it mounts other storage where it used to mount this bind mount or host path. */
+  /** Whether the workload now mounts other storage at the mount path of this bind mount or host path. */
   readonly hasReplacedPath: boolean;
 }
 
-/** `live` are the workloads of the target namespace. */
+/** Finds a workload in `live` (the target namespace's workloads) that has stopped mounting the member's data. */
 export function formerUserOf({ saved, claimName }: Member, live: readonly Workload[]): FormerUser | undefined {
-  // An image volume is not in a pod's spec, and a claim with a new name is a copy.
+  // Skip a volume for an image's VOLUME path, which pod specs do not list, and a PVC restored under a new name.
   if (saved === undefined || saved.kind === "image-volume" || claimName !== saved.claim?.metadata.name)
     return undefined;
   const mountsOf = (workload: Workload) => writableMounts(workload).filter(({ path }) => path === saved.path);

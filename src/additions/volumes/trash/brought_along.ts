@@ -1,6 +1,6 @@
 /**
- * Supports scripts that undelete a group's claims one by one: the first command restores all of them, and the later
- * commands succeed without changes.
+ * Supports scripts that undelete a workload's PVCs one by one. The first `wherry undelete` restores all PVCs that the
+ * same pods use, so the later commands must succeed without changing anything.
  */
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
@@ -10,7 +10,7 @@ import { orUndefined, type UndeleteContext, type UndeleteRequest } from "./undel
 import type { PlannedClaim } from "./undelete_plan.ts";
 import { annotate, volumeNameOf } from "./undelete_steps.ts";
 
-/** Call this after the undelete has succeeded. */
+/** Annotates the volumes that were undeleted together with the requested PVC. Call this after the undelete succeeds. */
 export async function markBroughtAlong(
   context: UndeleteContext,
   claims: readonly PlannedClaim[],
@@ -25,7 +25,7 @@ export async function markBroughtAlong(
   }
 }
 
-/** Resolves to whether the requested claim already has that data, and prints so if it has. */
+/** Returns whether the requested PVC was already undeleted together with another PVC, and if so prints a message. */
 export async function reportIfBroughtAlong(context: UndeleteContext, request: UndeleteRequest): Promise<boolean> {
   const { client } = context;
   const { kind, namespace, name, id } = request;

@@ -32,33 +32,34 @@ import type { Claim } from "./undeleted_objects.ts";
 
 export type Volume = Observed<PersistentVolume>;
 
-/** A claim to bring back. */
+/** A deleted claim that is to be restored. */
 export interface Wanted {
   readonly deletion: Deletion;
   /** The claim as it was when it was deleted. */
   readonly claim: Claim;
-  /** The `dataKeyOf` of its data. */
+  /** The key that identifies the claim's data in the trash (see `dataKeyOf`). */
   readonly key: string;
-  /** Its volume at the time of the deletion. */
+  /** The claim's volume at the time of the deletion. */
   readonly oldVolume: Volume | undefined;
 }
 
-/** A copy or snapshot that a replicated volume can continue from if its holder's data is lost. */
+/** A copy or snapshot from which a replicated volume can be restored if its holder's data is lost. */
 export interface Spare {
   readonly nodeName: string;
   readonly timeMs: number;
   /** The standby's copy to use (default: the newest). */
   readonly copy?: string | undefined;
-  /** Set if the node has only snapshots. */
+  /** The snapshot to use. Set if the node has snapshots but no standby copy. */
   readonly snapshot?: string | undefined;
-  /** Absent if the node missed the deletion, and still has the copy in its pool. */
+  /** The trash entry. Absent if the node missed the deletion, so that the copy is not in its trash. */
   readonly entry?: NodeEntry | undefined;
 }
 
 export interface ClaimState extends Wanted {
-  /** The claim that has its identity now, and the volume that is bound to that claim. */
+  /** The existing claim that has replaced the deleted claim, if any, and the volume that is bound to it. */
   readonly current: Claim | undefined;
   readonly currentVolume: Volume | undefined;
+  /** The copies on nodes that missed the deletion. */
   readonly poolCopies: readonly Spare[];
 }
 
@@ -66,12 +67,12 @@ export interface PlanContext {
   readonly trash: TrashContents;
   readonly volumes: readonly Volume[];
   readonly nowMs: number;
-  /** Allows older data in place of data that may still exist. */
+  /** Whether older data may be used even though newer data may still exist on an unreachable node. */
   readonly partial: boolean;
 }
 
 export type DataPlan =
-  /** `volume` is to be created, and its data to be taken out of the trash. */
+  /** Create `volume`, and move its data out of the trash. */
   | {
       readonly action: "recover";
       readonly volume: PersistentVolume & { readonly metadata: { readonly name: string } };
@@ -80,15 +81,19 @@ export type DataPlan =
       readonly parts: readonly Recovery[];
       readonly spare?: Spare | undefined;
     }
-  /** The PersistentVolume exists: it was retained, or an earlier undelete created it. */
+  /** Bind the claim to the existing PersistentVolume, which was retained or was created by an earlier undelete. */
   | { readonly action: "rebind"; readonly volume: Volume; readonly recovery: Recovery | undefined }
-  /** The current claim and volume stay, and get the data. Without `entry`, an earlier undelete has done that. */
+  /**
+   * Keep the current claim and volume, and swap in the old data. `entry` is undefined if that has already been done.
+   */
   | { readonly action: "swap"; readonly volume: Volume; readonly entry: NodeEntry | undefined }
-  /** The volume is on its way to the trash. */
+  /** Wait, because the volume's data is still being moved to the trash. */
   | { readonly action: "wait"; readonly why: string }
   | { readonly action: "missing"; readonly why: string };
 
-/** The node whose trash a volume goes to; undefined if it does not go to one. */
+/**
+ * Returns the node whose trash receives the volume's data on deletion, or undefined if the volume type has no trash.
+ */
 export const nodeOf = (volume: Volume) =>
   localPathLocation(volume)?.nodeName ?? replicaRecordOf(volume)?.holder ?? imageVolumeOf(volume)?.node;
 
@@ -103,7 +108,7 @@ export function originFor({ key, oldVolume, deletion }: Wanted): Origin {
   return { keys, createdAtMs: createdAtMsOf(oldVolume), deletedAtMs: deletion.deletedAtMs };
 }
 
-/** Whether the volume has the wanted data. A matching name is not enough, because a restore may reuse the name. */
+/** Whether the volume has the deleted claim's data. A matching name is not enough, because a restore may reuse it. */
 export function hasDataOf(volume: Volume, { key, claim, oldVolume }: Wanted): boolean {
   if (originOf(volume)?.keys[0] === key) return true;
   const hold = holdOf(volume);
@@ -166,8 +171,8 @@ function planPresent(state: ClaimState, present: Volume, entry: NodeEntry | unde
   )
     return missingBecause(`its volume ${name} now belongs to ${claimRef.namespace}/${claimRef.name}`);
   const isReleased = claimRef?.uid !== undefined && claimRef.uid !== "" && claimRef.uid !== current?.metadata.uid;
-  // A volume with a lost holder is not being deleted: the holder checks again before it deletes. Its standby can be
-  // promoted.
+  // If the holder is lost, treat the volume as not being deleted, because the holder checks again before it deletes
+  // anything. The standby can be promoted in the meantime.
   const hasLostHolder = replicaRecordOf(present) !== undefined && !trash.retentionMs.has(nodeName);
   const isDeleted = isReleased && policy === "Delete" && present.status.phase !== "Failed" && !hasLostHolder;
   if ((isDeleted || recovery !== undefined) && trash.unreachable.has(nodeName)) return unreachable(nodeName);
@@ -175,8 +180,8 @@ function planPresent(state: ClaimState, present: Volume, entry: NodeEntry | unde
     return { action: "wait", why: `its volume ${name} is still being deleted` };
   if (current?.spec.volumeName === name && current.metadata.deletionTimestamp !== undefined)
     return { action: "wait", why: "it is still being deleted, which finishes when no pod uses it" };
-  // Only a cluster restore brings back a deleted claim's UID. The entries that it did not mark, such as those on other
-  // nodes, still have that UID as their key.
+  // Only a cluster restore re-creates a claim with its old UID. Trash entries that the restore did not update, such as
+  // those on other nodes, still have that UID as their key.
   const isRestored = current?.metadata.uid === state.key;
   const left = entry ?? deletion.entries.find((each) => isRestored && dataKeyOf(each) === state.key);
   if (left !== undefined && left.id !== recovery?.id)
@@ -285,8 +290,8 @@ function planSpare(state: ClaimState, parts: readonly NodeEntry[], context: Plan
 }
 
 /**
- * The newest copy from a round that all deleted members of the group have on this node. Falls back to the part's newest
- * copy.
+ * Returns the newest copy that was taken at the same instant as copies of all the other deleted volumes in its group
+ * (the volumes that the same pods use) on this node. Falls back to the entry's newest copy.
  */
 function newestOfGroup({ nodeName, volume, pool }: NodeEntry, { deletions }: TrashContents): string | undefined {
   const group = replicaRecordOf(volume)?.group ?? [];

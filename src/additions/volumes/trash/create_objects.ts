@@ -29,7 +29,7 @@ export async function createObjects(
 ): Promise<boolean> {
   const { client } = context;
   const byKey = new Map(originals.map((each) => [keyOf(each), metadataOf(each.object)]));
-  /** The UID that each object has now, by the UID that it had. */
+  /** Maps each object's old UID to its current UID. */
   const uids = new Map<string, string>();
   const unowned: KeptObject[] = [];
   let isComplete = true;
@@ -70,7 +70,7 @@ export async function createIfMissing(client: Client, each: KeptObject): Promise
   const kind = kindOf(each);
   const send = async (object: KeptObject["object"]) => {
     try {
-      // The round trip drops undefined fields, as HTTP would.
+      // Serialize and parse the object to drop undefined fields, as an HTTP request would.
       return { ...(await client.create(kind, parseJson(stringifyJson(object)) as KubeObject, { restored: true })) };
     } catch (error) {
       if (isAlreadyExists(error)) return undefined;
@@ -80,7 +80,7 @@ export async function createIfMissing(client: Client, each: KeptObject): Promise
   try {
     return await send(each.object);
   } catch (error) {
-    // Another Service may have its address or its port by now.
+    // Another Service may have taken the cluster IP or node port since. If so, retry with newly allocated ones.
     const isTaken = error instanceof StatusError && error.reason === "Invalid" && /allocated/.test(error.message);
     if (each.plural !== "services" || !isTaken) throw error;
     return send({ ...each.object, spec: withoutAllocatedAddresses(each.object.spec) });

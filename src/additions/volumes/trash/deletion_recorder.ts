@@ -20,16 +20,16 @@ import { type KeptContents, type KeptSummary, listKept, packContents, removeKept
 import { claimsIn, type KeptObject, metadataOf, worthKeeping } from "./undeleted_objects.ts";
 
 export interface DeletionRecorderOptions {
-  /** The client's writes succeed only during this leader's term. */
+  /** An API client whose writes succeed only while this server is the leader. */
   readonly client: Client;
   readonly clock: Clock;
   readonly log: Log;
   readonly retentionMs: number;
 }
 
-/** The limit on the JSON of one deletion, before compression. */
+/** The maximum JSON size of the objects saved for one deletion, before compression. */
 const maxDeletionBytes = 8 * 2 ** 20;
-/** The limit on all deletions, after compression, because the store keeps them in memory. */
+/** The maximum compressed size of all saved deletions. It is limited because the store keeps them in memory. */
 const maxTotalBytes = 24 * 2 ** 20;
 const maxDeletions = 200;
 /** If saving the objects keeps failing for this long, the deletion proceeds without them. */
@@ -47,7 +47,7 @@ export class DeletionRecorder {
   readonly #options: DeletionRecorderOptions;
   readonly #expiry: Expiry;
   readonly #mutex = new KeyedMutex();
-  /** The monotonic time of the first failure, by UID. */
+  /** The monotonic time at which saving first failed, by the UID of the namespace or claim. */
   readonly #failingSince = new Map<string, number>();
 
   constructor(options: DeletionRecorderOptions) {
@@ -145,8 +145,8 @@ export class DeletionRecorder {
   }
 
   /**
-   * Lists as of the namespace's deletion, because `kubectl delete -f` goes on to delete the objects in it. If that
-   * revision was compacted, the current objects are listed.
+   * Lists the objects as of the namespace's deletion, because `kubectl delete -f` goes on to delete them individually.
+   * If that revision was compacted, lists the current objects.
    */
   async #listAt(kind: AnyKind, namespace: string, resourceVersion: string): Promise<KeptObject[]> {
     const { client } = this.#options;
@@ -186,8 +186,8 @@ function withinLimit({ objects, omitted }: Found): Found {
 }
 
 /**
- * The records to drop for a new one, oldest first. A claim's record goes first, because the claim can be rebuilt from
- * its volume. A namespace with volumes goes last.
+ * Returns the records to drop to make space for a new record. PVC records are dropped first, because a PVC can be
+ * reconstructed from its volume. Namespaces with volumes are dropped last. Within each class, the oldest goes first.
  */
 function overflow(summaries: readonly KeptSummary[], newBytes: number): KeptSummary[] {
   const rank = ({ kind, claims }: KeptSummary) => (kind === "pvc" ? 0 : claims.length === 0 ? 1 : 2);

@@ -28,7 +28,7 @@ export interface Deletion {
   readonly kind: "namespace" | "pvc" | "path";
   readonly namespace: string;
   readonly name: string;
-  /** A TrashReason. */
+  /** When the deletion expires. This does not apply to the data if `keptBecause` is set. */
   readonly reason: string;
   readonly deletedAtMs: number;
   /** Does not apply to data that is kept. */

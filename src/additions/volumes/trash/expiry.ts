@@ -1,7 +1,7 @@
 /** Decides when an item in the trash has expired, without trusting the wall clock alone. */
 import type { Clock } from "../../../env/clock.ts";
 
-/** An item that looks overdue when a process first sees it is kept this long, in case the clock is wrong. */
+/** The minimum time to keep an item after this process first sees it, in case the wall clock is wrong. */
 const graceMs = 12 * 3_600_000;
 
 export class Expiry {
@@ -15,8 +15,8 @@ export class Expiry {
   }
 
   /**
-   * The first call for an item fixes its remaining time, which then runs on the monotonic clock. A later jump of the
-   * wall clock therefore never shortens it.
+   * Whether the item has expired. The first call for an item computes its remaining time, which is then measured on the
+   * monotonic clock, so that a later jump of the wall clock never shortens it.
    */
   isExpired(id: string, trashedAtMs: number): boolean {
     const retentionMs = this.#retentionMs;

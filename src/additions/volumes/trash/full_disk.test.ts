@@ -87,7 +87,7 @@ describe.skipIf(!canRun)("the trash on a full ext4 disk (needs root)", () => {
     expect(warnings).toEqual([expect.stringContaining("too full")]);
   });
 
-  test("leaves data in place that a restore wants to replace, and still undeletes", async () => {
+  test("refuses to trash data that a restore would replace, but can still undelete", async () => {
     const [deleted, replaced] = [volume("deleted"), volume("replaced", "restored")];
     const entry = await trash.put(deleted);
     fillDisk();

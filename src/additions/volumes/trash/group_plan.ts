@@ -1,6 +1,7 @@
 /**
- * Works out what else an undelete of claims affects: which existing claims have taken their place, and which other data
- * the same workloads used and must come back with them. These functions do no I/O.
+ * Works out what else an undelete of claims affects: which existing claims have replaced them, and which other data the
+ * same workloads used and must be restored with them. An "image volume" backs a VOLUME path of a Compose service's
+ * image, and its "slot" identifies the service replica. These functions do no I/O.
  */
 import { type InventoryInput, takeInventory } from "../../inventory/inventory.ts";
 import type { Item } from "../../inventory/item.ts";
@@ -11,7 +12,7 @@ import { type ClaimState, createdAtMsOf, hasDataOf, type Volume, type Wanted } f
 import { type Deletion, volumesIn } from "./deletions.ts";
 import { originOf, usedWithOf } from "./marks.ts";
 
-/** One namespace, as it is now. */
+/** The current state of one namespace. */
 export interface Present {
   readonly input: InventoryInput;
   readonly items: readonly Item[];
@@ -24,14 +25,17 @@ export const presentOf = (input: InventoryInput): Present => ({
   workloads: workloadsOf(input),
 });
 
-/** Claims that are deleted together lose their finalizers, and reach the trash, within this time. */
+/** The maximum time between the trash entries of claims that were deleted together. */
 const sameMomentMs = 60_000;
 
 /** Reads the image volume's record from the PersistentVolume, because any user can write the claim's annotation. */
 const imageOf = (volume: Volume | undefined) => volume && imageVolumeOf(volume);
 const isSamePath = (a: ImageVolume | undefined, b: ImageVolume) => isSameService(a, b) && a?.path === b.path;
 
-/** Adds the claim that has each one's identity now: its name, or for an image volume its service and path. */
+/**
+ * Pairs each deleted claim with the existing claim that replaced it: by name, or for an image volume by service and
+ * path.
+ */
 export function withCurrent(wanted: readonly Wanted[], present: Present): Omit<ClaimState, "poolCopies">[] {
   const { claims = [], volumes = [] } = present.input;
   const named = (one: Wanted) => claims.find(({ metadata }) => metadata.name === one.claim.metadata.name);
@@ -62,34 +66,34 @@ function successorsOf({ oldVolume, deletion }: Wanted, { items, workloads }: Pre
   if (image === undefined) return [];
   const same = items.filter(({ kind, volume }) => kind === "image-volume" && isSamePath(imageOf(volume), image));
   const pods = workloads.filter(({ service, pod }) => pod !== undefined && isSameService(service, image)).length;
-  /** Another replica's volume, which was in use at the same time. */
+  /** Whether the volume belongs to another replica, and was in use at the same time as the deleted volume. */
   const isPeer = ({ volume }: Item) =>
     volume !== undefined &&
     imageOf(volume)?.slot !== image.slot &&
     (originOf(volume)?.createdAtMs ?? createdAtMsOf(volume)) < deletion.deletedAtMs - 1000 &&
     (originOf(volume)?.deletedAtMs ?? Number.POSITIVE_INFINITY) > createdAtMsOf(oldVolume);
   const rank = (item: Item) => (imageOf(item.volume)?.slot === image.slot ? 0 : isPeer(item) ? 2 : 1);
-  // Include a peer only if running pods use every existing volume, because an additional volume would then stay unused
-  // until a restart.
+  // Include another replica's volume only if running pods use all existing volumes, because an additional volume would
+  // then stay unused until a restart.
   return same.filter((item) => (pods > 0 && same.length >= pods) || !isPeer(item)).sort((a, b) => rank(a) - rank(b));
 }
 
-/** The data of one claim in the trash. */
+/** A deleted claim in the trash that is related to the claims being restored. */
 export interface Companion {
   readonly deletion: Deletion;
   readonly name: string;
 }
 
 export interface GroupPlan {
-  /** The claims that were deleted together with the wanted data, and must come back with it. */
+  /** The claims that were deleted together with the requested data, and must be restored with it. */
   readonly along: readonly Companion[];
-  /** The claims in the trash that a pod will wait for. */
+  /** Other claims in the trash that a pod needs, and will wait for. */
   readonly awaited: readonly Companion[];
-  /** The live items that would stay, although their data is from another instant. */
+  /** The existing volumes and paths that would be kept, although their data is from a different time. */
   readonly mixed: readonly Item[];
-  /** The claims that a deleted workload used with the wanted data, and that have no data of that instant any more. */
+  /** The claims that a deleted workload used with the requested data, and whose matching data no longer exists. */
   readonly lost: readonly string[];
-  /** The claims that were deleted at the same time, if neither a workload nor a record shows the group. */
+  /** The claims that were deleted at the same time, when it is unknown whether the same pods used them. */
   readonly unrelated: readonly string[];
 }
 
@@ -97,7 +101,7 @@ interface Trashed extends Companion {
   readonly volume: Volume;
 }
 
-/** `states` and `paths` are all that is to come back so far. */
+/** Finds the data that belongs together with the claims (`states`) and host paths that are being restored. */
 export function planGroup(
   states: readonly Omit<ClaimState, "poolCopies">[],
   paths: readonly string[],
@@ -105,7 +109,7 @@ export function planGroup(
   deletions: readonly Deletion[],
 ): GroupPlan {
   const { items, input } = present;
-  // A StatefulSet's ordinal is a workload only while it has a claim.
+  // Include the deleted claims, because `workloadsOf` lists a StatefulSet replica only if its claim exists.
   const workloads = workloadsOf({ ...input, claims: [...(input.claims ?? []), ...states.map(({ claim }) => claim)] });
   const isCovered = ({ path, claim, volume }: Item) =>
     (volume === undefined && paths.includes(path ?? "")) ||
@@ -148,7 +152,7 @@ export function planGroup(
         number,
       ];
       const next = deletion.deletedAtMs === first ? successor : otherSuccessor;
-      // Both were in use when the first was deleted, and no pod could start before the second was.
+      // The two match if both volumes existed when the first was deleted, and no pod could start between the deletions.
       const overlap = Math.max(createdAtMsOf(oldVolume), createdAtMsOf(other.volume)) <= first;
       return overlap && (next === undefined || createdAtMsOf(next) >= last - sameMomentMs);
     };
@@ -181,11 +185,11 @@ export function planGroup(
       if (other === undefined) {
         const isUsed = users.some(({ claims }) => claims.includes(each.name));
         if (!isUsed || [...along, ...awaited].some(({ name }) => name === each.name)) continue;
-        // Bring a template's claim along, because the StatefulSet would otherwise create an empty one.
+        // Also restore a claim from a volumeClaimTemplate, because the StatefulSet would otherwise create an empty one.
         (isFromTemplate(each.name, input) ? along : awaited).add(each);
         continue;
       }
-      // Bring an image volume along, because the node would otherwise create an empty one.
+      // Also restore an image volume, because the node would otherwise create an empty one.
       const isTaken = [...items, ...along, ...states.map((one) => ({ volume: one.oldVolume }))].some(({ volume }) =>
         isSamePath(imageOf(volume), other),
       );
@@ -201,7 +205,9 @@ export function planGroup(
   };
 }
 
-/** The data of these volumes has stayed in place, so the trash has only their claims. */
+/**
+ * Returns the deletion's volumes with the Retain policy. Their data was not moved, so the trash has only their claims.
+ */
 function retainedVolumes({ kept }: Deletion, { volumes = [] }: InventoryInput): Volume[] {
   return volumes.filter(
     ({ spec: { claimRef, persistentVolumeReclaimPolicy }, status }) =>
@@ -220,7 +226,7 @@ function isFromTemplate(claimName: string, { statefulSets = [] }: InventoryInput
 const isMember = ({ kind, coverage: { action } }: Item) =>
   kind !== "dump" && kind !== "image" && action !== "system" && action !== "on-request" && action !== "unsupported";
 
-/** Whether the volume was created after the deletion, with other data than it had then. */
+/** Whether the volume was created after the deletion, and has data from a different period than the deleted volume. */
 function isFromAnotherTime(volume: Volume, { oldVolume, deletion }: Wanted): boolean {
   if (createdAtMsOf(volume) < deletion.deletedAtMs) return false;
   const origin = originOf(volume);

@@ -19,7 +19,7 @@ interface Options {
   readonly directories: StorageDirectories;
 }
 
-/** Registers the storage. Returns a function that moves a volume's data to the trash, and can be repeated. */
+/** Registers Docker volumes with the trash. Returns an idempotent function that moves a volume's data to the trash. */
 export function imageVolumeTrash({ trash, docker, disk, directories }: Options) {
   trash.registerStorage(dockerStorage, {
     remove: (path) => directories.remove(path),
@@ -33,7 +33,7 @@ export function imageVolumeTrash({ trash, docker, disk, directories }: Options) 
   return async (volume: Observed<PersistentVolume>): Promise<void> => {
     const name = imageVolumeOf(volume)?.dockerVolume;
     if (name === undefined || !(await docker.exists(name))) return;
-    // The path comes from Docker, so that an edited object cannot name another one.
+    // Get the path from Docker, so that an edited PersistentVolume cannot make this trash another directory.
     await trash.put({ path: await docker.ensure(name), volume, reason: "deleted" });
   };
 }

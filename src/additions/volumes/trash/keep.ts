@@ -10,7 +10,7 @@ import { poolStorage, type TrashEntry } from "./trash.ts";
 
 export interface Evidence {
   readonly isEmpty?: boolean | undefined;
-  /** The state of the volume's holder. Set only for entries for which `isPart` is true. */
+  /** The state of the volume's holder. Set only for a copy on a node other than the holder (see `isPart`). */
   readonly holder?: HolderState | undefined;
 }
 
@@ -23,8 +23,7 @@ type HolderState = "has the data" | "responds" | "lost";
 export const isPart = ({ reason, storage }: TrashEntry): boolean => reason === "replaced" && storage === poolStorage;
 
 /**
- * Identifies the data: the UID of its deleted claim, which all parts share, or else the entry's ID. `ownKey` replaces
- * the UID if the claim was deleted again later.
+ * Returns a key that is shared by all entries of one volume's data: the deleted claim's UID, or else the entry's ID.
  */
 export const dataKeyOf = (entry: TrashEntry & { readonly ownKey?: string }): string =>
   entry.ownKey ?? (((entry.reason === "deleted" || isPart(entry)) && entry.volume.spec.claimRef?.uid) || entry.id);

@@ -29,11 +29,12 @@ const Summary = z.object({
   /** The objects that could not be kept, and why. */
   omitted: z.array(z.string()),
   /**
-   * `group` and `nodeName` come from the trash entry. They are set if an undelete wrote this record so that it can be
-   * repeated.
+   * `group` and `nodeName` are copied from the trash entry. They are set only in a record that `wherry undelete` saved
+   * before it started, so that it can be repeated after an interruption.
    */
   group: z.string().optional(),
   nodeName: z.string().optional(),
+  /** The number of Secrets that the record is split into. */
   parts: z.number(),
   bytes: z.number(),
 });

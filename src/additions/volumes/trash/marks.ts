@@ -18,18 +18,22 @@ export type Recovery = z.infer<typeof Recovery>;
 /** Set on a volume whose data came out of the trash. It identifies that data, because volume names can be reused. */
 export const originAnnotation = "wherry.io/undeleted";
 const Origin = z.object({
-  /** The `dataKeyOf` of the data, followed by its keys from earlier undeletes, for nodes that have been down since. */
+  /**
+   * The data's key in the trash (see `dataKeyOf`). Keys from earlier undeletes follow, for nodes that were down at the
+   * time.
+   */
   keys: z.array(z.string()),
-  /** The time in which the data was in use. */
+  /** The period during which the data was in use. */
   createdAtMs: z.number(),
   deletedAtMs: z.number(),
-  /** Set when the undelete of another claim, `name`, has brought this volume back from the deletion `id`. */
+  /** Set if this volume was restored from the deletion `id` as part of undeleting another claim, `name`. */
   along: z.object({ name: z.string(), id: z.string() }).optional(),
 });
 export type Origin = z.infer<typeof Origin>;
 
 /**
- * Set on a volume whose claim an undelete is about to delete. The user did not delete that data, so the trash keeps it.
+ * Set on a volume whose claim an undelete is about to delete. The user did not ask to delete that data, so it never
+ * expires from the trash.
  */
 export const replacedAnnotation = "wherry.io/replaced";
 const Replaced = z.object({ replacement: Replacement, group: z.string() });

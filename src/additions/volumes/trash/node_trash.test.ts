@@ -50,7 +50,7 @@ async function setUp({ clock, random, log, signal }: Simulation, retentionMs = 7
   return { clock, now: complete, files, directories, disk, diskStats, start, put, names };
 }
 
-test("data expires after the retention, and a jump of the clock does not shorten that", () =>
+test("data expires after the retention period, even if the clock jumps forward", () =>
   simulate(1, async (sim) => {
     const { clock, files, start, put, names } = await setUp(sim, dayMs);
     const trash = start();
@@ -74,7 +74,7 @@ test("a wrong clock at startup purges nothing if it is corrected within 12 hours
     expect(await names(trash)).toEqual(["a"]);
   }));
 
-test("a nearly full disk purges its oldest entries, and only as many as needed", () =>
+test("purges only as many of the oldest entries as a nearly full disk needs", () =>
   simulate(1, async (sim) => {
     const { clock, diskStats, start, put, names } = await setUp(sim);
     const trash = start();
@@ -93,7 +93,7 @@ test("a nearly full disk purges its oldest entries, and only as many as needed",
     expect(removed[0]).toEndWith("_c.purging");
   }));
 
-test("half-purged data cannot be recovered, and is cleared up after a restart", () =>
+test("partly purged data cannot be recovered, and is removed after a restart", () =>
   simulate(1, async (sim) => {
     const { clock, now, files, directories, disk, start, put } = await setUp(sim);
     const trash = start();
@@ -108,7 +108,7 @@ test("half-purged data cannot be recovered, and is cleared up after a restart", 
     expect([await files.list(`${base}/.trash`), await now(disk.list(`${base}/.trash`))]).toEqual([[], []]);
   }));
 
-test("recovery can be repeated, and neither overwrites a directory nor leaves the volume's directory", () =>
+test("recovery is idempotent, and rejects a destination that exists or is in another directory", () =>
   simulate(1, async (sim) => {
     const { now, files, directories, start, put } = await setUp(sim);
     const trash = start();
@@ -128,7 +128,7 @@ test("a retention of 0 deletes data at once", () =>
     expect(await files.list(base)).toEqual([]);
   }));
 
-test("data that an operation replaced is never purged, and under disk pressure data with another copy is purged first", () =>
+test("under disk pressure, purges redundant data first and never purges replaced data", () =>
   simulate(1, async (sim) => {
     const { clock, now, files, directories, diskStats, start, names } = await setUp(sim, hourMs);
     const trash = start();

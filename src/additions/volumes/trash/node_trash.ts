@@ -65,7 +65,7 @@ const purgingPathOf = ({ path }: TrashEntry) => `${path}.purging`;
 const codeOf = (error: unknown) => (isRecord(error) ? error.code : undefined);
 const encode = (value: unknown) => new TextEncoder().encode(`${JSON.stringify(value)}\n`);
 
-/** Safe cast: a host path's entry is never bound, so only the name is read. */
+/** Returns a stand-in PersistentVolume for a host path's entry. Safe cast: only its name is ever read. */
 const placeholderFor = (path: string) =>
   ({ metadata: { name: nameOf(path) }, spec: {}, status: {} }) as TrashEntry["volume"];
 
@@ -75,7 +75,7 @@ export class NodeTrash implements Trash {
   /** The lock keys are entry IDs, and "index" for the index file. */
   readonly #mutex = new KeyedMutex();
   readonly #expiry: Expiry;
-  /** Aborted by `put`, to wake the loop, which does not poll an empty trash. */
+  /** Aborted by `put` to wake the `run` loop, which sleeps much longer while the trash is empty. */
   #added = new AbortController();
 
   constructor(options: NodeTrashOptions) {
@@ -145,7 +145,7 @@ export class NodeTrash implements Trash {
     } catch (error) {
       if (await this.#exists(path)) await disk.remove(recordOf(entry)).catch(() => undefined);
       if (codeOf(error) !== "ENOSPC" || entry.reason !== "deleted") throw error;
-      // Deleting a volume is how a user frees a full disk, so it has to work there.
+      // Users delete volumes to free a full disk, so the deletion must succeed even without space for a trash record.
       if (await this.purgeOldest(baseDirectory)) return this.#put(item, baseDirectory);
       if (!(await mayDelete())) throw error;
       log.warn("deleting a volume permanently because its disk is too full to move it to the trash", { path });
@@ -200,7 +200,7 @@ export class NodeTrash implements Trash {
     });
   }
 
-  /** Moves an entry's data to `current.path`, and the data that is there into the trash. It can be repeated. */
+  /** Moves an entry's data to `current.path`, and moves the data that was there to the trash. It is safe to repeat. */
   swap(id: string, current: TrashItem): Promise<void> {
     const { directories, disk } = this.#options;
     return this.#mutex.run(id, async () => {
@@ -267,14 +267,14 @@ export class NodeTrash implements Trash {
     return (await Promise.all(ranked)).flat().sort((a, b) => a.rank - b.rank);
   }
 
-  /** Purges expired entries, and watches the disks that the kubelet does not. Runs until `signal` is aborted. */
+  /** Purges expired entries, and purges early if a disk that the kubelet does not monitor is low on space. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock } = this.#options;
     const thresholds = [...this.#options.thresholds.filter((each) => each.signal.startsWith("nodefs.")), lastResort];
     const wake = () => this.#added.abort();
     signal.addEventListener("abort", wake, { once: true });
     let wasShort = false;
-    // The first check waits for the storages to be registered.
+    // Delay the first check, so that all kinds of storage are registered by then.
     await sleep(clock, checkEveryMs, signal);
     while (!signal.aborted) {
       this.#added = new AbortController();
@@ -292,7 +292,7 @@ export class NodeTrash implements Trash {
             await this.#logFailure(() => this.#purge(entry, "expired"));
           else isShort ||= await this.#isShort(entry, thresholds);
         }
-        // The first minute of a shortage is left to the kubelet, which removes unused images first.
+        // Wait for a second check before purging, so that the kubelet can first free space by removing unused images.
         if (isShort && wasShort) for (const threshold of thresholds) await this.relieve(threshold);
         wasShort = isShort;
       });
@@ -302,7 +302,7 @@ export class NodeTrash implements Trash {
     }
   }
 
-  /** Resolves to whether the entry had data. "leftover" only clears up after an interrupted call. */
+  /** Purges an entry, and returns whether it had data. With "leftover", only cleans up after an interrupted purge. */
   #purge(entry: TrashEntry, cause: "requested" | "disk pressure" | "expired" | "leftover"): Promise<boolean> {
     const { directories, disk, log } = this.#options;
     return this.#mutex.run(entry.id, async () => {

@@ -15,7 +15,7 @@ import { Replacement, TrashEntry } from "./trash.ts";
 
 const TrashListing = z.object({
   retentionMs: z.number(),
-  /** Absent if the node runs an older Wherry release, which lets all data expire and cannot swap it. */
+  /** Absent if the node runs an older Wherry release, which lets replaced data expire and lacks `swapWithTrash`. */
   keepsData: z.boolean().optional(),
   entries: z.array(
     TrashEntry.extend({
@@ -50,7 +50,9 @@ export const purgeFromTrash: Operation<{ readonly id: string }, object> = {
 
 const SwapRequest = z.object({ id: z.string(), volumeName: z.string(), group: z.string(), replacement: Replacement });
 
-/** Exchanges a trash entry with a volume's directory. An undelete must have put a hold on the volume. */
+/**
+ * Exchanges a trash entry with a volume's directory. The volume must have an undelete's hold, which keeps pods off it.
+ */
 export const swapWithTrash: Operation<z.infer<typeof SwapRequest>, object> = {
   name: "trash-swap",
   allowed: "admins",

@@ -6,7 +6,7 @@ import { type Pool, snapshotPrefixes } from "../pool/pool.ts";
 import { copiesOf } from "../replication/snapshot_names.ts";
 import { poolStorage, type Trash } from "./trash.ts";
 
-/** Does nothing if the pool has no part of the volume. */
+/** Moves the volume to the trash. Does nothing if the pool has no data or snapshots of it. */
 export async function trashPoolVolume(
   { pool, trash, nodeName }: { readonly pool: Pool; readonly trash: Pick<Trash, "put">; readonly nodeName: string },
   volume: Observed<PersistentVolume>,
@@ -28,7 +28,8 @@ export async function trashPoolVolume(
     pool: {
       copies: (await copiesOf(pool, name)).filter(({ isDamaged }) => !isDamaged).map((copy) => copy.name),
       snapshot: newest && { name: newest.name, createdAtMs: newest.createdAtMs },
-      // A former holder may not have set its data aside yet.
+      // A node that used to serve the volume may still have its old data, which has not been turned into a snapshot
+      // yet.
       hasKeptData: snapshots.some((each) => each.name.startsWith(kept)) || (!isHolder && (await pool.hasData(name))),
     },
   });

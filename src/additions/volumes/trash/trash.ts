@@ -18,11 +18,11 @@ export const poolStorage = "pool";
 /** The name of the TrashStorage for the Docker volumes that store an image's VOLUME paths. */
 export const dockerStorage = "docker-volume";
 
-/** Describes the unrelated data that took an entry's place. */
+/** Describes the data that replaced a trash entry's data. */
 export const Replacement = z.object({
-  /** The point in time of that data, such as the time of a backup. */
+  /** The time that the replacing data is from, such as the time of a backup. */
   timeMs: z.number(),
-  /** The claim that the user undeleted, if this entry belongs to another member of its group. */
+  /** The PVC that the user asked to undelete, if this entry was replaced because the same pods use both. */
   along: z.string().optional(),
 });
 export type Replacement = z.infer<typeof Replacement>;
@@ -32,7 +32,7 @@ const HostPath = z.object({
   id: z.string(),
   namespace: z.string(),
   path: z.string().optional(),
-  /** The patterns and the paths that stayed in place. They stay again if the data is swapped back. */
+  /** The exclude patterns and paths that the restore left in place. An undelete leaves them in place too. */
   excludes: z.array(z.string()).readonly().optional(),
   keep: z.array(z.string()).readonly().optional(),
 });
@@ -41,9 +41,9 @@ const HostPath = z.object({
 const PoolContents = z.object({
   /** The names of the intact standby copies, oldest first. */
   copies: z.array(z.string()),
-  /** The newest snapshot that a user took, or that Wherry kept. */
+  /** The newest snapshot that a user took, or that preserves replaced data. */
   snapshot: z.object({ name: z.string(), createdAtMs: z.number() }).optional(),
-  /** Whether it has data that a promotion, a rollback or a restore displaced. */
+  /** Whether the directory has data that a failover, a rollback or a restore replaced. */
   hasKeptData: z.boolean(),
 });
 
@@ -108,16 +108,16 @@ export interface Trash {
    * can be repeated. Throws, and leaves the data where it is, if something is mounted at or below `path`.
    */
   put(item: TrashItem): Promise<TrashEntry | undefined>;
-  /** Oldest first. */
+  /** Lists the entries, oldest first. */
   list(): Promise<readonly TrashEntry[]>;
-  /** Moves an entry's data to `path`, in the directory that it came from. Does nothing if that was done before. */
+  /** Moves an entry's data to `path`, which must be in its original parent directory. It is safe to repeat. */
   recover(id: string, path: string): Promise<void>;
   /**
-   * Records the deleted data of the claim with this UID as replaced by a restore. Call this before a restore gives that
+   * Marks the deleted data of the claim with this UID as replaced by a restore. Call this before a restore gives that
    * claim other data, because the UID then no longer identifies the deleted data.
    */
   markRestored(claimUid: string): Promise<void>;
-  /** Permanently deletes the most dispensable entry below `directory`. Resolves to false if all must be kept. */
+  /** Permanently deletes the least valuable entry below `directory`. Returns false if all entries must be kept. */
   purgeOldest(directory: string): Promise<boolean>;
   /**
    * Registers a kind of storage. Call this at startup. Entries of a storage that is not registered are never purged.

@@ -159,7 +159,7 @@ async function bringBack(context: UndeleteContext, plan: UndeletePlan, request: 
   });
   const report = (line: string) => void context.warn(line);
   const paths = await stagePaths(context, sources, finish, replacedFor);
-  // Hold the group if members are replaced, because a pod could otherwise start on one that is not replaced yet.
+  // Restore volumes first and workloads last, so that no claim is ever provisioned with an empty volume.
   const mustHold = available.length + paths.length > 1 && swaps.length + conflicts.length + paths.length > 0;
   if (mustHold) await useFormat(context.client, "volume-holds");
 
@@ -240,10 +240,7 @@ async function awaitDeletion(context: UndeleteContext, { kind, namespace, name }
   });
 }
 
-/**
- * Saves a record that keeps the deletion listed until the undelete has finished, even after its data has left the
- * trash.
- */
+/** Continue the undelete even if a quota or an admission policy rejects the record. */
 function keepForRepetition({ client }: UndeleteContext, { deletion, objects, wanted }: Source): Promise<void> {
   const { id, kind, namespace, name, deletedAtMs, expiresAtMs, group, entries } = deletion;
   const claims = wanted.map(({ claim, key }) => ({ name, uid: key, volumeName: claim.spec.volumeName ?? "" }));

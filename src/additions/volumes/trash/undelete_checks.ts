@@ -9,7 +9,7 @@ import { undeleteOperation } from "./marks.ts";
 import type { UndeleteRequest } from "./undelete_context.ts";
 import type { PlannedClaim, UndeletePlan } from "./undelete_plan.ts";
 
-/** Whether the claim that exists now has to be deleted, or is unbound. */
+/** Whether a claim with the same identity exists, and is not bound to the volume that is being restored. */
 export const isConflict = ({ current, plan }: PlannedClaim): boolean =>
   current !== undefined &&
   (plan.action === "recover" || plan.action === "rebind") &&
@@ -23,7 +23,7 @@ export function problemsOf({ claims, sources: [{ deletion, isEntireDeletion }] }
   ];
 }
 
-/** Throws if the request does not allow the plan. Returns warnings. */
+/** Throws if the plan needs an option that the request does not set. Otherwise, returns the warnings to show. */
 export function checkPlan(plan: UndeletePlan, request: UndeleteRequest): string[] {
   const problems = problemsOf(plan);
   if (problems.length > 0 && !request.partial) {
@@ -37,12 +37,12 @@ export function checkPlan(plan: UndeletePlan, request: UndeleteRequest): string[
         `nothing was undeleted: ${deletion.name} has other data now. To restart its pods on the old data and move its data to the trash, add --replace`,
       );
 
-  // Only warn about a mount that backups skip, such as a media library, because it could never come back with the rest.
-  // When a restore is undone, the same applies to an excluded claim, which that restore did not change.
+  // Only warn about a host path that backups exclude, such as a media library, because it can never be restored with
+  // the other data. When undoing a restore, the same applies to an excluded claim, which that restore did not change.
   const isUndo = plan.sources[0].deletion.reason === "restored";
   const skipped = plan.mixed.filter(({ volume, coverage }) => (!volume || isUndo) && coverage.action === "excluded");
   const members = plan.mixed.filter((item) => !skipped.includes(item));
-  // A namespace brings its own workloads, whose pods wait for a missing claim.
+  // Missing claims are safe when undeleting a namespace, because its re-created pods wait for them.
   const lost = request.kind === "namespace" ? [] : plan.lost.map((name) => `volume ${request.namespace}/${name}`);
   const mixed = [...new Set([...members.map(({ title }) => title), ...lost, ...mixedWithSpares(plan)])];
   if (mixed.length > 0 && !request.allowMixed)
@@ -78,7 +78,8 @@ function describeUnrelated(names: readonly string[]): string[] {
 }
 
 /**
- * The claims that share a workload with a claim that continues from an older copy, and whose data is from another time.
+ * If a claim is restored from an older replica, returns the claims of the same workload whose data is from a different
+ * time.
  */
 function mixedWithSpares({ claims, present, sources }: UndeletePlan): string[] {
   const objects = sources.flatMap((source) => source.objects);
@@ -101,7 +102,7 @@ function mixedWithSpares({ claims, present, sources }: UndeletePlan): string[] {
   });
 }
 
-/** Throws unless the data that has the identity now can be replaced without losing anything. Returns warnings. */
+/** Throws unless the existing claim with the same identity can be replaced without losing data. Returns warnings. */
 function checkReplaceable(
   planned: PlannedClaim,
   { replace }: UndeleteRequest,

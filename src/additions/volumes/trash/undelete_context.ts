@@ -1,4 +1,4 @@
-/** The context that the parts of an undelete share: the request, the output, and waiting with a timeout. */
+/** The request type, output functions and polling helpers that the modules of `wherry undelete` share. */
 import { sleep } from "../../../env/clock.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import type { VolumeCluster } from "../cluster.ts";
@@ -16,9 +16,9 @@ export interface UndeleteRequest extends Pick<Deletion, "kind" | "namespace" | "
   readonly partial?: boolean | undefined;
   /** Continue even if a workload's volumes would be from different points in time. */
   readonly allowMixed?: boolean | undefined;
-  /** Creates a workload although another one has taken over its data. */
+  /** Re-create a workload even if another workload now writes to its data. */
   readonly allowSecondWriter?: boolean | undefined;
-  /** Allows a namespace of the same name that was created again for other users. */
+  /** Undelete into a namespace even if it was re-created for different users. */
   readonly allowNewUsers?: boolean | undefined;
 }
 
@@ -53,6 +53,7 @@ export async function waitWhile(context: UndeleteContext, check: () => Promise<s
   }
 }
 
+/** Like `waitWhile`, but throws on a timeout. */
 export async function mustEnd(context: UndeleteContext, check: () => Promise<string | undefined>): Promise<void> {
   const reason = await waitWhile(context, check);
   if (reason !== undefined) throw new Error(`${reason}. Run this command again when that has changed`);

@@ -29,7 +29,7 @@ import { claimsIn, isClaim, type KeptObject, metadataOf } from "./undeleted_obje
 
 export type PlannedClaim = ClaimState & { readonly plan: DataPlan };
 
-/** A deletion, or one claim of a deleted namespace. */
+/** One thing to restore from the trash: an entire deletion, or one claim of a deleted namespace. */
 export interface Source {
   readonly deletion: Deletion;
   readonly isEntireDeletion: boolean;
@@ -57,7 +57,8 @@ export async function planUndelete(context: UndeleteContext, request: UndeleteRe
     await readSource(context, deletion, request.kind === "pvc" ? request.name : undefined),
   ];
   for (const other of displacedWith(deletion, deletions)) sources.push(await readSource(context, other, undefined));
-  // Add the members that an interrupted undelete holds, because their data has already left the trash.
+  // Add the claims whose volumes an interrupted undelete has put on hold, because their data has already left the
+  // trash.
   for (const { deletion: id, claim } of heldFor(deletion, first.volumes)) {
     const other = deletions.find((each) => each.id === id);
     const isKnown = sources.some(({ wanted }) =>
@@ -100,12 +101,14 @@ export async function planUndelete(context: UndeleteContext, request: UndeleteRe
 
 async function readState(context: UndeleteContext, namespace: string) {
   const present = presentOf(await readInventoryInput(context.client, namespace));
-  // Volumes are read first: the data of a volume that is gone by then is already in the trash.
+  // Read the volumes before the trash, so that the data of a volume that is already gone is listed in the trash.
   const { items: volumes } = await context.client.listAll(persistentVolumeKind);
   return { present, volumes, trash: await listDeletions(context) };
 }
 
-/** The `data` of the holds that an interrupted undelete of this deletion has left. */
+/**
+ * Returns the `data` of the holds (annotations that block a volume) left by an interrupted undelete of this deletion.
+ */
 const heldFor = ({ id }: Deletion, volumes: readonly Volume[]) =>
   volumes
     .map(holdOf)
@@ -140,7 +143,8 @@ function choose(trash: TrashContents, volumes: readonly Volume[], request: Undel
     );
     throw new Error(`${subject} is in the trash ${matches.length} times. Choose one:\n  ${lines.join("\n  ")}`);
   }
-  // Reject a member that was already undeleted with its group, because a second undelete would undo the first.
+  // Reject a claim that was already undeleted together with another claim, because a second undelete would undo the
+  // first.
   const along = first.entries.map((entry) => displacementOf(entry).replacement?.along).find(Boolean);
   if (id === undefined && along !== undefined && along !== name && first.kind === kind)
     throw new NotInTrashError(
@@ -149,7 +153,7 @@ function choose(trash: TrashContents, volumes: readonly Volume[], request: Undel
   return first;
 }
 
-/** The other members of the group that the same operation displaced. */
+/** Returns the other volumes and paths that the same operation (such as a restore) replaced. */
 function displacedWith(deletion: Deletion, deletions: readonly Deletion[]): Deletion[] {
   return deletions
     .filter(({ group, kind }) => group !== undefined && group === deletion.group && kind !== "namespace")
@@ -196,7 +200,7 @@ async function readSource(
   return { deletion, isEntireDeletion, objects, wanted };
 }
 
-/** The copies on standbys that were down at the deletion, and have not seen the holder's trash since. */
+/** Finds the replicas on standby nodes that were down during the deletion, and have not moved them to the trash yet. */
 async function findPoolCopies(
   context: UndeleteContext,
   { oldVolume, key }: Wanted,
@@ -206,7 +210,7 @@ async function findPoolCopies(
   const record = oldVolume && replicaRecordOf(oldVolume);
   const name = oldVolume?.metadata.name ?? "";
   const entries = deletions.flatMap((each) => each.entries).filter(({ volume }) => volume.metadata.name === name);
-  // A copy belongs to a later volume of this name, if there was one.
+  // If a later volume has reused the name, the copies belong to that volume.
   const isTaken =
     volumes.some(({ metadata }) => metadata.name === name) || entries.some((each) => dataKeyOf(each) !== key);
   if (record === undefined || isTaken || entries.some(({ reason }) => reason === "deleted")) return [];

@@ -18,13 +18,13 @@ const mergePatch = "application/merge-patch+json";
 export const annotate = ({ client }: UndeleteContext, name: string, annotations: Record<string, string | null>) =>
   client.patch(persistentVolumeKind, { name }, mergePatch, { metadata: { annotations } });
 
-/** The volume that the claim is to be bound to. A claim without its data names one that does not exist. */
+/** Returns the name of the volume to bind the claim to. If the claim's data is missing, that volume does not exist. */
 export const volumeNameOf = ({ claim, plan }: PlannedClaim): string =>
   "volume" in plan ? plan.volume.metadata.name : (claim.spec.volumeName ?? "");
 
 /**
- * Ensures that a volume exists that has the data and is reserved for the claim's name. If `hold` is given, the volume
- * is annotated so that no pod can start on it.
+ * Creates or reuses a PersistentVolume with the claim's old data, and reserves it for the claim's name. If `hold` is
+ * given, the volume is annotated so that no pod can start on it.
  */
 export async function restoreVolume(context: UndeleteContext, planned: PlannedClaim, hold: HoldRequest | undefined) {
   const { client, caller, clock } = context;
@@ -32,7 +32,8 @@ export async function restoreVolume(context: UndeleteContext, planned: PlannedCl
   if (plan.action !== "recover" && plan.action !== "rebind") return;
   const { name } = plan.volume.metadata;
   if (plan.action === "recover") {
-    // Recover the other nodes' copies first, because the standby would otherwise create their directory for a new copy.
+    // Recover the replicas on other nodes first. Otherwise the standby node would create the same directory for a new
+    // replica.
     for (const { nodeName, id, path } of plan.parts)
       await caller.call(nodeName, recoverFromTrash, { id, path }).catch((error: unknown) => {
         const what = `the snapshots of claim ${claim.metadata.name} on node ${nodeName}`;
@@ -43,10 +44,11 @@ export async function restoreVolume(context: UndeleteContext, planned: PlannedCl
       ...(plan.recovery && { [recoveryAnnotation]: JSON.stringify(plan.recovery) }),
       ...(hold && holdAnnotations(hold, clock.now())),
     };
-    // The volume comes before its data, so that data outside the trash always has one. No pod starts on a missing path.
+    // Create the volume before moving its data, so that data outside the trash always has a PersistentVolume. No pod
+    // can start while the directory is missing.
     const volume = { ...plan.volume, metadata: { ...plan.volume.metadata, annotations } };
     await client.create(persistentVolumeKind, volume).catch(async (error: unknown) => {
-      // The last request of a killed undelete can be committed after this one has read the volumes.
+      // The volume may exist if a killed undelete's last request was committed after this undelete listed the volumes.
       const present = isAlreadyExists(error) ? await client.get(persistentVolumeKind, { name }) : undefined;
       if (present === undefined || originOf(present)?.keys[0] !== planned.key) throw error;
     });
@@ -86,21 +88,23 @@ export async function swapData(context: UndeleteContext, planned: PlannedClaim, 
   await annotate(context, volumeName, { [originAnnotation]: JSON.stringify(originFor(planned)) });
 }
 
-/** Deletes the claims that have the names now, and then their pods. The trash keeps their data. */
+/**
+ * Deletes the existing claims that have the restored claims' names, and then their pods. Their data goes to the trash.
+ */
 export async function removeCurrentClaims(
   context: UndeleteContext,
   conflicts: readonly PlannedClaim[],
   replacedFor: (conflict: PlannedClaim) => Replaced,
 ): Promise<void> {
   const { client } = context;
-  // Wait until the binder has seen each reservation, so that it gives this volume to a claim that a StatefulSet
-  // re-creates.
+  // Wait until the binder has seen each reserved volume, so that it binds that volume if a StatefulSet re-creates the
+  // claim.
   for (const conflict of conflicts)
     await mustEnd(context, async () => {
       const { metadata, status } = await client.get(persistentVolumeKind, { name: volumeNameOf(conflict) });
       return status.phase === "Available" || status.phase === "Bound" ? undefined : `${metadata.name} is not available`;
     });
-  // A claim that had no volume binds to the reserved one by itself.
+  // An unbound claim need not be deleted, because it binds to the reserved volume.
   const bound = conflicts.flatMap(({ current, ...rest }) => (current?.spec.volumeName ? [{ ...rest, current }] : []));
   for (const conflict of bound) {
     const { current, currentVolume } = conflict;
@@ -142,7 +146,7 @@ export async function awaitBinding(context: UndeleteContext, planned: PlannedCla
   await context.print(`persistentvolumeclaims/${metadata.name} is bound to its data in ${volumeName}`);
 }
 
-/** Waits until the holder of a replicated volume has finished taking it over. */
+/** Waits until the node that serves a replicated volume (its holder) has made the volume usable. */
 export async function awaitHolder(
   context: UndeleteContext,
   planned: PlannedClaim,

@@ -11,13 +11,13 @@ import { type RestorableObject, restorableObjects } from "../../backup/restored_
 export type KeptObject = RestorableObject;
 export type Claim = Observed<PersistentVolumeClaim>;
 
-/** Safe cast: the objects came from the API, which validated their metadata. */
+/** Returns the object's metadata. Safe cast: the API server validated it. */
 export const metadataOf = (object: KeptObject["object"]) => object.metadata as Claim["metadata"];
 
 export const isClaim = ({ plural, object }: KeptObject) =>
   plural === "persistentvolumeclaims" && object.apiVersion === "v1";
 
-/** Safe cast: the API validated the claims. */
+/** Returns the PVCs among the objects. Safe cast: the API server validated them. */
 export const claimsIn = (objects: readonly KeptObject[]) =>
   objects.filter(isClaim).map(({ object }) => object as unknown as Claim);
 
@@ -30,9 +30,9 @@ function withoutMetadata({ plural, object }: KeptObject, ...fields: readonly str
 }
 
 /**
- * The objects to create, in order. Unlike a restore from a backup, this includes Secrets that have an owner, because
- * the owner would generate new passwords and certificates. It also includes claims that were terminating, because
- * their StatefulSet would otherwise create empty ones.
+ * Returns the objects to create, in order. Unlike a restore from a backup, this includes Secrets with ownerReferences,
+ * because their controller would otherwise generate new passwords and certificates. It also includes claims that were
+ * terminating, because their StatefulSet would otherwise create empty ones.
  */
 export function objectsToCreate(objects: readonly KeptObject[]): RestorableObject[] {
   const isEphemeral = ({ object }: KeptObject) =>
@@ -45,7 +45,7 @@ export function objectsToCreate(objects: readonly KeptObject[]): RestorableObjec
   );
 }
 
-/** The originals of the objects that would be created. */
+/** Returns the objects that an undelete would re-create, in their original form but without managedFields. */
 export function worthKeeping(objects: readonly KeptObject[]): KeptObject[] {
   const keys = new Set(objectsToCreate(objects).map(keyOf));
   return objects.filter((each) => keys.has(keyOf(each))).map((each) => withoutMetadata(each, "managedFields"));

@@ -14,7 +14,9 @@ function ifMissing<T>(fallback: T): (error: unknown) => T {
   };
 }
 
-/** A file name need not be valid UTF-8. Such a name's bytes from 0x80 on are represented by lone surrogates. */
+/**
+ * Decodes a file name. If it is not valid UTF-8, each byte from 0x80 up becomes a lone surrogate, so no data is lost.
+ */
 const decodeName = (name: Uint8Array): string =>
   isUtf8(name)
     ? Buffer.from(name).toString()
@@ -34,7 +36,9 @@ async function copyAttributes(from: string, to: string): Promise<void> {
   await utimes(encodePath(to), atime, mtime);
 }
 
-/** Long operations run in child processes, because they would block threads that the store needs. */
+/**
+ * The real file operations. Slow ones run in child processes, so that they do not block threads that the store needs.
+ */
 export const realRestoreFiles: RestoreFiles = {
   async kindOf(path) {
     const stats = await lstat(encodePath(path)).catch(ifMissing(undefined));
@@ -83,7 +87,7 @@ export const realRestoreFiles: RestoreFiles = {
 
   async shareTree(from, to) {
     try {
-      // A pattern can match thousands of single files, which are linked without a child process.
+      // Link a single file directly instead of running cp, because an exclude pattern can match thousands of files.
       if ((await lstat(encodePath(from))).isFile()) await link(encodePath(from), encodePath(to));
       else await realRestoreFiles.linkTree(from, to);
     } catch {
