@@ -141,7 +141,7 @@ export function planData(state: ClaimState, context: PlanContext): DataPlan {
   return missingBecause(`this data cannot be bound again; copy it from ${entry.path} on node ${entry.nodeName}`);
 }
 
-/** The holder was lost while it deleted the volume, so the object stays until the holder returns. */
+/** Whether the holder was lost while deleting the volume. The PersistentVolume then stays until the holder returns. */
 const isAbandoned = (volume: Volume, { retentionMs }: TrashContents) =>
   volume.metadata.deletionTimestamp !== undefined &&
   replicaRecordOf(volume) !== undefined &&
@@ -153,7 +153,8 @@ function planPresent(state: ClaimState, present: Volume, entry: NodeEntry | unde
   const { claimRef, persistentVolumeReclaimPolicy: policy } = present.spec;
   const recovery = recoveryOf(present);
   const nodeName = recovery?.nodeName ?? nodeOf(present) ?? nodeOfVolume(present) ?? "";
-  // Check whether a later restore has moved the wanted data to the trash. Its entry has the volume as it was before.
+  // Check whether a later restore moved the wanted data to the trash. That entry records the volume as it was before
+  // the restore.
   const restored = trash.deletions
     .flatMap((each) => each.entries)
     .filter(({ reason, trashedAtMs }) => reason === "restored" && trashedAtMs > deletion.deletedAtMs)
@@ -273,7 +274,7 @@ function planSpare(state: ClaimState, parts: readonly NodeEntry[], context: Plan
     );
   }
   const { snapshot, copy, nodeName, entry } = spare;
-  // If the holder returns, the new epoch makes it keep its data as a snapshot.
+  // Increase the epoch (the counter of holder changes), so that the old holder preserves its data if it returns.
   const promoted: ReplicaRecord = {
     ...record,
     ...{ epoch: record.epoch + 1, holder: nodeName, standby: undefined, state: "Promoting", reason: undefined },
@@ -309,7 +310,7 @@ export const describeSpare = ({ nodeName, timeMs, snapshot }: Spare): string =>
 
 type RecoverPlan = Extract<DataPlan, { action: "recover" }>;
 
-/** Adds the paths to recover the entries to. They use the new volume's name, as a pool's directories do. */
+/** Builds a "recover" plan. Each entry is recovered to a directory that is named after the new volume. */
 function withRecovery(
   volume: RecoverPlan["volume"],
   entry: NodeEntry | undefined,
@@ -323,7 +324,10 @@ function withRecovery(
   return { action: "recover", volume, recovery: entry && recoveryFor(entry), parts: parts.map(recoveryFor) };
 }
 
-/** A deleted volume gets its name back if that is free, because nodes that missed the deletion know it by that name. */
+/**
+ * Chooses the restored volume's name. It reuses the old name if that is free, because nodes that missed the deletion
+ * still store the volume under that name.
+ */
 function nameFor(entry: NodeEntry, volumes: readonly Volume[]): string {
   const { name } = entry.volume.metadata;
   const wasDeleted = entry.reason === "deleted" || isPart(entry);
@@ -360,7 +364,7 @@ function volumeFor(
   };
 }
 
-/** The claim of a volume whose objects were not kept. */
+/** Reconstructs the claim from its volume, for a deletion whose API objects were not saved. */
 export function claimFor({ volume }: NodeEntry): Claim {
   const { claimRef, accessModes, capacity, storageClassName = "", volumeMode } = volume.spec;
   const image = imageVolumeOf(volume);

@@ -28,15 +28,15 @@ export interface Deletion {
   readonly kind: "namespace" | "pvc" | "path";
   readonly namespace: string;
   readonly name: string;
-  /** When the deletion expires. This does not apply to the data if `keptBecause` is set. */
+  /** Why the data is in the trash (a TrashReason value). */
   readonly reason: string;
   readonly deletedAtMs: number;
-  /** Does not apply to data that is kept. */
+  /** When the deletion expires. This does not apply to the data if `keptBecause` is set. */
   readonly expiresAtMs: number;
   readonly keptBecause: KeepReason | undefined;
   /** An ID shared by the volumes and paths that one operation, such as a restore, replaced together. */
   readonly group: string | undefined;
-  /** Undefined if only data was kept. */
+  /** A summary of the saved API objects. Undefined if the trash has only data. */
   readonly kept: KeptSummary | undefined;
   /**
    * The trash entries with the data. A replicated volume has one on each node that had its data, a copy or snapshots.
@@ -47,7 +47,7 @@ export interface Deletion {
 export interface TrashContents {
   /** Newest first. */
   readonly deletions: readonly Deletion[];
-  /** The retention of each node that responded. */
+  /** The trash retention period of each node that responded. */
   readonly retentionMs: ReadonlyMap<string, number>;
   /** The nodes that run an older Wherry release, which lets all data expire. */
   readonly outdated: ReadonlySet<string>;
@@ -121,8 +121,9 @@ export async function listDeletions(
 }
 
 /**
- * An operation that is repeated after an interruption may displace a member twice. Only the first entry has the
- * workload's data. Later ones have what the interrupted run put in its place. `all` is sorted newest first.
+ * Removes a deletion from its group if an older one has the same name and group. This happens if an operation was
+ * interrupted and repeated: only the older entry has the workload's data, and the newer one has what the interrupted
+ * attempt wrote. `all` must be sorted newest first.
  */
 function ungroupedIfRepeated(deletion: Deletion, index: number, all: readonly Deletion[]): Deletion {
   const { group, namespace, name } = deletion;
@@ -138,16 +139,16 @@ function subjectOf({ volume, hostPath, originalPath }: NodeEntry): Pick<Deletion
   return { kind: "pvc", namespace, name };
 }
 
-/** One entry for each volume that has data in the trash. It is the holder's, if the holder has one. */
+/** Returns one trash entry for each volume. For a replicated volume, it prefers the node that served the volume. */
 export function volumesIn({ entries }: Pick<Deletion, "entries">): NodeEntry[] {
   return [...Map.groupBy(entries, dataKeyOf).values()].flatMap((own) => own.slice(0, 1));
 }
 
-/** Whether the authoritative data of one of its claims is not among the entries. */
+/** Whether the primary data (as opposed to a replica) of any deleted claim is missing from the trash entries. */
 export const lacksData = ({ kept, entries }: Deletion): boolean =>
   entries.filter((entry) => !isPart(entry)).length < (kept?.claims.length ?? 1);
 
-/** The command that brings the deletion back. */
+/** Returns the command that undoes the deletion. */
 export const undeleteCommand = ({ kind, namespace, name, id }: Deletion): string =>
   `wherry undelete ${kind} ${name}${kind === "namespace" ? "" : ` -n ${namespace}`} --id ${id}`;
 

@@ -24,11 +24,12 @@ export const isPart = ({ reason, storage }: TrashEntry): boolean => reason === "
 
 /**
  * Returns a key that is shared by all entries of one volume's data: the deleted claim's UID, or else the entry's ID.
+ * `ownKey` replaces the UID if the claim was deleted again later.
  */
 export const dataKeyOf = (entry: TrashEntry & { readonly ownKey?: string }): string =>
   entry.ownKey ?? (((entry.reason === "deleted" || isPart(entry)) && entry.volume.spec.claimRef?.uid) || entry.id);
 
-/** The times that describe one deletion differ by less than this. */
+/** The maximum difference between timestamps that belong to the same deletion. */
 export const sameDeletionMs = 60_000;
 
 /** When the volume lost its claim. All parts of a deletion share this time, and it is not from the node's clock. */
@@ -41,7 +42,10 @@ export function mayShareDeletion(a: TrashEntry, b: TrashEntry): boolean {
   return first === undefined || second === undefined || Math.abs(first - second) < sameDeletionMs;
 }
 
-/** `onHolder` is the holder's trash, or undefined if the holder does not respond. */
+/**
+ * Returns the holder's state for a secondary entry. `onHolder` is the holder's trash, or undefined if it is
+ * unreachable.
+ */
 export function holderStateOf(part: TrashEntry, onHolder: readonly TrashEntry[] | undefined): HolderState {
   if (onHolder === undefined) return "lost";
   const isData = (each: TrashEntry) =>
@@ -50,8 +54,8 @@ export function holderStateOf(part: TrashEntry, onHolder: readonly TrashEntry[] 
 }
 
 /**
- * The replacement and group of displaced data. An undelete displaces a volume by deleting its claim, so such an entry
- * has them in the volume's annotation.
+ * Returns what replaced the entry's data, and the ID of the operation that did so. An undelete replaces a volume by
+ * deleting its claim, so in that case both are read from the volume's annotation.
  */
 export function displacementOf(entry: TrashEntry): Pick<TrashEntry, "replacement" | "group"> {
   return (entry.reason === "deleted" || isPart(entry) ? replacedOf(entry.volume) : undefined) ?? entry;
@@ -64,7 +68,7 @@ function destructionOf(entry: TrashEntry, { isEmpty, holder }: Evidence): Planne
     remaining: [],
     replacement: { timeMs, isGood: true, descends },
   });
-  // Any data descends from an empty directory, and the target of a move was verified against its source.
+  // Nothing is lost if the directory is empty, or if it is the source of a move, whose copy was verified.
   if (isEmpty === true || entry.reason === "moved") return replacedBy(target.timeMs, true);
   const { replacement } = displacementOf(entry);
   if (replacement !== undefined) return replacedBy(replacement.timeMs, false);
@@ -76,7 +80,10 @@ function destructionOf(entry: TrashEntry, { isEmpty, holder }: Evidence): Planne
   return { target, remaining: holder === "has the data" && isOnlyCopy ? [target] : [], isReleased: holder !== "lost" };
 }
 
-/** Why the entry neither expires nor is purged under disk pressure, or undefined if it may be. */
+/**
+ * Returns the reason why the entry must neither expire nor be purged under disk pressure, or undefined if there is
+ * none.
+ */
 export function whyKeepEntry(entry: TrashEntry, evidence: Evidence): KeepReason | undefined {
   return whyKeep(destructionOf(entry, evidence));
 }

@@ -107,7 +107,8 @@ async function checkOnlyWriter({ client }: UndeleteContext, { deletion, objects 
   const problem = await whySecondWriter(client, {
     namespace: deletion.namespace,
     saved: inventoryInputOf(objects),
-    // The trash has no record of other namespaces, so assume sharing if the other workload predates the deletion.
+    // The trash has no record of other namespaces, so assume that the data was already shared if the other workload
+    // predates the deletion.
     wasSharing({ workload: { namespace, name, pod } }, live) {
       const { deployments = [], statefulSets = [], daemonSets = [], cronJobs = [] } = live;
       const owners = [...deployments, ...statefulSets, ...daemonSets, ...cronJobs].filter(
@@ -122,7 +123,7 @@ async function checkOnlyWriter({ client }: UndeleteContext, { deletion, objects 
   if (problem !== undefined) throw new Error(`nothing was undeleted: ${problem}`);
 }
 
-/** Resolves to whether all objects were created. */
+/** Restores the data and re-creates the API objects. Returns whether all objects were created. */
 async function bringBack(context: UndeleteContext, plan: UndeletePlan, request: UndeleteRequest): Promise<boolean> {
   const { sources, claims } = plan;
   const [{ deletion }] = sources;
@@ -159,7 +160,7 @@ async function bringBack(context: UndeleteContext, plan: UndeletePlan, request: 
   });
   const report = (line: string) => void context.warn(line);
   const paths = await stagePaths(context, sources, finish, replacedFor);
-  // Restore volumes first and workloads last, so that no claim is ever provisioned with an empty volume.
+  // If existing data is replaced, hold all volumes, so that no pod starts on a mix of replaced and unreplaced data.
   const mustHold = available.length + paths.length > 1 && swaps.length + conflicts.length + paths.length > 0;
   if (mustHold) await useFormat(context.client, "volume-holds");
 
@@ -170,7 +171,7 @@ async function bringBack(context: UndeleteContext, plan: UndeletePlan, request: 
   }));
   await takeGroupHold(context, swapped);
   for (const { staged } of paths) await staged?.hold();
-  // Volumes come first and workloads last, so no claim is ever provisioned with an empty volume.
+  // Restore volumes first and workloads last, so that no claim is ever provisioned with an empty volume.
   for (const each of available) await restoreVolume(context, each, mustHold ? holdFor(each) : undefined);
   if (swapped.length > 0) await stopGroupPods(context, swapped, { report });
   for (const { staged } of paths) await staged?.stop();
@@ -178,7 +179,7 @@ async function bringBack(context: UndeleteContext, plan: UndeletePlan, request: 
   for (const each of swaps) await swapData(context, each, replacedFor(each));
   for (const { staged, nodeName, id, path } of paths) {
     await staged?.commit();
-    // Purge the entry, because its files are only hard links to those that are in use again.
+    // Purge the entry, because its files are now only hard links to the restored files.
     await context.caller.call(nodeName, purgeFromTrash, { id });
     await context.print(`${path} on node ${nodeName} has its old data`);
   }
@@ -197,8 +198,8 @@ async function bringBack(context: UndeleteContext, plan: UndeletePlan, request: 
 }
 
 /**
- * Stages the host paths, deepest first. `staged` is absent if an interrupted undelete has already put the data in
- * place.
+ * Prepares the old data of each host path in a temporary directory, deepest path first. `staged` is undefined if an
+ * interrupted undelete has already restored the path.
  */
 async function stagePaths(
   context: UndeleteContext,
@@ -232,7 +233,7 @@ async function awaitDeletion(context: UndeleteContext, { kind, namespace, name }
       );
     const claim = await orUndefined(client.get(persistentVolumeClaimKind, { namespace, name }));
     if (claim?.metadata.deletionTimestamp === undefined) return undefined;
-    // An interrupted undelete deleted this claim, and has yet to stop its pods.
+    // Do not wait if an interrupted undelete deleted this claim, because this undelete must stop the claim's pods.
     const { volumeName } = claim.spec;
     const volume = volumeName ? await orUndefined(client.get(persistentVolumeKind, { name: volumeName })) : undefined;
     if (volume !== undefined && replacedOf(volume) !== undefined) return undefined;
@@ -240,7 +241,10 @@ async function awaitDeletion(context: UndeleteContext, { kind, namespace, name }
   });
 }
 
-/** Continue the undelete even if a quota or an admission policy rejects the record. */
+/**
+ * Saves a record that keeps the deletion listed until the undelete has finished, even after its data has left the
+ * trash.
+ */
 function keepForRepetition({ client }: UndeleteContext, { deletion, objects, wanted }: Source): Promise<void> {
   const { id, kind, namespace, name, deletedAtMs, expiresAtMs, group, entries } = deletion;
   const claims = wanted.map(({ claim, key }) => ({ name, uid: key, volumeName: claim.spec.volumeName ?? "" }));
@@ -249,7 +253,7 @@ function keepForRepetition({ client }: UndeleteContext, { deletion, objects, wan
   const volumes = wanted.map(({ oldVolume }) => ({ ...oldVolume }));
   const packed = packContents({ objects: [...objects], volumes });
   return saveKept(client, { ...about, group, nodeName: entries[0]?.nodeName }, packed).catch((error: unknown) => {
-    // A policy that denies the record does not stop the undelete.
+    // Continue the undelete even if a quota or an admission policy rejects the record.
     if (!(error instanceof StatusError && error.code < 500)) throw error;
   });
 }
@@ -259,13 +263,13 @@ function objectsFor(objects: readonly KeptObject[], claims: readonly PlannedClai
     const name = isClaim(each) ? metadataOf(each.object).name : undefined;
     const planned = claims.find(({ claim }) => claim.metadata.name === name);
     if (planned === undefined) return [each];
-    // The node creates the claim of an image's volume, and no pod waits for it.
+    // Do not create the claim for an image's VOLUME path if its data is missing. The node creates it when needed.
     const isLeftToNode = "why" in planned.plan && imageVolumeOf(planned.claim) !== undefined;
     return isLeftToNode || planned.plan.action === "swap" ? [] : [withVolume(each, planned)];
   });
 }
 
-/** A claim that names its volume is never provisioned, and stays Pending if that volume is missing. */
+/** Sets the claim's volumeName, so that it stays Pending instead of being provisioned if the volume is missing. */
 function withVolume({ plural, object }: KeptObject, planned: PlannedClaim): KeptObject {
   const { boundByController } = volumeAnnotations;
   const metadata = metadataOf(object);
