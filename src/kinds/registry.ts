@@ -9,7 +9,10 @@ export class KindRegistry {
   readonly #builtIn: readonly AnyKind[];
   readonly #listeners = new Set<() => void>();
   #custom: readonly AnyKind[] = [];
-  /** The API versions that extension API servers serve instead of the fallback kinds. */
+  /**
+   * The API versions that extension API servers currently serve. The built-in fallback kinds of these versions, such as
+   * those of metrics.k8s.io, are hidden.
+   */
   #replaced: ReadonlySet<string> = new Set();
   #kinds: readonly AnyKind[] = [];
   #generation = 0;

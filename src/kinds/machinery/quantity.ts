@@ -154,8 +154,9 @@ export function canonicalQuantity(text: string): string {
 }
 
 /**
- * Whether Kubernetes keeps this spelling, which it does if the digits match the canonical form: "+1", "5.", "1E3",
- * "0100m". This matters because clients compare what they sent with what they read back.
+ * Whether Kubernetes keeps this spelling instead of canonicalizing it. Kubernetes does so if the significant digits
+ * already match the canonical form, as in "+1", "5.", "1E3" and "0100m". The spelling matters because clients compare
+ * what they sent with what they read back.
  */
 function keepsOriginalSpelling(text: string): boolean {
   const [, whole = "", fraction = "", suffix = ""] = /^[+-]?0*(\d*)\.?(\d*)(.*)$/.exec(text) ?? [];

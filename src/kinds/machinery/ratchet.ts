@@ -1,6 +1,7 @@
 /**
- * Validation ratcheting, for rules that were added after objects violating them may have been stored. A ratcheted rule
- * rejects new violations. It must not block updates to a stored object, stop a running workload or fail a restore.
+ * Validation ratcheting. A rule is "ratcheted" if it was added after objects that violate it may already have been
+ * stored. Such a rule rejects new violations, but must not block updates to a stored object, stop a running workload or
+ * fail a restore.
  */
 import type { AnyKind, KubeObject } from "../kind.ts";
 import type { FieldError } from "../meta/status_error.ts";
@@ -15,8 +16,8 @@ export function ratcheted(errors: FieldError[]): FieldError[] {
 }
 
 /**
- * Like `ratcheted`, but only updates are exempt. Use it for rules that protect the node: they must apply to every
- * create, because a client can falsely claim that an object is being restored.
+ * Like `ratcheted`, but the errors are never ignored on create. Use it for rules that protect the node, because a
+ * client can falsely claim that a new object is being restored from a backup.
  */
 export function ratchetedOnUpdate(errors: FieldError[]): FieldError[] {
   for (const error of errors) rejectsEveryCreate.add(error);

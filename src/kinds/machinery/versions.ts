@@ -8,8 +8,8 @@ export interface Conversion<T extends KubeObject, Stored extends KubeObject> {
 }
 
 /**
- * Creates the `Versions` of a built-in resource. `others` maps each additional apiVersion to its conversion. All
- * conversions go through the storage version.
+ * Creates the `Versions` of a built-in resource. `conversions` maps each apiVersion other than the storage version to
+ * its conversion. All conversions go through the storage version.
  */
 export function versionsOf(
   resource: Pick<Versions, "group" | "plural" | "storedVersion">,

@@ -123,8 +123,8 @@ export function forbiddenValue(field: string, detail: string): FieldError {
   return recordError({ reason: "FieldValueForbidden", field, message: withDetail("Forbidden", detail) });
 }
 /**
- * Creates an "Unsupported value" error. The supported values are sorted unless `inOrder` is true, because a few of
- * Kubernetes' messages do not sort them.
+ * Creates an "Unsupported value" error. The supported values are sorted by default. Set `inOrder` to keep the given
+ * order, as a few of Kubernetes' messages do.
  */
 export function notSupportedValue(
   field: string,

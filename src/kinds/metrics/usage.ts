@@ -41,7 +41,7 @@ export type NodeMetrics = Infer<typeof NodeMetrics>;
 const common = {
   group: "metrics.k8s.io",
   version: "v1beta1",
-  // Empty, as in metrics-server, because the names "pod" and "node" belong to the core group.
+  // The singular name is empty, as in metrics-server, because the names "pod" and "node" belong to the core group.
   singular: "",
   isFallback: true,
   verbs: ["get", "list"],

@@ -27,7 +27,9 @@ export function protects({ metadata, spec }: Budget, pod: Labelled): boolean {
 
 const disruptionAllowed = "DisruptionAllowed";
 
-/** Returns the error of the last sync if it failed, in which case the status is unreliable. */
+/**
+ * Returns the error message if the disruption controller's last sync failed, in which case the status is unreliable.
+ */
 export function failedSync({ conditions }: DeepReadonly<PodDisruptionBudgetStatus>): string | undefined {
   const condition = conditions?.find(({ type }) => type === disruptionAllowed);
   return condition?.reason === "SyncFailed" ? condition.message : undefined;

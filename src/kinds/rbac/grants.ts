@@ -1,5 +1,5 @@
 /**
- * Expands RBAC rules to single permissions (one verb on one target), and checks whether one set of rules covers
+ * Expands RBAC rules to grants (one verb on one resource or URL path), and checks whether one set of rules covers
  * another.
  */
 import type { DeepReadonly } from "../schema.ts";

@@ -30,7 +30,7 @@ const maxExpressionBytes = 10 * 1024;
 const maxIdentifierBytes = 32;
 export const deviceTaintEffects: readonly string[] = ["NoExecute", "NoSchedule", "None"];
 
-/** Checks each item. A list that is too long is rejected without checking its items. */
+/** Checks each item of a list. A list that is too long is rejected without checking its items. */
 export function checkList<Item>(
   items: readonly Item[] | undefined,
   maxItems: number,

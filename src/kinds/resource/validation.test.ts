@@ -127,7 +127,7 @@ test("opaque parameters may contain integers beyond 2^53", () => {
   ).toEqual([]);
 });
 
-describe("the status of a claim", () => {
+describe("the status of a ResourceClaim", () => {
   const singleRequestClaim = claim({ requests: [{ name: "gpu", exactly }] });
   const result = { request: "gpu", driver: "gpu.example.com", pool: "boat", device: "gpu-0" };
   const allocation = { devices: { results: [result] } };

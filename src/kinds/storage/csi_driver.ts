@@ -151,7 +151,7 @@ export const csiDriverKind = defineKind<typeof CSIDriver>({
   validate({ spec }, { old }) {
     const errors = validateSpec(spec);
     if (old === undefined) return errors;
-    // The misspelling "attachedRequired" matches Kubernetes.
+    // The misspelled field path "attachedRequired" matches Kubernetes' error message.
     errors.push(...checkImmutable(spec.attachRequired, old.spec.attachRequired, "spec.attachedRequired"));
     errors.push(
       ...checkImmutable(spec.volumeLifecycleModes, old.spec.volumeLifecycleModes, "spec.volumeLifecycleModes"),

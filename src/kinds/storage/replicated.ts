@@ -28,8 +28,8 @@ export const replicaAnnotation = "wherry.io/replica";
 /** How often a changed volume is copied to its standby. */
 export const copyIntervalMs = 10_000;
 /**
- * How long the holder waits for the standby to confirm a round before it sets `copiedAt`. This applies even while the
- * state is still Protected.
+ * How long the holder waits for the standby to confirm a round before it considers copying stalled and sets `copiedAt`
+ * in the record. The holder sets `copiedAt` even if the state is still Protected.
  */
 export const stallMs = 25_000;
 /** How long the record stays in Fencing: the holder's lease (15 s), its watchdog (10 s) and a margin (5 s). */
@@ -116,15 +116,18 @@ const ReplicaRecord = z.object({
   copiedAt: z.optional(z.string()),
   /** True while the holder's guard enforces the lease. Only then may the volume fail over automatically. */
   armed: z.boolean(),
-  /** The reason why a volume with `failoverAfter` cannot fail over right now, other than its `state` or `armed`. */
+  /**
+   * Why a volume with `failoverAfter` cannot fail over right now. Reasons that `state` or `armed` already show are not
+   * repeated here.
+   */
   failoverBlocked: z.optional(z.string()),
   /** The sorted names of all volumes in this volume's group, including itself. Absent if the volume is used alone. */
   group: z.optional(z.array(z.string())),
   /** True once the holder has delivered a round for the whole group to a standby that retains complete rounds. */
   copiedTogether: z.optional(z.boolean()),
   /**
-   * Identifies a copy that is identical to the idle volume, so failing over to it loses no data regardless of its age.
-   * Used only with `failoverAfter`.
+   * Identifies a copy that is identical to the volume while the volume is idle. Failing over to this copy loses no
+   * data, however old the copy is. Used only with `failoverAfter`.
    */
   idleCopy: z.optional(z.string()),
   /** The standbys that ran out of space for the copy since the volume was last Protected. */
@@ -134,7 +137,7 @@ const ReplicaRecord = z.object({
     z.object({
       node: z.string(),
       action: z.enum(["switchover", "promote"]),
-      /** The highest epoch in any pool at the time of the request. The next epoch must be higher. */
+      /** The highest epoch stored in any node's pool at the time of the request. The next epoch must be higher. */
       afterEpoch: z.optional(z.int()),
       /** The retained snapshot on that node to resume from. */
       snapshot: z.optional(z.string()),
@@ -237,8 +240,8 @@ interface VolumeClass {
 }
 
 /**
- * Builds the PersistentVolume for a claim. It has no node affinity, because that field is immutable. The scheduler uses
- * the record's holder instead.
+ * Builds the PersistentVolume for a claim. The volume has no node affinity, because that field is immutable and the
+ * holder can change. The scheduler places pods on the record's holder instead.
  */
 export function replicatedVolume(
   claim: Observed<PersistentVolumeClaim>,

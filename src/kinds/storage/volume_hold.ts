@@ -8,7 +8,10 @@ export const holdAnnotation = "wherry.io/hold";
 
 export const VolumeHold = z.looseObject({
   version: z.literal(1),
-  /** The operation that owns the hold, such as "move" or "restore". Only that operation can resume or release it. */
+  /**
+   * The operation that placed the hold, such as "move" or "restore". Only the same operation can continue under the
+   * hold or release it.
+   */
   operation: z.string(),
   /** Completes the sentence "The volume is held because ...". */
   reason: z.string(),
@@ -18,9 +21,15 @@ export const VolumeHold = z.looseObject({
   cancel: z.optional(z.string()),
   /** When the hold was placed, in RFC 3339. */
   since: z.string(),
-  /** Operation-specific state. An operation can resume a hold only if its data is identical. */
+  /**
+   * Operation-specific state. An interrupted operation can be resumed under this hold only if it supplies identical
+   * data.
+   */
   data: z.optional(z.record(z.string(), z.string())),
-  /** The stopped pods that no controller would re-create. They are re-created when the hold is released. */
+  /**
+   * The pods that were stopped for the operation and that no controller would re-create. They are re-created when the
+   * hold is released.
+   */
   pods: z.optional(z.array(z.object({ uid: z.string(), manifest: z.record(z.string(), z.unknown()) }))),
 });
 export type VolumeHold = z.infer<typeof VolumeHold>;

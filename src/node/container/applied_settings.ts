@@ -31,7 +31,10 @@ export function appliedSettings(container: ObservedContainer | undefined): Appli
   return text === undefined ? undefined : AppliedSettings.safeParse(JSON.parse(text)).data;
 }
 
-/** Reads the settings from the pod's last status, for a container that was removed together with its labels. */
+/**
+ * Reads the settings from the pod's last reported status. This is the fallback if the container, and therefore its
+ * label, has been removed.
+ */
 export function reportedSettings(status: DeepReadonly<PodStatus>, containerID: string): AppliedSettings | undefined {
   const { containerStatuses = [], initContainerStatuses = [], ephemeralContainerStatuses = [] } = status;
   const all = [...containerStatuses, ...initContainerStatuses, ...ephemeralContainerStatuses];

@@ -1,4 +1,7 @@
-/** Delays the start of a one-off container until its client has attached, so that none of its output is lost. */
+/**
+ * Delays the start of a one-off container (as in `docker compose run`) until its client has attached, so that none of
+ * its output is lost.
+ */
 import { type Clock, sleep } from "../../env/clock.ts";
 import type { RuntimeStream } from "./runtime.ts";
 

@@ -1,9 +1,9 @@
 import { nextBackoffMs } from "../../lib/backoff.ts";
 
 /**
- * Exponential back-off by key, as in the kubelet: the first retry is immediate, then the delay is 10 s, 20 s and so on,
- * up to five minutes. A key is reset after twice the maximum delay without activity. Times are milliseconds on the
- * caller's clock.
+ * Exponential back-off by key, as in the Kubernetes kubelet: the first retry is immediate, then the delay is 10 s, 20 s
+ * and so on, up to five minutes. A key's delay is reset if the key has no failure for twice the maximum delay. Times
+ * are milliseconds on the caller's clock.
  */
 export class BackOff {
   readonly #firstMs: number;

@@ -54,7 +54,7 @@ test("raised ulimits, GPUs and device rules require a hostPath volume in the pod
   }
 });
 
-test("runAsNonRoot rejects any annotation user or image user that could be root", () => {
+test("runAsNonRoot rejects a user that could be root, from either the Compose settings or the image", () => {
   const runAsNonRoot = true;
   for (const user of ["0", "00", "00:5", "root", "+0", "-0", "0x0", " 0", "4294967296", `1${"0".repeat(21)}`]) {
     expect(() => buildConfig({ user }, [], { runAsNonRoot })).toThrow("runAsNonRoot");
@@ -63,7 +63,7 @@ test("runAsNonRoot rejects any annotation user or image user that could be root"
   expect(buildConfig({}, [], { runAsNonRoot, imageUser: "01000" }).security.runAsUser).toBe(1000);
 });
 
-test("the annotation cannot exceed a volume's sizeLimit, or write to a read-only mount", () => {
+test("Compose settings cannot override a volume's sizeLimit or a read-only mount", () => {
   const memory = [{ name: "v", emptyDir: { medium: "Memory", sizeLimit: "1Mi" } }];
   const tmpfs = { "/v": ["rw", "size=100%", "exec"] };
   expect(buildConfig({ tmpfs }, memory, { readOnly: true }).mounts[0]?.tmpfs).toEqual(["exec", "ro", "size=1048576"]);

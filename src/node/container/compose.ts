@@ -44,8 +44,8 @@ export interface ComposeInput {
 export function withComposeSettings(config: ContainerConfig, input: ComposeInput): ContainerConfig {
   const { pod, container, image } = input;
   const settings = containerSettings(pod, container);
-  // Clear these labels. A container inherits its image's labels, and an image must not be able to add a probe to the
-  // pod.
+  // Clear these labels, because a container inherits its image's labels, and an image must not be able to add a probe
+  // to the pod.
   const labels = { ...config.labels, [healthCheckLabel]: "", [imagePortsLabel]: "" };
   if (settings === undefined) return { ...config, labels };
   if (needsHostAccess(settings) && !pod.spec.volumes?.some(({ hostPath }) => hostPath !== undefined))
@@ -57,7 +57,8 @@ export function withComposeSettings(config: ContainerConfig, input: ComposeInput
     const volume = pod.spec.volumes?.find(({ name }) => name === volumeMount?.name);
     if (volume === undefined || volumeMount?.subPath || volumeMount?.subPathExpr) return [mount];
     const permissions = settings.devices?.[containerPath];
-    // Only a hostPath can be a device, so that Pod Security still controls access to devices.
+    // Turn a mount into a device only if its volume is a hostPath, so that Pod Security admission still controls access
+    // to devices.
     if (permissions !== undefined && volume.hostPath !== undefined) {
       devices.push({ hostPath, containerPath, permissions });
       return [];
@@ -66,8 +67,8 @@ export function withComposeSettings(config: ContainerConfig, input: ComposeInput
     if (tmpfs !== undefined && volume.emptyDir?.medium === "Memory")
       return [{ ...mount, tmpfs: tmpfsOptionsWithinSpec(tmpfs, mount, volume.emptyDir.sizeLimit) }];
     const isData = (volume.persistentVolumeClaim ?? volume.hostPath ?? volume.nfs) !== undefined;
-    // Never copy image files into a read-only hostPath. An admission policy may have allowed it only because it is
-    // read-only.
+    // Never copy image files into a read-only hostPath, because an admission policy may allow the hostPath only for
+    // reading.
     const isWritable = volume.hostPath === undefined || !mount.readOnly;
     const isFilled =
       (isData || volume.emptyDir) && isWritable && settings.fill?.includes(containerPath) && input.isEmpty(volume.name);

@@ -117,7 +117,10 @@ export function resourcesOf(container: AnyContainer, pod: Observed<Pod>, nodeMem
   };
 }
 
-/** The `oom_score_adj`. The OOM killer picks BestEffort containers first, then those that exceed their request. */
+/**
+ * Returns the container's `oom_score_adj`. The scores make the OOM killer pick BestEffort containers first, then
+ * containers that exceed their memory request.
+ */
 function oomScore(container: AnyContainer, qosClass: string | undefined, nodeMemoryBytes: number): number {
   if (qosClass === "Guaranteed") return -997;
   if (qosClass === "BestEffort") return 1000;
@@ -225,8 +228,8 @@ export function containerConfig(input: ContainerConfigInput): ContainerConfig {
 }
 
 /**
- * Rejects settings that Docker would ignore. Each container is checked, because ephemeral containers are added after
- * admission.
+ * Rejects security settings that Docker would ignore. The check runs whenever a container is created, because ephemeral
+ * containers can be added after the kubelet has admitted the pod.
  */
 function rejectUnenforceable({ container, hasAppArmor }: ContainerConfigInput): void {
   const { appArmorProfile, procMount, windowsOptions } = container.securityContext ?? {};
@@ -255,7 +258,8 @@ function nonRootUser(pod: Observed<Pod>, container: AnyContainer, imageUser: str
     throw new ConfigError(
       `container has runAsNonRoot and image has non-numeric user (${userName}), cannot verify user is non-root ${messageSuffix}`,
     );
-  // Docker treats a larger number as a user name, and some runtimes truncate it to 32 bits. Both can result in root.
+  // Reject a user ID above the maximum. Docker treats such a number as a user name, and some runtimes truncate it to 32
+  // bits. Either could result in running as root.
   if (Number(userName) > maxUserId)
     throw new ConfigError(
       `container has runAsNonRoot and its user ID ${userName} is above ${maxUserId} ${messageSuffix}`,

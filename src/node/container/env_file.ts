@@ -6,12 +6,14 @@ import { type AnyContainer, ConfigError, type FileKey } from "./environment.ts";
 const maxFileBytes = 1 << 20;
 
 /**
- * The first value of `key`, or "" if there is none. The format is the subset of the shell's syntax that Kubernetes
- * accepts: NAME='value', comments and blank lines. Errors never contain the file's text, which may be secret.
+ * Returns the first value of `key` in an env file, or "" if there is none. The format is the subset of the shell's
+ * syntax that Kubernetes accepts: NAME='value', comments and blank lines. Errors never contain the file's text, which
+ * may be secret.
  */
 export function envFileValue(text: string, key: string): string {
   const source = text.replaceAll("\r\n", "\n");
-  // A comment or a blank line; a space after "=", which assigns nothing; or a quoted value, which may span lines.
+  // Matches one entry: a comment, a blank line, NAME= followed by a space (an empty value), or NAME='value'. A quoted
+  // value may span lines.
   const entry = /(?:#[^\n]*|([^=\n]*[^=\s])=(?:[ \t][^\n]*|'([^']*)'[ \t]*(?:#[^\n]*)?))?(?:\n|$)/y;
   const indent = /[ \t]*/y;
   for (let at = 0; at < source.length; at = entry.lastIndex) {

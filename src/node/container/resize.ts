@@ -53,7 +53,7 @@ export class ContainerResizes {
         if (!(error instanceof RuntimeError) || error.code === "Unavailable") throw error;
         errorMessage = error.message;
       }
-    // Set only after the attempt, so that the pod's status does not flap with each retry.
+    // Update the error only after all resizes were attempted, so that the pod's status does not flap with each retry.
     this.#errorMessage = errorMessage;
     return errorMessage === undefined ? undefined : retryMs;
   }

@@ -58,8 +58,8 @@ export interface ContainerRuntime {
 
   imageStatus(image: string): Promise<ObservedImage | undefined>;
   /**
-   * Determines an image's `sources` if `imageStatus` did not report them. This is expensive: it reads the entire image,
-   * once per ID.
+   * Returns the repositories that an image was pulled from, for use if `imageStatus` did not report `sources`. This is
+   * expensive, because it reads the entire image (once per image ID).
    */
   imageSources(imageId: string): Promise<readonly string[] | undefined>;
   /** Reads the user and group files of a local image. */
@@ -106,7 +106,10 @@ export interface RuntimeVersion {
   readonly handlers: readonly RuntimeHandler[];
 }
 
-/** The fixed directory of a container's writable layer or, if the directory is unknown, the layer's current size. */
+/**
+ * A container's writable layer: either its directory, which never changes, or its current size if the directory is
+ * unknown.
+ */
 export type WritableLayer = { readonly directory: string } | { readonly bytes: number };
 
 /** An OCI runtime that a RuntimeClass can name. */
@@ -122,7 +125,7 @@ export interface ImageAccounts {
 }
 
 export interface SandboxConfig {
-  /** True if the pod mounts persistent storage. Such mounts can hang, and backups may freeze the pod. */
+  /** True if the pod mounts persistent storage. Such mounts can hang, and a backup may pause the pod's containers. */
   readonly hasStorage?: boolean;
   readonly pod: { readonly namespace: string; readonly name: string; readonly uid: string };
   readonly attempt: number;
@@ -200,7 +203,10 @@ export interface Mount {
   readonly defaultReadOnly?: true;
   /** If absent, later mounts propagate in neither direction (rprivate). */
   readonly propagation?: "rslave" | "rshared";
-  /** If `hostPath` is empty, first copies the image's files, owner and mode at `containerPath` into it. */
+  /**
+   * If set and `hostPath` is empty, the image's directory at `containerPath` is first copied into `hostPath`, including
+   * its owner and mode.
+   */
   readonly fillFromImage?: true;
   /** A new tmpfs with these options is mounted instead of `hostPath`. */
   readonly tmpfs?: readonly string[];
@@ -262,8 +268,8 @@ export interface ObservedContainer {
    */
   readonly lost?: boolean;
   /**
-   * The kubelet killed the container to restart it, regardless of the restart policy. Set by pod/worker_context.ts,
-   * never by a runtime.
+   * True if the kubelet killed the container in order to restart it, so it is restarted regardless of the restart
+   * policy. Set by pod/worker_context.ts, never by a runtime.
    */
   readonly replaced?: boolean;
   /**

@@ -54,8 +54,8 @@ export class ContainerStarts {
 
   /**
    * Creates the container without starting it. On failure, returns a retry delay, or undefined if a retry cannot
-   * succeed until the pod changes. If the sandbox fails to start, throws the sandbox's error instead of reporting the
-   * container error that it caused.
+   * succeed until the pod changes. If the sandbox fails to start, throws the sandbox's error rather than the container
+   * error that follows from it.
    */
   async prepare(
     pod: Observed<Pod>,
@@ -119,7 +119,8 @@ export class ContainerStarts {
     if (!("image" in outcome)) return this.#setWaiting(name, outcome.waiting, outcome.retryMs);
     if (pod.metadata.labels?.[imagePullLabel] !== undefined)
       return this.#setWaiting(name, { reason: imagePulledReason, message: "this pod only pulls images" }, undefined);
-    // The container is still started, because the host may emulate the architecture through binfmt_misc.
+    // An image for another architecture only produces a warning, because the host may emulate that architecture through
+    // binfmt_misc.
     const platform = { os: "linux", architecture: outcome.image.architecture ?? "" };
     const mismatch = platformProblem(container.image ?? "", [platform], hostInfo.architecture);
     if (mismatch !== undefined)
@@ -142,6 +143,7 @@ export class ContainerStarts {
     // Reload ConfigMaps and Secrets unless they were just read, so that the container starts with current values even
     // after a restart, an init container or a slow pull.
     const isCurrent = readAtMs >= startedMs && clock.monotonicMs() - readAtMs < sourcesMaxAgeMs;
+    // A hold is an annotation that blocks pods from starting on a volume while its data is being replaced or moved.
     if (!isCurrent) await this.#directory.checkHolds(pod);
     const sources = isCurrent ? prepared : await this.#directory.reload(pod, podIp);
     const env = environmentOf(container, sources, await readFileKeys(context.files, container, volumeStorage));
@@ -158,8 +160,8 @@ export class ContainerStarts {
       profileRoot,
       seccompDefault: settings.seccompDefault,
       imageUser: compose?.user ?? outcome.image.user,
-      // Omit the digest for Compose services: `wherry compose up` from earlier releases replaces a container whose
-      // `imageID` is not Docker's image ID.
+      // Omit the digest for Compose services, because `wherry compose up` from earlier releases replaces any container
+      // whose `imageID` is not Docker's image ID.
       imageDigest: compose ? undefined : await puller.digestOf(container.image ?? "", outcome.image),
       overrides: compose,
       accounts,
@@ -230,8 +232,8 @@ export class ContainerStarts {
       await ensurePodAddress(this.#podContext, pod);
       await this.#podContext.queueStart(() => runtime.startContainer(id));
     } catch (error) {
-      // Only log the error. The next sync discards this container, and reports the same error before it creates a new
-      // one.
+      // Only log the error. The next sync discards this container, and reports the same error when it tries to create a
+      // replacement.
       if (error instanceof ConfigError)
         return this.#podContext.log.debug("container not started", { why: error.message });
       // A failed start counts as an exit: Docker records the reason, and the restart back-off applies.

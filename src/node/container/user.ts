@@ -1,4 +1,7 @@
-/** Resolves the user and groups of a container's process against the image's accounts, as containerd does. Pure. */
+/**
+ * Resolves the user and groups of a container's process from the image's /etc/passwd and /etc/group, as containerd
+ * does. Pure.
+ */
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { type AnyContainer, ConfigError } from "./environment.ts";
@@ -16,7 +19,10 @@ export interface UserInput {
   readonly container: AnyContainer;
   /** The image's USER: "", "app", "1000" or "app:staff". */
   readonly imageUser: string;
-  /** A Compose service's `user` and `group_add`. If it specifies a user, `imageUser` is that user. */
+  /**
+   * A Compose service's `user` and `group_add`. If the service specifies a user, the caller also passes that user as
+   * `imageUser`.
+   */
   readonly overrides?:
     | { readonly user?: string | undefined; readonly groups?: readonly string[] | undefined }
     | undefined;

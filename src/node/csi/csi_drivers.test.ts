@@ -17,7 +17,7 @@ const drivers = () => node.api.stored(csiNodeKind)[0]?.spec.drivers;
 const nodeMetadata = () => node.node()?.metadata;
 const driver = (options: Omit<DriverOptions, "mounts" | "clock"> = {}) => new DriverOnNode(node, options);
 
-test("a node without drivers has a CSINode, which is re-created if it is deleted", async () => {
+test("a node has a CSINode even without drivers, and a deleted CSINode is re-created", async () => {
   await start();
   await node.until(() => drivers() !== undefined, "the CSINode");
   expect(drivers()).toEqual([]);

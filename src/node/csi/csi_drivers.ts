@@ -1,8 +1,8 @@
 /**
  * Registers this node's CSI drivers. A driver's sidecar (node-driver-registrar) creates a socket in the plugin registry
- * directory, and reports the driver's name through it. The kubelet requests the node's ID from the driver and publishes
- * it in the API. When the socket disappears, the driver is deregistered. Level-triggered: each sync compares the
- * directory with the registered drivers, so nothing has to survive a restart.
+ * directory, and reports the driver's name through that socket. The kubelet requests the node's ID from the driver and
+ * publishes the ID in the API. When the socket disappears, the driver is deregistered. Each sync compares the directory
+ * with the registered drivers, so no state has to survive a restart.
  */
 import type { Client } from "../../client/client.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
@@ -25,8 +25,8 @@ export interface CsiDriversOptions {
   readonly directory: KubeletRoot;
   readonly plugins: PluginLink;
   /**
-   * Registers the device plugins that appear in the registry directory. The device manager itself detects when a plugin
-   * exits.
+   * Registers the device plugins that appear in the registry directory. They are not deregistered here, because the
+   * device manager itself detects when a plugin exits.
    */
   readonly devices?:
     | { register(resource: string, socket: string, versions: readonly string[]): Promise<void> }
@@ -171,7 +171,7 @@ export class CsiDrivers {
       registration.failures = 0;
     } catch (error) {
       registration.notBeforeMs = clock.monotonicMs() + backoffDelayMs(registration.failures, firstRetryMs, maxRetryMs);
-      // Warn only once, because a dead sidecar leaves its socket behind.
+      // Warn only once, because a dead sidecar leaves its socket behind, so registration may keep failing.
       const level = registration.failures++ === 0 ? "warn" : "debug";
       this.#log[level]("cannot register a plugin; retrying", {
         socket: path,

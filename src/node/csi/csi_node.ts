@@ -82,7 +82,7 @@ export class CsiNodeRecord {
       const found = editable(await this.ensure());
       const before = found.spec.drivers ?? [];
       const after = change(before);
-      // A driver's entry is immutable, so a change is a removal followed by an addition.
+      // A driver's entry is immutable, so changing an entry takes two updates: a removal and then an addition.
       const kept = after.filter((driver) => before.includes(driver));
       if (kept.length < before.length)
         await this.#client.update(csiNodeKind, { ...found, spec: { drivers: [...kept] } }).then((written) => {

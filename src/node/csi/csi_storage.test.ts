@@ -155,7 +155,7 @@ test.each([
   ["File", "", ["ReadWriteMany"], true],
   ["None", "ext4", ["ReadWriteOnce"], false],
 ])(
-  "with fsGroupPolicy %s, fsType '%s' and access modes %p, applying the fsGroup is %p",
+  "applies the fsGroup according to fsGroupPolicy %s, fsType '%s' and access modes %p (applied: %p)",
   async (policy, type, modes, isApplied) => {
     await start({ attachRequired: false, fsGroupPolicy: policy }, { capabilities: [] });
     await createBoundClaim("data", { fsType: type }, { accessModes: modes });
@@ -207,7 +207,7 @@ test("a pod with an unregistered driver reports an event and can be deleted imme
   await waitForEvent("two", `SetUpAt ${mode} (only supports ["Persistent"])`);
 });
 
-test("a driver's error is reported verbatim and retried, and a slow driver does not time out", async () => {
+test("a driver's error is reported verbatim, and the call is retried until it succeeds", async () => {
   const driver = await start();
   driver.failing.set("stageVolume", "the hold is full");
   await createBoundClaim("data");

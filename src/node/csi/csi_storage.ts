@@ -124,8 +124,8 @@ export class CsiStorage implements StoragePlugin {
   }
 
   /**
-   * Finishes a pending expansion, and republishes the volume if the driver sets `requiresRepublish`, for example to get
-   * new tokens.
+   * Finishes a pending volume expansion. Also republishes the volume if the driver sets `requiresRepublish`, which a
+   * driver may do to receive new tokens.
    */
   refresh(request: VolumeRequest): Promise<void> {
     const volume = csiVolumeOf(request);
@@ -261,7 +261,8 @@ export class CsiStorage implements StoragePlugin {
       [target, isLastUser ? staging : undefined].map((path) => path && files.isMounted(path)),
     );
     const driver = this.#options.drivers.find(driverName);
-    // An unregistered driver blocks the pod's deletion only if a path is still mounted. After a reboot, no path is.
+    // An unregistered driver blocks the pod's deletion only if a path is still mounted. After a reboot, nothing is
+    // mounted.
     if (driver === undefined && mounted.includes(true))
       throw new Error(
         `UnmountVolume.TearDown failed for volume "${data.specVolID}": driver name ${driverName} not found in the list of registered CSI drivers`,

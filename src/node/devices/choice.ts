@@ -14,7 +14,10 @@ export function requestedDevices(container: AnyContainer, resources: readonly st
     .filter(([, count]) => count > 0);
 }
 
-/** Whether one of two containers is an init container that exits before the other starts. */
+/**
+ * Whether two containers never run at the same time, because one of them is an init container that exits before the
+ * other starts.
+ */
 function neverOverlap({ initContainers = [] }: DeepReadonly<PodSpec>, a: string, b: string): boolean {
   const first = initContainers.find(({ name }) => name === a || name === b);
   return first !== undefined && first.restartPolicy !== "Always";
@@ -72,8 +75,8 @@ export function chooseDevices(
 }
 
 /**
- * Adds the plugins' variables, mounts and devices to a container's configuration. On a conflict, the container's own
- * entry wins, and otherwise the first plugin's.
+ * Adds the plugins' environment variables, mounts and devices to a container's configuration. The container's own
+ * entries take precedence. If two plugins conflict, the first plugin wins.
  */
 export function withDevices(config: ContainerConfig, assignments: readonly Assignment[]): ContainerConfig {
   if (assignments.length === 0) return config;

@@ -16,6 +16,7 @@ export class TestPlugin {
   #health: Readonly<Record<string, string>> = { a: "Healthy", b: "Healthy" };
   readonly #streams = new Set<ServerStream>();
 
+  /** Sets the health of each device, by device ID, and sends the new device list to the kubelet. */
   list(health: Readonly<Record<string, string>>): void {
     this.#health = health;
     const devices = Object.entries(health).map(([id, state]) => ({ id, health: state }));

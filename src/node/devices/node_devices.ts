@@ -175,8 +175,8 @@ export class NodeDevices {
   }
 
   /**
-   * Serves `methods` on kubelet.sock in the directory. First removes all sockets there, which makes the plugins
-   * register again.
+   * Serves `methods` on kubelet.sock in the directory. All existing sockets in the directory are removed first, which
+   * tells the plugins to register again.
    */
   async #listen(directory: string, methods: GrpcMethods) {
     const { plugins } = this.#options;

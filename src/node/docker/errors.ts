@@ -33,7 +33,7 @@ export function dockerError(action: string, error: unknown, phase: "start" | "ot
     return "Unknown";
   })();
   const reason = statusCode === undefined ? `Docker is not responding: ${message}` : message;
-  // The message already includes Docker's error, so a cause would print it twice.
+  // Do not set a cause: the message already includes Docker's error, which would then be printed twice.
   return new RuntimeError(code, `Cannot ${action}: ${reason}`);
 }
 

@@ -1,4 +1,7 @@
-/** Lists and inspects this cluster's containers. Inspections are cached, so that a list rarely needs any. */
+/**
+ * Lists and inspects this cluster's containers. Inspection results are cached, so that listing rarely has to inspect a
+ * container.
+ */
 import { type Clock, sleep } from "../../../env/clock.ts";
 import { labels } from "../../container/names.ts";
 import type { ObservedContainer, ObservedSandbox } from "../../container/runtime.ts";
@@ -62,7 +65,7 @@ export class ContainerList {
     this.#starting.delete(id);
   }
 
-  /** Caches an inspection that the caller needed anyway. */
+  /** Caches the inspection result of a running container that the caller has already inspected. */
   recordRunning(id: string, inspected: Inspected): void {
     this.#inspected.set(`${id} running`, inspected);
   }
@@ -112,8 +115,8 @@ export class ContainerList {
   }
 
   /**
-   * Returns the IDs that a list should contain. Call it before listing, so that a container created during the list is
-   * not mistaken for one that Docker has lost.
+   * Returns the IDs of the containers that Docker is expected to list. Call it before listing, so that a container
+   * created during the list request is not mistaken for a container that Docker has lost.
    */
   #expectedIds(podUids: readonly string[] | undefined): string[] {
     if (podUids === undefined) return this.#options.hidden?.tracked() ?? [];
