@@ -1,4 +1,4 @@
-/** Classifies the host of an ExternalName Service or of a URL in an annotation. Pure. */
+/** Pure functions that classify the host of an ExternalName Service or of a URL in an annotation. */
 import { formatIp, type IpNumber, parseCidr, parseIp } from "../lib/ip.ts";
 
 export type BackendHost =

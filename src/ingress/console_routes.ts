@@ -1,4 +1,7 @@
-/** The routes of the web console's hostname, which no other Ingress or Gateway can share. Pure. */
+/**
+ * Pure functions that build the routes for the web console's hostname. No other Ingress or Gateway can use that
+ * hostname.
+ */
 
 import { consoleHostHeader, consoleServerParameter } from "../additions/wherry_api/networking/console_ingress.ts";
 import type { Observed } from "../kinds/kind.ts";
@@ -9,7 +12,7 @@ import type { Report } from "./report.ts";
 import { findServicePort } from "./service_backends.ts";
 
 const key = "default/kubernetes:443";
-/** The name to verify. Every API server's certificate includes it. */
+/** The name to verify the API servers' certificates against. Every API server's certificate includes it. */
 const name = "kubernetes.default.svc";
 
 /**

@@ -1,6 +1,6 @@
 /**
- * The filters of a route that decide whether a request is served. An older proxy process rejects an unknown filter type
- * but ignores an unknown field, so a new restriction needs a new type.
+ * The filters of a route that decide whether a request is served. Always add a new restriction as a new filter type. A
+ * proxy from an older release rejects an unknown type, but would silently ignore an unknown field.
  */
 export type HttpAccessFilter =
   | AllowedSources

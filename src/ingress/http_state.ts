@@ -212,7 +212,7 @@ export type HttpFilter =
       readonly credentials: boolean;
       readonly maxAgeSeconds?: number;
     }
-  /** Sends a fixed response, such as for an ACME challenge or a closed route. */
+  /** Sends a fixed response, such as for an ACME challenge or for a route whose access control cannot be enforced. */
   | { readonly type: "answer"; readonly status: number; readonly body?: string; readonly contentType?: string };
 
 /** A change to the request's path. `value` is percent-encoded. */

@@ -28,8 +28,8 @@ export function classNameOf({ metadata, spec }: Observed<Ingress>): string | und
 }
 
 /**
- * "own": served because of its class, or by default. "adopted": served instead of a controller that is not installed.
- * Undefined: another controller serves it.
+ * Why Wherry serves an Ingress. "own" means that the Ingress has Wherry's class, or no class. "adopted" means that its
+ * class names a controller that is not installed. Undefined means that Wherry does not serve the Ingress.
  */
 export type Serving = "own" | "adopted" | undefined;
 

@@ -1,4 +1,4 @@
-/** Lists the hosts of Ingresses that TLSRoutes must not capture. Pure. */
+/** Lists the hosts of Ingresses that TLSRoutes must not capture. */
 import type { IngressRoutes } from "./ingress_routes.ts";
 import { isChallengePath, tlsOf } from "./managed_tls.ts";
 

@@ -63,9 +63,9 @@ export interface IngressRoutes {
 }
 
 /**
- * Translates Ingresses to routes. The order of the input does not matter. `nowMs` decides which certificates have
- * expired. `owners` tells which namespace owns each hostname, and by default is computed from `objects` alone, without
- * recorded ownership.
+ * Translates Ingresses to routes. The order of the input does not matter. `nowMs` is used to detect expired
+ * certificates. `owners` determines which namespace owns each hostname. By default, it is computed from `objects` alone
+ * and ignores the ownership recorded on Namespaces.
  */
 export function ingressRoutes(
   objects: IngressObjects,

@@ -2,7 +2,8 @@ import type { Node } from "../kinds/core/node.ts";
 import type { Observed } from "../kinds/kind.ts";
 
 /**
- * A node condition: "True" while the node serves a port for Ingresses or Gateways. Its message lists unavailable ports.
+ * The type of the node condition that is "True" while the node serves a port for Ingresses or Gateways. The condition's
+ * message lists the unavailable ports.
  */
 export const ingressReady = "IngressReady";
 

@@ -23,7 +23,7 @@ const byService = "service";
 
 /** The sources of the objects that routes are computed from. The caller must start the informers. */
 export interface RouteSources extends WatchOptions {
-  /** For Ingresses, Gateways and related kinds. */
+  /** The informers for Ingresses, Gateways and related kinds. */
   readonly informers: Informers;
   /** Default: "cluster.local". */
   readonly clusterDomain?: string | undefined;
@@ -127,7 +127,10 @@ export class ObservedRoutes {
     return this.#secrets.synced();
   }
 
-  /** A Secret that the last call of `routes` needed, with the part of its data that the routes use. */
+  /**
+   * Returns a Secret and the part of its data that the routes use. Returns undefined unless the last call of `routes`
+   * needed the Secret.
+   */
   usedSecret(namespace: string, name: string): { secret: Observed<Secret>; data: Record<string, string> } | undefined {
     const uses = this.#secretUses.get(`${namespace}/${name}`);
     const secret = uses && this.#secrets.get(namespace, name);

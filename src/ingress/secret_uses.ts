@@ -1,4 +1,4 @@
-/** The purposes for which routes use a Secret, and the data that each needs. Agents receive only that data. Pure. */
+/** The purposes for which routes use a Secret, and the data that each purpose needs. Agents receive only that data. */
 import type { Secret } from "../kinds/core/secret.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { certificateIn } from "./certificates.ts";

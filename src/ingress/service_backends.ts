@@ -1,4 +1,4 @@
-/** Resolves the Service or host that a route names to the addresses that the proxy connects to. Pure. */
+/** Pure functions that resolve a route's Service or host to the addresses that the proxy connects to. */
 import type { Service, ServicePort } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
@@ -92,7 +92,7 @@ function resolveHost(
       return { target: { endpoints: podsAt(objects, service, port, parsed.hostname) } };
     }
     case "name": {
-      // A pod's search path makes "service.namespace" a cluster name if that Service exists.
+      // Treat "service.namespace" as a Service if that Service exists, as a pod's DNS search path would.
       const [, name = "", namespace = ""] = /^([^.]+)\.([^.]+)$/.exec(host.toLowerCase()) ?? [];
       const service = name === "" ? undefined : objects.service(namespace, name);
       if (service !== undefined) return resolveService(objects, service, port, aliases);

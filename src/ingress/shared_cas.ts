@@ -1,6 +1,6 @@
 /**
- * Stores each large client CA and revocation list once in the proxy's state, however many routes use it. With a copy
- * in each route, one namespace could make the state too large to send, and the proxy would get no more updates.
+ * Stores each large client CA and revocation list only once in the proxy's state, even if many routes use it. If each
+ * route had a copy, one namespace could make the state too large to send, and the proxy would stop receiving updates.
  */
 
 import { createHash } from "node:crypto";

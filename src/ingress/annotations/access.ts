@@ -10,7 +10,10 @@ import { commaSeparated, defined, wholeNumber } from "./values.ts";
 
 const defaultBurstMultiplier = 5;
 
-/** Returns an Ingress's access-control filters, in the order in which nginx runs them. */
+/**
+ * Returns an Ingress's access-control filters, in the order in which nginx runs them. If an annotation cannot be
+ * enforced, the Ingress is marked to return 503.
+ */
 export function accessFilters(annotations: Annotations, context: AnnotationContext): HttpFilter[] {
   const earlyFilters = [clientCertificateFilter(annotations, context), rateLimitOf(annotations, context)];
   const checks = combineChecks(annotations, {

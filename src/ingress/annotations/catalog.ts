@@ -11,8 +11,8 @@ export interface Classification {
   /** Whether ignoring the annotation could admit a request that it is meant to block. */
   readonly restricts: boolean;
   /**
-   * Whether a parser handles the annotation. The other fields apply only if no parser consumes it, for example because
-   * a related annotation is missing.
+   * Whether a parser handles the annotation. If so, the other fields matter only when the parser skips the annotation,
+   * for example because a related annotation is missing.
    */
   readonly implemented?: boolean;
   /** An explanation, shown in parentheses after the annotation's name in events, and in the docs. */

@@ -23,7 +23,10 @@ interface Requirement {
   readonly filter: HttpFilter;
 }
 
-/** Reports the affected Ingresses, and returns a function that adds the filters to a listener's table. */
+/**
+ * Reports events on the Ingresses that another Ingress's requirement affects. Returns a function that adds the client
+ * certificate filters to a listener's routing table.
+ */
 export function certificateHosts(
   served: readonly Observed<Ingress>[],
   objects: AnnotationContext["objects"],
@@ -122,8 +125,8 @@ function isOpenOverHttp({ key, path, backends }: HttpRoute): boolean {
 }
 
 /**
- * Adds the host's filter to a route. It goes first, so that the route's own filter is the last to set the ssl-client-*
- * headers.
+ * Adds the host's filter to a route. The host's filter runs first, so that the route's own filter is the last to set
+ * the ssl-client-* headers.
  */
 function withFilter(route: HttpRoute, filter: HttpFilter): HttpRoute {
   if (filter === closed) return { key: route.key, path: route.path, filters: [closed], backends: [] };

@@ -94,7 +94,7 @@ function hostWideGuards({ metadata: { annotations = {} } }: Observed<Ingress>): 
   const guards = new Annotations(annotations)
     .omissions()
     .filter(({ key, restricts }) => restricts && !isWaived(key, annotations[waiverAnnotation]));
-  // F5's minion Ingresses inherit from their master.
+  // In F5's NGINX Ingress Controller, "minion" Ingresses inherit the annotations of their host's "master" Ingress.
   const isMaster = annotations["nginx.org/mergeable-ingress-type"]?.trim() === "master";
   return guards.flatMap(({ key }) => {
     const { scope, implemented } = classify(key) ?? {};

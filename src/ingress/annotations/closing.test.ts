@@ -137,7 +137,7 @@ describe("an annotation for the whole host", () => {
     expect(responses(annotations)).toEqual(["503", "404", "c", "neighbour"]);
   });
 
-  test.each(["", "*.test"])("on the host %j returns 503 for every hostname that it matches", (host) => {
+  test.each(["", "*.test"])("returns 503 for every matching hostname if it is set on the host %j", (host) => {
     expect(responses(snippet, host)).toEqual(["503", "503", "c", "neighbour"]);
   });
 

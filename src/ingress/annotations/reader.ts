@@ -36,9 +36,9 @@ export function isWaived(key: string, waiver = ""): boolean {
 }
 
 /**
- * Reads one object's annotations, and tracks which of them the parsers have consumed with `take`. A name without a dot
- * refers to an ingress-nginx annotation without its prefix, or to another controller's equivalent. `rest` classifies
- * the annotations that were not honoured.
+ * Reads one object's annotations, and tracks which of them the parsers have consumed with `take`. The methods accept a
+ * full key or a short name. A name without a dot is short: it refers to the ingress-nginx annotation of that name, or
+ * to another controller's equivalent. `rest` groups the annotations that were not honoured.
  */
 export class Annotations {
   readonly #values: Readonly<Record<string, string>>;
@@ -88,6 +88,9 @@ export class Annotations {
     return value;
   }
 
+  /**
+   * Takes the annotation and parses its value. If `reader` returns undefined, the annotation is recorded as ignored.
+   */
   read<T>(name: string, reader: (text: string) => T | undefined): T | undefined {
     const text = this.take(name);
     if (text === undefined) return undefined;

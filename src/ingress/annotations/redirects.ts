@@ -49,8 +49,8 @@ export function redirectFilter({ url, status }: Redirect, rule: RuleVariables, i
 }
 
 /**
- * Returns the alias that from-to-www-redirect redirects to `host`, by adding or removing "www.". Returns undefined for
- * an empty or wildcard host.
+ * Returns the hostname that from-to-www-redirect redirects to `host`. This is `host` with "www." added or removed.
+ * Returns undefined for an empty or wildcard host.
  */
 export function wwwAlias(host: string): string | undefined {
   if (host === "" || host.startsWith("*.")) return undefined;

@@ -1,4 +1,4 @@
-/** Decides which BackendTLSPolicy applies to a Service's port, and computes the policies' statuses. Pure. */
+/** Decides which BackendTLSPolicy applies to a Service's port, and computes the policies' statuses. It does no I/O. */
 import type { BackendTLSPolicy } from "../../kinds/gateway/backend_tls_policy.ts";
 import type { Gateway } from "../../kinds/gateway/gateway.ts";
 import type { Observed } from "../../kinds/kind.ts";

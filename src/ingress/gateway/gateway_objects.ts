@@ -69,8 +69,8 @@ export interface PortProblem {
 }
 
 /**
- * Returns a message of the form "these nodes run an earlier release, which EFFECT: ...", or undefined if there are no
- * `outdatedNodes`.
+ * Returns a status message that lists the nodes that run an earlier release, or undefined if there are none. `effect`
+ * says what that release does, such as "does not serve this listener".
  */
 export function outdatedNodesMessage({ outdatedNodes = [] }: GatewayObjects, effect: string): string | undefined {
   if (outdatedNodes.length === 0) return undefined;

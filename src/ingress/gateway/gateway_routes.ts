@@ -54,9 +54,9 @@ export interface GatewayRoutes {
 }
 
 /**
- * Translates Gateways and their routes to ports and statuses. The order of the input does not matter. `owners` tells
- * which namespace owns each hostname, and by default is computed from `objects` alone, without recorded ownership.
- * `ingressHosts` are the hostnames that Ingresses use.
+ * Translates Gateways and their routes to the proxy's listeners and to status reports. The order of the input does not
+ * matter. `owners` determines which namespace owns each hostname. By default, it is computed from `objects` alone and
+ * ignores the ownership recorded on Namespaces. `ingressHosts` are the hostnames that Ingresses use.
  */
 export function gatewayRoutes(
   objects: GatewayObjects,

@@ -30,12 +30,12 @@ export interface LiveListener extends GatewayPort {
   readonly hostname: string;
   readonly isPassthrough: boolean;
   /**
-   * True if there is an address pool, but the Gateway's Service has no node port for this listener yet. The listener
-   * then stays closed, because its fallback `nodePort` would open on every address of the nodes, and may belong to
-   * another Gateway.
+   * True if there is a load balancer address pool, but the Gateway's Service has no node port for this listener yet.
+   * The proxy must not open the listener until then. `nodePort` falls back to the listener's own port, which would be
+   * opened on every node address and may belong to another Gateway.
    */
   readonly awaitsService: boolean;
-  /** The route kinds that it accepts. */
+  /** The route kinds that the listener accepts. */
   readonly kinds: readonly RouteKind[];
   readonly certificates: readonly ServedCertificate[];
   /** The filter that verifies client certificates. It runs before each route's own filters. */
@@ -111,8 +111,8 @@ export function listenersOf(
       kinds,
       certificates,
       clientValidation: filter,
-      // A missing CA does not affect this field, because hostname ownership depends on it and is computed without
-      // reading ConfigMaps.
+      // Ignore a missing CA here. Hostname ownership depends on `isAccepted`, and is computed without reading the
+      // ConfigMaps that hold the CAs.
       isAccepted: (unsupported ?? conflict) === undefined,
       isProgrammed,
       conditions: [

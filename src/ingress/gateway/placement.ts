@@ -127,8 +127,8 @@ export class Placements {
   }
 
   /**
-   * For a rule without a host, returns the path claim of another namespace whose requests the rule would capture, if
-   * there is one. See owners/hostless_paths.ts.
+   * Checks whether a rule without a host would capture requests for a path that another namespace owns. If so, returns
+   * the claim that identifies that path (see owners/hostless_paths.ts).
    */
   #foreignPath(namespace: string, { gateway, nodePort: port }: LiveListener, { path }: HttpRoute): string | undefined {
     // With an address pool, each Gateway has a dedicated address, so its paths cannot conflict with another Gateway's.

@@ -1,4 +1,4 @@
-/** Computes the conditions of Gateways, ListenerSets and their listeners. Pure. */
+/** Pure functions that compute the conditions of Gateways, ListenerSets and their listeners. */
 import type { Gateway, RouteKind } from "../../kinds/gateway/gateway.ts";
 import type { ListenerSet } from "../../kinds/gateway/listener_set.ts";
 import type { Observed } from "../../kinds/kind.ts";

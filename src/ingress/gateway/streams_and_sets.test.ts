@@ -66,8 +66,8 @@ function translate(objects: Partial<GatewayObjects>, ingressHosts: string[] = []
     configMap: (_namespace, name) => (name === "ca" ? ca : undefined),
     ...objects,
   };
-  // Write the marker record, which ends the upgrade phase. Without it, namespaces would keep sharing hosts as they did
-  // in earlier releases.
+  // Give the marker namespace a host ownership record. Without one, the cluster looks as if it was just upgraded from a
+  // release without host ownership, and namespaces may keep sharing hosts.
   const annotations = { [hostRecordAnnotation]: formatHostRecord("uid", new Map()) };
   const marker = stored<Namespace>({ metadata: { name: markerNamespace, uid: "uid", annotations } });
   return gatewayRoutes(all, new HostOwners(gatewayClaims(all), [marker]), ingressHosts);

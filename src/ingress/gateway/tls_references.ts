@@ -1,4 +1,4 @@
-/** Resolves the certificates and CAs that Gateways, ListenerSets and BackendTLSPolicies refer to. Pure. */
+/** Resolves the certificates and CAs that Gateways, ListenerSets and BackendTLSPolicies refer to. It does no I/O. */
 import { X509Certificate } from "node:crypto";
 import type { ConfigMap } from "../../kinds/core/config_map.ts";
 import { gatewayGroup, type ObjectRef } from "../../kinds/gateway/gateway_kind.ts";

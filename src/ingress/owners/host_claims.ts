@@ -1,4 +1,4 @@
-/** Lists the hostnames that Ingresses, Gateways and routes use. Pure. */
+/** Pure functions that list the hostnames that Ingresses, Gateways and routes use. */
 
 import { consoleHosts } from "../../additions/wherry_api/networking/console_ingress.ts";
 import { shareHostsAnnotation } from "../../additions/wherry_api/networking/host_record.ts";
@@ -84,8 +84,8 @@ export function gatewayClaims(objects: Omit<GatewayObjects, "service" | "slices"
       for (const host of hosts) {
         const kind = host === listener.hostname ? "secondary" : "route";
         claims.push({ ...claim(host, kind), isDeep: true, listener: listener.id });
-        // Attribute path claims to the Gateway instead of the listener. Otherwise a redirect to HTTPS on one listener
-        // would reserve the paths against routes on the Gateway's other listeners.
+        // Attribute a path to the Gateway instead of to the listener. Otherwise, a redirect to HTTPS on one listener
+        // would block routes on the Gateway's other listeners from using the same path.
         for (const path of host === "" && !objects.hasAddressPool ? pathsOf(attached, unresolved) : [])
           claims.push({ ...claim(pathClaim(path, listener.port), "route"), listener: listener.gateway.metadata.uid });
       }

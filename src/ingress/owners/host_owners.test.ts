@@ -113,6 +113,10 @@ class Cluster {
     return { owners, ingresses, gatewayResult, state, plain: state.listeners[0]?.hosts ?? [] };
   }
 
+  /**
+   * Writes the host ownership records to the Namespaces, as the leader does. If `isReleaseDue` is set, unused hosts are
+   * released.
+   */
   record(isReleaseDue = false): this {
     const { owners } = this.translate();
     const records = owners.records(isReleaseDue ? owners.unusedHosts() : undefined);

@@ -19,8 +19,9 @@ export interface HostClaim {
   /** The hostname, in lower case. "" means every host, in which case ownership is per path (see hostless_paths.ts). */
   readonly host: string;
   /**
-   * The kind of use. If a host has no recorded owner, the kind that comes first in `claimKinds` wins. A certificate
-   * alone never owns a host.
+   * How the object uses the host. "secondary" is a use that adds to another route, such as a canary or an ACME solver.
+   * If a host has no recorded owner, the kind that comes first in `claimKinds` wins. A certificate alone never makes
+   * its namespace the owner.
    */
   readonly kind: (typeof claimKinds)[number];
   /** A sort key that puts the claims of older objects first. */
@@ -34,12 +35,12 @@ export interface HostClaim {
 
 const claimKinds = ["console", "route", "secondary", "certificate"] as const;
 
-/** The default backend for unknown hosts is claimed and recorded like a host with this name. */
+/** A pseudo-hostname that represents the default backend for unknown hosts, so that it can be owned like a host. */
 export const defaultBackendClaim = "(default backend)";
 
 /**
- * The namespace whose record is written last. That record therefore shows that the host sharing from an earlier release
- * has been fully recorded.
+ * The namespace whose ownership record the leader writes last. After an upgrade from a release without records, a
+ * record on this namespace shows that all existing host sharing has been recorded.
  */
 export const markerNamespace = "kube-system";
 
@@ -58,7 +59,10 @@ interface Ownership {
    * namespace.
    */
   readonly inherited: Map<string, HostRole>;
-  /** The recorded owner, if it does not currently use the host. `owner` may then be a guest that stands in for it. */
+  /**
+   * The recorded owner, if that namespace does not currently use the host. In that case, `owner` may be a guest
+   * namespace that acts as the owner in the meantime.
+   */
   readonly absentOwner: string | undefined;
 }
 
@@ -110,8 +114,8 @@ export class HostOwners {
   }
 
   /**
-   * Finds a path claim on the port that belongs to another namespace. A host-less regular expression in `namespace`
-   * must not match such a path.
+   * Finds a path on the port that another namespace owns through a rule without a host, and returns its claim. A
+   * regular expression in a rule without a host in `namespace` must not match such a path.
    */
   foreignPath(namespace: string, port = 80, listener?: string): string | undefined {
     return [...this.#byHost.keys()].find(
@@ -124,14 +128,14 @@ export class HostOwners {
     return this.#ownership(host)?.owner;
   }
 
-  /** Whether objects of `namespace` may name `host`. */
+  /** Whether objects in `namespace` may use `host` in their rules. */
   allows(namespace: string, host: string, listener?: string): boolean {
     const found = this.#ownership(host);
     if (found === undefined || found.owner === namespace || this.isInvited(namespace, host)) return true;
     return found.inherited.get(namespace) === "kept" || (listener !== undefined && found.listeners.has(listener));
   }
 
-  /** Whether the owner's annotation admits `namespace`. */
+  /** Whether the sharing annotation of the host's owner allows `namespace`. */
   isInvited(namespace: string, host: string): boolean {
     const sharedWith = this.#ownership(host)?.sharedWith;
     return sharedWith !== undefined && (sharedWith.has(namespace) || sharedWith.has("*"));

@@ -1,10 +1,10 @@
-/** Chooses each host's certificate from those that Ingresses and Gateways offer. Pure. */
+/** Chooses each host's certificate from those that Ingresses and Gateways offer. */
 import type { HttpCertificate } from "../http_state.ts";
 import type { HostOwners } from "./host_owners.ts";
 
 export interface OfferedCertificate extends HttpCertificate {
   readonly namespace: string;
-  /** The Gateway listener that offers it. */
+  /** The ID of the Gateway listener that offers the certificate. */
   readonly listener?: string;
 }
 

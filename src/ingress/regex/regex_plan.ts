@@ -19,8 +19,8 @@ export interface RegexPlan {
 const maxLength = 8192;
 const reducedLengths = [2048, 512, 256];
 /**
- * The maximum number of backtracking steps, which take about a millisecond. Beyond that, JavaScriptCore gives up and
- * reports "no match".
+ * The maximum number of backtracking steps. This many steps take about a millisecond. JavaScriptCore gives up on a
+ * longer search and reports "no match".
  */
 const maxSteps = 1_000_000;
 /** RE2's limit for counted repetition. */

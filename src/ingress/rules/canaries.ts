@@ -14,9 +14,9 @@ const ownAnnotation = /^(?:canary|affinity-canary-behavior$|load-balance$|upstre
 const affinityAnnotation = /^(?:affinity|session-cookie-)/;
 
 /**
- * Indexes the rules of canary Ingresses by the namespace, host and path of their main rule. A canary applies to main
- * rules in its own namespace. It also applies to the rules of the namespace that owns the host, if that namespace
- * shares the host with the canary's.
+ * Indexes the rules of canary Ingresses by the namespace, host and path of the main rule whose traffic they split. A
+ * canary applies to main rules in its own namespace. If another namespace owns the host and shares it with the canary's
+ * namespace, the canary also applies to that owner's rules.
  */
 export class Canaries {
   readonly #byLocation = new Map<string, CanaryRule>();
@@ -43,7 +43,7 @@ export class Canaries {
     }
   }
 
-  /** The canary for a rule of `main`. Reports the canary's annotations that `main` overrides. */
+  /** Returns the canary for a rule of `main`. Reports an event for canary annotations that `main` overrides. */
   of(main: ParsedIngress, rule: Rule): CanaryRule | undefined {
     const canary = this.#byLocation.get(`${main.namespace} ${locationKey(rule)}`);
     if (canary === undefined) return undefined;

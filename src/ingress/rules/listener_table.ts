@@ -120,8 +120,8 @@ class ListenerTable {
         "PathTaken",
         `${describeLocation(rule)}: ${describeWinner(older.parsed, parsed)} has it. Remove it from one of the two`,
       );
-    // An ImplementationSpecific path is matched as text, so it also matches paths that the same Prefix does not, and is
-    // still needed.
+    // Keep an ImplementationSpecific rule even if an older Prefix rule has the same path. It matches by characters
+    // instead of by segments, so it covers more requests.
     const isWider = older?.rule.type === "Prefix" && rule.type === "ImplementationSpecific" && rule.path !== "/";
     if (older !== undefined && !isWider) return;
     const action = ruleAction(parsed, rule, this.#listener);
@@ -205,8 +205,8 @@ class ListenerTable {
 
 /**
  * Finds another Ingress that restricts access to the default backend's Service on one of `parsed`'s hosts. Serving the
- * default backend on other hosts would bypass that restriction. ingress-nginx has no such bypass, because it serves the
- * default backend of an Ingress with rules only on the hosts of those rules.
+ * default backend on other hosts would bypass that restriction. This cannot happen in ingress-nginx: if an Ingress has
+ * rules, ingress-nginx serves its default backend only on the hosts of those rules.
  */
 function bypassedIngress(parsed: ParsedIngress, { variables }: Rule, all: readonly ParsedIngress[]) {
   const isSameService = ({ host, variables: { namespace, service_name } }: Rule) =>

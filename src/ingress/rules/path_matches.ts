@@ -32,7 +32,8 @@ export function pathMatches(parsed: ParsedIngress, rule: Rule, isRegexHost: bool
   const regex = (value: string): HttpPathMatch => ({ type: "regex", value, ignoreCase: true });
   const plan = planRegex(path, "start", true);
   if ("problem" in plan) {
-    // The path was meant as text, and only another Ingress made it a regular expression.
+    // The path was written as literal text, and is a regular expression only because of another Ingress on the host.
+    // Match it as text.
     if (!isOwnRegex) return [plain];
     const isGuarded = parsed.isClosed || parsed.guards.length > 0;
     const effect = isGuarded ? "Requests that it might match get 503" : "It matches no request";

@@ -244,7 +244,7 @@ describe("the real link", () => {
     expect(a.network.queuedBytes(highKeyIdentity.publicKeySha256)).toBeLessThanOrEqual(maxQueuedBytes);
   });
 
-  test("a peer is dropped if the network goes silent, but not if it is idle or this process stalls", async () => {
+  test("a peer is dropped only if the network goes silent, not if the peer is idle", async () => {
     const clock = fastClock(10);
     const a = await open(lowKeyIdentity, [highKeyIdentity.publicKeySha256], clock);
     const b = await open(highKeyIdentity, [lowKeyIdentity.publicKeySha256], clock);
@@ -370,7 +370,7 @@ describe("the real link", () => {
     });
   }
 
-  test("an invalid identity is an error, and private keys are never logged", async () => {
+  test("private keys are validated but never logged", async () => {
     await expect(openNode({ ...lowKeyIdentity, privateKeyPem: highKeyIdentity.privateKeyPem }, [])).rejects.toThrow(
       "Cannot use this server's peer certificate: the private key does not match the certificate",
     );

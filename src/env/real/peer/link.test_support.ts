@@ -21,6 +21,7 @@ export async function twoIdentities(): Promise<[PeerIdentity, PeerIdentity]> {
   return one.publicKeySha256 < other.publicKeySha256 ? [one, other] : [other, one];
 }
 
+/** One end of a peer link, with the events, frames and log lines that it has recorded. */
 export interface Node {
   readonly key: string;
   readonly network: PeerNetwork;

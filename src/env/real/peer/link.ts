@@ -326,8 +326,8 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
         const build = hello?.build === "" ? undefined : hello?.build;
         this.#effects.log.info("peer connected", { peer: this.#nameOf(key), address, build });
         this.#rejections.delete(key);
-        // Do not reset the back-off if this process was just rejected as a clone. If the clone is the deciding side,
-        // each of its connections looks successful until the peer's rejection arrives.
+        // Do not reset the dial back-off if this process was just rejected as a clone. If the clone is the side that
+        // chooses the connection, each of its connections looks successful until the peer's rejection arrives.
         if (!this.#wasRejected(key)) this.#dialers.get(key)?.succeeded();
         this.#handler.connected?.(key);
       },

@@ -1,7 +1,11 @@
 import { expect, test } from "bun:test";
 import { Pair } from "./pair.ts";
 
-/** Creates a Pair that records the actions it requests: "use c1", "drop c2: reason", "probe c1". */
+/**
+ * Creates a Pair, which chooses among the connections to one peer, and records the actions that it requests: "use c1",
+ * "drop c2: reason", "probe c1". `decides` is whether this side makes the choice. A clone is a second process with the
+ * peer's key.
+ */
 function pair(decides: boolean) {
   const actions: string[] = [];
   const make = (name: string, instance = "i1", host = "h1") => ({

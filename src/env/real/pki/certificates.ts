@@ -8,7 +8,7 @@ const dayMs = 86_400_000;
 const skewMs = 5 * 60_000;
 const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 
-/** A date before any Wherry CA was created. */
+/** The notBefore date of every CA. It is earlier than the creation of any Wherry CA. */
 const longAgo = new Date(Date.UTC(2025, 0, 1));
 
 /** A validity period that never expires. In RFC 5280, 4.1.2.5, 99991231235959Z means that there is no expiry date. */

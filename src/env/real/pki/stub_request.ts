@@ -8,7 +8,7 @@ import type { StubRequest } from "../../pki.ts";
 const { ecdsaSha256, ecdsaSha384, ecdsaSha512, rsaSha256, ed25519 } = signatureAlgorithms;
 type Algorithm = (typeof signatureAlgorithms)[keyof typeof signatureAlgorithms];
 
-// Asynchronous, because an RSA key takes up to several seconds.
+// Generate keys asynchronously, because an RSA key takes up to several seconds.
 const generate = promisify(generateKeyPair);
 const keyTypes = new Map<string, readonly [Algorithm, () => Promise<KeyPairKeyObjectResult>]>([
   ["RSA3072", [rsaSha256, () => generate("rsa", { modulusLength: 3072 })]],

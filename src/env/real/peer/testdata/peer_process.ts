@@ -18,6 +18,7 @@ const sideConfig = z.object({
 });
 export type SideConfig = z.infer<typeof sideConfig>;
 
+/** The status of one side of the connection. */
 export interface Side {
   isConnected: boolean;
   /** When `isConnected` last changed, in milliseconds since the epoch. */
