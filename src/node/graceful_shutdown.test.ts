@@ -34,7 +34,8 @@ test("a host shutdown terminates ordinary pods first and critical pods last", as
   expect(node.isReady("vital")).toBe(true);
   await node.until(() => node.pod("vital")?.status.phase === "Failed", "the termination of a critical pod");
   await node.until(() => node.power.isReleased, "the release of the inhibitor lock");
-  // A pod that ignores SIGTERM gets its group's grace period instead of its own.
+  // A pod that ignores SIGTERM is killed after the shutdown grace period for ordinary pods, even though its own grace
+  // period is longer.
   expect(node.pod("stubborn")?.status.reason).toBe("Terminated");
   expect(node.clock.monotonicMs() - startedMs).toBeLessThan(31_000);
 });

@@ -1,7 +1,7 @@
 /**
  * Graceful node shutdown. Before the host shuts down, its pods are terminated with their grace periods and their status
- * is reported to the API. Critical pods are terminated last. Does nothing without systemd, which announces the
- * shutdown, or if no shutdown grace period is configured.
+ * is reported to the API. Critical pods are terminated last. The feature requires systemd, which announces the
+ * shutdown, and a configured shutdown grace period.
  */
 import { type Clock, sleep } from "../env/clock.ts";
 import type { Log } from "../env/log.ts";

@@ -60,8 +60,9 @@ export interface PodFiles {
   /** Whether `path` itself is a mount point. */
   isMounted(path: string): Promise<boolean>;
   /**
-   * Recursively gives the group ownership and read-write access, which new files inherit. With `onRootMismatch`, does
-   * nothing if `path` itself already matches, because a volume may hold millions of files.
+   * Recursively gives the group ownership and read-write access, which new files inherit. If `onRootMismatch` is true
+   * and `path` itself already has the right group and mode, the recursion is skipped, because a volume may hold
+   * millions of files.
    */
   applyFsGroup(path: string, group: number, onRootMismatch: boolean): Promise<void>;
   /** Unmounts `path` and removes the mount point, but never any contents. A missing path is not an error. */

@@ -21,7 +21,8 @@ describe("a pod that is bound to the node", () => {
     await node.createPod("web", { containers: [web] });
     const before = node.clock.monotonicMs();
     await node.until(() => node.isReady("web"), "a ready pod");
-    // The other steps overlap, so the pod takes no longer than one sandbox start and one container start.
+    // All other steps run in parallel, so starting the pod takes no longer than one sandbox start plus one container
+    // start.
     expect(node.clock.monotonicMs() - before).toBeLessThan(350);
     const status = node.pod("web")?.status;
     expect(status?.phase).toBe("Running");
@@ -265,7 +266,7 @@ describe("a pod that is bound to the node", () => {
     expect(node.containers()).toContain("first/0 running");
     const before = node.clock.monotonicMs();
     await node.until(() => node.pod("side")?.status.phase === "Succeeded", "the phase Succeeded");
-    // The second sidecar used up the grace period.
+    // The second sidecar used up the pod's grace period, so the first one is killed soon afterwards.
     expect(node.clock.monotonicMs() - before).toBeLessThan(3000);
     expect(node.containers().filter((container) => container.endsWith("running"))).toEqual([]);
   });
@@ -354,7 +355,7 @@ describe("a pod that is bound to the node", () => {
     await node.until(() => node.containers().includes("main/1 running") && node.isReady("web"), "the next instance");
     expect(node.containers()).toContain("main/0 exited");
 
-    // If the kubelet restarts after reporting the exit, it still starts the next instance.
+    // If the kubelet restarts after reporting the container's exit, it still starts the container's next instance.
     await node.resize("web", sized("48Mi"));
     const isWaiting = () => node.pod("web")?.status.containerStatuses?.[0]?.state?.waiting !== undefined;
     await node.until(() => node.containers().includes("main/1 exited") && isWaiting(), "the exit to be reported");
@@ -436,7 +437,7 @@ describe("a pod that is bound to the node", () => {
     );
   });
 
-  test("waits for an image that cannot be pulled, and runs when it can", async () => {
+  test("waits while its image cannot be pulled, and starts once the image is available", async () => {
     await startNode();
     await node.createPod("far", { containers: [{ name: "main", image: "registry.invalid/far:1" }] });
     const waiting = () => node.pod("far")?.status.containerStatuses?.[0]?.state?.waiting;
@@ -491,7 +492,7 @@ describe("a pod that is bound to the node", () => {
     await node.until(() => node.files.text(`${legacyPath}/a`) === "new", "the new text", 70_000);
   });
 
-  test("gets label changes in its volumes immediately, and object changes within a minute", async () => {
+  test("sees label changes in its volumes immediately, and ConfigMap and Secret changes within a minute", async () => {
     await startNode();
     const settings = { namespace: "default", name: "settings" };
     await node.clock.complete(

@@ -50,7 +50,10 @@ export interface Kubelet {
   readonly forgetUsage: (namespace: string) => void;
 }
 
-/** Creates the kubelet. Its components refer to each other through callbacks, which are not called before `run`. */
+/**
+ * Creates the kubelet. Its components refer to each other through callbacks. The callbacks are not called before `run`,
+ * so they may refer to components that are created later.
+ */
 export function createKubelet(options: KubeletOptions): Kubelet {
   const { client, clock, files, hostInfo, settings, nodeName, policies = noPolicyGate } = options;
   const log = options.log.with({ area: "kubelet" });

@@ -100,7 +100,7 @@ describe("after a failure on the host, the kubelet", () => {
     await startNode();
     await node.createPod("web", { containers: [web] });
     await node.until(() => node.isReady("web"), "a ready pod");
-    // Starts fail like this while Docker shuts down.
+    // Simulate Docker shutting down, during which container starts fail.
     node.docker.fail("start", 1);
     node.docker.restart();
     const hasSandboxFailed = () =>
@@ -120,7 +120,7 @@ describe("after a failure on the host, the kubelet", () => {
 
   test("retries a failing sandbox with exponential back-off", async () => {
     await startNode();
-    // The containers are created while the sandbox starts.
+    // Delay each failure, so that the containers are created while the sandbox is still starting.
     node.docker.fail("start", 1, "StartFailed", 200);
     await node.createPod("web", { containers: [web] });
     await node.clock.advance(300_000);

@@ -1,4 +1,4 @@
-/** Logs, exec, attach and port-forward for the pods on this node, as the API server requests them. */
+/** Serves the API server's logs, exec, attach and port-forward requests for the pods on this node. */
 
 import type { AttachRequest, ExecRequest, LogRequest } from "../additions/wherry_api/node/kubelet_link.ts";
 import { abortAfter, type Clock } from "../env/clock.ts";

@@ -106,7 +106,7 @@ describe("the node", () => {
     expect(node.docker.containers.get(node.containerOf("debug"))?.config.pidNamespaceOf).toBe(node.containerOf("web"));
     const debugId = node.containerOf("debug");
     await node.until(() => state()?.terminated?.exitCode === 3, "its exit");
-    // A restarted kubelet does not run it again either, even if the container was removed.
+    // A restarted kubelet does not rerun the ephemeral container, even if it was removed from Docker.
     node.docker.removeByHand(debugId);
     await node.stop();
     node.start();

@@ -1,4 +1,7 @@
-/** The kubelet's configuration and dependencies. All effects are injected, so it also runs in the simulator. */
+/**
+ * The kubelet's configuration and dependencies. All side effects are injected, so the kubelet can also run in the
+ * simulator.
+ */
 
 import type { NodeTraffic } from "../additions/wherry_api/metrics/traffic_report.ts";
 import type { Client } from "../client/client.ts";
@@ -35,8 +38,8 @@ export interface KubeletOptions {
   readonly pods: Informer<Pod>;
   readonly runtime: ContainerRuntime;
   /**
-   * Returns the last monotonic time at which volume fencing had the pod frozen, because this node's lease on one of its
-   * volumes had expired. Failed probes do not kill a frozen pod.
+   * Returns the last monotonic time at which the pod was frozen. Volume fencing freezes a pod when this node's lease on
+   * one of the pod's volumes has expired. Failed probes do not kill a frozen pod.
    */
   readonly lastFrozenMs?: (podUid: string) => number | undefined;
   readonly paused?: PausedContainers | undefined;
@@ -64,8 +67,8 @@ export interface KubeletOptions {
   /** The record of pulled images, which the backup code also uses. */
   readonly imageOrigins?: ImageOrigins;
   /**
-   * A client for watching all Nodes, to set up routes to their pods. The node's own client is not authorized to do
-   * that.
+   * A client for watching all Nodes, which is needed to set up routes to their pods. The node's own client is not
+   * authorized to watch other Nodes.
    */
   readonly networkClient: Client;
   readonly nodeName: string;

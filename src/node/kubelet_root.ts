@@ -1,7 +1,7 @@
 /**
- * The kubelet root directory, DATA-DIR/kubelet. CSI drivers and logging agents expect it at /var/lib/kubelet, so a
- * hostPath mount of that path is redirected here. Helm charts therefore work unchanged, even with several nodes on one
- * host or next to another kubelet.
+ * The kubelet root directory, DATA-DIR/kubelet. CSI drivers and logging agents expect the root at /var/lib/kubelet, so
+ * a hostPath mount of that path is redirected to DATA-DIR/kubelet. Helm charts therefore work unchanged, even if the
+ * host runs several nodes or another kubelet.
  */
 import type { PodFiles } from "./host.ts";
 
@@ -36,8 +36,8 @@ export class KubeletRoot {
   }
 
   /**
-   * Creates the root and the subdirectories that drivers expect. It becomes a shared mount, because drivers mount
-   * volumes from inside their containers.
+   * Creates the root and the subdirectories that CSI drivers expect. The root is made a shared mount, because drivers
+   * mount volumes from inside their containers.
    */
   async create(files: PodFiles): Promise<void> {
     await files.makeDirectory(this.path, 0o755);

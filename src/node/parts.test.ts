@@ -41,7 +41,7 @@ describe("Docker's streams", () => {
     );
   });
 
-  test("of JSON lines are parsed even if a chunk ends inside a character", async () => {
+  test("are parsed as JSON lines even if a chunk ends inside a character", async () => {
     const bytes = new TextEncoder().encode('{"a":"ä"}\n\n{"b":2}\n{"c":3}');
     const values: unknown[] = [];
     for await (const value of jsonLines(inPieces(bytes, 1))) values.push(value);
@@ -68,7 +68,7 @@ describe("a Docker error", () => {
     );
   });
 
-  test("from a pull distinguishes a missing image from an unreachable registry", () => {
+  test("is ImageNotFound if a pull finds no image, and RegistryUnavailable if the registry is unreachable", () => {
     const unreachable = [
       'Get "https://registry.invalid/v2/": dial tcp: lookup registry.invalid: no such host',
       'Get "https://registry-1.docker.io/v2/": net/http: TLS handshake timeout',

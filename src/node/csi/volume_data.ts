@@ -14,7 +14,10 @@ const volumeDataSchema = z.looseObject({
   volumeLifecycleMode: z.enum(["Persistent", "Ephemeral"]),
   attachmentID: z.string().optional(),
   nodeName: z.string(),
-  /** True if the volume is listed in the Node's `volumesInUse`. This field and the next two are Wherry extensions. */
+  /**
+   * True if the volume is listed in the Node's `volumesInUse`. `isAttachable`, `stagingPath` and `targetPath` are
+   * Wherry extensions to Kubernetes' format.
+   */
   isAttachable: z.boolean(),
   stagingPath: z.string().optional(),
   targetPath: z.string().optional(),

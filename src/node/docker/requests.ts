@@ -26,13 +26,16 @@ function identityLabels(pod: PodIdentity, container: string, clusterUid: string)
 /** Host properties that restrict what a request to Docker may contain. */
 export interface DockerLimits {
   /**
-   * The lowest usable oom_score_adj. Without CAP_SYS_RESOURCE, a container with a lower score than Docker's fails to
-   * start.
+   * The lowest usable oom_score_adj. Without CAP_SYS_RESOURCE, a container fails to start if its score is lower than
+   * the Docker daemon's.
    */
   readonly lowestOomScore: number;
   /** The capabilities that even root lacks on this host, such as "SYS_RESOURCE". */
   readonly missingCapabilities: readonly string[];
-  /** Docker 23 and later leave the missing capabilities out of "ALL", and reject a request that names them. */
+  /**
+   * True for Docker 23 and later, which leave the missing capabilities out of "ALL" and reject a request that names
+   * them.
+   */
   readonly detectsMissingCapabilities?: boolean;
   /** The host devices to pass to a privileged container if a capability is missing. */
   readonly devices?: readonly string[];

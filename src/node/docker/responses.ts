@@ -1,4 +1,4 @@
-/** Schemas for the parts of Docker's API responses that are read, and their conversion to the kubelet's types. */
+/** Schemas for the parts of Docker's API responses that Wherry reads, and conversions to the kubelet's types. */
 import { z } from "zod";
 import { contentDigestOf, ImageInspection, sourcesOf } from "../../lib/images/inspection.ts";
 import { labels, sandboxName } from "../container/names.ts";

@@ -7,8 +7,8 @@ import { isRecord } from "../../lib/record.ts";
 import type { SandboxConfig } from "../container/runtime.ts";
 
 /**
- * The number of shared shims. A dying shim takes its containers with it, so using eight limits the damage to about an
- * eighth of the pods.
+ * The number of shared shims. If a shim crashes, its containers die too, so using eight shims limits the damage to
+ * about an eighth of the pods.
  */
 export const sharedShims = 8;
 

@@ -1,8 +1,8 @@
 /**
  * The eviction manager. If the node is low on memory, disk or PIDs, it sets the Node's pressure conditions, reclaims
  * unused resources, and then evicts pods one at a time until enough is free. It also evicts pods that exceed their
- * ephemeral storage limits. The decisions are pure functions in this directory; this file measures, waits and applies
- * them.
+ * ephemeral storage limits. The decisions are made by pure functions in this directory; this file takes the
+ * measurements and carries out the decisions.
  */
 import type { EventRecorder, EventSubject } from "../../client/events.ts";
 import { type Clock, nextAlignedTick, sleep } from "../../env/clock.ts";
@@ -28,7 +28,7 @@ import { amountOf, type Observations, type Threshold } from "./thresholds.ts";
 
 export interface EvictionOptions {
   readonly settings: EvictionSettings;
-  /** Memory that is withheld from pods. */
+  /** The memory that is reserved for the system and unavailable to pods. */
   readonly reservedBytes: number;
   readonly clock: Clock;
   readonly log: Log;

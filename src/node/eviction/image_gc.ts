@@ -1,6 +1,6 @@
 /**
- * Image garbage collection. Removes unused images that Wherry pulled for pods, either because they exceed the maximum
- * age or, least recently used first, because the disk is too full.
+ * Image garbage collection. Removes unused images that Wherry pulled for pods. An image is removed when it exceeds the
+ * maximum age, or when the disk is too full, in which case the least recently used images go first.
  */
 import type { Clock } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
@@ -14,7 +14,7 @@ export interface ImageSettings {
   readonly lowPercent: number;
   /** An image is not removed to free space until it is this old. */
   readonly minAgeMs: number;
-  /** An image that is unused for this long is always removed. 0 disables this. */
+  /** An image that is unused for this long is always removed. A value of 0 disables the limit. */
   readonly maxAgeMs: number;
 }
 

@@ -35,7 +35,7 @@ export interface Assessment {
   readonly state: PressureState;
   /** A condition stays set for the transition period after it was last true, so that it does not flap. */
   readonly conditions: readonly PressureCondition[];
-  /** The most urgent threshold to act on, if any. */
+  /** The most urgent threshold whose grace period has expired, if any. It determines which resource to reclaim. */
   readonly starved: { readonly threshold: Threshold; readonly observation: Observation } | undefined;
 }
 

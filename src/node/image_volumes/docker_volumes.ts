@@ -26,7 +26,7 @@ export interface DockerVolumes {
   removeContainerOnly(id: string): Promise<void>;
 }
 
-/** Satisfied by DockerConnection. */
+/** The part of DockerConnection that this file uses. */
 interface Connection {
   request(
     method: "GET" | "POST" | "DELETE",

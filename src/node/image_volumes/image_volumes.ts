@@ -52,7 +52,10 @@ interface ExistingVolumes {
 }
 
 const retryMs = 5000;
-/** How long a pod waits before retrying a rejected claim, because each attempt writes a PersistentVolume. */
+/**
+ * How long a pod waits before retrying after its PersistentVolumeClaim was rejected. Retries are spaced out because
+ * each attempt writes a PersistentVolume.
+ */
 const rejectionMs = 15_000;
 /** Slots that were released within this interval of each other are treated as equally recent. */
 const releasedTogetherMs = 5000;
@@ -67,7 +70,10 @@ const cleanPath = (path: string) =>
 export class ImageVolumes {
   readonly #options: ImageVolumesOptions;
   readonly #events: EventRecorder;
-  /** The IDs of containers found at startup. Their volumes may be anonymous, and must not be removed with them. */
+  /**
+   * The IDs of the containers found at startup. Their volumes may be anonymous, so these containers must be removed
+   * without their volumes.
+   */
   readonly #adopted = new Set<string>();
   /** One lock per service, so that two replicas never choose the same volumes. */
   readonly #locks = new Map<string, Promise<unknown>>();
@@ -189,8 +195,8 @@ export class ImageVolumes {
     for (const { name, containerPath } of volumes)
       if (!recorded.some(({ dockerVolume }) => dockerVolume === name)) {
         const { volume, record } = await this.#record(pod, service, slot, containerPath, name);
-        // Do not fail if the claim is rejected, because the volume already holds data. The next pod waits until the
-        // claim exists.
+        // Do not fail if the claim is rejected, because the volume already holds data. The service's next pod will wait
+        // until the claim exists.
         await ensureClaim(client, volume, record).catch((error: unknown) => {
           const message = `${containerPath} is kept in the PersistentVolume ${volume.metadata.name}, but its claim cannot be created: ${describeError(error)}`;
           this.#events.report(pod, "Warning", "ImageVolumeUnclaimed", message);
@@ -209,8 +215,8 @@ export class ImageVolumes {
     const mounted = new Set(config.mounts.map(({ containerPath }) => cleanPath(containerPath)));
     const paths = [...new Set(declared.map(cleanPath))].filter((path) => !mounted.has(path));
     if (paths.length === 0) return [];
-    // On a restart, reuse the previous container's volumes without calling the API, so that restarts work without
-    // quorum.
+    // On a restart, reuse the previous container's volumes without calling the API, so that restarts work even if the
+    // cluster has lost quorum.
     const previous = (await docker.newestContainer(config.pod.uid, config.name))?.volumes ?? [];
     const inherited = previous.filter(({ containerPath }) => paths.includes(containerPath));
     if (inherited.length === paths.length) return inherited;

@@ -30,11 +30,14 @@ export interface RecordedVolume extends ImageVolume {
   readonly lastPod: string | undefined;
   /** When a pod last used the volume, or 0 if unknown. */
   readonly lastUsedMs: number;
-  /** False once the claim was deleted: the volume is not mounted again. */
+  /** False once the volume's claim has been deleted. Such a volume is never mounted again. */
   readonly isLive: boolean;
 }
 
-/** The nominal size of each volume. Docker volumes have no size limit, so it is small to save the namespace's quota. */
+/**
+ * The nominal size of each volume. Docker does not enforce a size, so the value is kept small to use little of the
+ * namespace's quota.
+ */
 const nominalSize = { storage: "1Mi" };
 const mergePatch = "application/merge-patch+json";
 
@@ -63,9 +66,9 @@ export async function recordsOf(client: Client, service: ComposeService, node: s
 }
 
 /**
- * Returns the service's slots, on any node, that must not be mounted now, with the reason for each. Both cases come
- * from restoring a backup: a volume is on hold while its data is replaced, or a claim has no volume because the backup
- * had no data for it.
+ * Returns the service's slots, on any node, that must not be mounted now, with the reason for each. Restoring a backup
+ * can make a slot unavailable in two ways: a volume is on hold while its data is replaced, or a claim has no volume
+ * because the backup had no data for it.
  */
 export async function unavailableSlots(client: Client, service: ComposeService): Promise<Map<string, string>> {
   const labelSelector = `${imageVolumeKey},${composeProjectLabel}=${service.project}`;

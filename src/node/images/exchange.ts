@@ -117,7 +117,7 @@ export class ImageExchange {
     const { runtime, origins, clock } = this.#options;
     const before = await runtime.listImages();
     const { isPublic, digest } = offer;
-    // Record the origin first, so that a crash during the load does not leave the image looking locally built.
+    // Record the origin first. Otherwise, after a crash during the load, the image would appear to be locally built.
     if (isPublic) await origins.record(name, offer, { isPublic, digest, isAdded: false });
     const stop = new AbortController();
     const abort = () => stop.abort();

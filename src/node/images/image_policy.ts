@@ -24,13 +24,13 @@ export interface Pull {
 export type PolicyImage = Pick<ObservedImage, "id" | "content" | "tags" | "digests" | "sources">;
 
 export interface ImagePolicy {
-  /** The image can be pulled again under this name, so backups omit it. */
+  /** True if the image can be pulled again under this name, so backups omit it. */
   readonly isPullable: boolean;
-  /** The image can be pulled again under each of its tags, so it may be removed. */
+  /** True if the image can be pulled again under each of its tags, so it may be removed. */
   readonly isRemovable: boolean;
-  /** `imagePullPolicy: Always` pulls this name from the registry. */
+  /** True if `imagePullPolicy: Always` pulls this name from the registry. */
   readonly followsRegistry: boolean;
-  /** Other nodes may get the image, because no credentials were used for it. */
+  /** True if other nodes may fetch the image, because no credentials were used to obtain it. */
   readonly isShareable: boolean;
   /** True if the image was pulled under this name without credentials. */
   readonly isPublic: boolean;
@@ -64,7 +64,8 @@ export function imagePolicy(pulls: readonly Pull[], image: PolicyImage, name: st
   };
   const pull = pullOf(name);
   const { sources, tags } = image;
-  // Docker records repositories but not tags, so `sources` proves nothing about a tag.
+  // Docker records the repository that an image came from but not the tag, so `sources` cannot show that a particular
+  // tag was pulled.
   const isFromRepository = sources?.some((source) => isSourceOf(source, name)) === true;
   const isInRegistry = imagePulls.length > 0 || (sources ?? []).length > 0;
   return {

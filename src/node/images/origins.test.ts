@@ -47,7 +47,8 @@ test("a recorded pull applies only to the same name and content", async () => {
   expect(await policyFlags(origins, image(["shop:1"], { id: "sha256:other-store", content: "c" }))).toBe(all);
   expect(await policyFlags(origins, image(["good:1", "shop:1"]))).toBe("isShareable");
   expect(await policyFlags(origins, image(["shop:1"], { id: "sha256:built", sources: [] }))).toBe("isShareable");
-  // The registry's tag has moved, and a user has put the name back on the earlier image.
+  // Simulate that the tag has moved to a new image in the registry, and that a user has then tagged the earlier image
+  // with the same name.
   await origins.record("shop:1", { id: "sha256:2" }, pull(true));
   expect(await policyFlags(origins, image(["shop:1"]))).toBe("isShareable");
   expect(await policyFlags(origins, image([]))).toBe("isRemovable isShareable");

@@ -33,7 +33,7 @@ interface State {
 export interface NewPull {
   readonly isPublic: boolean;
   readonly digest: string | undefined;
-  /** The node did not have the image before. */
+  /** True if the node did not have the image before this pull. */
   readonly isAdded: boolean;
 }
 
@@ -70,7 +70,10 @@ export class ImageOrigins {
     return sources === undefined ? policy : this.policy({ ...image, sources }, name);
   }
 
-  /** The ID of the image with this registry digest. Docker has no digest for an image that came from another node. */
+  /**
+   * Returns the ID of the image with this registry digest. Docker cannot look this up for an image that came from
+   * another node, because it has no digest for such an image.
+   */
   async idOf(digest: string): Promise<string | undefined> {
     return (await this.#load()).pulls.findLast((pull) => pull.digest === digest)?.id;
   }

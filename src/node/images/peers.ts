@@ -8,7 +8,10 @@ export interface ImagePeers {
 
 export interface ImageOffer {
   readonly id: string;
-  /** Identifies the image across image stores. Earlier releases send neither this nor `digest`. */
+  /**
+   * The image's content digest, which is the same in every image store. Earlier releases send neither `content` nor
+   * `digest`.
+   */
   readonly content?: string | undefined;
   /** True if the image was pulled under this name without credentials. */
   readonly isPublic: boolean;

@@ -1,4 +1,7 @@
-/** Ensures that a container's image is present, or reports why it is not: pull policies, back-off and events. */
+/**
+ * Ensures that a container's image is present, or reports why it is not. Handles pull policies, back-off after failed
+ * pulls, and the related events.
+ */
 import type { Clock } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { BackOff } from "../container/back_off.ts";
@@ -90,7 +93,10 @@ export class ImagePuller {
     return fetched ?? this.#pull(key, image, present, event, signal, credentials);
   }
 
-  /** REPOSITORY@DIGEST of an image that `ensure` returned for this name, if it came from a registry. */
+  /**
+   * Returns REPOSITORY@DIGEST for an image that `ensure` returned for this name, or undefined if the image did not come
+   * from a registry.
+   */
   async digestOf(name: string, image: ObservedImage): Promise<string | undefined> {
     return (await this.#origins.policy(image, name)).digest;
   }
@@ -150,8 +156,8 @@ export class ImagePuller {
       const isNew = (digest: string) => present?.id !== pulled.id || !digestsIn(image, present).includes(digest);
       const digest = image.includes("@") ? normalizedName(image) : digests.find(isNew);
       const isAdded = !before.some(({ id }) => id === pulled.id);
-      // Ignore a failed write, so that a full disk does not fail the pull. An unrecorded image is simply never
-      // garbage-collected.
+      // Ignore a failure to record the pull, so that a full disk does not fail the pull. An unrecorded image is simply
+      // never garbage-collected.
       await this.#origins.record(image, pulled, { isPublic: logins.length === 0, digest, isAdded }).catch(() => {});
       return this.#reportPulled(key, `"${image}"`, pulled, startedMs, event);
     } catch (error) {

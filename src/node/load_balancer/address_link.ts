@@ -8,7 +8,10 @@ export interface AddressLink {
    * an earlier run of the process are adopted or released.
    */
   hold(addresses: readonly HeldAddress[]): Promise<void>;
-  /** Sends gratuitous ARP again, because a neighbour that missed it would still send to the previous holder. */
+  /**
+   * Sends gratuitous ARP again, because a neighbour that missed the first announcement would still send traffic to the
+   * IP's previous holder.
+   */
   announce(address: string): void;
   /**
    * Returns the ARP traffic seen since the last call, then sends an ARP probe for each IP in `probe`. If `neighbours`

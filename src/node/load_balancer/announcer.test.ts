@@ -121,7 +121,7 @@ test("with two servers, the standby takes over without a quorum", () =>
     connected.clear();
     unplugged.add("a");
     await waitForHolders("b", 2500);
-    // When node a returns, quorum is restored and the Lease, which names a as the holder, applies again.
+    // When node a returns, quorum is restored. The Lease still names node a as the holder, so it takes the IP back.
     unplugged.delete("a");
     connected.add("a").add("b");
     await waitForHolders("a", 1500);

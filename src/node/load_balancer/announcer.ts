@@ -33,8 +33,8 @@ export interface AddressAnnouncerOptions {
 /** The interval between ARP probes. */
 const tickMs = 200;
 /**
- * How long an IP must go without an ARP reply before this node takes it, by role. The delays differ because two nodes
- * that took an IP at the same moment would both release it again.
+ * How long an IP must go without an ARP reply before this node takes it, by role. The delays differ so that the holder
+ * and the standby do not take an IP at the same moment, which would make both release it again.
  */
 const silentMs = { holder: 600, standby: 800 };
 /** The interval between quorum checks. Each costs a round of messages between the servers. */
@@ -42,13 +42,13 @@ const quorumCheckIntervalMs = 800;
 /** After this long without a quorum, the neighbours are probed to check this host's own connectivity. */
 const probeNeighboursAfterMs = 1200;
 /**
- * The node counts as cut off from the cluster after this long without a quorum, and from the network after this long
- * without any ARP reply.
+ * The node counts as cut off from the cluster after `cluster` ms without a quorum, and as cut off from the network
+ * after `network` ms without any ARP reply.
  */
 const cutOffMs = { cluster: 1600, network: 1000 };
 /** A quorum check that hangs is repeated after this long. */
 const retryMs = 1000;
-/** The ticks after taking an IP at which gratuitous ARP is repeated, in case a neighbour missed it. */
+/** Gratuitous ARP is repeated this many ticks after taking an IP, in case a neighbour missed it. */
 const announceAgainAt: ReadonlySet<number> = new Set([1, 5, 25]);
 
 export interface AnnouncerState {
@@ -63,9 +63,9 @@ export interface AnnouncerState {
 }
 
 /**
- * Decides whether this node should hold an IP that has a standby. The holder always does while it can reach a quorum.
- * In all other cases ARP decides: a node that is still on the network takes the IP if no other host replies for it, and
- * releases the IP if another host does.
+ * Decides whether this node should hold an IP that has a standby. The holder always holds the IP while it can reach a
+ * quorum. In all other cases the decision is based on ARP: a node that is still on the network takes the IP if no other
+ * host replies for it, and releases the IP if another host does.
  */
 export function mayHold(state: AnnouncerState): boolean {
   const { role, isHolding, isConnected, isOnNetwork } = state;
@@ -133,8 +133,8 @@ class AddressWatch {
   async sync(assigned: readonly AddressLease[]): Promise<void> {
     const { clock, nodeName, link } = this.#options;
     const shared = assigned.filter(({ standby }) => standby !== undefined);
-    // Quorum checks start only with the first IP that has a standby. Count the arrival of its Lease as proof of a
-    // quorum.
+    // Quorum checks start only when the first IP with a standby is assigned, so none has succeeded yet. Treat the
+    // arrival of that IP's Lease as proof of a quorum.
     if (shared.length > 0 && !this.#hasSharedAddress) this.#lastQuorumMs = clock.monotonicMs();
     this.#hasSharedAddress = shared.length > 0;
     if (this.#hasSharedAddress) this.#checkQuorum();
@@ -171,7 +171,7 @@ class AddressWatch {
     if (observed.addresses.size > 0) this.#lastArpReplyMs = nowMs;
     for (const address of sharedAddresses) {
       const hasReply = observed.addresses.has(address);
-      // Reset the timer for an IP that could not be probed too, because a missing reply then proves nothing.
+      // Also reset the timer if the IP could not be probed, because a missing reply then proves nothing.
       if (hasReply || !observed.probed.has(address) || !this.#lastReplyMs.has(address))
         this.#lastReplyMs.set(address, nowMs);
       // Another host still responds for an IP that this node holds, so restart the gratuitous ARP.
@@ -181,8 +181,8 @@ class AddressWatch {
   }
 
   /**
-   * Starts a quorum check if one is due. A hanging check is repeated at most once a second, because a new one may
-   * succeed.
+   * Starts a quorum check if one is due. If the previous check is hanging, a new one is started at most once a second,
+   * because the new one may succeed.
    */
   #checkQuorum(): void {
     const { clock, checkQuorum } = this.#options;

@@ -47,7 +47,10 @@ export interface LocalPathOptions {
 type Claim = Observed<PersistentVolumeClaim>;
 type Volume = Observed<PersistentVolume>;
 
-/** The queue key for reporting free space. No claim or volume has an empty name. */
+/**
+ * The queue key that triggers a report of free space. It cannot collide with other keys, because no claim or volume has
+ * an empty name.
+ */
 const capacityKey = "";
 const capacityIntervalMs = 3_600_000;
 /**
@@ -201,8 +204,8 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
     const location = localPathLocation(volume);
     if (location === undefined) return undefined;
     if (volume.spec.persistentVolumeReclaimPolicy === "Delete") {
-      // The preconditions fail if the volume has just changed, for example its reclaim policy. The finalizer holds the
-      // object until the directory is gone.
+      // The preconditions make the deletion fail if the volume has just changed, for example to another reclaim policy.
+      // The finalizer keeps the PersistentVolume until its directory is gone.
       if (volume.metadata.deletionTimestamp === undefined)
         await client.delete(persistentVolumeKind, { name }, { preconditions: { uid, resourceVersion } });
       try {

@@ -5,9 +5,7 @@ import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { csiStorageCapacityKind } from "../../kinds/storage/csi_storage_capacity.ts";
 
 const namespace = "kube-system";
-/**
- * The relative change in free space that must be exceeded before a new value is published, to avoid constant writes.
- */
+/** A new value is published only if the free space has changed by more than this fraction, to avoid constant writes. */
 const minRelativeChange = 0.1;
 const mebibyte = 2 ** 20;
 

@@ -109,8 +109,8 @@ export class Cgroups {
     let path = this.#paths.get(id) ?? this.#findByLayout(id);
     if (path === undefined && this.#monotonicMs() - this.#walkedAt >= rescanMs) {
       this.#walkedAt = this.#monotonicMs();
-      // Reset the layouts before the scan. Each pod cgroup adds one, and those of deleted pods would otherwise
-      // accumulate.
+      // Reset the layouts before the scan. Each pod cgroup adds a layout, so the layouts of deleted pods would
+      // otherwise accumulate.
       this.#layouts = [...defaultLayouts];
       this.#walk("", 0);
       path = this.#findByLayout(id);

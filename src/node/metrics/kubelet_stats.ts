@@ -69,7 +69,7 @@ export class KubeletStats {
     };
   }
 
-  /** Clears the cached data root, because Docker may have restarted with another one. */
+  /** Clears the cached data root, because Docker may have restarted with a different data root. */
   forgetDockerRoot(): void {
     this.#dockerRoot = undefined;
   }

@@ -18,7 +18,7 @@ export class MinuteSamples {
   #cpu = new Uint16Array(16);
   #kibibytes = new Uint32Array(16);
 
-  /** `minute` is the minute of the first sample. */
+  /** `minute` is the index of the minute in which the first sample is taken. */
   constructor(minute: number) {
     this.#end = minute;
     this.#cpu.fill(absent);

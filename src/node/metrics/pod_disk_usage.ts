@@ -43,7 +43,7 @@ interface Measurement {
   readonly part: Part;
   readonly name: string;
   /**
-   * True for a running container, whose directories must exist. Those of an exited container may have just been
+   * True for a running container, whose directories must exist. An exited container's directories may have just been
    * removed.
    */
   readonly mustExist: boolean;
@@ -54,7 +54,10 @@ const partNames = { layers: "the writable layer of container", logs: "the log of
 
 export class PodDisks {
   readonly #options: PodDisksOptions;
-  /** By container ID: the layer's directory, or the final size of an exited container's layer. */
+  /**
+   * Caches each container's writable layer by container ID: either the layer's directory, or the layer's final size if
+   * the container has exited.
+   */
   readonly #layers = new Map<string, WritableLayer>();
   #last: { readonly atMs: number; readonly found: Promise<ReadonlyMap<string, PodDisk>> } | undefined;
 

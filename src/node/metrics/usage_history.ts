@@ -48,8 +48,8 @@ export class UsageHistory {
   }
 
   /**
-   * A time series of the last `count` minutes in `steps` steps of whole minutes, for the node and the pods of one
-   * namespace.
+   * Returns a time series for the node and for the pods of one namespace. It covers the last `count` minutes, divided
+   * into `steps` intervals of whole minutes.
    */
   timeSeries(minute: number, count: number, steps: number, namespace: string | undefined): UsageTimeSeries {
     const parts = Math.max(1, Math.min(steps, count, maxMinutes));
@@ -101,7 +101,7 @@ export class UsageHistory {
   }
 }
 
-/** Splits the `count` minutes up to `to` into `steps` steps, and averages each step. */
+/** Splits the `count` minutes that end at minute `to` into `steps` intervals, and averages each interval. */
 function seriesOf(series: readonly MinuteSamples[], to: number, count: number, steps: number): UsageSeries {
   const size = count / steps;
   const parts = Array.from({ length: steps }, (_, step) =>

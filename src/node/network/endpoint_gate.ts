@@ -13,5 +13,5 @@ export interface EndpointGate {
   problem?(): string | undefined;
 }
 
-/** For a node without a proxy, where no Service traffic has to be drained. */
+/** A no-op gate for a node without a proxy, where no Service traffic has to be drained. */
 export const noEndpointGate: EndpointGate = { withdrawn: () => Promise.resolve() };

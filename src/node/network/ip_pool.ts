@@ -30,8 +30,9 @@ export function gatewayOf(podCidr: string): string {
 }
 
 /**
- * The next free IP after `last`, wrapping around. Both have a prefix length ("10.42.0.7/24"), as in a sandbox's label.
- * Undefined if all are taken. The network, gateway and broadcast addresses are never returned.
+ * Returns the next free IP after `last`, wrapping around, or undefined if all are taken. `last` and the result include
+ * a prefix length ("10.42.0.7/24"), as in a sandbox's label. The network, gateway and broadcast addresses are never
+ * returned.
  */
 export function nextAddress(podCidr: string, taken: ReadonlySet<string>, last: string | undefined): string | undefined {
   const { first, size, prefix } = parseNetwork(podCidr);

@@ -29,8 +29,9 @@ export const firewallComment = "wherry pods";
 const iptablesTables = new Set(["filter", "mangle", "security", "raw", "nat"]);
 
 /**
- * Finds the chains that pod traffic and IPv6 clients traverse, in the output of `nft list chains`. It excludes Wherry's
- * chains, iptables' chains (which are changed with iptables), and the chain that firewalld creates during a reload.
+ * Parses the output of `nft list chains`, and returns the chains that traffic from pods and IPv6 clients traverses.
+ * Excludes Wherry's chains, iptables' chains (which must be changed with iptables), and the chain that firewalld
+ * creates during a reload.
  */
 export function firewallChains(listed: string): FirewallChain[] {
   const found: FirewallChain[] = [];
@@ -54,6 +55,7 @@ export function firewallChains(listed: string): FirewallChain[] {
  * them (see proxy/dataplane/nftables/chains.ts).
  */
 const proxied = `ct mark & 0x${(0x8000 | Number(outsiderMark)).toString(16)} == 0x8000`;
+/** Matches connections without the "outsider" mark, which identifies clients outside the cluster. */
 const notOutsider = `ct mark & ${outsiderMark} == 0x0`;
 
 function wantedMatches({ family, hook }: FirewallChain, foreignRules: string, names: FirewallNames): string[] {

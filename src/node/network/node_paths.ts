@@ -51,8 +51,8 @@ export function nodePathOf(route: NodeRoute, { isOnLink, mtu, linkMtu }: Underla
 const tunnelAddress = ({ podCidr }: NodeRoute) => podCidr.replace(/\/.*/, "");
 
 /**
- * The arguments for `ip route replace`. On a tunnel, the node's own connections use the bridge's IP as their source, so
- * that replies take the tunnel too.
+ * Builds the arguments for `ip route replace`. On a tunnel, the node's own connections use the bridge's IP as their
+ * source, so that replies also go through the tunnel.
  */
 export function routeText(nodePath: NodePath, ownPodCidr: string): string {
   const { kind, podCidr, via, mtu, linkMtu } = nodePath;

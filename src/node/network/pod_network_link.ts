@@ -1,8 +1,9 @@
 import type { PodNetworkMode } from "./pod_network_mode.ts";
 
 /**
- * The pod network: Wherry's own bridge, veth pairs and routes, never Docker's networks. The real implementation is in
- * real/pod_network.ts, and the simulated one is in sim/. The kubelet allocates the IPs (ip_pool.ts).
+ * Manages the pod network, which consists of Wherry's own bridge, veth pairs and routes. Docker's networks are never
+ * used. The real implementation is in real/pod_network.ts, and the simulated one is in sim/. The kubelet allocates the
+ * IPs (ip_pool.ts).
  */
 export interface PodNetwork {
   /**
@@ -43,7 +44,7 @@ export interface NodeNetworkConfig {
 
 /** This node's end of the routes and tunnels. */
 export interface LocalEndpoint {
-  /** The node may be behind NAT, so it sends WireGuard keepalives. */
+  /** True if the node may be behind NAT, in which case it sends WireGuard keepalives. */
   readonly mayRoam?: boolean;
   readonly nodeIp: string;
   readonly podCidr: string;
@@ -59,7 +60,7 @@ export interface NodeRoute {
   readonly mode: PodNetworkMode;
   /** The node's WireGuard key, if it has published one. */
   readonly publicKey?: string;
-  /** The node may be behind NAT: its WireGuard packets may come from another address than `via`. */
+  /** True if the node may be behind NAT, so its WireGuard packets may come from an address other than `via`. */
   readonly mayRoam?: boolean;
 }
 

@@ -13,12 +13,12 @@ const nodePorts = "30000-32767";
  * Builds the NAT rules, which masquerade traffic that leaves the cluster.
  *
  * `neighbours` are the nodes that are reached without a tunnel. Connections to their node ports are not masqueraded,
- * because a pod behind `externalTrafficPolicy: Local` must see the source IP. Connections to their other ports are,
- * because a host's firewall may allow only node IPs.
+ * because a pod behind `externalTrafficPolicy: Local` must see the source IP. Connections to their other ports are
+ * masqueraded, because a host's firewall may allow only node IPs.
  *
  * Neighbours identify this node by `nodeIp`, but the kernel would use the link's primary address as the source. Traffic
- * that this node sends or masquerades (mark 0x4000) to their pods is therefore SNATed to `nodeIp`, just before the
- * proxy's table would translate it.
+ * to their pods is therefore SNATed to `nodeIp` if this node sends it or has marked it for masquerading (0x4000). That
+ * rule runs just before the proxy's table would masquerade the traffic.
  */
 export function addressRules(
   { podCidr, clusterCidr }: NodeNetworkConfig,

@@ -6,8 +6,8 @@ import type { NetworkRepairResult } from "./pod_network_link.ts";
 export interface PolicyGate {
   /**
    * Waits until the pod's NetworkPolicies are enforced for `address` (such as "10.42.0.7"). The pod must not be
-   * attached to the network before that. After the initial list of policies has loaded, it returns immediately if there
-   * are none. Never throws.
+   * attached to the network before then. If the initial list of policies has loaded and there are no policies, returns
+   * immediately. Never throws.
    */
   guarded(pod: Observed<Pod>, address: string): Promise<void>;
   /** Called when the pod no longer has an IP. */

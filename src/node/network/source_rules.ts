@@ -22,7 +22,7 @@ export interface Sources {
   readonly dockerBridges: readonly string[];
   /**
    * True if the host's firewall accepts every DNATed connection, as firewalld does. External traffic to Service IPs
-   * would then bypass it.
+   * would then bypass the firewall.
    */
   readonly acceptsAllDnat: boolean;
 }
@@ -41,7 +41,10 @@ export function acceptsAllDnat(rules: string): boolean {
     );
 }
 
-/** A script that replaces the table, and a digest that appears in the table's listing. */
+/**
+ * Returns an nft script that replaces the table, and a digest of `sources`. The digest appears in the table's listing,
+ * so that callers can tell whether the table is up to date.
+ */
 export function sourceRules(sources: Sources): { readonly script: string; readonly digest: string } {
   const { clusterCidr, serviceCidr, nodes, dockerBridges } = sources;
   const digest = createHash("sha256").update(JSON.stringify(sources)).digest("hex").slice(0, 16);

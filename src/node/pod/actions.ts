@@ -14,7 +14,7 @@ export interface PodObservation {
   readonly containers: readonly ObservedContainer[];
 }
 
-/** The probe results of a running container. A probe that the container does not have counts as passing. */
+/** The probe results of a running container. If the container does not define a probe, that probe counts as passing. */
 export interface ProbeState {
   readonly started: boolean;
   readonly ready: boolean;
@@ -153,7 +153,7 @@ export function planPod(input: PlanInput): PodPlan {
       return { container, attempt: latest.attempt, init };
     }
     const attempt = latest.attempt + 1;
-    // A new sandbox runs all init containers again, and the containers of the old sandbox are stopped.
+    // In a new sandbox, all init containers run again. Their instances in the old sandbox are stopped.
     if (!isInSandbox && init) return { container, attempt, init };
     if (latest.state !== "exited")
       return shouldRestart(pod, container, init, asKilled(latest)) ? { container, attempt, init } : undefined;
@@ -202,8 +202,8 @@ export function planPod(input: PlanInput): PodPlan {
     for (const container of [...initContainers, ...main]) {
       const { name } = container;
       const [latest, ...older] = instancesOf(observed, name);
-      // Kill older instances that are still running, because two instances would conflict. This happens if one was
-      // started manually or wrongly presumed gone.
+      // Kill older instances that are still running, because two instances would conflict. This happens if an instance
+      // was started manually, or was wrongly assumed to be gone.
       for (const { id, state, sandboxId } of older)
         if (state === "running" && sandboxId === sandbox?.id)
           kill.push({
@@ -317,8 +317,8 @@ function initStateOf(
 }
 
 /**
- * Returns true if all init containers have completed in this sandbox and all sidecars have started. That is assumed if
- * a main container already exists in the sandbox.
+ * Returns true if all init containers have completed in this sandbox and all sidecars have started. If a main container
+ * already exists in the sandbox, initialisation is assumed to be complete.
  */
 export function isInitialised(
   pod: Observed<Pod>,

@@ -26,7 +26,10 @@ export interface AdmissionOptions {
   readonly allocations: ResourceAllocations;
   /** The node's current pressure conditions. */
   pressures(): readonly PressureCondition[];
-  /** The resources of device plugins, which are checked when their devices are assigned. */
+  /**
+   * The names of the resources that device plugins provide. Admission skips them, because they are checked when the
+   * devices are assigned.
+   */
   pluginResources(): readonly string[];
   /** True while the host is shutting down. */
   isShuttingDown(): boolean;

@@ -1,4 +1,7 @@
-/** One pod's directory on this node: its volumes, its hosts and resolv.conf files, and each container's mounts. */
+/**
+ * Manages one pod's directory on this node: its volumes, its hosts and resolv.conf files, and each container's mounts.
+ * A "hold" blocks pods from using a volume or host path while its data is being replaced, for example by a restore.
+ */
 
 import { composeSettingsOf } from "../../additions/wherry_api/deploy/compose_settings.ts";
 import { sleep } from "../../env/clock.ts";
@@ -43,7 +46,10 @@ const encoder = new TextEncoder();
 const holdCheckMs = 1000;
 /** The maximum staleness of volumes with content from the API, as in the Kubernetes kubelet. */
 const refreshMs = 60_000;
-/** Refreshes are aligned to this interval, so that pods that are due at about the same time wake the process once. */
+/**
+ * Refreshes are aligned to this interval, so that the process wakes only once for all pods that are due at about the
+ * same time.
+ */
 const refreshAlignmentMs = 10_000;
 
 /** All inputs that determine these volumes' contents. If they are unchanged, the files need no update. */
@@ -129,7 +135,8 @@ export class PodDirectory {
       files.writeFile(`${root}/etc-hosts`, encoder.encode(hosts), 0o644),
       files.writeFile(`${root}/resolv.conf`, encoder.encode(resolver.text), 0o644),
       ...mountedVolumes(pod).map(async (volume) => {
-        // Each container sets up its image volumes, because a failed pull is reported in its status.
+        // Skip image volumes. Each container sets up its own, because a failed pull must be reported in that
+        // container's status.
         if (volume.image !== undefined) return;
         const mounted = storage.handles(volume)
           ? await storage.setUp(pod, volume, root, this.#podContext.starting)
@@ -160,8 +167,8 @@ export class PodDirectory {
 
   /**
    * Throws VolumeError if one of the pod's volumes is on hold, for example while a backup is restored into it. Used if
-   * a container starts some time after the volumes were prepared. Gives up after a second if the API is slow, which is
-   * safe because the hold's owner stops the pod before it touches the data.
+   * a container starts some time after the volumes were prepared. If the API is slow, the check is skipped after a
+   * second. That is safe because whoever placed the hold stops the pod before touching the data.
    */
   async checkHolds(pod: Observed<Pod>): Promise<void> {
     const { context, root } = this.#podContext;
@@ -218,13 +225,14 @@ export class PodDirectory {
       volumeMounts(pod, container, volumeStorage, env, supportsRecursiveReadOnly).map(
         async ({ subPath, ...wanted }, index): Promise<Mount> => {
           const { propagation, ...withoutPropagation } = wanted;
-          // Docker rejects rslave if the source mount is private, as the root is on a host without systemd.
+          // Drop rslave if the source mount is private, because Docker would reject it. On a host without systemd, the
+          // root mount is private.
           const mount =
             propagation === "rslave" && !(await files.canFollowMounts(wanted.hostPath)) ? withoutPropagation : wanted;
           if (subPath === undefined) return mount;
           const name = container.volumeMounts?.[index]?.name;
           const target = `${root}/volume-subpaths/${name}/${container.name}/${index}`;
-          // Other pods share the image's files, so nothing may be created in them.
+          // An image volume's files are shared with other pods, so a missing subPath must not be created there.
           const isImage = pod.spec.volumes?.some((volume) => volume.name === name && volume.image !== undefined);
           if (isImage && (await files.kindOf(`${mount.hostPath}/${subPath}`)) === undefined)
             throw new ConfigError(`subPath "${subPath}" does not exist in the image of the volume "${name}"`);

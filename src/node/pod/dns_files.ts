@@ -27,7 +27,8 @@ function parseResolvConf(text: string): Resolver {
       .trim()
       .split(/\s+/);
     if (keyword === "nameserver" && rest[0]) resolver.nameservers.push(rest[0]);
-    // systemd-resolved writes "search ." for an empty list. The kubelet drops it, and musl 1.2.3 fails on it.
+    // systemd-resolved writes "search ." for an empty list. Drop the "." as the Kubernetes kubelet does, because musl
+    // 1.2.3 fails on it.
     if (keyword === "search" || keyword === "domain")
       resolver.searches = rest.map((domain) => domain.replace(/\.$/, "")).filter((domain) => domain !== "");
     if (keyword === "options") resolver.options.push(...rest);
@@ -65,7 +66,8 @@ export function resolvConf(pod: Observed<Pod>, settings: DnsSettings, nodeResolv
       options: ["ndots:5"],
     };
   } else if (!hostNetwork) {
-    // A pod cannot reach a nameserver on the host's loopback address. Use the cluster DNS, which forwards to it.
+    // A pod cannot reach a nameserver on the host's loopback address. Use the cluster DNS instead, which forwards to
+    // that nameserver.
     const reachable = (server: string) => (/^(127\.|::1$)/.test(server) ? (settings.clusterDns ?? server) : server);
     resolver = { ...node, nameservers: node.nameservers.map(reachable) };
   }

@@ -7,13 +7,13 @@ import type { PodObservation } from "./actions.ts";
 
 /**
  * Marks exited containers that must not be restarted. An exit is final only if it is observed while the container's
- * sandbox is running, because a server process also exits with 0 when Docker or the host shuts down, and must be
- * restarted after that.
+ * sandbox is running. The exit code alone is not enough: a server process also exits with 0 when Docker or the host
+ * shuts down, and must then be restarted.
  */
 export class FinalExits {
   /**
-   * The IDs of the containers whose exit is final. They are remembered because the sandbox is stopped after the last
-   * exit.
+   * The IDs of the containers whose exit is final. They must be remembered, because the sandbox is stopped after the
+   * last container exits, and the exits would then no longer look final.
    */
   readonly #ids = new Set<string>();
 

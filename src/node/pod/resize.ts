@@ -2,8 +2,9 @@
  * The logic for in-place resize of CPU and memory (KEP-1287): whether a resize fits on the node, and whether it needs a
  * restart. Pure.
  *
- * The spec is compared with the values last requested from Docker, not with those that Docker applied. Docker drops a
- * memory limit that the kernel cannot enforce, so the container would otherwise appear to need the same resize forever.
+ * The spec is compared with the values last requested from Docker, not with the values that Docker actually applied.
+ * Docker drops a memory limit that the kernel cannot enforce, so comparing with the applied values would retry the same
+ * resize forever.
  */
 
 import { ResourceRequirements } from "../../kinds/core/pod/container.ts";
@@ -43,6 +44,7 @@ export function resizeNeedsRestart({ resources, resizePolicy = [] }: AnyContaine
   );
 }
 
+/** The resources that the node allocates to a pod, which differ from its spec while a resize is pending. */
 export interface Grant {
   /** The pod with the resources that its containers are allocated. */
   readonly pod: Observed<Pod>;

@@ -46,7 +46,7 @@ test("an exit is seen promptly, even if Docker's event arrives before its list i
     observed.run(signal);
     await clock.advance(500);
     expect(observedState).toBe("running");
-    // This is long before the next poll.
+    // Advance by much less than the poll interval, so that only the event can have triggered the refresh.
     await clock.advance(1500);
     expect(observedState).toBe("exited");
   });

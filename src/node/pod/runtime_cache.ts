@@ -32,8 +32,8 @@ type Scope = Set<string> | "all";
 const emptyObservation: PodObservation = { sandboxes: [], containers: [] };
 const pollMs = 30_000;
 /**
- * The interval between full lists while nothing changes. The polls in between only ping the runtime, because listing a
- * full node transfers half a megabyte.
+ * The interval between full lists while nothing changes. The polls in between only ping the runtime, because listing
+ * the containers of a fully loaded node transfers half a megabyte.
  */
 const idleListIntervalMs = 120_000;
 const retryMs = 1000;
@@ -49,10 +49,13 @@ export class RuntimeCache {
   #listing: Promise<void> | undefined;
   #next: Promise<void> | undefined;
   #nextScope: Scope = new Set();
-  /** The timers of delayed refreshes, by pod UID. A timer is cancelled when a list of its pod begins. */
+  /**
+   * The timers of delayed refreshes, by pod UID. A pod's timer is cancelled when a list call that covers the pod
+   * begins.
+   */
   readonly #deferred = new Map<string, Timer>();
   #reachable: boolean | undefined;
-  /** The time of the last list, if it found no change. */
+  /** The time of the last list call if that call found no change, and otherwise undefined. */
   #unchangedMs: number | undefined;
 
   constructor(options: RuntimeCacheOptions) {

@@ -9,7 +9,8 @@ import { runningSandbox } from "./actions.ts";
 import type { PodContext } from "./worker_context.ts";
 
 /**
- * The sandbox label that stores the runtime handler, so that a pod keeps it if its RuntimeClass is deleted or replaced.
+ * The sandbox label that stores the runtime handler, so that a pod keeps its handler even if its RuntimeClass is
+ * deleted or replaced.
  */
 export const handlerLabel = "io.wherry.runtime-handler";
 
@@ -32,8 +33,8 @@ export async function runtimeHandlerOf(podContext: PodContext, pod: Observed<Pod
 
 /**
  * Checks whether the pod's IP is still in the pod's network namespace. A runtime with its own network stack, such as
- * gVisor, removes it from there. Returns "present" if it is still there, "held" if a running container has taken it,
- * and "lost" if that container has exited.
+ * gVisor, removes the IP from the namespace. Returns "present" if the IP is still there, "held" if a running container
+ * has taken it, and "lost" if that container has exited.
  */
 export async function addressState(
   podContext: PodContext,

@@ -86,8 +86,8 @@ export class PodSandboxes {
       const { containers } = this.#podContext.observation();
       const hasRun = containers.some((one) => one.sandboxId === sandboxId && one.state !== "created");
       if (!hasRun) await Promise.race([policiesEnforced, cancelled]);
-      // Do not reattach while a runtime with its own network stack, such as gVisor, is using the veth, because that
-      // would replace it.
+      // Do not reattach while a runtime with its own network stack, such as gVisor, is using the veth, because
+      // reattaching would replace the veth.
       const sandbox = this.#podContext.observation().sandboxes.find(({ id }) => id === sandboxId);
       if ((await addressState(this.#podContext, sandbox)) !== "held")
         await context.podNetwork.attach(identity.uid, pid, address);

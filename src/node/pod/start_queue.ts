@@ -1,7 +1,7 @@
 /**
  * Limits how many pods Docker starts concurrently. Each start costs Docker about 100 ms of CPU time. Without a limit,
- * all pods would become ready together at the end. With a queue, the first pods are ready immediately, and the last pod
- * is ready no later than before.
+ * concurrent starts would share the CPU, and no pod would be ready until nearly all were. With a queue, the first pods
+ * are ready immediately, and the last pod is ready no later than without the queue.
  *
  * A step that hangs, for example on an NFS mount, must not block other pods, so it loses its slot after a timeout. The
  * timeout scales with the duration of recent steps. With a fixed timeout, an overloaded host would be given more and
@@ -12,7 +12,7 @@ import type { Clock, Timer } from "../../env/clock.ts";
 const minSlotMs = 10_000;
 /** A step is considered hung when it has taken this many times as long as the slowest recent one. */
 const hungFactor = 4;
-/** The number of steps whose duration is tracked, which is about two pods' worth. */
+/** The number of recent steps whose duration is tracked. Starting two pods takes about this many steps. */
 const recentSteps = 8;
 
 /**

@@ -47,7 +47,7 @@ export interface StatusInput extends Omit<PlanInput, "backOffMs"> {
   readonly failure?: PodFailure;
 }
 
-/** The kubelet's own decision to fail a pod, such as an eviction. */
+/** Describes why the kubelet itself decided to fail a pod, for example to evict it. */
 export interface PodFailure {
   readonly reason: string;
   readonly message: string;
@@ -278,7 +278,8 @@ export function podStatus(input: StatusInput): PodStatus {
       ...(message ? { message } : {}),
     });
   };
-  // The condition is False in a terminal phase. This matches Kubernetes, which stops the sandbox first.
+  // PodReadyToStartContainers is False in a terminal phase. This matches Kubernetes, which stops the sandbox before it
+  // reports that phase.
   const hasTerminated = phase === "Succeeded" || phase === "Failed";
   setCondition("PodReadyToStartContainers", sandbox !== undefined && input.podIp !== undefined && !hasTerminated);
   const uninitialised = inits.filter(({ ready }) => !ready).map(({ name }) => name);

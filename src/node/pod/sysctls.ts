@@ -22,7 +22,8 @@ const safeSysctls: ReadonlySet<string> = new Set([
 
 /**
  * The patterns of all namespaced sysctls. They are allowed for Compose services, because Docker allows them. This is
- * safe because the baseline Pod Security level still rejects them, and below that level a pod may be privileged anyway.
+ * safe: the baseline Pod Security level still rejects them, and in a namespace that does not enforce that level, a pod
+ * may be privileged anyway.
  */
 export const dockerSysctls = ["net.*", "kernel.shm*", "kernel.msg*", "kernel.sem", "fs.mqueue.*"];
 

@@ -39,8 +39,9 @@ import { containerSpec, PodContext, type WorkerContext } from "./worker_context.
 const firstRetryMs = 1000;
 const maxRetryMs = 30_000;
 /**
- * The grace period after a forced deletion, where the pod object disappears while the pod is running. Matches
- * Kubernetes. The object's last known state cannot be used, because it still has the old grace period.
+ * The grace period after a forced deletion, where the pod object disappears while the pod is running. The value matches
+ * Kubernetes. The grace period in the last known pod object cannot be used, because that object predates the forced
+ * deletion.
  */
 const forcedGraceSeconds = 2;
 
@@ -137,7 +138,7 @@ export class PodWorker {
     return this.#podContext.pod;
   }
 
-  /** Requests a sync. After a failed sync, it waits for the back-off. */
+  /** Requests a sync. If the last sync failed, the next one still waits for the back-off. */
   trigger(): void {
     this.#dirty = true;
     if (!this.#isBackingOff) this.#wake();
@@ -163,7 +164,8 @@ export class PodWorker {
   }
 
   /**
-   * Terminates the pod permanently, regardless of its restart policy. The object stays, with the reason in its status.
+   * Terminates the pod permanently, regardless of its restart policy. The pod object stays in the API, with the reason
+   * in its status.
    */
   finish(failure: PodFailure): void {
     this.#failure ??= failure;
@@ -532,7 +534,7 @@ export class PodWorker {
     const { uid } = this.#podContext.identity;
     const pod = this.pod;
     this.#podContext.cancelStart();
-    // Containers that were created since the last successful list must be stopped too.
+    // List again, because containers that were created since the last successful list must be stopped too.
     await this.#relist();
     const address = pod && !pod.spec.hostNetwork ? this.#podContext.podIp(pod) : undefined;
     const graceOf = (currentPod = this.pod) =>

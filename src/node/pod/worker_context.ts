@@ -103,7 +103,8 @@ export class PodContext {
     this.#ticket = context.startQueue.newTicket();
     this.log = context.log.with({ pod: `${identity.namespace}/${identity.name}` });
     this.writer = reporter ?? (pod && new PodStatusWriter(context.client, context.clock, this.log, pod));
-    // After a kubelet restart, a waiting container with a `lastState` is still due to be restarted.
+    // Restore `#replaced` after a kubelet restart. A container that is waiting and has a `lastState` still has to be
+    // restarted.
     for (const { state, lastState } of pod?.status.containerStatuses ?? [])
       if (state?.waiting && lastState?.terminated?.containerID)
         this.#replaced.add(lastState.terminated.containerID.replace("docker://", ""));

@@ -1,6 +1,6 @@
 /**
- * Runs a worker for each pod that is bound to the node and for each static pod, and terminates orphans, which have
- * containers but no pod.
+ * Runs a worker for each pod that is bound to the node and for each static pod. Also terminates orphans, which are pods
+ * that still have containers but no longer exist in the API.
  */
 import type { Informer } from "../../client/informer.ts";
 import { sleep } from "../../env/clock.ts";
@@ -98,7 +98,8 @@ export class PodWorkers {
     if (!(await synced) || signal.aborted) return;
     while (!this.#static.hasSynced && !signal.aborted) await sleep(this.#context.clock, staticPodsPollMs, signal);
     this.#canStartWorkers = true;
-    // Restore all allocations before any worker starts, so that no pod takes resources that another one has.
+    // Restore all resource allocations before any worker starts, so that no pod is given resources that another pod
+    // already has.
     const pods = this.#informer.list().filter((pod) => !isMirrorPod(pod));
     for (const pod of pods) this.#context.allocations.hold(pod.metadata.uid, reportedAllocation(pod));
     // After a reboot all pods start at once, so start them in order of priority.

@@ -117,7 +117,8 @@ test("a container whose start hangs delays only the first list, and is listed as
 
 test("an image's origin is read with the newest API version that Docker supports", async () => {
   const digest = { RepoTags: ["app:latest"], RepoDigests: ["app@sha256:2"], Id: "sha256:2", Size: 1 };
-  // Like Docker, omit the fields that an older API version does not have. Since 1.52, unset fields are omitted too.
+  // Like Docker, omit the fields that an older API version does not have. Since API 1.52, Docker also omits unset
+  // fields.
   const identity = (origin: object) => (request: IncomingMessage) =>
     Number(/^\/v1\.(\d+)\//.exec(request.url ?? "")?.[1]) >= 53 ? { ...digest, Config: {}, ...origin } : digest;
   apiVersion = "1.55";
@@ -128,7 +129,7 @@ test("an image's origin is read with the newest API version that Docker supports
   expect(await sources()).toEqual(["docker.io/library/app"]);
   respond = identity({ Descriptor: { digest: "sha256:2" } });
   expect(await sources()).toEqual([]);
-  // In the classic store the ID is not the manifest's digest, and only pulled images have a digest.
+  // In the classic image store, the image ID differs from the manifest's digest, and only pulled images have a digest.
   respond = identity({ Id: "sha256:1" });
   expect(await sources()).toEqual(["app"]);
   apiVersion = "1.47";

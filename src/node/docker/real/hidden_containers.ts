@@ -3,9 +3,9 @@
  * live-restore if Docker is restarted with a different image store or data root. If the kubelet started a replacement,
  * both containers would write to the pod's volumes.
  *
- * Each container has an empty marker file from before its start until Docker confirms its removal. The markers are in
- * /run, because they are valid only for this boot, must be writable on a full disk, and must not be copied with the
- * data directory.
+ * To detect them, an empty marker file is created before each container starts, and is deleted when Docker confirms the
+ * container's removal. The markers are in /run, because they are valid only for this boot, must be writable on a full
+ * disk, and must not be copied with the data directory.
  */
 import { createHash } from "node:crypto";
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";

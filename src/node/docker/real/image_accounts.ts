@@ -16,8 +16,8 @@ import { Created, type Summary } from "../responses.ts";
 import { unpackExport } from "./unpack.ts";
 
 /**
- * The timeout for reading files. It is as long as for a container start, because on a slow host Docker is also busy
- * with other pods' sandboxes.
+ * The timeout for reading files. It is as long as the timeout for starting a container, because on a slow host Docker
+ * may be busy with other pods' sandboxes.
  */
 const timeoutMs = 180_000;
 const unpackTimeoutMs = 3_600_000;

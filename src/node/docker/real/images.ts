@@ -40,8 +40,8 @@ export class DockerImages {
   }
 
   /**
-   * Returns the repositories that an image was pulled from, by scanning its `docker save` archive. Before API 1.53, the
-   * containerd image store exposes them nowhere else.
+   * Returns the repositories that an image was pulled from, by scanning its `docker save` archive. Before API 1.53,
+   * that archive is the only place where the containerd image store exposes them.
    */
   async sources(imageId: string): Promise<readonly string[] | undefined> {
     if (!this.#connection.exportsOrigins) return undefined;
@@ -129,7 +129,7 @@ export class DockerImages {
       if (problem !== undefined) throw new RuntimeError("Unknown", `Cannot load the image: ${problem}`);
       const failure = unpackFailure(stream);
       if (failure === undefined) continue;
-      // If the tag remained, the image would count as present and never be pulled.
+      // Remove the image's tag. Otherwise the broken image would count as present and would never be pulled.
       await this.remove(failure.image);
       throw new RuntimeError("Unknown", `Cannot load the image: ${failure.message}`);
     }

@@ -1,7 +1,7 @@
 /**
- * Manages pod-level cgroups. A pod gets one if it has pod-level limits, if volume fencing must be able to freeze it, or
- * if the node reserves resources for the system. Docker creates it as the parent of the containers' cgroups, but does
- * not set limits on it.
+ * Manages pod-level cgroups. A pod gets its own cgroup if it has pod-level limits, if volume fencing must be able to
+ * freeze the pod, or if the node reserves resources for the system. Docker creates the pod's cgroup as the parent of
+ * the containers' cgroups, but does not set limits on it.
  */
 import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
@@ -25,8 +25,8 @@ function ownCgroupDir(groups: string): string {
 }
 
 /**
- * Runs systemctl. Wherry's container image has none, so the fallback runs the host's binary in the host's mount
- * namespace.
+ * Runs systemctl. Wherry's container image does not include systemctl, so the fallback runs the host's binary in the
+ * host's mount namespace.
  */
 async function systemctl(...args: string[]): Promise<void> {
   const run = (program: string, all: readonly string[]) => promisify(execFile)(program, all, { timeout: 10_000 });
@@ -149,7 +149,8 @@ export async function limitAllPods(
 export async function removePodCgroup(parent: string): Promise<void> {
   if (parent.endsWith(".slice")) {
     await systemctl("stop", basename(parent)).catch(() => undefined);
-    // Removes the drop-ins of set-property. By default this would also reload all of systemd.
+    // Remove the drop-in files that `set-property` created. Without --no-reload, `revert` would also reload all of
+    // systemd.
     await systemctl("revert", "--no-reload", basename(parent)).catch(() => undefined);
     return;
   }

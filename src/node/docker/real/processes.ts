@@ -132,11 +132,12 @@ export class DockerProcesses {
     options: { readonly stdin: boolean; readonly tty: boolean },
   ): Promise<RuntimeStream> {
     try {
-      // Do not forward EOF unless StdinOnce is set. Otherwise, Docker would close the client's output along with its
-      // input.
+      // Forward EOF only if StdinOnce is set. If it is unset, Docker reacts to EOF by closing the client's output along
+      // with its input.
       const keepsStdinOpen = options.stdin && (await this.#options.inspect(containerId))?.Config.StdinOnce === false;
       const query = { stream: true, stdin: options.stdin, stdout: true, stderr: true };
-      // Docker ignores the body. Without a body, the request headers would not be sent until the first byte of input.
+      // Docker ignores the body, but one is needed: without it, the request headers would not be sent until the first
+      // byte of input.
       const socket = await this.#connection.hijack(`/containers/${containerId}/attach`, { stream: true }, query);
       // Check the state, because Docker would accept an attach to an exited container and wait for its next start.
       if (!/^(created|running)$/.test((await this.#options.inspect(containerId))?.State.Status ?? "")) {

@@ -221,7 +221,7 @@ describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
       await runtime.startContainer(target);
       const { output } = await outputOf(runtime, sandboxId, pod, "tr '\\0' ' ' </proc/1/cmdline; ls -d /host/proc", {
         pidNamespaceOf: target,
-        // The host's root contains Docker's data root, which affects mount propagation.
+        // Mount the host's root. It is a special case for mount propagation, because it contains Docker's data root.
         mounts: [{ hostPath: "/", containerPath: "/host", readOnly: false }],
       });
       expect(output).toBe("sleep 4711 /host/proc\n");
@@ -320,7 +320,7 @@ describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
       expect(present()).toEqual([]);
     }, 60_000);
 
-    test("a terminal's output is one stream, and its size can be set", async () => {
+    test("an exec with a TTY has a single output stream and can be resized", async () => {
       const { runtime, pod, sandboxId } = await startSandbox("terminal");
       const body = { pod, name: "main", attempt: 0, image: "busybox:latest", env: [], mounts: [] };
       const security = {

@@ -49,7 +49,10 @@ export interface DockerOptions {
   /** A URL such as "unix:///var/run/docker.sock" or "tcp://127.0.0.1:2375". */
   readonly dockerHost: string;
   readonly clusterUid: string;
-  /** The node's data directory. Without it, hidden containers and a switched image store are not detected. */
+  /**
+   * The node's data directory. It is needed to detect a switch of Docker's image store, and containers that are still
+   * running although Docker no longer lists them.
+   */
   readonly dataDir?: string;
   /**
    * Returns the combined limits for all pods, or undefined if the node reserves no resources. If this option is absent,
@@ -179,7 +182,10 @@ class DockerRuntime implements ContainerRuntime {
     return shimGroup(this.#options.clusterUid, this.#containerdCommit ?? "", shim);
   }
 
-  /** Applies the node's resource reservations to the pods' parent cgroup, once. Returns true if there are any. */
+  /**
+   * Applies the node's resource reservations to the pods' parent cgroup, once. Returns true if the node reserves any
+   * resources.
+   */
   #limitPods(): Promise<boolean> {
     const apply = async () => {
       const { podsLimits } = this.#options;
@@ -231,8 +237,8 @@ class DockerRuntime implements ContainerRuntime {
   }
 
   /**
-   * Creates a container. If this cluster already has one with that name and `expectedLabels`, it is reused. One with
-   * other labels is left over from a failed attempt, and is replaced.
+   * Creates a container. If this cluster already has a container with that name and `expectedLabels`, that container is
+   * reused. If its labels differ, it is left over from a failed attempt, and is replaced.
    */
   async #create(
     name: string,
@@ -276,8 +282,8 @@ class DockerRuntime implements ContainerRuntime {
     if (inspected?.State.Status === "running") this.#list.recordRunning(sandboxId, inspected);
     const limits = inspected?.Config.Labels[labels.podLimits];
     const parent = inspected?.HostConfig.CgroupParent ?? "";
-    // If the pod has no limits, this call only checks that the host's cgroups are visible, which node reservations also
-    // require.
+    // Call limitPod even if the pod has no limits. It then only checks that the host's cgroups are visible, which node
+    // reservations require too.
     if (parent !== "") await limitPod(pid, parent, JSON.parse(limits ?? "{}"));
     return { pid };
   }
@@ -392,7 +398,8 @@ class DockerRuntime implements ContainerRuntime {
     try {
       await this.#connection.request("POST", `/containers/${containerId}/start`, { timeoutMs: slowRequestMs });
     } catch (error) {
-      // Look up containerd's version again, because it may have been upgraded and be unable to use the old shims.
+      // Look up containerd's version again. The start may have failed because containerd was upgraded and cannot use
+      // the old shims.
       if (statusOf(error) !== undefined) this.#containerdCommit = undefined;
       if (statusOf(error) === 404 && /no such container/i.test(describeError(error)))
         throw dockerError(`start the container ${containerId}`, error);

@@ -29,8 +29,8 @@ const listPlugins = {
 const containerdTimeoutMs = 5000;
 
 /**
- * Returns `path` if it exists here. Docker's directories are not visible if Wherry runs in a container, or if Docker is
- * on another host.
+ * Returns `path` if this process can see it. Docker's directories are not visible if Wherry runs in a container, or if
+ * Docker is on another host.
  */
 async function ifVisible(path: string | undefined): Promise<string | undefined> {
   if (!path) return undefined;
@@ -84,8 +84,8 @@ export class DockerStorage {
   }
 
   /**
-   * Queries containerd for the snapshotter's root directory. Docker does not report it, and with the usual packages it
-   * is outside Docker's data root.
+   * Queries containerd for the snapshotter's root directory. Docker does not report this directory, and with the usual
+   * Docker packages it is outside Docker's data root.
    */
   async #snapshotterRoot(socket: string, snapshotter: string): Promise<string | undefined> {
     const { clock, log } = this.#options;
@@ -111,8 +111,8 @@ export class DockerStorage {
         GraphDriver?.Data?.UpperDir ?? (await this.#upperDirectory(containerId, State.Pid)),
       );
       if (directory !== undefined) return { directory };
-      // As a last resort, have Docker measure the layer. That works with any storage driver, but Docker does not lower
-      // its I/O priority and measures one container at a time.
+      // As a last resort, have Docker measure the layer. That works with any storage driver, but Docker measures at
+      // normal I/O priority, and only one container at a time.
       const sized = await connection.request("GET", path, { query: { size: true }, timeoutMs: slowRequestMs });
       const size = Sized.safeParse(sized);
       if (size.success) return { bytes: size.data.SizeRw };

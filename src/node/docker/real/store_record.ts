@@ -1,4 +1,7 @@
-/** Remembers Docker's image store in DATA-DIR/docker-store.json, to explain why images are missing after a switch. */
+/**
+ * Records which image store Docker uses (classic or containerd) in DATA-DIR/docker-store.json. After a switch between
+ * the two, the record is used to explain why images are missing.
+ */
 import { readFile, rename, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { z } from "zod";
@@ -10,7 +13,7 @@ const Store = z.enum(["classic", "containerd"]);
 const Stored = z.object({ store: Store, switched: z.object({ from: Store, atMs: z.number() }).optional() });
 type Stored = z.infer<typeof Stored>;
 
-/** How long after an image store switch the error for a missing image mentions the switch. */
+/** After the image store is switched, errors about missing images mention the switch for this long. */
 const relevantMs = 7 * 24 * 3_600_000;
 
 export class StoreRecord {

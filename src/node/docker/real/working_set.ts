@@ -1,6 +1,9 @@
 import { readFile } from "node:fs/promises";
 
-/** The bytes that a process's cgroup uses, without the file cache that the kernel can drop immediately. */
+/**
+ * Returns the memory usage of a process's cgroup in bytes, excluding the file cache that the kernel can drop
+ * immediately.
+ */
 export async function workingSetOf(pid: number): Promise<number> {
   const groups = await readFile(`/proc/${pid}/cgroup`, "utf8");
   const v1 = /^\d+:memory:(.*)$/m.exec(groups)?.[1];

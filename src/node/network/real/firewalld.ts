@@ -1,13 +1,13 @@
 /**
- * Configures firewalld through firewall-cmd, because since version 2.2 no other process may change its nftables table.
- * Docker also goes through firewalld. Only the runtime configuration is changed, so a reload drops the changes and
+ * Configures firewalld through firewall-cmd, as Docker also does. Since firewalld 2.2, no other process may change its
+ * nftables table directly. Only the runtime configuration is changed, so a reload drops the changes and
  * network_repair.ts applies them again.
  */
 import { run } from "../../../env/real/host/run_tool.ts";
 
 export const firewalldTable = "firewalld";
 
-/** Rich rules cannot have a comment, so Wherry's are identified by their priority. */
+/** Rich rules cannot have a comment, so Wherry's rules are identified by their priority. */
 const ownRule = 'rule priority="-10043"';
 
 /**

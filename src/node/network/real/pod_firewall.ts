@@ -89,8 +89,8 @@ async function openFirewalldIpv6(ports: readonly number[]): Promise<boolean> {
 }
 
 /**
- * Allows pod traffic in iptables' FORWARD chain. If Docker enabled forwarding, it set the policy to DROP, and expects
- * accept rules in DOCKER-USER.
+ * Allows pod traffic in iptables' FORWARD chain. When Docker enables IP forwarding, it sets that chain's policy to
+ * DROP, and expects other software to add its accept rules to the DOCKER-USER chain.
  */
 export async function openForward(): Promise<Openings> {
   const result = { wasMissing: false, acceptsAllDnat: false };
@@ -134,8 +134,8 @@ function rulesFor(sources: Omit<Sources, "dockerBridges">) {
 }
 
 /**
- * Creates the source filter table if it is missing. An existing table is left alone, because after a restart it lists
- * nodes that this process has not seen yet.
+ * Creates the source filter table if it is missing. An existing table is left alone, because after a restart the table
+ * lists nodes that this process has not seen yet.
  */
 export async function ensureSourceFilter(
   sources: Pick<Sources, "clusterCidr" | "serviceCidr" | "nodes">,

@@ -1,7 +1,7 @@
 /**
  * The pod network on Linux: one bridge, a veth pair for each pod, one nftables table, two rules in the DOCKER-USER
  * chain, and unreachable routes. Everything is identified by name or comment, and every call is idempotent. Commands
- * run in batches, so attaching a pod costs two processes.
+ * run in batches, so attaching a pod spawns only two processes.
  */
 
 import { readFileSync } from "node:fs";
@@ -35,9 +35,9 @@ import { ownPrivateKey, publicKeyOf } from "./wireguard_key.ts";
  */
 const lastResortMetric = 4_000_000_000;
 
-/** The firewall rules are checked every this many calls of `restore`, as well as after every change notification. */
+/** The firewall rules are checked on every Nth call of `restore`, as well as after every change notification. */
 const ruleCheckRounds = 12;
-/** Legacy iptables tables have no change notifications, so they are checked every this many calls of `restore`. */
+/** Legacy iptables tables have no change notifications, so they are checked on every Nth call of `restore`. */
 const legacyRounds = 3;
 
 /**
@@ -52,7 +52,7 @@ const kernelSettings: readonly (readonly [string, string])[] = [
 interface AttachedPod {
   readonly pid: number;
   readonly address: string;
-  /** The identity of the network namespace, which detects a reused PID. */
+  /** Identifies the process's network namespace, so that a reused PID can be detected. */
   readonly namespace: string;
 }
 
@@ -67,7 +67,7 @@ class LinuxPodNetwork implements PodNetwork {
   readonly #routes: PodRoutes;
   readonly #keyFile: string;
   readonly #pods = new Map<string, AttachedPod>();
-  /** Sysctls that this host does not let Wherry set. They are not reported as removed. */
+  /** The sysctls that this host does not let Wherry set. `restore` does not report them as missing. */
   readonly #unwritableSysctls = new Set<string>();
   #rules: Promise<RulesGeneration | RulesMonitor> | undefined;
   #round = 0;
@@ -290,7 +290,7 @@ class LinuxPodNetwork implements PodNetwork {
         "link set lo up",
         "link set eth0 up",
         `route add default via ${gateway} dev eth0 onlink`,
-        // The address comes last, because `#isAttached` takes it as proof that the setup is complete.
+        // Add the address last, because `#isAttached` treats it as proof that the setup is complete.
         `addr add ${address} dev eth0`,
       ]),
     );

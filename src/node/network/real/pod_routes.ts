@@ -1,5 +1,6 @@
 /**
- * Programs the kernel with the routes and tunnels to other nodes' pods. node_routes.ts and node_paths.ts choose them.
+ * Programs the kernel with the routes and tunnels to other nodes' pods. The routes are chosen in node_routes.ts and
+ * node_paths.ts.
  */
 import { readFile } from "node:fs/promises";
 import { describeError, type Log } from "../../../env/log.ts";

@@ -22,7 +22,7 @@ interface Entry {
 }
 
 const entriesOf = (nodePaths: readonly NodePath[]): Entry[] =>
-  // Allow WireGuard from any address if a peer may be behind NAT, because its address is unknown. This is safe because
+  // If a peer may be behind NAT, its address is unknown, so allow WireGuard from any address. This is safe because
   // WireGuard ignores packets that are not from a known peer.
   nodePaths.some(({ kind, mayRoam }) => kind === "wireguard" && mayRoam)
     ? [{ address: anyAddress, port: wireguard.port }, ...byAddress(nodePaths.filter(({ kind }) => kind === "vxlan"))]
