@@ -14,8 +14,8 @@ export interface Member {
   /** The API URL ("https://192.0.2.7:6443"), then the etcd client port if there is one ("etcd://192.0.2.7:2379"). */
   readonly clientUrls: readonly string[];
   /**
-   * The base64 SHA-256 of the subject public key info. Any peer that holds the private key is authenticated as this
-   * member, regardless of its address.
+   * The base64 SHA-256 of the member's public key (its SubjectPublicKeyInfo). Any peer that holds the private key is
+   * authenticated as this member, regardless of its address.
    */
   readonly publicKey: string;
   /** A learner receives all data but does not vote. A witness votes but stores no data. */
@@ -41,7 +41,9 @@ export interface MemberConnection {
   readonly roundTripMs: number | undefined;
   /** Set if the peer rejects this member because another process with this member's key is already connected to it. */
   readonly hasOurKey?: true;
-  /** The last time a second process with this peer's key was rejected: its address, and how long ago. */
+  /**
+   * The last time that a second process using this peer's key was rejected: that process's address, and how long ago.
+   */
   readonly clone?: { readonly address: string; readonly agoMs: number };
   /** How long the peer has been disconnected. `wasThere` is false if it has not connected since this member started. */
   readonly missing?: { readonly forMs: number; readonly wasThere: boolean } | undefined;
@@ -66,9 +68,9 @@ export interface ClusterStore extends Store {
   /** The member list as applied on this member. */
   members(): readonly Member[];
   /**
-   * Whether this member has applied its own removal, or most other voters reject its connections. The second condition
-   * can be temporary while those voters start. If this member's key is listed under a new ID, it does not count as
-   * removed.
+   * Whether this member appears to have been removed: it has applied its own removal, or most other voters reject its
+   * connections. The second condition can be temporary while those voters start. A member whose key is listed under a
+   * new ID does not count as removed.
    */
   wasRemoved(): boolean;
   /** Whether this member has applied its own removal. Unlike `wasRemoved`, this is final. */
@@ -92,7 +94,7 @@ export interface ClusterStore extends Store {
   memberRemove(id: bigint): Promise<void>;
   /** Updates a member's name, peer addresses or client URLs. */
   memberUpdate(id: bigint, change: Partial<MemberDetails>): Promise<void>;
-  /** Sends a request to a witness's `onCall`, and resolves to its response. */
+  /** Sends a request to a witness member's `onCall` handler, and returns its response. */
   callWitness(id: bigint, request: Uint8Array, timeoutMs: number): Promise<Uint8Array>;
   /** Transfers leadership, and resolves when `to` is the leader. */
   moveLeader(to: bigint): Promise<void>;

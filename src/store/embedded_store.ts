@@ -54,7 +54,10 @@ export interface EmbeddedStoreOptions {
   readonly directory: string;
   /** The size of a WAL segment. At least two exist on disk. Default 4 MiB. */
   readonly segmentBytes?: number;
-  /** How much the log must grow between two snapshots. A large state needs more (snapshotter.ts). Default 8 MiB. */
+  /**
+   * How much the log must grow between two snapshots. The threshold is higher for a large state (see snapshotter.ts).
+   * Default 8 MiB.
+   */
   readonly snapshotBytes?: number;
   /** The maximum encoded size of a request. Default 1.5 MiB, as in etcd. */
   readonly maxRequestBytes?: number;
@@ -78,7 +81,7 @@ export interface EmbeddedStoreOptions {
    * the assumptions about clocks.
    */
   readonly reads?: "quorum" | "lease";
-  /** Overrides the entry kinds that this release supports. For tests only. */
+  /** Overrides which kinds of log entry this release supports. For tests only. */
   readonly versions?: EntryVersions;
   /** If absent, the store has a single member and uses no network. */
   readonly cluster?: ClusterOptions;
@@ -181,14 +184,15 @@ async function startFromDisk(options: EmbeddedStoreOptions): Promise<ClusterStor
     await contents.wal.close();
     throw new StoreError("Corrupt", `The log in ${walDirectory} and the snapshot belong to different clusters`);
   }
-  // If a joining member stopped before it received a snapshot, the member list from its join is its only list of peers.
+  // Load the known peers from members.json too. A joining member that stopped before receiving a snapshot has no other
+  // list of its peers.
   const knownMembers = options.slot ?? (await readMembersFile(disk, directory));
   return EmbeddedStore.start(options, snapshot, contents, knownMembers?.members ?? []);
 }
 
 /**
- * The initial snapshot of a new cluster takes the place of entry 1 in term 1. The log therefore never holds the initial
- * state, and a joining member always needs a snapshot, from which it learns the membership.
+ * The log index of a new cluster's initial snapshot, which takes the place of entry 1 in term 1. The log therefore
+ * never holds the initial state, and a joining member always needs a snapshot, from which it learns the membership.
  */
 const bootstrapIndex = 1;
 
@@ -418,8 +422,8 @@ class EmbeddedStore implements ClusterStore {
   }
 
   wasRemoved(): boolean {
-    // A member that was offline or disconnected never applies its removal. It can only tell from being rejected by
-    // peers.
+    // A member that was offline or disconnected never applies its own removal, so also check whether its peers reject
+    // it.
     return this.hasAppliedRemoval() || this.#replica.peers?.isShutOut === true;
   }
 

@@ -58,6 +58,8 @@ class Model {
 type Step =
   | { readonly type: "put"; readonly key: string; readonly value: string }
   | { readonly type: "delete"; readonly from: string; readonly to: string };
+// In an action, `back` is a number of revisions to go back. A `guard` compares a key's mod revision with its true value
+// minus `back`, so it passes only if `back` is 0.
 type Action =
   | {
       readonly type: "txn";

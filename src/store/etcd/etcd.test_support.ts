@@ -145,7 +145,7 @@ export class EtcdSupply {
     const starting = this.#next ?? this.#start();
     this.#next = this.#start();
     const etcd = await starting;
-    // Check that it still runs, because the test runner kills all child processes when a test times out.
+    // Check that this etcd is still running, because the test runner kills all child processes when a test times out.
     if (etcd.isRunning) return etcd;
     await etcd.dispose();
     return this.#start();

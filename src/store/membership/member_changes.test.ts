@@ -120,7 +120,7 @@ describe("membership changes", () => {
     ["the log", 1_000_000],
     ["a snapshot", 2000],
   ] as const)
-    test(`a joining member never considers itself removed, although ${first} starts before its own entry`, async () => {
+    test(`a joining member never considers itself removed while replaying ${first} from before it joined`, async () => {
       cluster = await membersOf(2, 1, { snapshotBytes });
       const { store } = cluster.leader();
       for (let at = 0; at < 100; at++) await cluster.wait(put(store, `k${at}`, "x".repeat(20_000)));
@@ -136,7 +136,7 @@ describe("membership changes", () => {
       expect(wasMissingFromOwnList).toBe(true);
     });
 
-  test("a member rejoins after it is replaced by a new member with the same key", async () => {
+  test("a member rejoins if the cluster re-adds its key under a new ID", async () => {
     cluster = await membersOf(3);
     const old = cluster.leader();
     const [entryMember] = cluster.followers();

@@ -12,7 +12,7 @@ import type { RenameGuard } from "./peer_discovery.ts";
 const maxLagEntries = 1000;
 /**
  * How long to retry a rejected membership change. Slightly longer than an election timeout, because the leader contacts
- * a witness only once per election timeout.
+ * a witness (a voter without data) only once per election timeout.
  */
 const responseTimeoutMs = 2000;
 

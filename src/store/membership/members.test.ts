@@ -125,7 +125,8 @@ describe("a multi-member store", () => {
       const leader = cluster.leader();
       const [follower, offline] = cluster.followers();
       if (follower === undefined || offline === undefined) throw new Error("there are followers");
-      // Once the snapshots include the members, a restart triggers no write that would sync the entries by chance.
+      // Write until the member list is in a snapshot, so that the restart causes no write that would sync the entries
+      // by chance.
       for (let at = 0; at < 100; at++) await cluster.wait(put(leader.store, `k${at}`, "1"));
       await cluster.clock.advance(500);
       offline.kill();
@@ -173,7 +174,7 @@ describe("a multi-member store", () => {
     expect((await cluster.wait(store.range({ key: bytes("k"), end: bytes("l"), countOnly: true }))).count).toBe(40);
   });
 
-  test("a rejection sent before a follower's restart does not affect its later writes", async () => {
+  test("a delayed write rejection from before a follower's restart does not fail its new writes", async () => {
     const held: (() => void)[] = [];
     let isHeld = true;
     const delayRejections = (link: PeerLink): PeerLink => ({
@@ -330,7 +331,7 @@ describe("a multi-member store", () => {
     await cluster.wait(put(newcomer.store, "a", "1"));
   });
 
-  test("a leader serves lease reads immediately, but not after it was paused", async () => {
+  test("a leader serves reads locally under its leader lease, but not after it was paused", async () => {
     cluster = await membersOf(3, 1, { reads: "lease", requestTimeoutMs: 5000 });
     await cluster.clock.advance(3000);
     const { clock } = cluster;

@@ -11,8 +11,8 @@ export interface CompactionPolicy {
 export const defaultCompaction: CompactionPolicy = { maxAgeMs: 300_000, maxRevisions: 10_000 };
 
 /**
- * A small compaction (less than 1% of `maxRevisions`) is postponed until `maxAgeMs` times this factor has passed since
- * the last compaction.
+ * How many multiples of `maxAgeMs` to wait after a compaction before running a small one (less than 1% of
+ * `maxRevisions`).
  */
 const smallBacklogAgeFactor = 12;
 

@@ -9,7 +9,7 @@ interface Node<T extends Interval> {
   readonly priority: number;
   left: Node<T> | undefined;
   right: Node<T> | undefined;
-  /** The highest `high` in this subtree. */
+  /** The largest upper bound (`high`) of any interval in this subtree. */
   reach: string;
 }
 

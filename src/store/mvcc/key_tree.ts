@@ -176,7 +176,8 @@ export class KeyTree<V> {
   }
 
   /**
-   * Splits a full leaf. `append` means that names are being inserted in order, so the left node can stay almost full.
+   * Splits a full leaf. `append` is true if names are being inserted in ascending order, in which case the left node is
+   * kept almost full.
    */
   #splitLeaf(leaf: Leaf<V>, append: boolean): void {
     const middle = append ? order - 2 : order >> 1;

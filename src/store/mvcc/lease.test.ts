@@ -87,7 +87,7 @@ describe("Leases", () => {
     expect(revoked.length).toBe(2);
   });
 
-  test("change replicated state only through the log", async () => {
+  test("change their replicated state only through Raft proposals", async () => {
     const { clock, leases, refuse: failProposals, checkpoints } = setup();
     leases.promote();
     leases.grant(1n, 3600);
@@ -104,7 +104,7 @@ describe("Leases", () => {
     expect(checkpoints.length).toBe(2);
   });
 
-  test("acknowledge a keep-alive only after the checkpoint has been cleared in the log", async () => {
+  test("acknowledge a keep-alive only after the saved remaining time has been reset in the log", async () => {
     const clock = new VirtualClock();
     const log: { rest: number; commit: () => void }[] = [];
     const leases: Leases = new Leases(clock, {
@@ -129,7 +129,8 @@ describe("Leases", () => {
       acknowledged = true;
     });
     await clock.advance(1);
-    // The checkpoint is still in flight, so the entry that clears the checkpoint must not be proposed yet.
+    // The checkpoint (the entry that saves the remaining time) is still in flight, so the reset must not be proposed
+    // yet.
     expect([log.map(({ rest }) => rest), acknowledged]).toEqual([[1800], false]);
     log[0]?.commit();
     await clock.advance(1);

@@ -7,7 +7,10 @@ interface Lease {
   readonly id: bigint;
   readonly ttlSeconds: number;
   readonly keys: Set<string>;
-  /** The remaining time at the last checkpoint, or 0 for the full TTL. Part of the replicated state. */
+  /**
+   * The remaining time at the last checkpoint (a log entry that saves it), or 0 for the full TTL. This is replicated
+   * state.
+   */
   remainingSeconds: number;
   /** When the lease expires, on this member's monotonic clock. Valid only while this member is the leader. */
   expiresAtMs: number;
@@ -17,7 +20,8 @@ interface Lease {
   checkAtMs: number;
   revoking: boolean;
   /**
-   * The most recent checkpoint proposal. It also resolves on failure, so the checkpoint may or may not be in the log.
+   * The most recent checkpoint proposal. The promise also resolves if the proposal fails, so the checkpoint may or may
+   * not be in the log.
    */
   checkpointing: Promise<void> | undefined;
   /** The in-flight proposal that clears the checkpoint after a keep-alive. */
@@ -37,8 +41,9 @@ export interface LeaseProposals {
 const checkpointFromSeconds = 600;
 const retryMs = 1000;
 /**
- * This interval and `maxRevocationsPerCheck` limit revocations to about 1,000 per second, as in etcd. Without a limit,
- * thousands of leases expiring at once, such as after a partition, would delay all other requests.
+ * The minimum interval between expiry checks. Together with `maxRevocationsPerCheck`, it limits revocations to about
+ * 1,000 per second, as in etcd. Without a limit, thousands of leases expiring at once, such as after a partition, would
+ * delay all other requests.
  */
 const minCheckIntervalMs = 50;
 const maxRevocationsPerCheck = 50;

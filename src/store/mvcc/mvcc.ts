@@ -76,7 +76,7 @@ const versionOverhead = 96;
 const sizeOf = (version: Version) => version.name.length + version.value.length + versionOverhead;
 
 /**
- * The number of versions that a compaction processes immediately (about 2 ms of work). Later calls to `cut` process the
+ * The number of versions that a compaction frees immediately (about 2 ms of work). Later calls to `cut` free the
  * remaining versions.
  */
 const versionsPerCut = 5000;

@@ -312,7 +312,7 @@ describe("Alarms", () => {
 });
 
 describe("An entry", () => {
-  test("is applied once and in order", () => {
+  test("is rejected if it is applied twice or out of order", () => {
     const machine = new TestStateMachine();
     const data = encodeProposal({ session: 1n, number: 1, command: txn(put("a", "1")) });
     machine.state.apply({ index: 1, term: 1, type: "normal", data });
@@ -323,7 +323,7 @@ describe("An entry", () => {
 });
 
 describe("The hash of a large state", () => {
-  test("is computed in slices with the same result, for many keys, large values or a long history", async () => {
+  test("is the same when computed incrementally", async () => {
     const piece = 50_000;
     const states = {
       "many keys": Array.from({ length: 1000 }, (_, at) => put(`k${at}`, "x")),

@@ -83,7 +83,7 @@ describe("WatchHub", () => {
     await microtasks();
     expect(late.seen.length).toBeGreaterThan(0);
     expect(late.seen.length).toBeLessThan(30_000);
-    // Write once between every two slices of history.
+    // Write a key each time the hub yields to the event loop during the replay.
     let writeCount = 0;
     const write = () => {
       hub.put(`k${writeCount++ % 7}`);

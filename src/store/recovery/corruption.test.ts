@@ -56,7 +56,7 @@ async function createPopulatedStore(): Promise<{ disk: SimulatedDisk; content: R
 }
 
 describe("Disk corruption", () => {
-  test("in any byte of the log or a snapshot is either harmless or reported with its location", async () => {
+  test("in any single byte is either harmless or reported with its file and offset", async () => {
     const { disk, content } = await createPopulatedStore();
     const snapshots = ["/data/snapshot", "/data/snapshot.previous"];
     const paths = [...snapshots, ...(await disk.list("/data/wal")).map((name) => `/data/wal/${name}`)];

@@ -30,9 +30,9 @@ const open = (disk: SimulatedDisk, random: Random) =>
  */
 interface History {
   next: number;
-  /** By slot: the highest number that was acknowledged. */
+  /** The highest acknowledged write number of each slot. */
   readonly acknowledged: Map<number, number>;
-  /** By slot: every number that was attempted. */
+  /** All attempted write numbers of each slot. */
   readonly tried: Map<number, Set<number>>;
   revision: number;
 }
@@ -158,7 +158,7 @@ function outcomes(count: number, limit: number, random: SeededRandom): ((change:
 }
 
 describe("A power cut", () => {
-  test("before any disk operation loses no acknowledged write, whichever unsynced changes survive", async () => {
+  test("before any disk operation loses no acknowledged write", async () => {
     const random = new SeededRandom(11);
     const disk = new SimulatedDisk({ random });
     const history: History = { next: 1, acknowledged: new Map(), tried: new Map(), revision: 1 };
@@ -213,7 +213,7 @@ describe("A power cut", () => {
     for (let cut = 1; cut <= operations; cut++) for (const seed of [1, 2, 3]) await runWithCuts(seed, [cut]);
   }, 120_000);
 
-  test("at random operations of several consecutive runs loses nothing", async () => {
+  test("at random points in several consecutive runs loses no data", async () => {
     for (let seed = 1; seed <= 150; seed++) {
       const random = new SeededRandom(seed * 7919);
       const cuts = Array.from({ length: 4 }, () => 1 + Math.floor(random.fraction() * 90));

@@ -47,8 +47,8 @@ export interface Recovery {
 }
 
 /**
- * After data loss, the revision jumps by this much and all history is marked as compacted. A client that holds a lost
- * revision then gets a Compacted error and relists.
+ * How far the revision jumps after data loss. All history is also marked as compacted, so a client that has seen a lost
+ * revision gets a Compacted error and relists.
  */
 export const revisionsSkipped = 100_000_000;
 

@@ -8,13 +8,14 @@ export interface EtcdCompactionOptions {
   readonly clock: Clock;
   readonly log: Log;
   readonly everyMs: number;
+  /** Whether this server is the leader. */
   readonly leads: () => boolean;
 }
 
 /**
- * The key that Kubernetes API servers use to coordinate compaction. Its version counts the rounds, and its value is the
- * last compacted revision. Wherry uses the same key, so that it and any kube-apiserver on the same etcd do not compact
- * history that the other still needs.
+ * The key that Kubernetes API servers use to coordinate compaction. Its version counts the compaction rounds, and its
+ * value is the last compacted revision. Wherry uses the same key, so that Wherry and a kube-apiserver on the same etcd
+ * do not compact history that the other still needs.
  */
 const key = keyOf("compact_rev_key");
 

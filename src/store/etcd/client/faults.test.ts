@@ -188,7 +188,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     expect(kv?.version).toBe(1);
   });
 
-  test("an oversized response makes a write's outcome unknown, and fails a read with TooLarge", async () => {
+  test("an oversized response fails a write with Unavailable and a read with TooLarge", async () => {
     const maxResponseBytes = 100_000;
     const store = await open(etcd.url, { openChannel: (options) => openChannel({ ...options, maxResponseBytes }) });
     await store.txn(txnOf(put("k1", new Uint8Array(200_000))));

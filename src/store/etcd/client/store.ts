@@ -31,7 +31,7 @@ export interface EtcdStoreOptions {
   readonly log: Log;
   /** Identifies this server to the others that share the etcd. */
   readonly name: string;
-  /** Default 10 s. */
+  /** The timeout for each request, including retries. Default 10 s. */
   readonly requestTimeoutMs?: number;
   /** How long to wait for etcd at startup. Default 30 s. */
   readonly startTimeoutMs?: number;

@@ -41,9 +41,9 @@ interface Watcher {
   isCreated: boolean;
   /** Buffered events of a revision that continues in the next fragment. */
   held: WatchEvent[];
-  /** Progress was requested, and the fence has not been written yet. */
+  /** Whether progress was requested and the fence key has not been written yet. */
   wantsProgress: boolean;
-  /** Progress is reported once `next` exceeds this revision. */
+  /** The revision of the fence write. Progress is reported once `next` exceeds it. */
   progressAt: number;
   isEnded: boolean;
 }

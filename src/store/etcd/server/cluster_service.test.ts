@@ -196,7 +196,7 @@ describe("Maintenance", () => {
     expect(backup.length - expected.length).toBeLessThan(512);
   });
 
-  test("leadership can be moved only to a data voter", async () => {
+  test("leadership can be moved only to a voter, not to a learner or witness", async () => {
     let to = 0n;
     const store = storeOf([member(1n, "voter"), member(2n, "learner"), member(3n, "witness")], {
       moveLeader: async (id) => {

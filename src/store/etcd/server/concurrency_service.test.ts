@@ -32,7 +32,7 @@ async function untilQueueLength(name: Uint8Array, length: number): Promise<void>
 }
 
 describe("Lock", () => {
-  test("the holder keeps the lock if it requests it again and cancels that request", async () => {
+  test("cancelling a repeated lock request does not release the lock", async () => {
     const name = uniqueName();
     const lease = await grant();
     const { key } = await callUnary(etcdServer, methods.lock, { name, lease });

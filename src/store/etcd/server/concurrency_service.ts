@@ -17,8 +17,9 @@ const noBytes = new Uint8Array(0);
 const defaultLeaseSeconds = 60;
 
 /**
- * Each waiter creates a leased key under the lock's name, and the oldest key holds the lock. etcd's client-side recipes
- * (etcdctl lock, elect) do the same, so they interoperate with these services.
+ * Returns the handlers of the Lock and Election services. Each waiter creates a leased key under the lock's name, and
+ * the oldest key holds the lock. etcd's client-side implementations (etcdctl lock, elect) do the same, so they
+ * interoperate with these services.
  */
 export function concurrencyService(store: ClusterStore): Handler[] {
   const notLeader = () => new GrpcError(grpcCodes.unknown, "election: not leader");

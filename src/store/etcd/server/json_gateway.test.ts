@@ -179,7 +179,7 @@ test("a client that disconnects while waiting for a lock leaves the queue", asyn
   await callUnary(etcdServer, methods.unlock, { key: held });
 });
 
-test("concurrent drained() calls share their listeners and resolve when the client reads or disconnects", async () => {
+test("concurrent drained() calls do not add a listener each", async () => {
   let stream: ServerStream | undefined;
   const open = (call: ServerStream) => {
     stream = call;

@@ -51,7 +51,7 @@ function setup() {
   return { clock, state, methods, open };
 }
 
-test("ends only the streams that require a leader after three seconds without a leader", async () => {
+test("streams that require a leader end after three seconds without one", async () => {
   const { clock, state, open } = setup();
   const leaderStream = open("true");
   const plainStream = open();
