@@ -34,7 +34,7 @@ export interface CostRule {
   actual(args: readonly Value[], result: Value): number;
 }
 
-/** Sums and products saturate at 64 bits. */
+/** The upper limit of any cost or size. Sums and products are capped at this value. */
 const ceiling = 2 ** 64;
 const capped = (value: number) => Math.min(value, ceiling);
 
@@ -44,9 +44,9 @@ export const costs = {
   list: 10,
   map: 30,
   struct: 40,
-  /** Per character of a string. */
+  /** The cost per character of a string. */
   text: 0.1,
-  /** Per character of a regex pattern. */
+  /** The cost per character of a regex pattern. */
   pattern: 0.25,
 } as const;
 

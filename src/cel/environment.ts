@@ -20,9 +20,12 @@ import { SyntaxProblem } from "./syntax.ts";
 import type { Type } from "./types.ts";
 import { noSuchOverload, type Value } from "./values.ts";
 
-/** The cost limit of one expression; about a tenth of a second. */
+/** The cost limit of one expression. Reaching it takes about a tenth of a second. */
 export const maxCallCost = 1_000_000;
-/** The total cost limit of all rules for one object, or all validations of a policy for one request; about a second. */
+/**
+ * The total cost limit of all rules for one object, or of all validations of a policy for one request. Reaching it
+ * takes about a second.
+ */
 export const maxRequestCost = 10_000_000;
 
 /** Functions that only macros generate. They are declared here for type checking, and implemented in planner.ts. */
@@ -53,7 +56,7 @@ export type Outcome =
   | { readonly error: string; readonly cost: number; readonly exceeded: boolean };
 
 export interface RunOptions {
-  /** Default: maxCallCost. */
+  /** The cost limit. Defaults to `maxCallCost`. */
   readonly limit?: number;
   /** A cache of authorization decisions, shared by all expressions of one request. */
   readonly decisions?: AccessDecisionCache;

@@ -147,7 +147,7 @@ describe("the estimated cost of a rule", () => {
       expect([maxCost(schema(), rule), maxCost(schema(max), rule)]).toEqual([unbounded, bounded]);
     });
 
-  test("bounds a loop over a ternary of lists by the lists' schemas (as in Istio's ServiceEntry)", () => {
+  test("uses the schema's size limits for a list that a ternary selects (as in Istio's ServiceEntry)", () => {
     const schema: RuleSchema = { type: "object", properties: { names: array(text(64), 256) } };
     const rule = "(has(self.names) ? self.names : []).exists(k, k.contains('/'))";
     expect(maxCost(schema, rule)).toBeLessThan(10_000);

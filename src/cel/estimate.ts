@@ -193,8 +193,8 @@ class Estimator {
 }
 
 /**
- * Appends a step to a value's path. A call's result has no path, so the step is then resolved from the root of the
- * input, as in cel-go.
+ * Appends a segment to a value's path in the input. A call's result has no path, so the new path then starts at the
+ * root of the input, as in cel-go.
  */
 const childPath = ({ path = [] }: ExprEstimate, step: string): readonly string[] => [...path, step];
 

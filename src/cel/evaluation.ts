@@ -37,15 +37,18 @@ export class AccessDecisionCache implements AccessChecker {
 }
 
 /**
- * Wherry's own limit on work. One step is about one item compared, one character written, or 16 characters scanned.
- * Kubernetes' cost model treats some of these as free, so without this limit they could take seconds or exhaust memory.
+ * The maximum number of work steps per evaluation, which Wherry enforces in addition to the cost limit. One step is
+ * about one item compared, one character written, or 16 characters scanned. Kubernetes' cost model treats some of these
+ * as free, so without this limit they could take seconds or exhaust memory.
  */
 const maxWork = 10_000_000;
 
 /** The state of one run of a program: its variables and its accumulated cost. */
 export class Evaluation implements Run {
   cost = 0;
-  /** The values of fold and let variables, indexed by the slots that the planner assigned. */
+  /**
+   * The values of local variables (from comprehensions and `cel.bind`), indexed by the slots that planner.ts assigned.
+   */
   readonly locals: (Value | undefined)[] = [];
   readonly variables: Variables;
   readonly checks: AccessChecker;

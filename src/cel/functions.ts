@@ -52,9 +52,10 @@ export type Functions = ReadonlyMap<string, readonly Overload[]>;
 type Implementation = (...args: never[]) => Value;
 
 /**
- * Declares functions by signature. `"string.startsWith(string) -> bool"` is a member function, `"size(list(A)) -> int"`
- * is a global function, and `"global sets.contains(...)"` is a global function with a dot in its name. The
- * implementation receives the arguments and then the Run. The arguments match the signature and are never errors.
+ * A set of CEL functions, declared by signature. `"string.startsWith(string) -> bool"` is a member function,
+ * `"size(list(A)) -> int"` is a global function, and `"global sets.contains(...)"` is a global function with a dot in
+ * its name. An implementation receives the call's arguments, followed by the current `Run`. The arguments match the
+ * signature and are never errors.
  */
 export class Library {
   readonly overloads: Overload[] = [];

@@ -43,7 +43,7 @@ describe("arbitrary input", () => {
   });
 });
 
-/** Ordinary and edge-case values by type. Other types are covered by `x`, which is dyn. */
+/** Ordinary and edge-case values by type. Other types are covered by the variable `x`, whose type is dyn. */
 const samples: Readonly<Record<string, readonly string[]>> = {
   bool: ["true", "[1, 2].exists(i, i > 1)"],
   int: ["0", "-1", "7", "9223372036854775807", "-9223372036854775808"],

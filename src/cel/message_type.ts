@@ -15,8 +15,8 @@ import {
 } from "./types.ts";
 
 /**
- * Converts a kind's descriptors to a CEL type, for type-checking expressions about its objects. Fields are converted
- * lazily.
+ * Converts the field descriptors of a Kubernetes kind to a CEL type, for type-checking expressions about its objects.
+ * Fields are converted lazily.
  */
 export function messageType(message: Message): Type {
   const fields = new Map<string, ObjectField>();

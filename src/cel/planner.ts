@@ -27,7 +27,10 @@ export function plan(checked: Checked): Step {
   return new Planner(checked).step(checked.expr);
 }
 
-/** The list that a fold builds. It can grow in place, because it is not visible until the fold has finished. */
+/**
+ * The list that a fold (a comprehension such as `map` or `filter`) builds. It can grow in place, because it is not
+ * visible until the fold has finished.
+ */
 class GrowingList extends PlainList {
   declare readonly items: Value[];
 }
@@ -284,8 +287,8 @@ class Planner {
         if (!visitsAll && condition(run) === false) return false;
         const value = step(run);
         locals[slots.accumulator] = value;
-        // Stop at the first error, unless the fold short-circuits (`all`, `exists`): there, a later item can override
-        // it.
+        // Stop at the first error. `all` and `exists` continue instead, because a later item can still decide their
+        // result.
         return !(visitsAll && isError(value));
       };
       if (items instanceof ListValue) {
@@ -317,7 +320,9 @@ const ternaryStep =
     return holds === true ? yes(run) : holds === false ? no(run) : isError(holds) ? holds : noSuchOverload;
   };
 
-/** `optional.or(other)` and `optional.orValue(other)`. `other` is evaluated only if the optional is empty. */
+/**
+ * Implements `optional.or(other)` and `optional.orValue(other)`. `other` is evaluated only if the optional is empty.
+ */
 const alternative =
   (optional: Step, other: Step, keepsOptional: boolean): Step =>
   (run) => {
@@ -329,7 +334,7 @@ const alternative =
     return keepsOptional ? first : first.value;
   };
 
-/** `&&` and `||`. An error in one operand is ignored if the other operand decides the result. */
+/** Implements `&&` and `||`. An error in one operand is ignored if the other operand decides the result. */
 function logicalStep(left: Step, right: Step, decisive: boolean): Step {
   return (run) => {
     const first = left(run);

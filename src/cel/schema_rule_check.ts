@@ -144,7 +144,10 @@ function childCount(schema: RuleSchema, count: number): number | undefined {
   return maxEntries === undefined ? undefined : count * Math.max(0, maxEntries);
 }
 
-/** The maximum count of values in an unbounded list: how many of the smallest values, plus commas, fit in a request. */
+/**
+ * The maximum number of values in a list that has no size limit. It assumes a maximum-size request filled with the
+ * smallest possible values and their commas.
+ */
 function unboundedCount(type: SchemaType): number {
   return Math.floor((3 * 1024 * 1024) / (type.minJsonBytes + 1));
 }

@@ -134,13 +134,16 @@ function messageProgram(environment: Environment, source: string): Program | str
   return compiled.program.type.kind === "string" ? compiled.program : "messageExpression must evaluate to a string";
 }
 
-/** The old value at the same path in an update, if it can be correlated. */
+/**
+ * The value at the same path before an update. `known` is false if the new value cannot be matched to an old one, as in
+ * a list without keys.
+ */
 interface OldValue {
   readonly value: unknown;
   readonly known: boolean;
   /**
-   * Whether the update left the value unchanged. For a value that cannot be correlated, compares its nearest ancestor
-   * that can.
+   * Whether the update left the value unchanged. If the value cannot be matched to an old value, the nearest ancestor
+   * that can be matched is compared instead.
    */
   same(): boolean;
 }

@@ -79,7 +79,8 @@ function join(a: ListValue, b: ListValue, run: Meter): ListValue {
 }
 
 /**
- * Concatenates lists of type set or map. New items are appended, and an item with an existing key replaces the old one.
+ * Concatenates lists whose x-kubernetes-list-type is set or map. New items are appended, and an item with an existing
+ * key replaces the old one.
  */
 function merged(a: ListValue, b: ListValue, merge: NonNullable<ListValue["merge"]>, run: Meter): ListValue {
   const items = Array.from({ length: a.size }, (_, index) => a.at(index));

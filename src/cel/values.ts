@@ -210,7 +210,10 @@ export interface Meter {
 const numeric = (value: Value): bigint | number | undefined =>
   typeof value === "bigint" || typeof value === "number" ? value : value instanceof Uint ? value.value : undefined;
 
-/** CEL's ==. Numbers are compared by value across types, and lists and maps by their items. Other types must match. */
+/**
+ * Implements CEL's `==`. Numbers are compared by value across types, and lists and maps by their items. Other types
+ * must match.
+ */
 export function equal(a: Value, b: Value, meter: Meter): boolean {
   meter.work(1);
   const left = numeric(a);
@@ -285,8 +288,8 @@ function compareText(a: string, b: string): number {
 }
 
 /**
- * Returns a negative number, 0 or a positive number; NaN if an operand is NaN; undefined if the types are not
- * comparable.
+ * Compares two values for ordering. Returns a negative number, 0 or a positive number. Returns NaN if an operand is
+ * NaN, and undefined if the types are not comparable.
  */
 export function compare(a: Value, b: Value, meter: Meter): number | undefined {
   const left = numeric(a);

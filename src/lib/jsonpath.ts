@@ -166,7 +166,7 @@ class Parser {
     const root = this.#eat("@") ? "@" : "$";
     if (root === "$") this.#eat("$");
     const steps: Step[] = [];
-    // A bare first word: {metadata.name}.
+    // The first field name may omit its dot, as in {metadata.name}.
     if (/[\w-]/.test(this.#text[this.#at] ?? "")) steps.push({ type: "field", names: [this.#name()] });
     for (;;) {
       if (this.#eat("..")) {

@@ -1,4 +1,4 @@
-/** A rate limiter with a burst size and a rate per second. */
+/** A token-bucket rate limiter. It holds up to `burst` tokens, and refills at `perSecond` tokens per second. */
 export class TokenBucket {
   readonly #burst: number;
   readonly #perSecond: number;

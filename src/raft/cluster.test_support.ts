@@ -20,15 +20,18 @@ import {
   type SnapshotMeta,
 } from "./types.ts";
 
-/** Injected bugs that the checks must catch. They wrap Raft rather than modify it. */
+/**
+ * Bugs that a test can inject, to prove that the invariant checks catch them. They are implemented in this harness, not
+ * in Raft itself.
+ */
 export interface Mutations {
-  /** Does not persist the vote or the term, so a restarted member falls back to the term of its last log entry. */
+  /** A member does not persist its vote or term, so after a restart it falls back to the term of its last log entry. */
   readonly forgetsVotes?: boolean;
-  /** Acknowledges entries that it never wrote. */
+  /** A member acknowledges entries that it never wrote. */
   readonly skipsWrites?: boolean;
   /** The leader treats an entry as acknowledged as soon as it is sent. */
   readonly commitsWithoutQuorum?: boolean;
-  /** Votes for every candidate with an up-to-date log, even twice in a term. */
+  /** A member votes for every candidate with an up-to-date log, even twice in a term. */
   readonly votesTwice?: boolean;
   /** The leader commits an entry of an earlier term by counting replicas (§3.6.2). */
   readonly commitsEarlierTerms?: boolean;
@@ -38,7 +41,7 @@ export interface Mutations {
   readonly leaseForEver?: boolean;
   /** Voters forget that they have confirmed a lease. */
   readonly votersIgnoreLease?: boolean;
-  /** Applies the entries of a Ready backwards. */
+  /** A member applies each batch of committed entries in reverse order. */
   readonly appliesOutOfOrder?: boolean;
   /** The leader serves reads without consulting a quorum. */
   readonly readsWithoutQuorum?: boolean;
@@ -53,12 +56,12 @@ export interface ClusterOptions {
   readonly random: () => number;
   readonly reads?: "readIndex" | "lease";
   /**
-   * The IDs that are or may become witnesses. `witnessOn` selects whether they run as a process or as a shared
-   * register.
+   * The IDs that are or may become witnesses (voters without data). `witnessOn` selects whether a witness is a process,
+   * or a record in shared storage (a register) that the members update themselves.
    */
   readonly witnesses?: readonly MemberId[];
   readonly witnessOn?: "process" | "register";
-  /** Sends one entry per message, and one message at a time. */
+  /** If true, the leader sends one entry per message, and has one message in flight at a time. */
   readonly slow?: boolean;
   readonly mutations?: Mutations;
 }
@@ -417,8 +420,7 @@ export class Cluster {
     const index = Math.min(member.appliedIndex, durable.entries[durable.entries.length - 1]?.index ?? 0);
     const term = durable.entries.find((entry) => entry.index === index)?.term;
     if (term === undefined || index <= durable.snapshot.index) return;
-    // `raft.conf` is the membership as of the last applied entry, so it may be wrong for a snapshot at an earlier
-    // index.
+    // Take the snapshot only at the applied index, because `raft.conf` may not be the membership at an earlier index.
     if (index !== member.appliedIndex) return;
     durable.snapshot = { index, term, conf: raft.conf };
     durable.entries = durable.entries.filter((entry) => entry.index > index);

@@ -68,7 +68,7 @@ describe("A joint change", () => {
     expect(leaveJoint(joint)).toEqual({ ...noConf, voters: [1n, 2n, 8n], witnesses: [8n] });
   });
 
-  test("must be left before any other change", () => {
+  test("blocks other membership changes until it is finished", () => {
     const joint = changeConf(three, { type: "joint", steps: [step("remove", 1n)], autoLeave: false });
     expect(() => simple(joint, "addVoter", 5n)).toThrow("must finish first");
     expect(() => changeConf(joint, { type: "joint", steps: [], autoLeave: true })).toThrow("must finish first");

@@ -35,7 +35,8 @@ function applyStep(draft: Draft, { type, id }: ConfStep): void {
     throw new ConfChangeError(
       `Cannot make member ${id} a data member: it is a witness. Remove it, then add a member with a different ID`,
     );
-  // A data member has acknowledged entries that a witness's empty record would not reflect.
+  // A data member cannot become a witness, because the witness's state starts empty and would omit the entries that the
+  // member has acknowledged.
   if (type === "addWitness" && !isWitness && (draft.voters.has(id) || draft.learners.has(id)))
     throw new ConfChangeError(`Cannot make member ${id} a witness: it holds data. Add a witness with a different ID`);
   if (type === "remove" && !draft.voters.has(id) && !draft.learners.has(id))

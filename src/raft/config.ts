@@ -8,7 +8,10 @@ export interface RaftConfig {
   readonly snapshot: { readonly index: number; readonly term: number };
   /** The entries on disk after the snapshot. */
   readonly entries: readonly Entry[];
-  /** The maximum entry data that one Ready asks to write. At least one entry is always included. */
+  /**
+   * The maximum bytes of entry data that one `Ready` (a batch of work for the caller) asks to write. At least one entry
+   * is always included.
+   */
   readonly maxReadyBytes: number;
   /** The maximum entries and bytes that one Ready asks to apply. At least one entry is always included. */
   readonly maxAppliedEntries: number;

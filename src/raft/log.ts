@@ -4,8 +4,8 @@ import type { Entry, SnapshotMeta } from "./types.ts";
 const compactedEntry: Entry = { index: 0, term: 0, type: "normal", data: new Uint8Array(0) };
 
 /**
- * The in-memory part of the replicated log (§3.3, §3.5): the entries after the last compaction. `stable` is the last
- * index that the driver has reported as durable.
+ * The in-memory part of the replicated log (Raft thesis §3.3, §3.5): the entries after the last compaction. `stable` is
+ * the last index that the caller has reported as durable.
  *
  * Invariants: compacted <= applied <= min(commit, stable), and stable <= last.
  */
@@ -64,7 +64,7 @@ export class RaftLog {
     return lastTerm > this.lastTerm || (lastTerm === this.lastTerm && lastIndex >= this.lastIndex);
   }
 
-  /** Entries (§3.5) from `low` to `high`, both inclusive. */
+  /** Returns the entries from `low` to `high`, both inclusive (§3.5). */
   slice(low: number, high: number): Entry[] {
     if (low > high) return [];
     if (low < this.firstIndex || high > this.lastIndex)

@@ -10,7 +10,7 @@ export class Progress {
   state: "probe" | "replicate" | "snapshot" = "probe";
   /** In probe state: a message is in flight, and sending waits for its response or a heartbeat response. */
   probeSent = false;
-  /** In replicate state: an empty append is due, to find out whether the messages in flight arrived. */
+  /** In replicate state: whether to send an empty append, to find out whether the messages in flight arrived. */
   nudge = false;
   /** In snapshot state: the snapshot's index. */
   pendingSnapshot = 0;

@@ -57,8 +57,8 @@ const emptyOutbox: Outbox = { toSelf: [], toOthers: [] };
 const noBatch: Batch = { low: 0, lastIndex: 0, entries: [], bytes: 0 };
 
 /**
- * The Raft state machine of one member. It does no I/O and is driven by its caller (DESIGN.md). Section numbers refer
- * to Ongaro's thesis.
+ * The Raft state machine of one member. It does no I/O. Its caller, called the driver, feeds it ticks and messages, and
+ * performs the work that `ready()` returns (see DESIGN.md). Section numbers refer to Ongaro's Raft thesis.
  */
 export class Raft {
   readonly id: MemberId;
@@ -89,7 +89,8 @@ export class Raft {
   /** The index up to which the log has been verified against this term's leader since startup (§3.5). */
   #verifiedIndex = 0;
   /**
-   * The highest index that, according to this term's leader, this member has acknowledged, possibly before a restart.
+   * The highest index that this member has acknowledged, as reported by this term's leader. The acknowledgement may
+   * predate a restart.
    */
   #reportedMatch = 0;
   #hasForgotten = false;
@@ -113,7 +114,7 @@ export class Raft {
   /** No further membership change is accepted until this entry is applied (§4.1). */
   #pendingConfIndex = 0;
   #uncommittedBytes = 0;
-  /** Whether commits need the witness, because the in-sync data voters are not a quorum. */
+  /** Whether commits need the witness (a voter without data), because the in-sync data voters are not a quorum. */
   #witnessNeeded = false;
   #snapshotWanted = false;
   #latestSnapshot: SnapshotMeta | undefined;
@@ -122,7 +123,7 @@ export class Raft {
   /** The current heartbeat round. */
   #round = 0;
   #roundWanted = false;
-  /** Rounds up to this one no longer grant a lease. */
+  /** Heartbeat rounds up to this one no longer grant a lease for reads. */
   #leaseFloor = 0;
   /** Whether this leader has sent timeoutNow, which starts an election that ignores leases. */
   #leaseForfeited = false;
@@ -392,7 +393,7 @@ export class Raft {
     for (const id of members) {
       if (this.#progress.has(id)) continue;
       const progress = this.#newProgress(this.log.lastIndex + 1);
-      // A new member counts as active because it has had no chance to respond, and as out of sync because it has no
+      // Treat a new member as active, because it has had no chance to respond yet. It is out of sync, because it has no
       // log.
       progress.recentActive = true;
       progress.markOutOfSync(this.log.lastIndex);
@@ -400,7 +401,7 @@ export class Raft {
     }
     for (const [id, progress] of this.#progress) {
       if (members.includes(id)) continue;
-      // Try once to let the removed member learn of its removal (§4.2.3).
+      // Send the removed member one last update, so that it can learn of its removal (§4.2.3).
       if (id !== this.id) this.#replicate(id, progress);
       this.#progress.delete(id);
     }
@@ -701,8 +702,9 @@ export class Raft {
   }
 
   /**
-   * Leader stickiness (§4.2.3, §6.4.1). The leader, and a member that has heard from it within the minimum election
-   * timeout, ignore vote requests of any term. A leadership transfer is exempt.
+   * Whether to ignore a vote request because a leader is still active (§4.2.3, §6.4.1). The leader, and a member that
+   * has heard from it within the minimum election timeout, ignore vote requests of any term. A leadership transfer is
+   * exempt.
    */
   #supportsLeader(message: MessageOf<"requestVote"> | MessageOf<"requestPreVote">): boolean {
     if (message.transfer) return false;
@@ -726,7 +728,8 @@ export class Raft {
 
   #onOlderTerm(message: Message): void {
     if (message.type === "appendEntries" || message.type === "heartbeat" || message.type === "installSnapshot") {
-      // A stale leader must learn of the newer term this way, because pre-votes do not advance its term (§9.6).
+      // Reject the message, so that the stale leader learns of the newer term. Pre-votes would not tell it, because
+      // they do not advance its term (§9.6).
       this.#sendAfterAppend(message.from, {
         type: "appendEntriesResponse",
         reject: true,
@@ -1161,8 +1164,7 @@ export class Raft {
     this.#onHeartbeatCommit(message);
     if (message.context === 0 || this.#hasForgotten) return;
     const response: Body = { type: "heartbeatResponse", context: message.context };
-    // The response vouches only for the term. If the term is already durable, the response need not wait for a slow
-    // disk.
+    // The response confirms only the term. If the term is already durable, the response need not wait for a slow disk.
     if (this.#durableTerm === this.#term) this.#send(message.from, response);
     else this.#sendAfterAppend(message.from, response);
   }
@@ -1397,7 +1399,10 @@ export class Raft {
     this.#messages.push({ ...body, from: this.id, to, term: this.#term });
   }
 
-  /** Sends a message after the next write completes. Use it for messages that vouch for this member's durable state. */
+  /**
+   * Sends a message after the next write completes. Use it for messages that promise something about this member's
+   * durable state.
+   */
   #sendAfterAppend(to: MemberId, body: Body): void {
     this.#messagesAfterAppend.push({ ...body, from: this.id, to, term: this.#term });
   }

@@ -17,9 +17,9 @@ export interface Trial {
    * Enables lease reads, and limits the difference in clock rates to about a third. Without it, members tick at random.
    */
   readonly lease?: boolean;
-  /** Sends one entry per message, and one message at a time. */
+  /** If true, the leader sends one entry per message, and has one message in flight at a time. */
   readonly slow?: boolean;
-  /** Overrides the weights of actions. */
+  /** Overrides the relative probabilities of the random actions. */
   readonly often?: Partial<Record<Action, number>>;
   /** Which kind of network partition to inject. Random by default. */
   readonly cuts?: CutKind;

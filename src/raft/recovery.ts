@@ -11,7 +11,7 @@ const logStart: LogPoint = { term: 0, index: 0 };
 /** The maximum number of messages held during recovery. Senders resend the ones that are dropped. */
 const maxHeldMessages = 64;
 
-/** Whether a log that ends at `tryFinish` is at least as up to date as one that ends at `point` (§3.6.1). */
+/** Whether a log that ends at `end` is at least as up to date as one that ends at `point` (§3.6.1). */
 function isAtLeast(end: LogPoint, point: LogPoint): boolean {
   return end.term > point.term || (end.term === point.term && end.index >= point.index);
 }

@@ -105,7 +105,7 @@ export type Message = Envelope &
       }
     | {
         readonly type: "heartbeat";
-        /** Never above the receiver's match index. */
+        /** The leader's commit index, capped at the last index that the receiver has acknowledged. */
         readonly commit: number;
         /**
          * The heartbeat round (§6.4), which the response echoes. 0 marks a commit notification, which gets no response.
@@ -154,9 +154,9 @@ export type Message = Envelope &
   );
 
 /**
- * The work that the driver must do now. The order matters:
+ * A batch of work that Raft's caller must do now. The order matters:
  * - Make `snapshot`, then `entries` and `hardState`, durable. Then send `messagesAfterAppend` and call `advance()`.
- *   Until then, further Readys contain none of these, so the next write covers everything that arrives meanwhile.
+ *   Until then, later batches contain none of these, so the next write covers everything that arrives meanwhile.
  * - `messages` may be sent in parallel with the write (§10.2.1), because they promise nothing about this member's disk.
  * - `committedEntries` are already durable. Apply them immediately, once and in order.
  * - Respond to each of the `readStates` when its index is applied.

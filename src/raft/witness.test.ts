@@ -65,7 +65,7 @@ describe("A witness", () => {
     expect(replay(append(1n, 4, 8), vote(2n, 4, 4, 9)).reply).toMatchObject({ reject: true });
   });
 
-  test("does not move its mark back for a reordered message", () => {
+  test("never lowers its last acknowledged index when messages are reordered", () => {
     expect(replay(append(1n, 3, 8), append(1n, 3, 5))).toMatchObject({ record: { lastIndex: 8 }, reply: { index: 8 } });
     // A new leader's log may be shorter, because the entries that it replaces were never committed.
     expect(replay(append(1n, 3, 8), append(2n, 4, 6))).toMatchObject({ record: { lastTerm: 4, lastIndex: 6 } });

@@ -1,8 +1,8 @@
 import { type MemberId, type Message, noMember } from "./types.ts";
 
 /**
- * A witness's entire state. `lastTerm` and `lastIndex` are its mark: the last entry that it has acknowledged. The
- * witness holds no data, but it votes only for a candidate that has the marked entry.
+ * The entire state of a witness, which is a voter that holds no data. `lastTerm` and `lastIndex` identify the last
+ * entry that it has acknowledged, called its mark. The witness votes only for a candidate that has the marked entry.
  */
 export interface WitnessRecord {
   readonly term: number;
@@ -63,7 +63,8 @@ export function stepWitness(id: MemberId, record: WitnessRecord, message: Messag
     }
     case "witnessAppend": {
       if (message.term < record.term) return { record, reply: staleTermRejection(id, record, message) };
-      // Replication without a log (§3.5). The mark never moves back, even if messages are reordered.
+      // Store only the entry's position, because a witness has no log (§3.5). The mark never moves back, even if
+      // messages are reordered.
       const advances = message.term > record.lastTerm || message.index > record.lastIndex;
       const next: WitnessRecord = {
         term: message.term,

@@ -49,7 +49,7 @@ export interface KeyValue {
   readonly modRevision: number;
   /** 1 at creation, and incremented by each change until the key is deleted. */
   readonly version: number;
-  /** 0n: no lease. */
+  /** The ID of the key's lease, or 0n if it has none. */
   readonly lease: bigint;
 }
 
@@ -60,9 +60,12 @@ export interface KeyRange {
 }
 
 export interface RangeRequest extends KeyRange {
-  /** 0 or absent means the latest. A compacted revision fails with Compacted, and a future one with FutureRevision. */
+  /**
+   * The revision to read at. 0 or absent means the latest. A compacted revision fails with Compacted, and a future one
+   * with FutureRevision.
+   */
   readonly revision?: number;
-  /** 0 or absent: no limit. */
+  /** The maximum number of keys to return. 0 or absent means no limit. */
   readonly limit?: number;
   readonly keysOnly?: boolean;
   readonly countOnly?: boolean;
@@ -110,7 +113,10 @@ export interface TxnRequest {
   readonly compare: readonly Compare[];
   readonly success: readonly Operation[];
   readonly failure: readonly Operation[];
-  /** Fences out deposed leaders: the transaction fails with Unavailable unless this is the leader's current term. */
+  /**
+   * If set, the transaction fails with Unavailable unless this is the leader's current term. This stops a former leader
+   * from writing.
+   */
   readonly term?: number;
 }
 
@@ -162,7 +168,7 @@ export interface StoreStatus {
   readonly isLeader: boolean;
   readonly clusterId: bigint;
   readonly memberId: bigint;
-  /** 0n if no leader is known. */
+  /** The leader's member ID, or 0n if no leader is known. */
   readonly leaderId: bigint;
   readonly appliedIndex: number;
   readonly commitIndex: number;

@@ -164,7 +164,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect((await store.range({ key: bytes("b"), end: Uint8Array.of(0) })).kvs.map(formatKv)).toEqual(["b=b", "c=c"]);
     });
 
-    test("limit bounds the results, and count is the total", async () => {
+    test("a range request returns at most `limit` keys, but counts all keys in the range", async () => {
       for (const key of ["a", "b", "c"]) await write(key, key);
       const two = await store.range({ ...everything, limit: 2 });
       expect([two.kvs.map(formatKv), two.count, two.more]).toEqual([["a=a", "b=b"], 3, true]);
@@ -398,7 +398,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect(result?.type === "put" && result.previous && formatKv(result.previous)).toBe("a=1");
     });
 
-    test("limit applies after filtering and sorting, and count ignores filters", async () => {
+    test("a range request applies its limit after filtering and sorting, and counts keys before filtering", async () => {
       for (const [key, value] of [
         ["a", "3"],
         ["b", "1"],

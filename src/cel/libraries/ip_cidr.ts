@@ -131,8 +131,9 @@ const isGlobalUnicast = (ip: IpValue) =>
   !isLinkLocalUnicast(ip);
 
 /**
- * The cost of containsIP and containsCIDR in Kubernetes: two traversals of at most 16 bytes. `more` is 1 for
- * containsCIDR, which also masks its argument. `parsed` is true if the argument is a string to parse.
+ * The cost of containsIP and containsCIDR in Kubernetes: two traversals of at most 16 bytes. The first parameter is 1
+ * for containsCIDR, which also masks its argument, and 0 for containsIP. `parsed` is true if the argument is a string
+ * that must be parsed.
  */
 function containmentCost(more: number, parsed: boolean): CostRule {
   return {

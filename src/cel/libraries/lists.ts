@@ -30,7 +30,7 @@ import {
   type Value,
 } from "../values.ts";
 
-/** Kubernetes' lists library, cel-go's lists extension (version 3) and sets. */
+/** Implements Kubernetes' lists library, and cel-go's lists (version 3) and sets extensions. */
 
 const comparable = ["int", "uint", "double", "bool", "duration", "timestamp", "string", "bytes"];
 

@@ -13,7 +13,7 @@ import {
   type Value,
 } from "../values.ts";
 
-/** Optional values. `a.?b` and the short-circuiting `or` are implemented in planner.ts. */
+/** The CEL functions for optional values. `a.?b` and the short-circuiting `or` are implemented in planner.ts. */
 
 function isZero(value: Value): boolean {
   if (value === null || value === false || value === 0n || value === 0 || value === "") return true;
@@ -35,7 +35,7 @@ function unwrap(list: ListValue, run: Meter): Value {
   return new PlainList(present);
 }
 
-/** `x[?i]`, and `x[i]` on an optional. A missing item gives an empty optional instead of an error. */
+/** Implements `x[?i]`, and `x[i]` on an optional. A missing item gives an empty optional instead of an error. */
 export function optionalItem(container: Value, index: Value): Value {
   const inner = container instanceof Optional ? container.value : container;
   if (inner === undefined) return new Optional();

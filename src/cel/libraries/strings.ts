@@ -3,7 +3,7 @@ import { Library } from "../functions.ts";
 import { CelError, costSize, type ListValue, type Meter, PlainList } from "../values.ts";
 import { formatText } from "./string_format.ts";
 
-/** cel-go's strings extension, version 2. Positions count code points. */
+/** Implements cel-go's strings extension, version 2. String positions are counted in code points. */
 
 /** Returns a value that can be indexed by code point: the string itself if it has no surrogates, otherwise an array. */
 function codePoints(text: string, run: Meter): string | readonly string[] {

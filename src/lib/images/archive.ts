@@ -184,7 +184,8 @@ function selectVariant({ sizes, links }: ArchiveContents, image: DescribedImage,
   }
   const missingLayerCount = ({ layers, diffIds }: (typeof variants)[number]) =>
     diffIds.filter((_, at) => !sizes.has(links.get(layers[at] ?? "") ?? layers[at] ?? "")).length;
-  // Docker runs the native variant even if only a compatible one is complete.
+  // Check only the preferred variant. Docker runs the native variant even if it is incomplete and a compatible one is
+  // complete.
   const complete = (architecture === undefined ? usable : usable.slice(0, 1)).find(
     (entry) => missingLayerCount(entry) === 0,
   );

@@ -10,8 +10,8 @@ const strings = z
 
 export const ImageInspection = z.object({
   /**
-   * The image ID: the configuration's digest in the classic store, or the manifest's or index's in the containerd
-   * store.
+   * The image ID. The classic image store uses the digest of the configuration. The containerd store uses the digest of
+   * the manifest or index.
    */
   Id: z.string(),
   RepoTags: strings,
@@ -59,7 +59,8 @@ export function contentDigestOf({ Os, Architecture, RootFS, Config }: ImageInspe
  */
 export function sourcesOf(image: ImageInspection, reportsIdentity: boolean): readonly string[] | undefined {
   const { Id, RepoDigests, Descriptor, Identity, Parent } = image;
-  // The containerd store derives a RepoDigests entry from every name and the ID, so those entries prove nothing.
+  // The containerd store makes up a RepoDigests entry for every name from the image ID, so its entries do not show that
+  // the image came from a registry.
   const isContainerd = Descriptor || Identity || RepoDigests.some((reference) => reference.endsWith(`@${Id}`));
   if (!isContainerd) return RepoDigests.map((reference) => reference.replace(/@.*/, ""));
   // A pulled image's descriptor has no annotations, so an image with annotations was loaded or built by BuildKit.

@@ -17,7 +17,10 @@ const json: SourceText = JSON as typeof JSON & SourceText;
 
 /** Only texts with this many consecutive digits need the slower parser. */
 const manyDigits = /\d{16}/;
-/** Matches the digits only where a JSON number can start, not inside a hash. It is slower, so it is tested second. */
+/**
+ * Matches 16 digits only where a JSON number can start, so not inside a hash. This pattern is slower than `manyDigits`,
+ * so it is tested second.
+ */
 const longNumber = /(?:^|[\s:,[])-?\d{16}/;
 
 function mayHoldLongIntegers(text: string): boolean {

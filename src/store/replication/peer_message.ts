@@ -5,10 +5,10 @@ import { readMember, writeMember } from "../membership/members.ts";
 import { StoreError, storeErrorCodes } from "../store.ts";
 
 /**
- * A frame between members. Calls go to the leader, except `hashState` and `opaque`. A response carries its call's
- * number.
+ * A message between members. A "call" frame is a request to the leader, except for `hashState` and `opaque`, which go
+ * to other members too. An "answer" frame is the response, and carries the call's number.
  *
- *   frame: u8 format version, u8 kind, then fields that depend on the kind
+ * Encoding: u8 format version, u8 kind, then fields that depend on the kind.
  */
 export type PeerFrame =
   | { readonly kind: "raft"; readonly message: Message }
@@ -37,7 +37,10 @@ export type PeerFrame =
        */
       readonly session: bigint | undefined;
     }
-  /** Reports which entry kinds the sender supports (versions.ts). `asks` requests the receiver's version in return. */
+  /**
+   * Reports which log entry kinds the sender supports (versions.ts). If `asks` is true, the receiver replies with its
+   * own version.
+   */
   | { readonly kind: "version"; readonly version: number; readonly asks: boolean }
   | { readonly kind: "call"; readonly number: number; readonly call: PeerRequest }
   /** The member list at log index `index`, for a witness or a member that may be behind. */
@@ -87,7 +90,7 @@ export type PeerRequest =
    * entries.
    */
   | { readonly type: "leave"; readonly id: bigint }
-  /** Requests any member's state hash. */
+  /** Requests the state hash of a member, which need not be the leader. */
   | { readonly type: "hashState"; readonly revision: number; readonly compactRevision: number }
   /** The sender, identified by its key, has lost its data and requests a new ID. */
   | { readonly type: "rejoin"; readonly member: Member }

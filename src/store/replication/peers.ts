@@ -27,8 +27,8 @@ interface PendingCall {
 }
 
 /**
- * The Raft messages that a witness may send. Besides these, it may only update its address, request a new ID and
- * respond to a server's call.
+ * The Raft messages that a witness (a voter without data) may send. Besides these, it may only update its address,
+ * request a new ID and respond to a server's call.
  */
 const witnessReplies: readonly Message["type"][] = [
   "requestVoteResponse",
@@ -73,8 +73,8 @@ export class Peers {
   readonly #pendingCalls = new Map<number, PendingCall>();
   #nextCall = 1;
   /**
-   * The disconnected peers, by key. Each entry has the time of the disconnection (monotonic clock), and whether the
-   * peer was ever connected.
+   * The disconnected peers, by key. `sinceMs` is the time of the disconnection (monotonic clock), and `wasThere` is
+   * whether the peer was ever connected.
    */
   readonly #missing = new Map<string, { readonly sinceMs: number; readonly wasThere: boolean }>();
   /** How many times each peer has connected. */

@@ -181,7 +181,10 @@ export class ProposalDeduplicator {
   #term = 0;
   readonly #offers = new Map<bigint, Map<number, Rejection | "taken">>();
 
-  /** Returns the earlier decision, or "new" after recording the offer as taken. */
+  /**
+   * Returns the earlier decision on this offer. If there is none, records the offer as accepted ("taken") and returns
+   * "new".
+   */
   take(session: bigint, term: number, offer: number): Rejection | "taken" | "new" {
     if (term !== this.#term) {
       this.#term = term;

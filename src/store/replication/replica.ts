@@ -60,8 +60,8 @@ export type LeaderRequest = Exclude<PeerRequest, { readonly type: "hashState" | 
  */
 const tickMs = 100;
 /**
- * A gap this long between ticks means that the process or host was suspended, so earlier responses from peers are
- * stale.
+ * The minimum gap between ticks that counts as a stall. After a stall (the process or host was suspended), earlier
+ * responses from peers are stale.
  */
 const stalledMs = 5 * tickMs;
 const raftLimits = {
@@ -106,8 +106,8 @@ const fullDiskGraceMs = 1000;
  */
 const transferRetryMs = 30_000;
 /**
- * This member rejoins once its peers have addressed it by a different ID for this many ticks. Longer than any message
- * can be in flight.
+ * How many ticks peers must keep addressing this member by a different ID before it rejoins the cluster. This is longer
+ * than any message can be in flight.
  */
 const foreignIdTicks = 80;
 /**
@@ -139,7 +139,7 @@ export class Replica {
   /** Distinguishes this process's proposals from those of earlier processes and other members. */
   readonly #session: bigint;
   #nextNumber = 1;
-  /** Whether a peer has reconnected since pending offers were last resent. */
+  /** Whether a peer has reconnected since the pending forwarded proposals were last resent. */
   #hasReconnected = false;
   readonly #discovery: PeerDiscovery;
   /** The tick at which peers started to address this member only by a different ID. */
@@ -329,8 +329,8 @@ export class Replica {
   }
 
   /**
-   * Throws Unavailable if this follower has no disk space for new entries. It could not catch up far enough to respond
-   * to a request.
+   * Throws Unavailable if this follower has no disk space for new entries, because it could then never apply the
+   * entries that a request waits for.
    */
   #checkSpace(): void {
     if (this.#isDiskFull && this.wal.isFull && this.raft.role !== "leader") throw this.#diskFullError();
@@ -582,7 +582,7 @@ export class Replica {
     });
   }
 
-  /** Handles Raft's Ready until no work remains. */
+  /** Processes Raft's pending work (its `Ready` batches) until none remains. */
   #pump(): void {
     if (this.stopped !== undefined) return;
     if (this.raft.hasForgotten) {
@@ -722,7 +722,7 @@ export class Replica {
       this.#foreignIdSince ??= this.#ticks;
       return;
     }
-    // A response does not show that this ID is current, because peers also respond to former members.
+    // Only a request shows that this member's ID is still valid, because peers also send responses to former members.
     if (!message.type.endsWith("Response")) this.#foreignIdSince = undefined;
     if (message.type === "appendEntries") {
       let cost = 0;

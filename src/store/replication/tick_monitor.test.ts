@@ -68,7 +68,7 @@ describe("The tick monitor", () => {
     expect(monitor.slipped()).toBe(false);
   });
 
-  test("reports a slip whenever n ticks take longer than n + 2 tick periods", () => {
+  test("reports a delay whenever n ticks take longer than n + 2 tick periods", () => {
     let state = 12345;
     const nextRandom = () => {
       state = (state * 1103515245 + 12345) % 2 ** 31;

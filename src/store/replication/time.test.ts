@@ -110,7 +110,7 @@ describe("A lease", () => {
     await store.close();
   });
 
-  test("is revoked once there is space if it expired while the disk was full", async () => {
+  test("that expires while the disk is full is revoked once there is space", async () => {
     const { clock, disk, open } = setup();
     const store = await open();
     const { id } = await store.leaseGrant(5);

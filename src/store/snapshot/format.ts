@@ -42,7 +42,7 @@ export interface SnapshotState {
 /** A snapshot that has been read and verified. */
 export interface LoadedSnapshot {
   readonly state: SnapshotState;
-  /** Sorted by key, then oldest first. */
+  /** The stored versions of all keys, sorted by key and then oldest first. */
   readonly versions: readonly Version[];
   /** Size of the file. */
   readonly bytes: number;

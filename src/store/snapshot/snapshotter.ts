@@ -41,7 +41,7 @@ export class Snapshotter {
   #logBytes: number;
   #lastBytes: number;
   #previousBytes = 0;
-  /** The size of the state at the last snapshot. */
+  /** The size of the keys and values when the last snapshot was written. */
   #stateBytes: number;
   #mayShrinkFromMs = 0;
   #lastIndex: number;
@@ -49,7 +49,7 @@ export class Snapshotter {
   /** True while a peer's snapshot is being installed. */
   #isInstalling = false;
 
-  /** `logBytes` is the size of the log after the snapshot `last`. */
+  /** `logBytes` is how much the log has grown since the snapshot `last` was written. */
   constructor(options: SnapshotterOptions, last: LoadedSnapshot, logBytes: number) {
     this.#options = options;
     this.#logBytes = logBytes;

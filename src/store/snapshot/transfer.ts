@@ -32,7 +32,7 @@ interface Outgoing {
   next: number;
   /** Ticks since the receiver's last message. */
   silentTicks: number;
-  /** Whether the offer was resent, so that the receiver's next message sets the offset. */
+  /** Whether the offer was sent again. If so, sending resumes at the offset in the receiver's next message. */
   offeredAgain: boolean;
 }
 
@@ -156,8 +156,8 @@ export class SnapshotTransfer {
       this.#options.sent(from, state === "done");
       return;
     }
-    // The first reply to an offer sets the start offset. Later replies only acknowledge chunks, so do not rewind for
-    // them.
+    // The first reply to an offer sets the start offset. Later replies only acknowledge chunks, so they never move the
+    // offset back.
     outgoing.next = outgoing.offeredAgain ? offset : Math.max(offset, outgoing.next);
     outgoing.offeredAgain = false;
     while (outgoing.next < outgoing.length && outgoing.next - offset < windowBytes) {
@@ -234,7 +234,8 @@ export class SnapshotTransfer {
     try {
       await file.sync();
     } catch (error) {
-      // After a failed fsync, the kernel marks the pages clean, so a retry would prove nothing. Discard the file.
+      // After a failed fsync, the kernel marks the pages clean, so a second fsync would succeed without writing them.
+      // Discard the file.
       await file.close();
       await disk.remove(path);
       throw error;

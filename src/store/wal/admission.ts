@@ -16,7 +16,7 @@ export interface AdmissionOptions {
 /** Reserves WAL space before a command is proposed, so that a full disk rejects a write before anything has changed. */
 export class Admission {
   readonly #options: AdmissionOptions;
-  /** Bytes of proposals and entries that were admitted and are not yet in the log. */
+  /** The total size of the proposals and entries that have reserved space but are not yet in the log. */
   #outstandingBytes = 0;
   /** The callbacks that wake the callers waiting for space. */
   readonly #waiting: (() => void)[] = [];
@@ -55,8 +55,8 @@ export class Admission {
   /** Resolves when there is space for `cost` bytes. The caller must use the space immediately or not at all. */
   async makeSpace(cost: number): Promise<void> {
     await this.#admit(cost);
-    // Release the reservation, which was needed only until the await returned. The store may have stopped in the
-    // meantime.
+    // Release the reservation, which only kept other callers from taking the space during the await. The store may have
+    // stopped in the meantime.
     this.wrote(cost);
     this.#options.checkAlive();
   }

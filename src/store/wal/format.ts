@@ -107,7 +107,10 @@ function hasDataInEverySector(record: Uint8Array, offset: number): boolean {
   return true;
 }
 
-/** Turns `[32 reserved bytes][payload]` in `writer` into a record to be written at `offset`. */
+/**
+ * Completes the record in `writer`, which holds 32 bytes reserved for the header and then the payload. The record is
+ * valid only at `offset`.
+ */
 export function finishRecord(writer: ByteWriter, sequence: number, salt: number, offset: number): Uint8Array {
   const payloadLength = writer.length - recordHeaderBytes;
   writer.fill(filler, recordBytes(payloadLength) - writer.length);
@@ -196,6 +199,7 @@ export function isTorn(segment: Uint8Array, offset: number, length: number): boo
   return false;
 }
 
+/** The contents of one WAL record: Raft's hard state (term, vote and commit index) and new log entries. */
 export interface Batch {
   readonly hardState: HardState;
   readonly entries: readonly Entry[];

@@ -77,7 +77,7 @@ export async function readSegments(
 
   const segments: RecoveredSegment[] = [];
   let sequence: number | undefined;
-  /** The apparent end of the log. If a later segment has a record, this is not the real end. */
+  /** Where the log appears to end. If a later segment has a record, the log actually continues there. */
   let logEnd: { readonly path: string; readonly offset: number; readonly rest: Uint8Array } | undefined;
   for (const number of numbers.slice(Math.max(0, from))) {
     const path = segmentPath(directory, number);

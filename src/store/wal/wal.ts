@@ -26,11 +26,11 @@ export interface WalOptions {
   readonly directory: string;
   /** Size of a segment; a record must fit into half of one. */
   readonly segmentBytes: number;
-  /** The IDs for a new log. An existing log has them in its segment headers. */
+  /** Returns the cluster and member IDs for a new log. An existing log has them in its segment headers. */
   readonly identity: () => { readonly clusterId: bigint; readonly memberId: bigint };
   /** The position of the loaded snapshot. Entries up to it are not needed. */
   readonly snapshot: { readonly index: number; readonly term: number };
-  /** If absent, the WAL creates its own meter. */
+  /** The meter that records sync latency. If absent, the WAL creates its own. */
   readonly syncs?: SyncMeter;
 }
 
@@ -106,7 +106,8 @@ export class Wal {
       const file = await options.disk.open(segmentPath(options.directory, header.number));
       segments.push({ header, file, size, lastIndex: lastIndexOf(batches), holdsRecords: batches.length > 0 });
     }
-    // The current segment is the last one with records. An empty segment after it is the spare.
+    // The current segment is the last one with records. An empty segment after it is the preallocated next segment
+    // (`spare`).
     let currentAt = 0;
     recovered.forEach((segment, at) => {
       if (segment.batches.length > 0) currentAt = at;
@@ -198,8 +199,8 @@ export class Wal {
   }
 
   /**
-   * Writes a batch and resolves when it is durable. Calls must not overlap. Always throws after a failed sync or after
-   * closing.
+   * Writes a batch and resolves when it is durable. Calls must not overlap. Throws if an earlier sync failed or the log
+   * is closed.
    */
   async append(batch: Batch): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure;

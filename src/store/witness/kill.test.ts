@@ -204,7 +204,10 @@ test("no acknowledged write is lost when each data member is killed in turn", as
       }),
     );
   const recordMtime = () => statSync(witnessFilePath(w.options.directory)).mtimeMs;
-  /** Waits until the leader stops writing to the witness, which shows that the follower is in sync. */
+  /**
+   * Waits until the leader stops writing to the witness (a voter without data), which shows that the follower is in
+   * sync.
+   */
   const untilWitnessIdle = async () => {
     const [written, counted] = [recordMtime(), acknowledged.size];
     await until(() => acknowledged.size > counted + 300 && Date.now() - recordMtime() > 1000, "the witness's rest");

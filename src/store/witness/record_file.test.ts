@@ -59,7 +59,7 @@ describe("A witness's record on a disk", () => {
       (error: unknown) => (error instanceof StoreError ? error.code : String(error)),
     );
 
-  test("holds the last acknowledged or the in-flight update after a power cut", async () => {
+  test("holds either the last acknowledged update or the one in progress after a power cut", async () => {
     for (let seed = 1; seed <= 40; seed++)
       for (let cut = 1; cut <= 12; cut++) {
         const disk = new SimulatedDisk({ random: new SeededRandom(seed) });

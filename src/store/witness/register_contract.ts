@@ -11,8 +11,8 @@ export interface RegisterUnderTest<Version> {
 }
 
 /**
- * Defines the tests that every register must pass. A register is a compare-and-swap value that stores a witness's
- * record.
+ * Defines the tests that every register must pass. A register is a compare-and-swap value that stores the Raft state
+ * (the record) of a witness, which is a voter without data.
  */
 export function witnessRegisterContract<Version>(name: string, open: () => Promise<RegisterUnderTest<Version>>): void {
   describe(name, () => {

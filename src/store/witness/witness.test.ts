@@ -172,7 +172,7 @@ describe("two data members and a witness", () => {
     await cluster.wait(put(leader.store, "a", "1"));
   });
 
-  test("a witness does not mistake a new member's empty list for its own removal", async () => {
+  test("a witness does not conclude that it was removed when a new member sends an empty member list", async () => {
     const { cluster, leader, follower, witness } = await startClusterWithWitness();
     const newcomer = await cluster.machine();
     const { clusterId } = leader.store.status();

@@ -49,7 +49,7 @@ export interface Witness {
    * running witness is notified of its removal, it stops with `WitnessRemoved` instead.
    */
   wasRemoved(): boolean;
-  /** Always false, because a witness has no log, and the member list that it received may be outdated. */
+  /** Always returns false, because a witness has no log in which its removal could be applied. */
   hasAppliedRemoval(): boolean;
   close(): Promise<void>;
 }
@@ -63,8 +63,8 @@ const maxQueuedMessages = 256;
 const callTimeoutMs = 2000;
 const retryMs = 1000;
 /**
- * The witness rejoins once its peers have addressed it by a different ID for this long. Longer than any message can be
- * in flight.
+ * How long peers must keep addressing this witness by a different ID before it rejoins the cluster. This is longer than
+ * any message can be in flight.
  */
 const foreignIdMs = 8000;
 
@@ -74,9 +74,9 @@ export async function containsWitness(disk: Disk, directory: string): Promise<bo
 }
 
 /**
- * Starts a witness: a member that votes but stores no data. If its record is lost, it first requests a new ID. Throws
- * InvalidArgument if the directory has no witness and no slot is given, or if the witness's key no longer belongs to a
- * member.
+ * Starts a witness: a member that votes but stores no data. If its record (its durable Raft state) is lost, it first
+ * requests a new ID. Throws InvalidArgument if the directory has no witness and `options.slot` is absent, or if the
+ * witness's key no longer belongs to a member.
  */
 export async function startWitness(options: WitnessOptions): Promise<Witness> {
   const { disk, directory, slot, log, cluster } = options;
@@ -126,7 +126,7 @@ class WitnessProcess implements Witness {
   readonly #shutdown = new AbortController();
   #peers: Peers | undefined;
   #members: readonly Member[];
-  /** The log index of `#members`. */
+  /** The log index at which the member list in `#members` was current. */
   #index = 0;
   #queue: Message[] = [];
   #work: Promise<void> | undefined;
@@ -274,8 +274,8 @@ class WitnessProcess implements Witness {
     const own = members.find(({ id }) => id === this.memberId);
     const { publicKey } = this.#options.cluster;
     if (own === undefined) {
-      // If this witness's key is listed under another ID, the list may predate the current ID. `#onForeignId` handles a
-      // real replacement.
+      // If this witness's key is listed under another ID, the list may be older than the current ID, so ignore it. If
+      // the witness really was replaced, `#onForeignId` detects that.
       if (!members.some((member) => member.publicKey === publicKey)) this.#stopAsRemoved();
       return;
     }
@@ -287,7 +287,7 @@ class WitnessProcess implements Witness {
     if (!this.#hasCurrentDetails()) this.#reporting ??= this.#reportDetails();
   }
 
-  /** Saves the member list as a hint for the next start. */
+  /** Saves the member list, so that the witness can find its peers after a restart. */
   #saveMembers(): void {
     const { disk, directory, log } = this.#options;
     const knownMembers = { clusterId: this.clusterId, members: this.#members };
