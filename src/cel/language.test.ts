@@ -24,6 +24,14 @@ const cases: Readonly<Record<string, readonly (readonly [string, unknown])[]>> =
     ["uint(-1)", "!unsigned integer overflow"],
     ["1 + 1u", "!found no matching overload for '_+_' applied to '(int, uint)'"],
   ],
+  "null as a value": [
+    ["{'k': dyn(null)}['k'] == null", true],
+    ["{'k': dyn(null)}.k == null", true],
+    ["{'k': dyn(null)}[?'k'].hasValue() && {'k': dyn(null)}.?k.hasValue()", true],
+    ["[dyn(null)][0] == null && [dyn(null)][?0].hasValue()", true],
+    ["optional.of(dyn(null)).value() == null", true],
+    ["optional.of(dyn(null)).orValue(1) == null", true],
+  ],
   "floating point": [
     ["1.0 / 0.0 > 1e308", true],
     ["double('NaN') == double('NaN')", false],

@@ -357,7 +357,8 @@ const indexStep =
     run.spend(1);
     if (base instanceof ListValue) return itemAt(base, key);
     if (base instanceof Optional) return optionalItem(base, key);
-    return (base instanceof MapValue ? base.get(key) : undefined) ?? noSuchKey(key);
+    const item = base instanceof MapValue ? base.get(key) : undefined;
+    return item === undefined ? noSuchKey(key) : item;
   };
 
 /** Implements `accumulator + [item]`, which only macros generate. */

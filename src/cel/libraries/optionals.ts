@@ -53,12 +53,14 @@ export const optionalLibrary = new Library()
     isZero(value) ? new Optional() : new Optional(value),
   )
   .add("global optional.none() -> optional_type(A)", () => new Optional())
-  .add("optional_type(A).value() -> A", ({ value }: Optional) => value ?? new CelError("optional.none() dereference"))
+  .add("optional_type(A).value() -> A", ({ value }: Optional) =>
+    value === undefined ? new CelError("optional.none() dereference") : value,
+  )
   .add("optional_type(A).hasValue() -> bool", ({ value }: Optional) => value !== undefined)
   .add("optional_type(A).or(optional_type(A)) -> optional_type(A)", (first: Optional, second: Optional) =>
     first.value === undefined ? second : first,
   )
-  .add("optional_type(A).orValue(A) -> A", ({ value }: Optional, other: Value) => value ?? other)
+  .add("optional_type(A).orValue(A) -> A", ({ value }: Optional, other: Value) => (value === undefined ? other : value))
   .add("global optional.unwrap(list(optional_type(A))) -> list(A)", unwrap)
   .add("list(optional_type(A)).unwrapOpt() -> list(A)", unwrap)
   .add(
