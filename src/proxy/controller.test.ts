@@ -107,6 +107,10 @@ class World {
     return pods;
   }
 
+  /**
+   * Calls `withdrawn`, which resolves once the address gets no new connections. The result's `done` shows if it has
+   * resolved.
+   */
   watch(address: string, podUid?: string): { done: boolean; abort(): void } {
     const abort = new AbortController();
     const state = { done: false, abort: () => abort.abort() };

@@ -35,7 +35,7 @@ export interface ProxyControllerOptions extends RuleOptions {
   /** The settings of the ingress proxy. If absent, the defaults apply. */
   readonly httpSettings?: HttpSettings;
   /**
-   * If true, the first state is delayed until `restrict` is called, because an earlier state would bypass
+   * If true, the proxy's first state is not sent until `restrict` is called, because a state sent earlier would bypass
    * NetworkPolicies.
    */
   readonly hasNetworkPolicies?: boolean;
@@ -45,6 +45,7 @@ export interface ProxyControllerOptions extends RuleOptions {
   readonly listeningPorts?: () => Promise<readonly HostListeningPort[]>;
   /** Records events for host ports that are not forwarded and for Services that are not fully applied. */
   readonly events?: EventRecorder;
+  /** The connection to the proxy process. The controller sends it a "state": the complete desired configuration. */
   readonly link: ProxyLink;
   readonly clock: Clock;
   readonly log: Log;
@@ -98,6 +99,7 @@ const persistentFailureCount = 6;
 /** How often to check whether a host process has started listening on a port that a pod uses as a host port. */
 const listeningPortsPollMs = 30_000;
 
+/** A pending call of `withdrawn`. */
 interface Waiter {
   readonly address: string;
   readonly podUid: string | undefined;
@@ -183,8 +185,8 @@ class Controller implements ProxyController {
     this.#observedServices = new ObservedServices(this.#services, this.#slices, rules, changed);
     const noteServerPorts = (service: Observed<Service>) => {
       if (!isApiService(service)) return;
-      // If the `kubernetes` Service has no record of the server ports, such as while it is re-created, use the previous
-      // record.
+      // The `kubernetes` Service records which ports the cluster's servers listen on. If that list is missing, such as
+      // while the Service is re-created, keep the previous list.
       recordedServerPorts = heldPortsOf(service) ?? recordedServerPorts;
       this.#observedServices.recomputeAll();
     };
@@ -362,6 +364,7 @@ class Controller implements ProxyController {
     for (const waiter of this.#waiters) this.#resolveIfWithdrawn(waiter);
   }
 
+  /** Stores the endpoints of the Service ports that Gateway routes forward to, and recomputes the affected Services. */
   #setRouted(routed: RoutedEndpoints): void {
     for (const key of [...this.#routedEndpoints.keys(), ...routed.keys()]) this.#observedServices.recompute(key);
     this.#routedEndpoints = routed;

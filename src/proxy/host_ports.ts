@@ -18,8 +18,8 @@ export interface HostPortOptions {
   /** The TCP ports on which this server listens. */
   readonly serverPorts?: readonly number[] | undefined;
   /**
-   * The reserved ports that are recorded on the `kubernetes` Service, including those of Ingresses and Gateways.
-   * Undefined on a node that serves no Ingresses or Gateways.
+   * The ports that are reserved for Wherry's servers, Ingresses and Gateways. The list is stored on the `kubernetes`
+   * Service. Undefined on a node that serves no Ingresses or Gateways.
    */
   readonly httpRecord?: ReadonlySet<string> | undefined;
   readonly listeningPorts?: readonly HostListeningPort[] | undefined;

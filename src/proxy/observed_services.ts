@@ -20,8 +20,10 @@ export interface ServicesView {
   readonly listeners: readonly Listener[];
   /** Additional listeners on all addresses of the node. Host processes take precedence over them. */
   readonly onAllAddresses: readonly Listener[];
+  /** The IPs of the endpoints on this node. */
   readonly ownEndpoints: readonly string[];
   readonly healthChecks: readonly HealthCheck[];
+  /** The Services' DNS records. */
   readonly named: readonly NamedService[];
   /** Parts of Services' configuration that cannot be applied. */
   readonly problems: readonly ServiceProblem[];
@@ -93,12 +95,15 @@ export class ObservedServices {
     return this.#slices.byIndex(byService, key);
   }
 
-  /** Call when an input that affects all Services has changed, such as this node's zone. */
+  /**
+   * Marks all Services for recomputation. Call this when an input that affects them all has changed, such as this
+   * node's zone.
+   */
   recomputeAll(): void {
     for (const { metadata } of this.#services.list()) this.#changed.add(`${metadata.namespace}/${metadata.name}`);
   }
 
-  /** Call when the routes behind a Gateway's Service have changed. */
+  /** Marks one Service for recomputation. Call this when the routes behind a Gateway's Service have changed. */
   recompute(key: string): void {
     this.#changed.add(key);
   }

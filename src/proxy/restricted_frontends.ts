@@ -5,10 +5,12 @@
 import type { RestrictedFrontends } from "../ingress/http_state.ts";
 import type { EndpointAddress, Listener } from "./state.ts";
 
+/** The frontends (Service addresses and node ports) that forward to restricted pods. */
 export class Frontends {
   /** The pods behind each frontend, keyed by "ADDRESS:PORT", or by "PORT" for a node port. */
   readonly #pods = new Map<string, readonly EndpointAddress[]>();
   readonly #nodeAddresses: ReadonlySet<string>;
+  /** The list of these frontends that is sent to the ingress proxy. */
   readonly forProxy: RestrictedFrontends;
 
   constructor(listeners: readonly Listener[], nodeAddresses: readonly string[], restricted: ReadonlySet<string>) {

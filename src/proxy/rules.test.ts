@@ -233,7 +233,7 @@ describe("proxyListeners", () => {
     expect(keys).toEqual(["/TCP", "b/TCP", "b/TCP/at/192.0.2.7", "b/TCP/at/192.0.2.8"]);
   });
 
-  test("a node port that an Ingress or Gateway also uses is forwarded only for the namespace that holds it", () => {
+  test("forwards a node port that a Gateway also uses only if the Service's namespace holds the port", () => {
     const web = service("web", { type: "NodePort", ports: [{ port: 80, nodePort: 30080 }] });
     const isForwarded = (...record: string[]) =>
       proxyListeners([web], [], { recordedServerPorts: new Set(record) }).some(({ key }) => key.endsWith("/node"));
@@ -299,13 +299,16 @@ describe("proxyListeners", () => {
     ]);
   });
 
-  test.each(["wherry.io/balance", "wherry.io/proxy-protocol"])("%s rejects names of object members", (name) => {
-    const annotated = service("web", {});
-    for (const value of ["constructor", "toString", "__proto__"]) {
-      annotated.metadata.annotations = { [name]: value };
-      expect(parseProxyAnnotations(annotated)).toEqual({ problems: [expect.stringContaining(`is "${value}"`)] });
-    }
-  });
+  test.each(["wherry.io/balance", "wherry.io/proxy-protocol"])(
+    "%s rejects Object.prototype property names as values",
+    (name) => {
+      const annotated = service("web", {});
+      for (const value of ["constructor", "toString", "__proto__"]) {
+        annotated.metadata.annotations = { [name]: value };
+        expect(parseProxyAnnotations(annotated)).toEqual({ problems: [expect.stringContaining(`is "${value}"`)] });
+      }
+    },
+  );
 
   test("the userspace proxy skips pods that a NetworkPolicy restricts, and reports this as a problem", () => {
     const annotated = service("web", {});

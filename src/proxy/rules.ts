@@ -76,9 +76,10 @@ export function serviceListeners(
 }
 
 /**
- * Returns listeners that publish the Service's ports on all addresses of this node, as Docker does. This requires that
- * the load balancer has this node's IP, which proves that the ports are free here. A port without endpoints is omitted,
- * because its reject rule would also block a host process that listens on that port on loopback.
+ * Returns listeners that publish the Service's ports on all addresses of this node, as Docker does. `own` holds the
+ * Service's regular listeners. This node's IP must be one of the Service's load balancer IPs, which proves that the
+ * ports are free here. A port without endpoints is omitted, because its reject rule would also block a host process
+ * that listens on that port on loopback.
  */
 export function allAddressListeners(
   service: Observed<Service>,
@@ -96,8 +97,8 @@ export function allAddressListeners(
 }
 
 /**
- * The placeholder port of an `otherPorts` listener. It is a valid port number (discard), so that the proxy of an
- * earlier release can still read the saved state.
+ * The placeholder port of an `otherPorts` listener, which forwards all ports that the Service does not list. It is a
+ * valid port number (9, the discard port), so that the proxy of an earlier release can still read the saved state.
  */
 const placeholder = { port: 9 };
 
@@ -231,7 +232,8 @@ function grantedFrontends(service: Observed<Service>, options: RuleOptions): IsG
   return (address, port) => {
     const [name, isLoadBalancerIp] = [portName(port), loadBalancerIps.includes(address)];
     if (isServerPort(name, options) && (!isLoadBalancerIp || address === apiServer?.address)) return false;
-    // The Service has no record of granted ports. A leader that runs an earlier release does not write these records.
+    // The Service's status does not list any granted ports, for example because the leader runs an earlier release that
+    // does not record them.
     if (held === undefined) return isLoadBalancerIp || recordedServerPorts === undefined;
     return held.has(frontendName(address, name)) || (isLoadBalancerIp && held.has(name));
   };

@@ -27,7 +27,8 @@ export interface ProxyState {
    */
   readonly ownEndpoints?: readonly string[];
   /**
-   * Host processes' sockets that are exempt from forwarding, even though a listener uses their port on all addresses.
+   * The sockets of host processes that stay reachable: traffic to them is not forwarded, even though a listener uses
+   * the same port on all addresses.
    */
   readonly keptPorts?: readonly HostListeningPort[];
   /** The node ports at which load balancers check whether this node has endpoints. */
@@ -58,12 +59,16 @@ export interface HostListeningPort {
 /** A frontend (a port on one or all addresses of the node) and its endpoints. */
 export interface Listener {
   /**
-   * "namespace/name:portName/TCP", plus "/node" for a node port, "/at/ADDRESS" for an external address, or "/host" for
-   * a host port, in which case the name is the pod's. The key does not depend on the endpoints.
+   * Identifies the listener. The format is "namespace/name:portName/TCP", plus "/node" for a node port, "/at/ADDRESS"
+   * for an external address, or "/host" for a host port, in which case the name is the pod's. The key does not depend
+   * on the endpoints.
    */
   readonly key: string;
   readonly protocol: "TCP" | "UDP";
-  /** "clusterIP" is any single address, not only a ClusterIP. "nodePort" is every address of the node. */
+  /**
+   * The address and port that clients connect to. The type "clusterIP" means any single address, not only a ClusterIP.
+   * The type "nodePort" means every address of the node.
+   */
   readonly frontend:
     | { readonly type: "clusterIP"; readonly address: string; readonly port: number }
     | { readonly type: "nodePort"; readonly port: number };

@@ -128,7 +128,7 @@ class Channel implements GrpcChannel {
     }
   }
 
-  /** Returns the current connection, unless it no longer accepts streams. */
+  /** Returns the connection for new calls. Returns undefined if there is none, or if it no longer accepts streams. */
   #usableLink(): Link | undefined {
     if (this.#link?.http2.acceptsStreams === false) {
       // The server sent GOAWAY, or the stream IDs are exhausted.
@@ -176,6 +176,10 @@ class Channel implements GrpcChannel {
       });
   }
 
+  /**
+   * Tries to connect to the next endpoint, then to the following ones until `attemptsLeft` is used up. `reasons` holds
+   * the errors of the earlier attempts.
+   */
   #attempt(attemptsLeft: number, reasons: readonly string[]): void {
     const endpoint = this.#endpoints[this.#next % this.#endpoints.length];
     if (endpoint === undefined || this.#isClosed) return;
@@ -246,6 +250,10 @@ class Link implements Http2ConnectionOwner {
   lastValidHeaders: HeaderList | undefined;
   lastOkTrailers: HeaderList | undefined;
   readonly #endpoint: Endpoint;
+  /**
+   * `greeted` is called when the server's first SETTINGS frame arrives. `refused` is called if the connection closes
+   * before that.
+   */
   readonly #callbacks: { greeted(): void; refused(reason: string): void };
   readonly #headerBlocks = new Map<string, Uint8Array>();
   #hasReceivedSettings = false;
@@ -440,6 +448,7 @@ abstract class ResponseReader implements Call, StreamOwner {
     if (link !== undefined && stream !== undefined) link.http2.reset(stream, errorCode.cancel);
   }
 
+  /** Marks the call as finished and releases its resources. */
   protected settle(): void {
     this.isOver = true;
     this.#reader?.drop();

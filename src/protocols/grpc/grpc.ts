@@ -52,7 +52,10 @@ export class GrpcError extends Error {
  */
 export interface UnaryMethod {
   readonly kind: "unary";
-  /** Handles a request. Only handlers that read a header or block for a long time (such as on a lock) need `call`. */
+  /**
+   * Handles a request. `call` gives access to the request headers and to cancellation, which is useful for a handler
+   * that may block for a long time (such as on a lock).
+   */
   handle(request: Uint8Array, call: UnaryCall): Promise<Uint8Array> | Uint8Array;
 }
 
@@ -63,7 +66,10 @@ export interface RequestHeaders {
 }
 
 export interface UnaryCall extends RequestHeaders {
-  /** `listener` is called at most once, if the client disconnects or cancels, or the deadline (grpc-timeout) passes. */
+  /**
+   * Registers a listener that is called at most once: when the client disconnects or cancels, or the deadline
+   * (grpc-timeout) passes.
+   */
   onCancel(listener: () => void): void;
 }
 

@@ -215,6 +215,7 @@ class ServerConnection implements Http2ConnectionOwner {
     if (isFault) this.shared.options.log.warn("closed a gRPC client's connection after an error", { reason });
   }
 
+  /** Starts a graceful shutdown of the connection: sends GOAWAY and ends all streaming calls. */
   leave(): void {
     this.http2.leave("the server is shutting down");
     for (const call of [...this.calls]) call.stop();

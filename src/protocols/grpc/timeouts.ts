@@ -18,6 +18,7 @@ export function formatTimeout(timeoutMs: number): string {
   return ms < 1e11 ? `${Math.ceil(ms / 1000)}S` : "99999999S";
 }
 
+/** A call with a deadline. */
 export interface Expiring {
   /** The deadline, as a time on the monotonic clock. */
   readonly deadlineMs: number;

@@ -303,7 +303,7 @@ describe("abusive peers are limited", () => {
     expect(wire.goaway).toBeUndefined();
   });
 
-  test("refuses streams above the limit, which includes reset streams with a running handler", () => {
+  test("refuses streams above the limit, and counts a reset stream while its handler is running", () => {
     const { receive, owner, wire, connection } = connectedServer({ maxStreams: 2 });
     receive(open(1), open(3), open(5));
     expect(wire.resets()).toEqual(new Map([[5, errorCode.refusedStream]]));

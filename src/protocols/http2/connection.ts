@@ -35,7 +35,10 @@ import {
 } from "./hpack.ts";
 import { declaredLength, hasPseudoHeader } from "./request_head.ts";
 
-/** The transport under a connection. Its owner calls the connection's `receive`, `drained` and `lost`. */
+/**
+ * The transport under a connection. The code that creates the transport must forward its events to the connection's
+ * `receive`, `drained` and `lost` methods.
+ */
 export interface ByteDuplex {
   /**
    * Queues all the bytes for sending. If `onReleased` is passed, the transport calls it once it no longer needs the
@@ -83,6 +86,7 @@ export type { HeaderList };
 /** A sentinel for a header list that exceeds the limit. */
 export const oversizedHeaders: HeaderList = [];
 
+/** The client or server code that uses a connection and receives its events. */
 export interface Http2ConnectionOwner {
   /**
    * The peer has opened a stream. Repeated header blocks may yield the same `headers` object, so callers can cache by
@@ -124,8 +128,8 @@ const pauseBytes = 1 << 20;
 const lowWaterBytes = 64 << 10;
 export const highWaterBytes = 256 << 10;
 /**
- * The token bucket that limits control frames and empty frames, which cost the receiver more than the sender. Opening a
- * stream or sending data adds tokens.
+ * The size and refill rate of the token bucket that limits control frames and empty frames, which cost the receiver
+ * more than the sender. Opening a stream or sending data adds tokens.
  */
 const controlFrameBurst = 4096;
 const controlFramesPerSecond = 500;
@@ -134,7 +138,10 @@ const controlFramesPerSecond = 500;
  * The burst size equals the limit on concurrent streams.
  */
 const resetsPerSecond = 200;
-/** When this much is queued across all streams, every stream that has to queue data applies backpressure. */
+/**
+ * The threshold for the total queued output of all streams. Above it, every stream that has to queue data applies
+ * backpressure.
+ */
 export const connectionHighWaterBytes = 1 << 20;
 /**
  * The maximum number of entries per SETTINGS frame, as in Go's server. It is limited because applying one entry can

@@ -71,6 +71,7 @@ export class Wire implements ByteDuplex {
   readonly #reader = new FrameReader(1 << 20);
   #skip: number;
 
+  /** `skip` is the number of leading bytes that are not frames, such as the client's preface. */
   constructor(skip = 0) {
     this.#skip = skip;
   }

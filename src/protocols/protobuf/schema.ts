@@ -40,6 +40,7 @@ export interface Field<Value = unknown, Input = unknown> {
   readonly number: number;
   /** The name in the .proto file. Defaults to the property name in snake_case. */
   readonly protoName?: string;
+  /** The type of the field's value. */
   readonly of: FieldType;
   readonly repeated: boolean;
   readonly inOneof: boolean;
@@ -109,6 +110,7 @@ export function repeated<T, Input>(
   const of = typeof message === "function" ? message : () => message;
   return { number, of: { type: "message", message: of }, repeated: true, inOneof: false };
 }
+/** Turns a scalar field into a repeated field. */
 export function list<T>(field: Field<T, T>): Field<readonly T[], readonly T[]> {
   const { number, of, protoName } = field;
   return { ...numberAndName(number, protoName), of, repeated: true, inOneof: false };
@@ -196,6 +198,7 @@ interface ValueCodec {
   read(reader: WireReader): unknown;
   write(writer: WireWriter, value: unknown): void;
   isDefault(value: unknown): boolean;
+  /** The value that an absent field decodes to. */
   readonly absent: unknown;
 }
 
@@ -350,7 +353,7 @@ function tableCodec(name: string, fields: Readonly<Record<string, Field>>, custo
     defaults[member] = field.repeated ? noItems : field.inOneof ? undefined : value.absent;
   const byNumber: ((typeof entries)[number] | undefined)[] = [];
   for (const entry of entries) byNumber[entry.field.number] = entry;
-  // Fields are written in reverse order.
+  // WireWriter writes backwards, so the fields are written in reverse order.
   const writers = [...entries].reverse().map(({ member, field, value, tag }) => ({
     member,
     write: fieldWriter(field, value, tag),

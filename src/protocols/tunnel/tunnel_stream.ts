@@ -7,7 +7,10 @@ const windowBytes = 512 * 1024;
 const chunkBytes = 64 * 1024;
 
 export interface Chunk {
-  /** Tags the kind of data, such as stdout or stderr. All channels of a stream are delivered in one order. */
+  /**
+   * Identifies the kind of data, such as stdout or stderr. Chunks arrive in the order they were written, even across
+   * channels.
+   */
   readonly channel: number;
   readonly bytes: Uint8Array;
 }

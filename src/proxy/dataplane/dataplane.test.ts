@@ -293,7 +293,7 @@ describe.each(["without a thread", "with its thread"])("the data plane, %s", (mo
     expect(outcomes.get("succeeded")).toBeGreaterThan(100);
   }, 120_000);
 
-  test("delays acknowledging an endpoint's removal until 100 ms after the last pick", async () => {
+  test("does not acknowledge an endpoint's removal until 100 ms after the endpoint was last picked", async () => {
     const clock = new VirtualClock();
     const { subject, network } = dataplane({ clock });
     const [a, b] = [await backend("a"), await backend("b")];

@@ -158,7 +158,10 @@ export class ProxyDirectory {
     rmSync(join(this.path, "proxy.pid"), { force: true });
   }
 
-  /** Whether this directory is a copy, whose PID file names the proxy of the original directory. */
+  /**
+   * Whether this directory was copied from another data directory. The PID file of a copy still names the proxy that
+   * runs in the original.
+   */
   isCopy(): boolean {
     const holder = this.holder();
     if (holder === undefined) return false;
@@ -184,7 +187,7 @@ export class ProxyDirectory {
     return readFileSync(join(this.path, "proxy.pid"), "utf8").trim().split(" ");
   }
 
-  /** The PID of the process that holds the directory. */
+  /** Returns the PID of the running process that has locked the directory, if any. */
   holder(): number | undefined {
     try {
       const [pid, started] = this.#pidFile();

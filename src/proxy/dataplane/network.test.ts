@@ -240,7 +240,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     }
   }, 120_000);
 
-  test("serves DNS at the cluster DNS address and the node's address unless a Service takes them over", async () => {
+  test("serves DNS at the cluster DNS and node addresses, unless a Service uses the same address", async () => {
     const lookup = (from: string, server: string, name: string) =>
       execFileSync("ip", [...namespaceArgs(from), tool, "lookup", server, name], { encoding: "utf8" }).trim();
     const members = Array.from({ length: 100 }, (_, n) => ({ address: `10.42.0.${n + 100}` }));
@@ -617,7 +617,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
   );
 
   test.skipIf(!usesKernel || !conntrack)(
-    "a pending connection moves to another endpoint when its unresponsive endpoint is removed (needs in-kernel forwarding and conntrack)",
+    "a pending connection is rerouted when its unresponsive endpoint is removed (needs in-kernel forwarding and conntrack)",
     async () => {
       // Packets to this address are silently dropped.
       const lost = { address: "10.42.0.66", port: 8080 };

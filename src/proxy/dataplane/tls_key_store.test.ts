@@ -39,7 +39,7 @@ describe("private keys", () => {
     expect(existsSync(keyDirectory)).toBe(false);
   });
 
-  test("leave no directory behind when the last proxy's keys are removed", () => {
+  test("have their shared directory removed along with the last proxy's keys", () => {
     const tmpfsDirectory = mkdtempSync("/dev/shm/wherry-keys-");
     const stores = ["one", "other"].map((id) => new TlsKeyStore(id, [tmpfsDirectory]));
     for (const store of stores)

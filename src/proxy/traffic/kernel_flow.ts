@@ -1,5 +1,6 @@
 /**
- * Parses conntrack entries (<linux/netfilter/nfnetlink_conntrack.h>). It must be fast, because there may be 100,000.
+ * Parses conntrack entries (<linux/netfilter/nfnetlink_conntrack.h>). Parsing must be fast, because a node can have
+ * 100,000 entries.
  */
 
 export interface KernelFlow {
@@ -50,7 +51,7 @@ function parseTuple(view: DataView, tuple: number) {
   return { from: view.getUint32(from), to: view.getUint32(to), port: view.getUint16(port) };
 }
 
-/** Returns 0 if byte accounting is off. */
+/** Returns the byte count from a counters attribute, or 0 if byte accounting is off. */
 function bytesIn(view: DataView, counters: number): number {
   const at = attributeOffset(view, [counters, 2]);
   return at === undefined ? 0 : Number(view.getBigUint64(at));

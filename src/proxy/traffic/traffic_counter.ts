@@ -19,6 +19,7 @@ export interface TrafficNetworks {
 
 export const retentionMs = 120_000;
 
+/** The source and destination that connections are grouped by. */
 type Call = Omit<NodeTraffic["calls"][number], "connections" | "bytes">;
 
 interface CountedCall {

@@ -29,6 +29,7 @@ export function staleFlows(change: ElementChange, privateAddress: string): Stale
 /** The wildcard port of a StaleEntry. With this port, the entry's `endpoint` is an address without a port. */
 export const anyPort = 0;
 
+/** Returns the stale UDP flows of Services that forward all ports, including those that the Service does not list. */
 function staleOtherPorts({ removed, parts }: ElementChange): StaleEntry[] {
   const pairsOf = (elements: readonly Element[]) =>
     elements.flatMap(({ setName, key, value }) =>
@@ -42,6 +43,7 @@ function staleOtherPorts({ removed, parts }: ElementChange): StaleEntry[] {
   });
 }
 
+/** Returns the stale UDP flows to the ports that Services list explicitly. */
 function staleListedFlows({ added, removed, parts }: ElementChange, privateAddress: string): StaleEntry[] {
   if (![...added, ...removed].some(isUdpDestination)) return [];
   const idOf = (element: Element) => `${frontendId(element)} ${endpointOf(element, privateAddress)}`;

@@ -72,7 +72,8 @@ export function connectControl(path: string, clock: Clock): Promise<ControlConne
       if (socket.destroyed) return reject(failure);
       const id = nextId++;
       const line = JSON.stringify({ id, ...body });
-      // The proxy would close the connection, and the link would resend the same state forever.
+      // Fail an oversized request here. If it were sent, the proxy would close the connection, and the control plane
+      // would reconnect and resend the same state forever.
       if (Buffer.byteLength(line) > maxLineBytes) return reject(new Error(tooLargeMessage));
       pendingRequests.set(id, { resolve, reject });
       socket.write(`${line}\n`);

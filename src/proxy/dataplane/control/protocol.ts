@@ -29,6 +29,10 @@ export interface Hello {
   readonly pid: number;
 }
 
+/**
+ * A request to the proxy. "figures" fetches the HTTP metrics, and "retire" tells the proxy to hand over to a new proxy
+ * process.
+ */
 export type Request =
   | { readonly id: number; readonly type: "apply"; readonly state: ProxyState }
   | { readonly id: number; readonly type: "change"; readonly change: StateChange }
@@ -156,6 +160,7 @@ function healthCheck(value: unknown, at: string): HealthCheck {
   };
 }
 
+/** Validates a port that a host process listens on, and that the proxy therefore leaves to the host. */
 function keptPort(value: unknown, at: string): HostListeningPort {
   const { protocol, address, port: number } = object(value, at);
   return {

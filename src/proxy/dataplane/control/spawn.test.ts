@@ -13,7 +13,10 @@ import { connectProxy, type ProxyConnection } from "./spawn.ts";
 const silent: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => silent };
 const stateOf = (generation: number) => proxyState({ generation });
 
-/** Tests the link against a fake control server. network.test.ts tests it against real proxies. */
+/**
+ * Tests the control plane's connection to the proxy (the "link") against a fake control server. network.test.ts tests
+ * it against real proxies.
+ */
 describe("the link to the proxy", () => {
   let directory = "";
   let server: ControlServer | undefined;

@@ -11,14 +11,17 @@ export interface StateChange {
   readonly from: number;
   readonly to: number;
   readonly listeners: ListChange<Listener>;
-  /** This and the following fields are absent if they are unchanged. */
+  /** The IPs of the endpoints on this node. Like the fields below, it is absent if it is unchanged. */
   readonly ownEndpoints?: NonNullable<ProxyState["ownEndpoints"]>;
+  /** The ports that host processes listen on, which must not be forwarded. */
   readonly keptPorts?: NonNullable<ProxyState["keptPorts"]>;
   readonly healthChecks?: NonNullable<ProxyState["healthChecks"]>;
+  /** The changes to the Services' DNS records. */
   readonly named?: ListChange<NamedService>;
 }
 
 export interface ListChange<T> {
+  /** The added or updated items. */
   readonly put: readonly T[];
   /** The keys of the removed items. */
   readonly drop: readonly string[];

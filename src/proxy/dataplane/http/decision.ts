@@ -22,7 +22,7 @@ export interface DecisionDependencies {
 
 /** The result of routing a request: either a local response, or a backend to forward it to. */
 export interface Decision {
-  /** Absent if no route matches. */
+  /** The matched route's runtime state, such as its backends and metrics. Absent if no route matches. */
   readonly live?: LiveRoute;
   readonly route?: HttpRoute;
   readonly response?: LocalResponse;
@@ -30,6 +30,7 @@ export interface Decision {
   readonly responseChanges: readonly HttpHeaderChange[];
   /** Callbacks to run when the request completes, for example to release a concurrency limit. */
   readonly releases?: readonly (() => void)[];
+  /** The request to send to a backend. Absent if the proxy responds itself. */
   readonly call?: {
     readonly backend: LiveBackend;
     readonly head: UpstreamRequestHead;
@@ -74,6 +75,7 @@ export function decide(
   }
 
   const ownFilters = [...(route.filters ?? none), ...(backend?.state.filters ?? none)];
+  // Also apply the access filters of other routes that a backend could interpret this path as belonging to.
   const inherited = inheritedGuards(match);
   const filters = [...ownFilters, ...inherited.map(({ filter }) => filter)];
   const plan = new Plan(client, request, match, dependencies.fraction);

@@ -54,6 +54,7 @@ const never = Number.POSITIVE_INFINITY;
 /** Proxies one request and its response. Handles endpoint selection, retries, timeouts and back-pressure. */
 export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, Expiring, TunnelOwner {
   deadlineMs = never;
+  /** The position in the list of `Deadlines`, or -1 if the exchange has no timeout running. */
   slot = -1;
   isGrpc = false;
   readonly #dependencies: ExchangeDependencies;

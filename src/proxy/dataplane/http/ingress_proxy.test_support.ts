@@ -31,6 +31,7 @@ export type TestRoute = Omit<HttpRoute, "key" | "backends" | "path"> & {
 
 let benchCount = 0;
 
+/** A test fixture: a real ingress proxy, with helpers that start backends and send requests. */
 export class HttpBench {
   readonly ingressProxy: IngressProxy;
   readonly budget = { limit: 1000, open: 0, refused: 0 };

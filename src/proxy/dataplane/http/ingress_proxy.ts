@@ -201,7 +201,7 @@ export class IngressProxy implements HttpServer {
     for (const listener of [...this.#listeners.values(), ...this.#draining]) listener.abort();
   }
 
-  /** The routes of port 443 or 80. Tests listen on port 0 instead. */
+  /** Returns the routes of port 443 or port 80. A listener on port 0 also matches, because tests use that port. */
   #ingressTable(isSecure: boolean): RouteTable<LiveRoute> | undefined {
     for (const { publicListener, port, table } of this.#listeners.values())
       if (publicListener.isSecure === isSecure && (port === (isSecure ? 443 : 80) || port === 0)) return table;

@@ -67,6 +67,7 @@ export interface Client {
 }
 
 export interface Upgraded {
+  /** The client's socket. */
   readonly wire: Wire;
   /** Bytes of the new protocol that have already been read from the connection. */
   readonly rest: Uint8Array;
@@ -94,7 +95,7 @@ export interface ClientEvents {
 
 /** The HTTP protocol handler for a client's TCP connection (`ClientLink`). */
 export interface ClientConnection {
-  /** The bytes buffered for this connection, excluding the wire's unwritten bytes. */
+  /** The bytes buffered for this connection, excluding those in the socket's write buffer. */
   readonly bufferedBytes: number;
   /** Enforces the timeouts between requests. */
   check(nowMs: number): void;

@@ -46,11 +46,12 @@ export class Listener implements ClientOwner, LinkOwner {
   problem: string | undefined;
   readonly #options: ListenerOptions;
   readonly #state: HttpListener;
+  /** Whether connections may start with a PROXY protocol header. */
   readonly #hasPreamble: boolean;
   readonly #links = new Set<ClientLink>();
   /** The connections on which `drain` has been called. */
   readonly #drained = new WeakSet<ClientConnection>();
-  /** IPv4 first, then IPv6 if the host has it. */
+  /** The listening sockets: IPv4 first, then IPv6 if the host supports it. */
   #sockets: readonly WireListening[] = [];
   #opening: Promise<void> | undefined;
 

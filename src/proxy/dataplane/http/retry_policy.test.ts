@@ -32,7 +32,7 @@ test("resends a request with its body on a listed status, up to the policy's lim
   expect(await outcome(1, policy(3), { method: "POST", body: "x".repeat(1 << 20) })).toHaveLength(2);
 });
 
-test("applies the request timeout during backoff, and retries only idempotent requests after a backend timeout", async () => {
+test("respects the request timeout, and does not retry a POST after a backend timeout", async () => {
   bench = new HttpBench();
   expect((await outcome(1, { ...policy(3, [503], 60_000), requestTimeoutMs: 300 }))[0]).toBe(504);
   const hang = () => new Promise<Response>((resolve) => bench.cleanUp(() => resolve(new Response())));

@@ -238,7 +238,7 @@ describe.each([
 });
 
 describe("a backend that accepts connections but never responds", () => {
-  test("has its stalled TLS handshakes and mirror connections closed", async () => {
+  test("the proxy closes stalled TLS handshakes and mirror connections", async () => {
     const clock = new SteppedClock();
     const bench = new HttpBench(bunWires, clock);
     try {

@@ -121,7 +121,7 @@ describe.each([
   });
 });
 
-test("a Gateway's client validation disconnects clients without a valid certificate, unless fallback is allowed", async () => {
+test("a Gateway disconnects clients without a valid certificate, except in insecure fallback mode", async () => {
   bench = new HttpBench();
   const to = [bench.backend(() => new Response())];
   const filter = { type: "clientCertificate", ca: clientPair.cert, depth: 8, passCertificate: false } as const;

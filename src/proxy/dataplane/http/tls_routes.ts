@@ -15,7 +15,7 @@ export interface LiveTlsRoute {
   readonly backends: readonly LiveBackend[];
 }
 
-/** By server name. */
+/** The TLSRoutes of one port, keyed by server name. */
 export type TlsRouteTable = ReadonlyMap<string, LiveTlsRoute>;
 
 /** The entry for the exact name, or else for the closest wildcard, or else the default entry. */

@@ -65,6 +65,7 @@ export class LinuxNetwork implements HostNetwork {
   #unrepliedConnections: UnrepliedConnections | undefined;
   /** Detects ruleset changes by other processes. Without netlink, this needs a monitor process. */
   #rules: RulesMonitor | RulesGeneration | undefined;
+  /** The number of calls to `restore` so far. */
   #round = 0;
 
   async canForward(): Promise<boolean> {

@@ -153,7 +153,7 @@ add element ip wherry-proxy-10.43.0.0-16 endpoints { 10.43.0.5 . tcp . 80 . 0 : 
     expect([...chainsOf([before ?? []])]).toEqual(["pick_2"]);
   });
 
-  test("a diff between any two views transforms the first into the second", () => {
+  test("applying the diff between two tables turns the first table into the second", () => {
     const setName = fc.constantFrom<SetName>("services", "closed");
     const element = fc.record({ setName, key: fc.constantFrom("a", "b", "c"), value: fc.constantFrom("1", "2") });
     const part = fc.uniqueArray(element, { selector: ({ setName: set, key }) => `${set} ${key}`, maxLength: 4 });

@@ -21,8 +21,8 @@ export interface KernelView extends ChainOptions {
   readonly kernelForwards: boolean;
   readonly serviceCidr: string;
   /**
-   * The ingress proxy's HTTP ports to open in the host's IPv6 firewall. For IPv4, they are among the elements in
-   * `parts`.
+   * The ingress proxy's HTTP ports to open in the host's IPv6 firewall. The IPv4 ports need no separate field, because
+   * they are elements in `parts`.
    */
   readonly ipv6Ports?: readonly number[];
   /**

@@ -41,7 +41,7 @@ export interface Listening {
 
 /**
  * A TCP implementation: tcp_node.ts runs everywhere, tcp_bun.ts is faster, and thread/tcp_epoll.ts needs a dedicated
- * thread. All of them pass tcp_contract.ts.
+ * thread. All of them pass the tests in tcp_contract.ts.
  */
 export interface TcpSockets {
   /**

@@ -28,6 +28,10 @@ export function annotatedIngress(name: string, annotations: StringMap, path: Par
   });
 }
 
+/**
+ * A test fixture for access control: a real ingress proxy, with the Services, Secrets and ConfigMaps that its Ingresses
+ * refer to.
+ */
 export class AccessBench extends HttpBench {
   /** Endpoints by Service name. The Service "app" responds with the request's headers as JSON. */
   readonly services = new Map<string, Endpoint[]>();

@@ -31,6 +31,7 @@ beforeAll(() => {
   // Another tenant's CA, with the same name as the first.
   issue("rival", "/O=Shop/CN=Root", undefined, ca);
   issue("eve", "/CN=ann", "rival");
+  // The client "sent" sends its intermediate CA along with its own certificate.
   pki.write("sent.key", read("depth1.key"));
   pki.write("sent.crt", read("depth1.crt") + read("first.crt"));
 }, 30_000);
@@ -155,7 +156,7 @@ test("neither plain HTTP nor a handshake for another host bypasses the check", a
     expect((await send("stranger", { servername })).status).toBe(421);
 });
 
-test("the requirement covers every Ingress of the host, and a missing CA closes them all", async () => {
+test("one Ingress's certificate requirement applies to all Ingresses of the host, even if its CA is missing", async () => {
   const ingresses = [annotatedIngress("open", {}), annotatedIngress("admin", settings, { path: "/admin" })];
   await bench.serve(...ingresses);
   expect([...(await statusesOf("ann", undefined)), await bench.status()]).toEqual([200, 400, 403]);
@@ -187,22 +188,28 @@ test("cert-manager's HTTP-01 solver stays reachable", async () => {
   expect([await bench.status({}, path), await bench.status({}, `${path}-other`)]).toEqual([200, 403]);
 });
 
-test.each(["team.test", "*.team.test"])("the CA of the shared host %s does not replace a guest's CA", (host) => {
-  const secret = (namespace: string, ca: string) =>
-    stored<Secret>({ metadata: { namespace, name: "ca" }, data: { "ca.crt": btoa(read(ca)) } });
-  const shared = inNamespace("team", annotatedIngress("shared", { "auth-tls-secret": "ca" }, { host, path: "/team" }));
-  const annotations = { ...shared.metadata.annotations, "wherry.io/share-hosts-with": "*" };
-  const ingresses = [
-    inNamespace("shop", annotatedIngress("guard", { "auth-tls-secret": "ca" }, { host: "", path: "/a" })),
-    inNamespace("shop", annotatedIngress("guarded", {}, { host: "", path: "/b" })),
-    { ...shared, metadata: { ...shared.metadata, annotations } },
-  ];
-  const secrets = [secret("shop", "root.crt"), secret("team", "stranger.crt")];
-  const { secure } = ingressRoutes(clusterOf(ingresses, { secrets }), 0);
-  const route = secure.find(({ name }) => name === host)?.routes.find(({ key }) => key.includes("/guarded/"));
-  const cas = route?.filters?.flatMap((filter) => (filter.type === "clientCertificate" ? filter.ca : []));
-  expect(cas).toEqual([read("stranger.crt"), read("root.crt")]);
-});
+test.each(["team.test", "*.team.test"])(
+  "the CA of the shared host %s does not replace the CA of another namespace that uses the host",
+  (host) => {
+    const secret = (namespace: string, ca: string) =>
+      stored<Secret>({ metadata: { namespace, name: "ca" }, data: { "ca.crt": btoa(read(ca)) } });
+    const shared = inNamespace(
+      "team",
+      annotatedIngress("shared", { "auth-tls-secret": "ca" }, { host, path: "/team" }),
+    );
+    const annotations = { ...shared.metadata.annotations, "wherry.io/share-hosts-with": "*" };
+    const ingresses = [
+      inNamespace("shop", annotatedIngress("guard", { "auth-tls-secret": "ca" }, { host: "", path: "/a" })),
+      inNamespace("shop", annotatedIngress("guarded", {}, { host: "", path: "/b" })),
+      { ...shared, metadata: { ...shared.metadata, annotations } },
+    ];
+    const secrets = [secret("shop", "root.crt"), secret("team", "stranger.crt")];
+    const { secure } = ingressRoutes(clusterOf(ingresses, { secrets }), 0);
+    const route = secure.find(({ name }) => name === host)?.routes.find(({ key }) => key.includes("/guarded/"));
+    const cas = route?.filters?.flatMap((filter) => (filter.type === "clientCertificate" ? filter.ca : []));
+    expect(cas).toEqual([read("stranger.crt"), read("root.crt")]);
+  },
+);
 
 const ownCa = { "auth-tls-secret": "ca" };
 
@@ -211,7 +218,11 @@ function sharedWithAll(ingress: TestIngress): TestIngress {
   return { ...ingress, metadata: { ...ingress.metadata, annotations } };
 }
 
-/** Serves /team for the namespace "team", whose Ingress is the older one, and /shop for the namespace "shop". */
+/**
+ * Serves /team for the namespace "team", whose Ingress is the older one, and /shop for the namespace "shop". The
+ * options are host names: `team` and `shop` for those two Ingresses, and `owned` for a host that a third namespace
+ * shares with all others.
+ */
 function serveTenants(teamSecret: StringMap, { owned = "", team = "", shop = "" }: Partial<StringMap> = {}) {
   bench.secrets.set("team/ca", teamSecret);
   const owner = owned === "" ? [] : [sharedWithAll(inNamespace("owner", annotatedIngress("web", {}, { host: owned })))];
@@ -272,7 +283,7 @@ test("the handshake omits CA names that OpenSSL or Java cannot parse", async () 
   expect(names?.sort()).toEqual(["CN=First", "O=Shop,CN=Root"]);
 });
 
-test("large CAs and revocation lists apply, also after a change", async () => {
+test("enforces large CA bundles and revocation lists, also after they change", async () => {
   const large = { "ca.crt": read("root.crt").repeat(10), "ca.crl": pki.revocationList("root", []).repeat(20) };
   bench.secrets.set("ca", large);
   await bench.serve(annotatedIngress("web", settings));
@@ -282,7 +293,7 @@ test("large CAs and revocation lists apply, also after a change", async () => {
   expect(await statusesOf("ann", "bob", "eve")).toEqual([200, 400, 400]);
 });
 
-test("a Secret is parsed once, and the proxy's state has one copy of it for all routes", () => {
+test("parses a CA Secret once, and stores one copy of it for all routes", () => {
   const data = { "ca.crt": btoa(read("root.crt").repeat(200)), "ca.crl": btoa(read("root.crl").repeat(200)) };
   let reads = 0;
   const secret = {
@@ -370,7 +381,7 @@ test.each(["TLSv1.2", "TLSv1.3"] as const)("a resumed %s session is checked agai
   expect(await request("bob", "/shop")).toEndWith("400");
 });
 
-test("the CA of a host's owner does not vouch for a client to a guest's services", async () => {
+test("a certificate from the host owner's CA is not reported as verified to another namespace's backends", async () => {
   let seen: string | null = null;
   const service = bench.backend(({ headers }) => {
     seen = headers.get("ssl-client-verify");

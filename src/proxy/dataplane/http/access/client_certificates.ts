@@ -7,7 +7,10 @@ import { type AccessRequest, type AccessVerdict, denied, spellingsOf } from "./v
 
 type Header = { readonly name: string; readonly value: string };
 
-/** "misdirected" means that the handshake did not request a certificate from this CA. */
+/**
+ * The result of checking a client's certificate. If it is accepted, this holds its subject and the headers for the
+ * backend. "misdirected" means that the TLS handshake did not request a certificate from the route's CA.
+ */
 type Outcome = { readonly subject: string; readonly headers: readonly Header[] } | "rejected" | "misdirected";
 
 const anonymous: Outcome = { subject: "", headers: [{ name: "ssl-client-verify", value: "NONE" }] };

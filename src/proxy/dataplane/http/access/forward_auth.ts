@@ -75,7 +75,8 @@ export class ForwardAuthenticator {
     certificate: HttpHeaderChange["set"],
   ): Promise<AccessVerdict> {
     const { client, request, match } = access;
-    // This is a subrequest, so the authentication URL itself requires authentication. Stop the infinite loop.
+    // If a subrequest reaches this check, the authentication URL itself requires authentication. Stop the infinite
+    // loop.
     if (this.isSubrequest(request)) return denied(508);
     // "OPTIONS *" has no path that could be reported to the authentication service.
     if (!request.target.startsWith("/")) return denied(400);

@@ -14,7 +14,10 @@ export type SubrequestResult = SubrequestResponse | { readonly failure: string }
 
 const connectTimeoutMs = 5000;
 const maxAttempts = 3;
-/** The body is read and discarded so that the connection can be reused, unless it exceeds these limits. */
+/**
+ * Limits on the size and duration of a response body. Within them, the body is read and discarded so that the
+ * connection can be reused.
+ */
 const maxDiscardedBytes = 64 << 10;
 const discardTimeoutMs = 1000;
 const idempotent: ReadonlySet<string> = new Set(["GET", "HEAD", "PUT", "DELETE", "OPTIONS", "TRACE"]);

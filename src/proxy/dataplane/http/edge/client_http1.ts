@@ -25,7 +25,7 @@ const lingerMs = 5000;
 const lingerBytes = 4 << 20;
 /** How long to wait for the response to start after the client half-closes. Such a client may be waiting or gone. */
 const halfCloseTimeoutMs = 10_000;
-/** Reading of pipelined requests pauses while this many bytes of earlier responses are still unsent. */
+/** The limit on unsent response bytes. At this limit, the connection stops reading pipelined requests. */
 const maxBacklogBytes = 128 << 10;
 const empty = new Uint8Array();
 

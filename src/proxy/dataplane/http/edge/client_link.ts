@@ -20,6 +20,7 @@ export interface ClientOwner {
   switchToHttp2(link: ClientLink, first: Uint8Array): void;
 }
 
+/** The listener that accepted the connection. */
 export interface LinkOwner {
   readonly publicListener: PublicListener;
   /** Whether the port has TLSRoutes. If so, the ClientHello must be read before a handshake starts. */
@@ -68,7 +69,7 @@ export class ClientLink implements StreamEvents, CheckedConnection, BufferHolder
 
   /**
    * Starts handling the connection, or resets it if a limit is reached. `mayHavePreamble` is true if the listener
-   * supports the PROXY protocol.
+   * supports the PROXY protocol, whose header (the "preamble") precedes all other data.
    */
   start(mayHavePreamble: boolean): void {
     const { edge, wire } = this;

@@ -25,7 +25,7 @@ const secondClient = { localAddress: "127.0.0.2" };
 describe.each([
   ["Bun's sockets", bunWires],
   ["node's sockets", nodeWires],
-])("listeners on %s", (_, wires) => {
+])("a listener on %s", (_, wires) => {
   let bench: HttpBench;
   beforeEach(() => {
     bench = new HttpBench(wires, new SteppedClock());
@@ -46,7 +46,7 @@ describe.each([
     return /<(.*)>/.exec(client.received)?.[1] ?? "";
   }
 
-  test("serve IPv6 and IPv4 on the same port", async () => {
+  test("serves IPv6 and IPv4 on the same port", async () => {
     bench.isLoopbackOnly = false;
     await bench.apply({ a: [{ to: [echo()] }] });
     for (const isSecure of [false, true])
@@ -54,7 +54,7 @@ describe.each([
         expect(await forwardedValuesFor(dial(bench, isSecure, { host }))).toStartWith(`${host} `);
   });
 
-  test("read X-Forwarded-* per request, and only from trusted proxies", async () => {
+  test("reads X-Forwarded-* per request, and only from trusted proxies", async () => {
     bench.settings = { trustedProxies: [address, "10.0.0.0/8"] };
     await bench.apply({ a: [{ to: [echo()] }] });
     const forwardedRequest = get(
@@ -71,7 +71,7 @@ describe.each([
     expect(await forwardedValuesFor(dial(bench, false, secondClient), forwardedRequest)).toBe("127.0.0.2 http 0 a");
   });
 
-  test("serve the HTTPS routes of an Ingress if a trusted proxy has terminated TLS", async () => {
+  test("serves the HTTPS routes of an Ingress if a trusted proxy has terminated TLS", async () => {
     const path = { type: "prefix", value: "/" } as const;
     const hosts = (key: string, body: string) => {
       const routes: HttpRoute[] = [{ key, path, filters: [{ type: "answer", status: 200, body }], backends: [] }];
@@ -93,7 +93,7 @@ describe.each([
   });
 
   test.each([1, 2] as const)(
-    "take the client from a PROXY header of version %d, with and without TLS",
+    "takes the client address from a version %d PROXY header, with and without TLS",
     async (version) => {
       bench.settings = { proxyProtocolFrom: [address], trustedProxies: [address] };
       await bench.apply({ a: [{ to: [echo()] }] });
@@ -124,7 +124,7 @@ describe.each([
     },
   );
 
-  test("require the PROXY header from listed peers, and reject it from others", async () => {
+  test("requires the PROXY header from listed peers, and rejects it from others", async () => {
     bench.settings = { proxyProtocolFrom: [address] };
     await bench.apply({ a: [{ to: [echo()] }] });
     const clientWithoutHeader = dial(bench).send(get());
@@ -135,7 +135,7 @@ describe.each([
       expect(await forwardedValuesFor(dial(bench, isSecure, secondClient))).toStartWith("127.0.0.2 ");
   });
 
-  test("limit connections per client and in total, including unfinished handshakes", async () => {
+  test("limits connections per client and in total, including unfinished handshakes", async () => {
     bench.settings = { maxConnectionsPerClient: 2, maxConnections: 3 };
     await bench.apply({ a: [{ to: [echo()] }] });
     const held = [dial(bench), dial(bench, false, { port: bench.securePort })];
@@ -152,7 +152,7 @@ describe.each([
     expect(await forwardedValuesFor(dial(bench))).toStartWith(`${address} `);
   });
 
-  test("count concurrent HTTP/2 requests as connections, unless the client is a trusted proxy", async () => {
+  test("counts concurrent HTTP/2 requests as connections, unless the client is a trusted proxy", async () => {
     bench.settings = { maxConnectionsPerClient: 2, trustedProxies: [secondClient.localAddress] };
     const backend = await rawBackend(bench);
     await bench.apply({ a: [{ to: [backend] }] });
@@ -170,7 +170,7 @@ describe.each([
   test.each([
     ["maxBufferedBytesPerClient", "--ingress-max-buffer-per-client was"],
     ["maxBufferedBytes", "--ingress-max-buffer was"],
-  ])("reset only the client that exceeds %s", async (limit, warning) => {
+  ])("resets only the client that exceeds %s", async (limit, warning) => {
     bench.settings = { [limit]: 500_000 };
     const large = bench.backend(() => new Response(Buffer.alloc(1 << 20)));
     await bench.apply({ a: [{ to: [echo()] }], large: [{ to: [large] }] });
@@ -186,7 +186,7 @@ describe.each([
     expect(await forwardedValuesFor(bystander)).toStartWith("127.0.0.2 ");
   });
 
-  test("pause pipelined requests until the client reads the responses", async () => {
+  test("pauses pipelined requests until the client reads the responses", async () => {
     bench.settings = { maxBufferedBytesPerClient: 4 << 20 };
     const body = `${"x".repeat(50_000)}|`;
     await bench.apply({ a: [{ filters: [{ type: "answer", status: 200, body }] }] });

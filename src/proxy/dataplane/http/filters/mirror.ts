@@ -82,6 +82,10 @@ export class Mirror implements UpstreamEvents, EndpointOutcome, Expiring {
     call.finish(undefined);
   }
 
+  /**
+   * Marks the mirrored request as finished and drops its buffered data. Called if the connection is refused, and also
+   * whenever the request ends for another reason.
+   */
   refused(): void {
     this.#deadlines.unwatch(this);
     this.#isFinished = true;

@@ -1,7 +1,7 @@
 /**
- * The syntax of everything in a message head. Every field that crosses the proxy is checked here: in requests and
- * responses, in headers and trailers, whether it arrived by HTTP/1.1 or HTTP/2 or was produced by a filter. Strings
- * hold one byte in each character.
+ * Validates the syntax of an HTTP message head (start line and headers). Every header and trailer that crosses the
+ * proxy is checked here, whether it arrived by HTTP/1.1 or HTTP/2 or was produced by a filter. Strings hold one byte
+ * per character.
  */
 
 /** Alternating names and values. Names are in lower case. */

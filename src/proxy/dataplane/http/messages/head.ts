@@ -19,7 +19,7 @@ import {
 
 export type { Headers } from "./fields.ts";
 
-/** A body length is a number of bytes, or one of these three values. */
+/** Special values for a body length, which is otherwise a number of bytes. */
 export const chunkedBody = -1;
 export const untilClose = -2;
 /** The message has no body and no framing header. */

@@ -178,7 +178,7 @@ test("a request cannot use .. to escape the rewrite target's directory", async (
   expect([await status("/app../x"), await status("/app/..;/x"), await status("/app/x..")]).toEqual([400, 400, 200]);
 });
 
-test("a default backend does not serve a guarded Service under other hostnames", async () => {
+test("a default backend does not expose a guarded Service under other hostnames", async () => {
   const site = (defaultBackend: string) => ingressOf("site", { defaultBackend, paths: [{ host, to: "web" }] });
   const statusForUnknownHost = async () => (await bench.send({ host: "unknown.test", target: "/admin" })).status;
   expect(await bench.apply(site("web"), ingressAt("/admin", basicAuth))).toEqual([

@@ -32,6 +32,10 @@ export class Backends {
     this.#nowMs = nowMs;
   }
 
+  /**
+   * Returns a backend for the configuration that is being prepared, reusing its existing load balancer. Call `commit`
+   * once all backends are acquired.
+   */
   acquire(state: HttpBackend): LiveBackend {
     const key = balancerKey(state);
     let balancer = this.#nextBalancers.get(key);
@@ -76,7 +80,10 @@ export class Backends {
   }
 }
 
-/** Routes to one Service share a balancer only if they connect to it in the same way. */
+/**
+ * Returns the key under which backends share a load balancer. Routes to one Service share a balancer only if they use
+ * the same protocol and TLS settings.
+ */
 const balancerKey = ({ protocol, key, tls }: HttpBackend) => `${protocol} ${key} ${JSON.stringify(tls)}`;
 
 /** The backends that filters call: mirrors and authentication services. */

@@ -1,6 +1,9 @@
 import { type Anchoring, planRegex, type RegexPlan } from "../../../../ingress/regex/regex_plan.ts";
 
-/** The match and its groups; undefined if there is no match; "tooLong" if the input cannot be tested safely. */
+/**
+ * The result of running a pattern: the match and its groups, undefined if there is no match, or "tooLong" if the input
+ * is too long to match in a safe amount of time.
+ */
 export type PatternResult = readonly (string | undefined)[] | undefined | "tooLong";
 
 /** Tests a string that has one character per byte. */

@@ -22,7 +22,10 @@ export interface Match<T> {
   readonly alsoGuardedBy?: readonly Match<T>[];
 }
 
-/** "badPath" means that the path climbs above the root, has an invalid escape or has too many interpretations. */
+/**
+ * Why no route was selected. "badPath" means that the path climbs above the root, has an invalid escape or has too many
+ * interpretations. "tooLong" means that it is too long to match against a regular expression.
+ */
 export type NoMatch = "none" | "badPath" | "tooLong";
 
 interface Entry<T> {
@@ -36,6 +39,7 @@ interface Entry<T> {
 
 interface HostRoutes<T> {
   readonly entries: readonly Entry<T>[];
+  /** Whether any route of the host has access control. */
   readonly hasGuards: boolean;
 }
 

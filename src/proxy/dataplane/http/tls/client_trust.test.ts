@@ -14,7 +14,7 @@ const trustsOf = (routes: readonly HttpRoute[], previous?: ClientTrusts) =>
   new ClientTrusts([{ port: 443, tls: true, hosts: [{ name: "", routes }] }], previous);
 const trustOf = (...routes: HttpRoute[]) => trustsOf(routes).for("app.test");
 
-test("the handshake names each CA once, and names none if they are too large", () => {
+test("the handshake advertises each CA once, and advertises no CAs if they are too large in total", () => {
   expect(trustOf(route("a"), route("b"), route("a"))?.advertisedCas).toBe("ab");
   expect(trustOf(route("a"), route("b".repeat(32 << 10)))?.advertisedCas).toBe("");
 });
@@ -26,7 +26,7 @@ test("invalid clients are disconnected only if every route requires the same CA"
     expect(trustOf(strict("a"), other)?.required).toBeUndefined();
 });
 
-test("unchanged CAs keep their object, so that the TLS context is reused", () => {
+test("reuses the trust object of unchanged CAs, so that the TLS context is reused", () => {
   const before = trustsOf([route("a"), route("b")]);
   expect(trustsOf([route("a"), route("b")], before).for("app.test")).toBe(before.for("app.test"));
   expect(trustsOf([route("a"), route("c")], before).for("app.test")).not.toBe(before.for("app.test"));

@@ -2,7 +2,10 @@ import type { HttpHost, HttpListener, HttpState } from "../../../../ingress/http
 import { type ClientCa, type ClientTrust, notRequested } from "../transport/wire.ts";
 import { ClientVerifier } from "./client_verifier.ts";
 
-/** The limit for the CAs that a handshake names, as PEM. Java clients reject handshake messages over 32 KiB. */
+/**
+ * The maximum total PEM size of the CAs that a TLS handshake advertises. Java clients reject handshake messages over 32
+ * KiB.
+ */
 const maxAdvertisedBytes = 32 << 10;
 
 /** A verifier, with the `ca` and `crl` of the filters that use it. */
@@ -12,14 +15,18 @@ interface FilterVerifier {
   readonly verifier: ClientVerifier;
 }
 
-/** The client CAs of each host. src/ingress/DESIGN.md explains how namespaces share a handshake. */
+/**
+ * Tracks which CAs each host trusts for client certificates. Routes from several namespaces can share a host, and
+ * therefore a TLS handshake (see src/ingress/DESIGN.md).
+ */
 export class ClientTrusts {
-  /** By host name. Hosts without a CA are included, because only the most specific name applies. */
+  /** The trusted CAs, by host name. Hosts without a CA are included, because only the most specific name applies. */
   readonly #hosts = new Map<string, ClientTrust | undefined>();
   /** The wildcards that match more than one label, as ".example.com". */
   readonly #deepSuffixes: string[] = [];
-  /** By CA, and then by revocation list. */
+  /** The verifiers, keyed by CA and then by revocation list. */
   readonly #verifiers = new Map<string, Map<string | undefined, FilterVerifier>>();
+  /** The trust objects, keyed by their verifiers, so that hosts with the same CAs share one object. */
   readonly #byContent = new Map<string, ClientTrust>();
   readonly #sharedPems: HttpState["sharedPems"];
 

@@ -47,7 +47,7 @@ function expectVerdict(isValid: boolean, chain: readonly string[], trusted = ["r
   expect({ byVerifier, byOpenssl }).toEqual({ byVerifier: isValid, byOpenssl: isValid });
 }
 
-test("a path must end at a self-signed CA of the route", () => {
+test("a certificate chain must end at a self-signed CA that the route trusts", () => {
   expectVerdict(true, ["ann"]);
   expectVerdict(true, ["bob", "namesake", "middle"]);
   expectVerdict(true, ["bob"], ["middle", "root"]);
@@ -56,7 +56,7 @@ test("a path must end at a self-signed CA of the route", () => {
   expectVerdict(false, ["ann", "root"], ["namesake"]);
 });
 
-test("a certificate that only names the CA is rejected", () => {
+test("rejects a certificate that names the CA as its issuer but is not signed by it", () => {
   issue("forged", "/CN=ann", "namesake", "authorityKeyIdentifier=none");
   expectVerdict(false, ["forged", "namesake"]);
   expectVerdict(true, ["forged"], ["namesake", "root"]);
@@ -82,7 +82,7 @@ test.each([
   [false, "nsCertType=server"],
   [true, "1.2.3.4=DER:ff"],
   [false, "1.2.3.4=critical,DER:0500"],
-])("the verdict is %p for a leaf with %s", (isValid, extension) => {
+])("validity is %p for a leaf certificate with %s", (isValid, extension) => {
   issue("leaf", "/CN=leaf", "root", extension);
   expectVerdict(isValid, ["leaf"]);
 });
@@ -95,7 +95,7 @@ test.each([
   [false, [caExtension, "keyUsage=digitalSignature"]],
   [false, [caExtension, "extendedKeyUsage=serverAuth"]],
   [false, [caExtension, "1.2.3.4=critical,DER:0500"]],
-])("the verdict is %p below an intermediate CA with %j", (isValid, extensions) => {
+])("validity is %p for a chain whose intermediate CA has %j", (isValid, extensions) => {
   issue("upper", "/CN=Upper", "root", ...extensions);
   issue("lower", "/CN=Lower", "upper", caExtension);
   issue("leaf", "/CN=leaf", "lower");
@@ -120,7 +120,7 @@ test.each([
   }
 });
 
-test("with revocation lists, every CA of the path needs a current list that does not name the path", () => {
+test("if there are revocation lists, every CA in the chain needs a current list", () => {
   const [ofRoot, ofMiddle] = [pki.revocationList("root", ["ann"]), pki.revocationList("middle", [])];
   const expired = ["-crl_lastupdate", "20200101000000Z", "-crl_nextupdate", "20200102000000Z"];
   expectVerdict(true, ["bob", "middle"], ["root"], ofRoot + ofMiddle);
@@ -137,7 +137,7 @@ test("with revocation lists, every CA of the path needs a current list that does
   expect(verify(["ann"], ["root"], "-----BEGIN X509 CRL-----\nAAAA\n-----END X509 CRL-----").status).toBe("invalid");
 });
 
-test("a revocation list with a distribution point covers only the certificates that name it", () => {
+test("a revocation list with a distribution point covers only certificates with that distribution point", () => {
   issue("scoped", "/CN=scoped", "middle", "crlDistributionPoints=URI:http://crl.test/1");
   const crl = pki.revocationList("root", []) + pki.revocationList("middle", [], "-crlexts", "scoped");
   expectVerdict(true, ["scoped", "middle"], ["root"], crl);
@@ -162,7 +162,7 @@ test.each([
   [false, "rsa:2048", ["-newkey", "ed25519", "-sha1"]],
   [false, "rsa:2048", ["-newkey", "ed25519", "-sha1", "-sigopt", "rsa_padding_mode:pss"]],
   [true, "rsa:2048", ["-newkey", "ed25519", "-sigopt", "rsa_padding_mode:pss", "-sigopt", "rsa_pss_saltlen:max"]],
-])("the verdict is %p if a CA with the key %s issues a certificate with %j", (isValid, type, options) => {
+])("validity is %p if a CA with a %s key issues a certificate with %j", (isValid, type, options) => {
   pki.issueWith("other", undefined, "-newkey", type);
   pki.issueWith("leaf", "other", ...options);
   expectVerdict(isValid, ["leaf"], ["other"]);
@@ -178,7 +178,7 @@ test.each([
   [true, ["keyUsage=keyCertSign"]],
   [false, ["basicConstraints=CA:FALSE", "keyUsage=keyCertSign"]],
   [true, [caExtension, "policyConstraints=critical,requireExplicitPolicy:0"]],
-])("the verdict is %p below a root with %j", (isValid, extensions) => {
+])("validity is %p for a chain whose root has %j", (isValid, extensions) => {
   issue("other", "/CN=Other", undefined, ...extensions);
   issue("leaf", "/CN=leaf", "other");
   expectVerdict(isValid, ["leaf"], ["other"]);
@@ -201,7 +201,7 @@ test("the number of comparisons with name constraints is limited", () => {
   expect(statuses).toEqual(["verified", "invalid"]);
 });
 
-test("the number of revocation lists whose signature is verified is limited, without missing a revocation", () => {
+test("limits signature checks on revocation lists without missing a revocation", () => {
   const [own, revoking] = [pki.revocationList("root", []), pki.revocationList("root", ["ann"])];
   const [foreign, foreignRevoking] = [pki.revocationList("namesake", []), pki.revocationList("namesake", ["ann"])];
   const statusWith = (crl: string) => verify(["ann"], ["root"], crl).status;

@@ -17,12 +17,16 @@ import {
 } from "./x509_fields.ts";
 
 /**
- * The limits for verifying one chain. One namespace can choose both the CAs and the client's chain, and the work blocks
- * every other request. The signatures include those of revocation lists, and the bytes are summed over all paths tried.
+ * The limits on the work of verifying one chain. They are needed because a tenant can control both the CAs and the
+ * client's chain, and verification blocks every other request. `signatures` includes the signatures of revocation
+ * lists. `pathBytes` is summed over all paths that are tried.
  */
 const limits = { signatures: 32, paths: 8, pathBytes: 128 << 10 } as const;
 
-/** OpenSSL's security level 2, which nginx uses by default, also rejects SHA-1 signatures. */
+/**
+ * The minimum RSA key size. It matches OpenSSL's security level 2, which is nginx's default and also rejects SHA-1
+ * signatures.
+ */
 const minRsaBits = 2048;
 
 const keyUsages = { digitalSignature: 0x80, keyAgreement: 0x08, keyCertSign: 0x04, crlSign: 0x02 } as const;
@@ -31,7 +35,9 @@ const netscapeClient = 0x80;
 /** The tag of `keyIdentifier` in an authority key identifier. */
 const keyIdentifierTag = 0x80;
 
-/** The extensions that may be critical. As in nginx, policies have no effect. */
+/**
+ * The extensions that a certificate may mark as critical. As in nginx, certificate policies are accepted but ignored.
+ */
 const supportedExtensions: ReadonlySet<string> = new Set([
   oids.keyUsage,
   oids.subjectAltName,
@@ -58,7 +64,7 @@ class Budget {
     return this.#signatures > limits.signatures || this.#paths > limits.paths || this.#pathBytes > limits.pathBytes;
   }
 
-  /** False for every signature once the budget is spent. */
+  /** Verifies a signature and counts it against the limit. Always returns false once the budget is spent. */
   verifySignature(signed: Signed, issuer: CertificateFields): boolean {
     this.#signatures++;
     return !this.isSpent && signed.isSignedBy(issuer.x509);
@@ -80,7 +86,10 @@ export class ClientVerifier {
   #trusted: readonly CertificateFields[] | undefined;
   #roots: ReadonlySet<CertificateFields> | undefined;
   #lists: RevocationLists | undefined;
-  /** By a connection's chain and then by depth, so that a chain is not verified for each request. */
+  /**
+   * Cached results, keyed by a connection's chain and then by depth, so that a chain is not verified again for each
+   * request.
+   */
   readonly #results = new WeakMap<readonly X509Certificate[], Map<number, PeerCertificate>>();
 
   constructor(ca: string, crl: string | undefined) {
@@ -88,7 +97,10 @@ export class ClientVerifier {
     this.crl = crl;
   }
 
-  /** `chain` starts with the client's certificate. `depth` is the maximum number of intermediate CAs. Never throws. */
+  /**
+   * Verifies a chain, which starts with the client's certificate. `depth` is the maximum number of intermediate CAs.
+   * Never throws.
+   */
   verify(chain: readonly X509Certificate[], depth: number): PeerCertificate {
     const [certificate] = chain;
     if (certificate === undefined) return { status: "none" };
@@ -148,14 +160,17 @@ export class ClientVerifier {
         (!isRoot && certificate.digest === "sha1" ? "CA signature digest algorithm too weak" : undefined) ??
         (at === 0 ? undefined : issuerProblem(certificate, path.slice(1, at), isRoot)) ??
         this.#revocationProblem(certificate, issuer ?? certificate, at === 0 || !isRoot, budget);
-      // A signature that was not verified may be that of a list that revokes the certificate.
+      // If the budget ran out, a list that revokes the certificate may have been skipped, so reject the chain.
       if (budget.isSpent) return tooComplex;
       if (problem !== undefined) return problem;
     }
     return satisfiesNameConstraints(path) ? undefined : "name constraints violation";
   }
 
-  /** As in nginx, if there is any revocation list, every CA of the path needs a current one. */
+  /**
+   * Returns an error message if `subject` is revoked or no revocation list covers it. As in nginx, if any list is
+   * configured, every CA in the path needs a current list.
+   */
   #revocationProblem(subject: CertificateFields, issuer: CertificateFields, needsList: boolean, budget: Budget) {
     if (this.crl === undefined) return undefined;
     this.#lists ??= new RevocationLists(this.crl);
@@ -166,7 +181,7 @@ export class ClientVerifier {
   }
 }
 
-/** Skips a malformed certificate, because the path may not need it. */
+/** Parses each item with `read`. Malformed certificates are skipped, because the path may not need them. */
 function readable<T>(items: readonly T[], read: (item: T) => CertificateFields | []): CertificateFields[] {
   return items.flatMap((item) => {
     try {
@@ -177,7 +192,10 @@ function readable<T>(items: readonly T[], read: (item: T) => CertificateFields |
   });
 }
 
-/** Like OpenSSL, compares names and key identifiers, and does not verify a root's own signature. */
+/**
+ * Whether a certificate is self-signed. Like OpenSSL, this compares names and key identifiers, and does not verify the
+ * signature.
+ */
 function isSelfSigned(certificate: CertificateFields): boolean {
   if (!isSelfIssued(certificate)) return false;
   const { extensions } = certificate;
@@ -194,7 +212,7 @@ function allows({ extensions }: CertificateFields, oid: string, bits: number): b
   return extension === undefined || ((extension.value.content[1] ?? 0) & bits) !== 0;
 }
 
-/** The checks that also apply to a certificate from an unknown CA. */
+/** Checks the validity period and the key size. These checks also apply to a certificate from an unknown CA. */
 function validityProblem({ x509 }: CertificateFields): string | undefined {
   const now = Date.now();
   if (!(Date.parse(x509.validFrom) <= now)) return "certificate is not yet valid";
@@ -216,7 +234,10 @@ function usageProblem(certificate: CertificateFields, isLeaf: boolean): string |
   return isForClients && hasUsage ? undefined : "unsupported certificate purpose";
 }
 
-/** Whether a CA may issue certificates, given the intermediate CAs `below` it. */
+/**
+ * Returns an error message if a CA may not issue certificates. `below` lists the intermediate CAs between it and the
+ * leaf.
+ */
 function issuerProblem(ca: CertificateFields, below: readonly CertificateFields[], isRoot: boolean) {
   const { extensions, isVersion1 } = ca;
   const constraints = childrenOf(extensions.get(oids.basicConstraints)?.value);
@@ -224,7 +245,7 @@ function issuerProblem(ca: CertificateFields, below: readonly CertificateFields[
   // As in OpenSSL, a root needs no basic constraints if its key usage allows it to sign certificates.
   const isImplicitCa = isVersion1 || (!extensions.has(oids.basicConstraints) && extensions.has(oids.keyUsage));
   if (!isCa && !(isRoot && isImplicitCa)) return "invalid CA certificate";
-  // A CA's certificate for its own new key does not count.
+  // Self-issued certificates, which a CA uses to roll over its key, do not count towards the path length.
   const { length } = below.filter((certificate) => !isSelfIssued(certificate));
   const pathLength = constraints.find(({ tag }) => tag === derTags.integer);
   const isTooLong = pathLength !== undefined && length > Number.parseInt(hexOf(pathLength), 16);

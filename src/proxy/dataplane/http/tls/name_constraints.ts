@@ -38,7 +38,7 @@ export function satisfiesNameConstraints(path: readonly CertificateFields[]): bo
   let comparisons = 0;
   return path.every((certificate, at) => {
     const below = names;
-    // A CA's certificate for its own new key is exempt.
+    // A self-issued CA certificate, which a CA uses to roll over its key, is exempt.
     if (at === 0 || !isSelfIssued(certificate)) names = [...below, ...namesOf(certificate, at === 0).map(decode)];
     const constraints = childrenOf(certificate.extensions.get(oids.nameConstraints)?.value);
     const [permitted = [], excluded = []] = [subtreeTags.permitted, subtreeTags.excluded].map((kind) =>
@@ -65,7 +65,10 @@ function decode(name: DerElement): Name {
   return { tag, bytes, text, host: text };
 }
 
-/** As in OpenSSL, a leaf's common name counts as a DNS name if it looks like one and the leaf has no other. */
+/**
+ * Returns the names of a certificate that constraints apply to. As in OpenSSL, a leaf's common name counts as a DNS
+ * name if it looks like a hostname and the leaf has no DNS subjectAltName.
+ */
 function namesOf({ subject, extensions }: CertificateFields, isLeaf: boolean): DerElement[] {
   const names = childrenOf(extensions.get(oids.subjectAltName)?.value);
   const add = (tag: number, content: Uint8Array) => names.push({ tag, content, encoded: content });
@@ -79,7 +82,10 @@ function namesOf({ subject, extensions }: CertificateFields, isLeaf: boolean): D
   return names;
 }
 
-/** Undefined if the name is malformed or its type is not supported. */
+/**
+ * Whether a name matches the constraint `base`. Returns undefined if the name is malformed or its type is not
+ * supported.
+ */
 function isWithin({ tag, bytes, text, host }: Name, base: Name): boolean | undefined {
   const suffix = base.text;
   const matchesHost = host === undefined ? undefined : suffix.startsWith(".") ? host.endsWith(suffix) : host === suffix;

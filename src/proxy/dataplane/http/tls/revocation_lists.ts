@@ -12,18 +12,24 @@ import {
 
 /** The tags of the fields of an issuing distribution point. */
 const scopeTags = { distributionPoint: 0xa0, onlyUserCertificates: 0x81, onlyCas: 0x82 } as const;
-/** The extensions that may be critical. A delta CRL has another one. */
+/**
+ * The extensions that a list may mark as critical. Delta CRLs have a different critical extension, so they are not
+ * supported.
+ */
 const supportedExtensions: readonly string[] = [oids.issuingDistributionPoint, oids.authorityKeyIdentifier];
 
 interface ScopedList extends RevocationList {
-  /** Whether the list would name a revoked certificate that has these distribution points. */
+  /** Whether a certificate with these distribution points is within the list's scope. */
   covers(points: ReadonlySet<string>, isCa: boolean): boolean;
 }
 
-/** Whether the issuer signed the list. It is called for as few lists as possible, because it is expensive. */
+/** Checks that the issuer signed the list. The check is expensive, so it runs for as few lists as possible. */
 type IsAuthentic = (list: RevocationList) => boolean;
 
-/** The revocation lists of one route. If one of them is malformed, there are none, so every client is rejected. */
+/**
+ * The revocation lists (CRLs) of one route. If any list is malformed, all lists are discarded, which causes every
+ * client to be rejected.
+ */
 export class RevocationLists {
   readonly #byIssuer: ReadonlyMap<string, readonly ScopedList[]>;
 
@@ -40,7 +46,7 @@ export class RevocationLists {
     return this.#currentLists(issuer).some((list) => list.serials.has(serial) && isAuthentic(list));
   }
 
-  /** Whether a current list would name the certificate if it were revoked. */
+  /** Whether the certificate is within the scope of a current list from its issuer. */
   covers({ extensions, x509 }: CertificateFields, issuer: CertificateFields, isAuthentic: IsAuthentic): boolean {
     const points = new Set(
       childrenOf(extensions.get(oids.crlDistributionPoints)?.value).flatMap((point) =>

@@ -42,7 +42,10 @@ function createContext({ certificate, key }: KeyPair, advertisedCas: string | un
   }
 }
 
-/** A client aborts the handshake if it cannot parse one of the CA names, even if its route needs no certificate. */
+/**
+ * Whether a CA's name can be sent in the handshake. A client aborts the handshake if it cannot parse one of the CA
+ * names, even if its route needs no certificate.
+ */
 function canAdvertise(pem: string): boolean {
   try {
     return isPortableName(readCertificateFields(new X509Certificate(pem)).subject);

@@ -34,7 +34,7 @@ interface Extension {
 export interface Signed {
   /** The digest of the signature algorithm. It is null for Ed25519, and undefined for an unsupported algorithm. */
   readonly digest: string | null | undefined;
-  /** Never throws. */
+  /** Whether the signature was made with the issuer's key. Never throws. */
   isSignedBy(issuer: X509Certificate): boolean;
 }
 
@@ -43,21 +43,24 @@ export interface CertificateFields extends Signed {
   readonly isVersion1: boolean;
   readonly serial: string;
   readonly subject: DerElement;
-  /** By object identifier. */
+  /** The extensions, keyed by object identifier. */
   readonly extensions: ReadonlyMap<string, Extension>;
 }
 
 export interface RevocationList extends Signed {
-  /** See `comparableName`. */
+  /** The issuer's name, in the format of `comparableName`. */
   readonly issuer: string;
   readonly thisUpdateMs: number;
   readonly nextUpdateMs: number;
   readonly serials: ReadonlySet<string>;
-  /** By object identifier. */
+  /** The extensions, keyed by object identifier. */
   readonly extensions: ReadonlyMap<string, Extension>;
 }
 
-/** By the object identifier of a signature algorithm, or of a digest in the parameters of RSA-PSS. */
+/**
+ * Digest names, keyed by object identifier. The identifier is either a signature algorithm, or a digest from the
+ * parameters of RSA-PSS.
+ */
 const digests: ReadonlyMap<string, string | null> = new Map([
   ["2b6570", null],
   ...Object.entries({
@@ -98,7 +101,10 @@ export function readCertificateFields(x509: X509Certificate): CertificateFields 
   };
 }
 
-/** `X509Certificate.verify` is not used, because it rejects the salt length that OpenSSL 3.0 chooses for RSA-PSS. */
+/**
+ * Reads a signature, and returns its digest and a function that verifies it. `X509Certificate.verify` is not used,
+ * because it rejects the salt length that OpenSSL 3.0 chooses for RSA-PSS.
+ */
 function readSignature(signed: DerElement, algorithm: DerElement, signature: DerElement): Signed {
   const [identifier, parameters] = childrenOf(algorithm);
   const oid = hexOf(required(identifier));
@@ -197,7 +203,10 @@ export function isPortableName(name: DerElement): boolean {
   );
 }
 
-/** A distinguished name in a form that is equal for equal names, and starts with that of each of its ancestors. */
+/**
+ * Serializes a distinguished name for comparison. Equal names give equal strings, and a parent name's string is a
+ * prefix of its child's string.
+ */
 export const comparableName = (name: DerElement | undefined): string =>
   attributesOf(name)
     .map((component) => JSON.stringify(component.map(({ oid, text }) => `${oid}=${text}`).sort()))

@@ -50,7 +50,9 @@ export interface AcceptedWire extends Wire {
   startTls(first: Uint8Array, secured: () => void, options?: { readonly offersHttp: boolean }): void;
   /** Verifies the client's certificate against this CA, if the handshake requested one and the host has the CA. */
   peerCertificate(ca: ClientCa): PeerCertificate;
-  /** Set once `peerCertificate` was called for a CA or revocation list that the host got after the handshake. */
+  /**
+   * True if the host's CAs or revocation lists have changed since the handshake. It is updated by `peerCertificate`.
+   */
   readonly isHandshakeOutdated?: boolean;
 }
 

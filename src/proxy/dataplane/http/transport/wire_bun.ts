@@ -22,7 +22,8 @@ import {
 } from "./wire.ts";
 
 /**
- * Wires on Bun.listen and Bun.connect. tcp_bun.ts lists quirks of these APIs. These apply too (Bun 1.4.5):
+ * Implements `Wires`, the ingress proxy's sockets, with Bun.listen and Bun.connect. In addition to the quirks that
+ * tcp_bun.ts lists, Bun 1.4.5 has these:
  * - An accepted socket starts with a timeout of 120 s that traffic does not renew.
  * - A listener gets the context for a handshake from its `serverName` handler, which node:tls also uses.
  * - `serverName` is not called for a client that sends no server name.
@@ -39,7 +40,7 @@ const keepAliveMs = 60_000;
  * writes. A message head, a chunk size and a chunk then need one system call and one TLS record instead of three.
  */
 const batch = Buffer.allocUnsafeSlow(64 << 10);
-/** Larger writes bypass the batch. */
+/** The maximum size of a write that is added to the batch. Larger writes go directly to the socket. */
 const smallBytes = 16 << 10;
 let batched = 0;
 let batchOwner: BunWire | undefined;

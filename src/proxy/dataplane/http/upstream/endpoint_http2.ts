@@ -46,6 +46,7 @@ export class Http2Endpoint implements Http2ConnectionOwner {
     wire.keepAlive();
   }
 
+  /** Whether the connection can take another request. */
   get canTake(): boolean {
     return this.http2.acceptsStreams && this.http2.hasStreamCapacity;
   }

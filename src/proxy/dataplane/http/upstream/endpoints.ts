@@ -239,7 +239,10 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
   }
 }
 
-/** The endpoints of the current state. An endpoint stays the same object for as long as it is in the state. */
+/**
+ * Tracks the backend endpoints in the proxy's configuration ("state"). An endpoint's object, including its connection
+ * pool, is reused for as long as the endpoint stays configured.
+ */
 export class Endpoints {
   readonly #options: EndpointOptions;
   #currentEndpoints = new Map<string, Endpoint>();

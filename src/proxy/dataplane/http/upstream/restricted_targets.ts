@@ -8,6 +8,7 @@ import type { RestrictedFrontends } from "../../../../ingress/http_state.ts";
  */
 export class RestrictedTargets {
   readonly #localAddresses: () => readonly string[];
+  /** The restricted frontends that have a specific address, as "ADDRESS:PORT". */
   #addressed: ReadonlySet<string> = new Set();
   #nodePorts: ReadonlySet<number> = new Set();
   #nodeAddresses: ReadonlySet<string> = new Set();

@@ -20,7 +20,8 @@ export type ThreadCommand =
   | { readonly type: "end" };
 
 /**
- * For "open", the value is the port. For "setTargets", it is the time since the last pick in milliseconds, which is
- * relative because each thread has its own clock.
+ * The forwarding thread's response to a command. For "open", the value is the bound port. For "setTargets", it is the
+ * number of milliseconds since the load balancer last picked an endpoint. A duration is sent instead of a timestamp
+ * because each thread has its own clock.
  */
 export type ThreadResponse = { readonly value: number } | { readonly error: string };

@@ -62,7 +62,7 @@ export class EventLoop implements Clock {
     return { cancel: () => void timers.delete(pending) };
   }
 
-  /** Runs `work` in the next iteration, which then does not block. */
+  /** Runs `work` in the next loop iteration. That iteration does not wait for events. */
   later(work: () => void): void {
     this.#deferredWork.push(work);
   }

@@ -11,17 +11,17 @@ function setOption(fd: number, level: number, name: number, optionValue: number,
   system.setsockopt(fd, level, name, optionBuffer, bytes);
 }
 
-/** TCP_NODELAY. Accepted sockets inherit it from their listener. */
+/** Sets TCP_NODELAY. Accepted sockets inherit the option from their listener. */
 export const setNoDelay = (fd: number): void => setOption(fd, abi.IPPROTO_TCP, abi.TCP_NODELAY, 1);
 /**
- * TCP_QUICKACK. While it is off, the handshake's final ACK waits up to 200 ms to be sent with the first data. Turning
- * it on sends a pending ACK.
+ * Sets TCP_QUICKACK. While the option is off, the handshake's final ACK waits up to 200 ms to be sent with the first
+ * data. Turning it on sends any pending ACK.
  */
 export const setQuickAck = (fd: number, isEnabled: boolean): void =>
   setOption(fd, abi.IPPROTO_TCP, abi.TCP_QUICKACK, Number(isEnabled));
-/** SO_REUSEADDR, so that connections of a previous process do not block the port. */
+/** Sets SO_REUSEADDR, so that connections of a previous process do not block the port. */
 export const reuseAddress = (fd: number): void => setOption(fd, abi.SOL_SOCKET, abi.SO_REUSEADDR, 1);
-/** SO_LINGER with a timeout of zero, so that closing sends RST. */
+/** Sets SO_LINGER with a timeout of zero, so that closing the socket sends RST. */
 export const resetOnClose = (fd: number): void =>
   setOption(fd, abi.SOL_SOCKET, abi.SO_LINGER, 1, abi["sizeof(struct linger)"]);
 
