@@ -224,9 +224,9 @@ test.each<[string, Uint8Array, number, string]>([
     grpcCodes.internal,
     "ends in the middle of a message",
   ],
-  ["data first", frame(data, 0, 1, prefixed(bytes("x"))), grpcCodes.internal, "has no headers"],
+  ["DATA before its headers", frame(data, 0, 1, prefixed(bytes("x"))), grpcCodes.internal, "has no headers"],
   [
-    "another content type",
+    "a non-gRPC content type",
     frame(headers, 4, 1, Uint8Array.of(0x88)),
     grpcCodes.unknown,
     "not gRPC: HTTP status 200, content type none",

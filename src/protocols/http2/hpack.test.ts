@@ -167,9 +167,9 @@ test("the table evicts its oldest entries, and references to them fail", () => {
 test.each([
   ["index 0", "80"],
   ["an index beyond the tables", "be"],
-  ["a name beyond the tables", "7f10"],
-  ["a number without its end", "ff"],
-  ["a number of too many bytes", "ffffffffffffffff0f"],
+  ["a name index beyond the tables", "7f10"],
+  ["a truncated integer", "ff"],
+  ["an overlong integer", "ffffffffffffffff0f"],
   ["a string longer than the block", "400a6162"],
   ["no value", "400161"],
   ["a size update after a header", "8220"],

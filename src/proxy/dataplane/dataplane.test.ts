@@ -62,7 +62,7 @@ class RecordingNetwork implements HostNetwork {
 
 const entry = join(import.meta.dirname, "../../main.ts");
 
-describe.each(["without a thread", "with its thread"])("the data plane, %s", (mode) => {
+describe.each(["without a worker thread", "with a worker thread"])("the data plane, %s", (mode) => {
   const cleanUps: (() => unknown)[] = [];
   afterEach(async () => {
     for (const cleanUp of cleanUps.splice(0)) await cleanUp();
@@ -120,7 +120,7 @@ describe.each(["without a thread", "with its thread"])("the data plane, %s", (mo
       return thread;
     };
     const subject = new Dataplane({
-      startThread: mode === "without a thread" ? undefined : startThread,
+      startThread: mode === "without a worker thread" ? undefined : startThread,
       tcp: bunTcp,
       udp: bunUdp,
       network,
@@ -421,7 +421,7 @@ describe.each(["without a thread", "with its thread"])("the data plane, %s", (mo
       expect(subject.status.connections).toBe(0);
     });
 
-    if (mode !== "without a thread")
+    if (mode !== "without a worker thread")
       test("forwards on the main thread if the worker thread cannot start", async () => {
         const warnings: string[] = [];
         const { subject, network } = dataplane({ warnings, entry: "/no/such/file.ts" });

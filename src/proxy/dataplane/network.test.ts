@@ -43,7 +43,7 @@ function nft(namespace: string, ...args: string[]): string {
   return execFileSync("ip", ["netns", "exec", namespace, "nft", ...args], { encoding: "utf8" });
 }
 
-const describeBoth = describe.skipIf(missingRequirement !== undefined).each(["kernel", "user space"] as const);
+const describeBoth = describe.skipIf(missingRequirement !== undefined).each(["kernel", "userspace proxy"] as const);
 
 /** One suite for both forwarding paths: the kernel and the userspace proxy. */
 describeBoth("the proxy in network namespaces, forwarding in the %s (needs root, ip and nft)", (forwardingPath) => {

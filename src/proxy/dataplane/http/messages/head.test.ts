@@ -50,7 +50,7 @@ describe("a request head", () => {
     ["a length with a sign", ["Content-Length: +1"]],
     ["a hexadecimal length", ["Content-Length: 0x1"]],
     ["an empty length", ["Content-Length:"]],
-    ["a length and chunks", ["Content-Length: 1", "Transfer-Encoding: chunked"]],
+    ["both Content-Length and chunked encoding", ["Content-Length: 1", "Transfer-Encoding: chunked"]],
     ["a space before the colon", ["Content-Length : 1"]],
     ["a folded line", ["X: 1", " 2"]],
     ["a bare LF", ["X: 1\nTransfer-Encoding: chunked"]],
