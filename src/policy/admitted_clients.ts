@@ -1,7 +1,7 @@
 /**
- * Computes which clients NetworkPolicies admit through an Ingress or a Gateway. For proxied traffic, the kernel sees
- * the node as the source, and the node is always allowed. The ingress proxy therefore checks the client's IP against
- * the same rules. Pure.
+ * Computes which clients NetworkPolicies admit through an Ingress or a Gateway. The kernel cannot enforce policies on
+ * proxied traffic, because it sees the node as the source, and the node is always allowed. The ingress proxy therefore
+ * checks the client's IP against the same rules. Pure.
  */
 
 import { matchesSelector } from "../kinds/meta/label_selector.ts";
@@ -14,7 +14,7 @@ import { type PolicyInputs, type PolicyPod, restricts, rulesOf } from "./policy_
 import { mergeRanges, type Range } from "./ranges.ts";
 import { addressBits, blockRanges } from "./rule_text.ts";
 
-/** The IPv4 and IPv6 CIDRs of the clients that may reach a pod's TCP port, or undefined if all may. */
+/** Returns the IPv4 and IPv6 CIDRs of the clients that may reach a pod's TCP port, or undefined if all clients may. */
 export type AdmittedClients = (address: string, port: number) => readonly string[] | undefined;
 
 type Peer = DeepReadonly<NetworkPolicyPeer>;

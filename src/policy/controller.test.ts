@@ -63,7 +63,7 @@ class PolicyFixture {
 }
 
 describe("NetworkPolicies on a node", () => {
-  test("cause no pod or namespace watches and no kernel rules while none exists", async () => {
+  test("cause no pod or namespace watches and no kernel rules while no policy exists", async () => {
     await using fixture = new PolicyFixture();
     await fixture.start();
     const pod = await fixture.pod("web");

@@ -1,6 +1,6 @@
 /**
- * Applies NetworkPolicies to this node's kernel. While no policy exists, only NetworkPolicies are watched. The first
- * policy also starts watches on all pods and namespaces.
+ * Applies NetworkPolicies to this node's kernel. While no policy exists, only NetworkPolicies are watched. Watches on
+ * all pods and namespaces start when the first policy appears.
  */
 import { Informer } from "../client/informer.ts";
 import { sleep } from "../env/clock.ts";

@@ -15,7 +15,7 @@ const ports = { udp: "dns", tcp: "dns-tcp" } as const;
 
 type Namespaces = ReadonlyMap<string, Readonly<Record<string, string>>>;
 
-/** The protocols over which a pod with these egress policies may not send DNS queries. */
+/** Returns the protocols over which these egress policies block a pod's DNS queries. */
 export function blockedDnsProtocols(
   policies: readonly DeepReadonly<NetworkPolicy>[],
   clusterDns: string,

@@ -80,7 +80,10 @@ export function selectedControllers(peer: Peer, ownNamespace: string, namespaces
   return knownControllers.filter((controller) => selectsPod(peer, ownNamespace, namespaces, controller));
 }
 
-/** The nft rules that let an egress rule of a policy in `namespace` reach the proxy. They supplement `ruleText`. */
+/**
+ * Returns the nft rules that allow traffic to the proxy, for an egress rule of a policy in `namespace`. They supplement
+ * the rules from `ruleText`.
+ */
 export function proxyRuleText({ peers, ports }: PolicyRule, namespace: string, inputs: ProxyInputs): string[] {
   const allows = (wanted: number | string) =>
     ports.length === 0 ||

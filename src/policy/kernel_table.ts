@@ -19,7 +19,7 @@ const masqueradeMark = "0x4000";
 
 /**
  * Returns this node's gateway IP, and an nft match for the gateway IP of any node. A gateway IP is the first address of
- * a pod CIDR. It belongs to the node, also as its tunnel endpoint, and never to a pod.
+ * a pod CIDR. It never belongs to a pod: the node itself uses it, including as its tunnel endpoint.
  */
 function gateways({ podCidr, clusterCidr }: NodeNetwork): { readonly own: string; readonly any: string } {
   const [pods, cluster] = [parseCidr(podCidr), parseCidr(clusterCidr)];
@@ -32,12 +32,12 @@ function gateways({ podCidr, clusterCidr }: NodeNetwork): { readonly own: string
 }
 
 /**
- * Renders the base chains. Established connections and their replies are accepted, so a new policy does not cut open
- * connections.
+ * Renders the base chains. Established connections and their replies are accepted, so a new policy does not break
+ * existing connections.
  *
- * If a connection to a pod on another node will be masqueraded, that node cannot see its real source. This node
- * therefore applies the destination's ingress rules itself, and uses its gateway IP as the source to show that they
- * were checked.
+ * If a connection to a pod on another node will be masqueraded, the other node cannot see the real source. This node
+ * therefore applies the destination's ingress rules itself. It then uses its gateway IP as the source, which tells the
+ * other node that the rules were already checked.
  */
 function baseChains({ podCidr, clusterCidr, bridge }: NodeNetwork): string {
   const { own, any } = gateways({ podCidr, clusterCidr, bridge });

@@ -77,6 +77,7 @@ export function policyView({ node, clusterDns, frontends, policies, pods, namesp
   const sets = new Map<string, PolicySet>(ruleSets.sets);
   for (const direction of directions)
     sets.set(direction, { type: "ipv4_addr : verdict", elements: verdicts[direction] });
+  // "selves" lets a pod reach its own IP. "nameless" lists the pods and protocols for which DNS is blocked.
   sets.set("selves", { type: "ipv4_addr . ipv4_addr", elements: selfPairs });
   sets.set("nameless", { type: "ipv4_addr . inet_proto", elements: blockedDns });
   return { node, sets, chains };

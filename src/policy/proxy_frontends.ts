@@ -6,8 +6,8 @@ import { ipFamily } from "../lib/ip.ts";
 import type { Frontend } from "./ingress_proxy.ts";
 
 /**
- * Returns the node's ingress IPs and ports. Returns none until its proxy has bound the ports, because another process
- * might be listening on them.
+ * Returns the node's ingress IPs and ports. Returns none until the node's proxy has bound the ports, because until then
+ * another process might be listening on them.
  */
 export function nodeFrontends({ status }: Observed<Node>): Frontend[] {
   const isServing = status.conditions?.some(({ type, status }) => type === "IngressReady" && status === "True");

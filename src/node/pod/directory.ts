@@ -168,7 +168,7 @@ export class PodDirectory {
   /**
    * Throws VolumeError if one of the pod's volumes is on hold, for example while a backup is restored into it. Used if
    * a container starts some time after the volumes were prepared. If the API is slow, the check is skipped after a
-   * second. That is safe because whoever placed the hold stops the pod before touching the data.
+   * second. That is safe because the component that placed the hold stops the pod before touching the data.
    */
   async checkHolds(pod: Observed<Pod>): Promise<void> {
     const { context, root } = this.#podContext;

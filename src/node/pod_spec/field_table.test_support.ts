@@ -1,6 +1,6 @@
 /**
- * A table of how Wherry handles each PodSpec field, which fields.test.ts verifies. Paths omit list indexes, and a value
- * is set in the first item of each list. A "leaf" is a field without subfields.
+ * A table of how Wherry handles each PodSpec field. fields.test.ts verifies the table. Paths omit list indexes: if a
+ * path passes through a list, the value is set in the list's first item. A "leaf" is a field without subfields.
  */
 import type { Json } from "../../kinds/schema.ts";
 
@@ -26,7 +26,7 @@ export type Handling =
    * leaves, or only the field itself if `whole` is true.
    */
   | { readonly kind: "elsewhere"; readonly path: string; readonly sources: readonly string[]; readonly whole: boolean }
-  /** Kubernetes defines the field to have no effect on Linux. */
+  /** A Windows-only field, which by Kubernetes' definition has no effect on Linux. */
   | { readonly kind: "windows"; readonly path: string };
 
 const implemented = (path: string, value: Json, base: Settings = {}): Handling => ({

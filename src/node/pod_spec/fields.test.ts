@@ -1,5 +1,6 @@
 /**
- * Checks that no PodSpec field is accepted and then ignored. A new field in the schema fails here until it is handled.
+ * Checks that no PodSpec field is accepted and then ignored. If a field is added to the schema, these tests fail until
+ * the field table has an entry for it.
  */
 import { expect, test } from "bun:test";
 import { readdirSync, readFileSync, statSync } from "node:fs";

@@ -64,8 +64,8 @@ export function withVariables(probe: AnyProbe, { env = [] }: AnyContainer): AnyP
 }
 
 /**
- * The maximum number of attempts for a probe that pauses keep interrupting. Volume replication can pause a container
- * every 10 s, so a slow probe might otherwise be retried forever.
+ * The maximum number of attempts for a probe that keeps being interrupted by container pauses. Volume replication can
+ * pause a container every 10 s, so a slow probe might otherwise be retried forever.
  */
 const maxPausedAttempts = 3;
 

@@ -17,8 +17,8 @@ import {
 export interface ProberOptions {
   readonly effects: ProbeEffects;
   /**
-   * Returns the last monotonic time at which volume fencing had the pod frozen, or the current time if it is frozen
-   * now.
+   * Returns the last monotonic time at which the pod was frozen, or the current time if it is frozen now. Volume
+   * fencing freezes a pod when this node's lease on one of the pod's volumes has expired.
    */
   lastFrozenMs?(): number | undefined;
   /** Called after every probe attempt. */

@@ -44,7 +44,10 @@ export interface MirrorOptions {
 export class MirrorPod implements PodStatusReporter {
   readonly #options: MirrorOptions;
   #pod: Observed<Pod>;
-  /** The last known mirror pod. It is cached because a node is not authorised to get a pod that does not exist. */
+  /**
+   * The last known mirror pod. It is cached instead of fetched, because the API responds with Forbidden if a node
+   * requests a pod that does not exist.
+   */
   #mirror: Observed<Pod> | undefined;
   #needsSync = false;
   #isDeleted = false;

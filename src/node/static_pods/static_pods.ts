@@ -1,10 +1,10 @@
 /**
- * Static pods: the manifests in a directory run on this node, whether or not the API is reachable. The directory is
- * polled every two seconds.
+ * Runs static pods, which are defined by manifest files in a directory, and run on this node whether or not the API is
+ * reachable. The directory is polled every two seconds.
  *
  * Guarantees:
- * - A file takes effect when two polls read the same content, or on the first poll. A half-written file therefore does
- *   not start or terminate a pod.
+ * - A changed file takes effect only when two polls read the same content, so a half-written file does not start or
+ *   terminate a pod. The first poll after startup is exempt.
  * - An unreadable directory changes nothing. A missing directory is treated as empty.
  * - If a file changes, the old pod is terminated with its grace period before the new one starts. Two pods with the
  *   same name never run at the same time.
@@ -194,8 +194,8 @@ export class StaticPods {
     const { clock } = this.#options;
     const existing = [...this.#mirrors.values()].find((mirror) => fullName(mirror) === name);
     const matchingMirror = existing && mirroredUid(existing) === pod.metadata.uid ? existing : undefined;
-    // After a kubelet restart, resume from the mirror pod's status so that probe results are preserved. A pod that a
-    // node shutdown terminated starts from scratch.
+    // After a kubelet restart, resume from the mirror pod's status so that probe results are preserved. If a node
+    // shutdown terminated the pod, start from scratch instead.
     const isNew = matchingMirror === undefined || matchingMirror.status.reason === "Terminated";
     const initial = isNew ? pod : { ...pod, status: matchingMirror.status };
     const mirror = new MirrorPod(this.#options, initial, existing);

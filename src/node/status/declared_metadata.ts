@@ -60,7 +60,10 @@ export function declaredMetadata(
      * value.
      */
     overruled: wanted.filter((text) => !present.includes(text)),
-    /** The labels and taints to remove, because an earlier start's flags declared them and the current flags do not. */
+    /**
+     * The labels and taints to remove, because they were declared by the flags of an earlier run but not by the current
+     * flags.
+     */
     removed: {
       labels: Object.keys(oldLabels).filter((key) => !Object.hasOwn(labels, key)),
       taints: oldTaints.map(taintText).filter((text) => !present.includes(text)),

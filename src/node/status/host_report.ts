@@ -26,8 +26,8 @@ export interface HostReportOptions {
 }
 
 /**
- * How often to list the listening ports. The interval is long because the kernel walks its entire socket table each
- * time.
+ * How often to list the listening ports. The interval is long because each listing makes the kernel walk its entire
+ * socket table.
  */
 const pollIntervalMs = 30_000;
 /** The delay after a failure, for example because the Node does not exist yet. */
@@ -51,8 +51,8 @@ const sortPorts = (ports: Iterable<string>) =>
 
 /**
  * Publishes the host's networks and listening ports in Node annotations, so that no LoadBalancer Service takes over a
- * port that the host uses, such as SSH's. Writes only on a change. If a user removes a port from the annotation, it is
- * released immediately unless a process is still listening on it.
+ * port that the host uses, such as the SSH port. The Node is updated only when the report changes. If a user removes a
+ * port from the annotation, the port is released immediately unless a process is still listening on it.
  */
 export async function runHostReport(options: HostReportOptions, signal: AbortSignal): Promise<void> {
   const { client, listeningPorts, localNetworks, clock, log, nodeName, nodeIp } = options;

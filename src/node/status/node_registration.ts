@@ -107,7 +107,8 @@ export class NodeRegistration {
       const settlingForMs = startedMs + settlingMs - clock.monotonicMs();
       let delayMs = hasProblems ? retryMs : checkMs;
       try {
-        // Delay the first report, so that a new Node gets no not-ready taint, and a restart does not flip Ready.
+        // Delay the first report while the runtime and network start. Otherwise a new Node would get a not-ready taint,
+        // and a restarted node would briefly become NotReady.
         if (hasProblems && settlingForMs > 0) delayMs = settlingForMs;
         else {
           const force = clock.monotonicMs() - reportedMs >= reportMs;
@@ -138,7 +139,7 @@ export class NodeRegistration {
     }
   }
 
-  /** Records Node events for changes of its conditions and of cordoning. */
+  /** Records Node events when a condition changes, or when the node is cordoned or uncordoned. */
   #reportChanges(node: Observed<Node>, before: Observed<Node> | undefined): void {
     const report = (reason: string) =>
       this.#options.events.report(node, "Normal", reason, `Node ${node.metadata.name} status is now: ${reason}`);

@@ -31,7 +31,7 @@ export interface NodeStatusInput {
   readonly nowMs: number;
 }
 
-/** The type of a Wherry-specific Node condition, which is present only while it is true. */
+/** The type of a Wherry-specific Node condition. The condition is present only while it is true. */
 export const networkProblem = "NetworkProblem";
 const maxImages = 50;
 

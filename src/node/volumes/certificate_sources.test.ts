@@ -30,7 +30,8 @@ const waitForEvent = (text: string, timeoutMs = 2 * minuteMs) =>
   node.until(() => node.events("web").some((each) => each.includes(text)), text, timeoutMs);
 
 beforeEach(async () => {
-  // Simulated keys are not X.509. api/admission/certificate_kinds.test.ts covers the validation with real ones.
+  // Skip status validation, because the simulated certificates are not valid X.509.
+  // api/admission/certificate_kinds.test.ts tests the validation with real certificates.
   spyOn(podCertificateRequestKind, "validateStatus").mockReturnValue([]);
   node = new NodeInTest();
   await complete(node.client.create(serviceAccountKind, { metadata: { namespace: "default", name: "default" } }));
@@ -52,7 +53,7 @@ const createBundle = (name: string, trustBundle: string, labels = { live: "yes" 
     node.client.create(clusterTrustBundleKind, { metadata: { name, labels }, spec: { signerName, trustBundle } }),
   );
 
-/** Approves or rejects the next request, and returns its key. */
+/** Approves or rejects the next pending PodCertificateRequest, and returns the key that it contains. */
 async function answerNextRequest(type: string, chain = ""): Promise<string> {
   await node.until(() => pending().length > 0, "a request", 40 * minuteMs);
   const [request] = editable(pending());

@@ -1,4 +1,7 @@
-/** The `clusterTrustBundle` and `podCertificate` sources of one pod's volumes. See "Certificates" in ../DESIGN.md. */
+/**
+ * Provides the files for the `clusterTrustBundle` and `podCertificate` sources of one pod's projected volumes. See
+ * "Certificates" in ../DESIGN.md.
+ */
 import { z } from "zod";
 import { sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";

@@ -1,4 +1,4 @@
-/** `local` PersistentVolumes, including those of the local-path provisioner. */
+/** The storage plugin for `local` PersistentVolumes, including those of the local-path provisioner. */
 
 import { localPathLocation } from "../../additions/wherry_api/storage/local_path.ts";
 import { describeError } from "../../env/log.ts";
@@ -22,8 +22,8 @@ const pathOf = ({ persistent }: VolumeRequest) => persistent?.volume.spec.local?
 const optionsOf = ({ persistent }: VolumeRequest) => persistent?.volume.spec.mountOptions ?? [];
 
 /**
- * Creates the plugin for `local` volumes. It never creates a missing path, because the path's disk may just be
- * unmounted.
+ * Creates the plugin for `local` volumes. It never creates a missing path, because the path may be missing only because
+ * its disk is not mounted.
  */
 export function localStorage(files: PodFiles): StoragePlugin {
   /** Serialises operations per pod directory, so that a pending mount finishes before the directory is cleaned up. */
@@ -42,8 +42,8 @@ export function localStorage(files: PodFiles): StoragePlugin {
     if (group === undefined || readOnly) return;
     // Do not change the group of a volume that another pod is using.
     if (await isLocalVolumeInUse(files, root.slice(0, root.lastIndexOf("/")), name)) return;
-    // Default to OnRootMismatch for local-path volumes, so that they are changed only once. Some databases fail to
-    // start if their files are made group-writable again.
+    // Default to OnRootMismatch for local-path volumes, so that their permissions are changed only once. Some databases
+    // fail to start if their files are made group-writable again.
     const isProvisioned = persistent !== undefined && localPathLocation(persistent.volume) !== undefined;
     const { fsGroupChangePolicy = isProvisioned ? "OnRootMismatch" : "Always" } = pod.spec.securityContext ?? {};
     await files.applyFsGroup(pathOf(request), group, fsGroupChangePolicy === "OnRootMismatch");

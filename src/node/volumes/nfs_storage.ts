@@ -3,7 +3,7 @@ import type { StoragePlugin } from "./storage_plugin.ts";
 
 const directory = (root: string) => `${root}/volumes/kubernetes.io~nfs`;
 
-/** NFS exports, mounted once for each pod. */
+/** Creates the storage plugin for NFS volumes. An export is mounted separately for each pod. */
 export function nfsStorage(files: PodFiles): StoragePlugin {
   return {
     source: "nfs",

@@ -21,9 +21,9 @@ import { VolumeError } from "./volume_error.ts";
 type Resolver = Pick<PodFiles, "resolve">;
 
 /**
- * Returns the name of the pod's hostPath volume that overlaps `path`, if any: a mount at or below `path`, or a writable
- * mount above it. A mount of a system directory, such as "/", is ignored in the second case. Symlinks are resolved
- * before paths are compared.
+ * Returns the name of the pod's hostPath volume that overlaps `path`, if any. A volume overlaps if it mounts `path` or
+ * something below it, or if it is a writable mount of a parent of `path`. Parents that are system directories, such as
+ * "/", are ignored. Symlinks are resolved before paths are compared.
  */
 export async function volumeUsingPath(files: Resolver, { spec }: Observed<Pod>, path: string) {
   const mounts = [...spec.containers, ...(spec.initContainers ?? [])].flatMap(({ volumeMounts = [] }) => volumeMounts);
@@ -42,8 +42,8 @@ export async function readPathHolds(client: Client, nodeName: string): Promise<P
   try {
     return [...parsePathHolds((await client.get(configMapKind, pathHoldsObject(nodeName))).data).values()];
   } catch (error) {
-    // A 403 comes from a server of an earlier release, which does not let agents read the holds. Ignoring it is safe,
-    // because the agent then cannot commit a restore either.
+    // Servers from earlier releases respond with 403, because they do not let agents read the holds. Ignoring the error
+    // is safe, because an agent cannot commit a restore with such a server either.
     if (error instanceof StatusError && (error.code === 404 || error.code === 403)) return [];
     throw error;
   }

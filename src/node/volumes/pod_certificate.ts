@@ -24,8 +24,8 @@ export type CertificateState = z.infer<typeof CertificateState>;
 type Projection = DeepReadonly<PodCertificateProjection>;
 
 /**
- * How long to wait for a request to be signed before replacing it. After this time, the control plane is about to
- * delete the request.
+ * How long to wait for a request to be signed before replacing it. The control plane deletes an unsigned request soon
+ * after this time.
  */
 const requestTimeoutMs = 10 * 60_000;
 const retryAfterRejectionMs = 5 * 60_000;

@@ -1,4 +1,4 @@
-/** A pod's volumes: computes their content (pure), and creates them in the pod's directory. */
+/** Computes the content of a pod's volumes (pure functions), and creates the volumes in the pod's directory. */
 
 import type { ConfigMap } from "../../kinds/core/config_map.ts";
 import type { Volume } from "../../kinds/core/pod/volume.ts";
@@ -155,7 +155,7 @@ function collectFiles<Source>(
  */
 export function volumeFiles(volume: AnyVolume, sources: EnvironmentSources): PodFile[] | undefined {
   const files = contentOf(volume, sources);
-  // The fsGroup can read every file, even if its mode allows only the owner.
+  // Make every file readable by the fsGroup, even if its mode allows only the owner.
   return fsGroupOf(sources.pod) === undefined ? files : files?.map((file) => ({ ...file, mode: file.mode | 0o440 }));
 }
 
@@ -289,12 +289,13 @@ export async function setUpVolume(
       for (const { path } of content)
         if (path.startsWith("/") || path.split("/").includes(".."))
           throw new VolumeError(volume.name, `the path "${path}" is outside the volume`);
-      // Containers that an earlier version started still mount the volume's old location.
+      // If an earlier Wherry version started the pod, its containers still mount the volume's old location.
       const legacyPath = `${root}/volumes/kubernetes.io~projected/${volume.name}`;
       const usesLegacyPath = (await files.kindOf(legacyPath)) !== undefined;
       const path = usesLegacyPath ? legacyPath : `${paths.directory.memoryOf(sources.pod.metadata.uid)}/${volume.name}`;
-      // Use the same directory modes as the Kubernetes kubelet: 0777 for a ConfigMap (on disk there) and 1777 for the
-      // other types (on tmpfs). They are harmless, because the mounts are read-only.
+      // Use the same directory modes as the Kubernetes kubelet: 0777 for a ConfigMap, which Kubernetes stores on disk,
+      // and 1777 for the other types, which it stores on tmpfs. These permissive modes are harmless, because the mounts
+      // are read-only.
       const mode = volume.configMap === undefined ? 0o1777 : 0o777;
       await files.writeDirectory(path, content, group === undefined ? mode : mode | 0o2000, group);
       return path;

@@ -1,4 +1,4 @@
-/** A pod's projected service account tokens. They are files in its volumes, and are renewed while the pod runs. */
+/** Fetches a pod's projected service account tokens, and renews them while the pod runs. */
 import { describeError } from "../../env/log.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";

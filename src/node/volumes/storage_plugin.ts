@@ -29,8 +29,8 @@ export interface VolumeRequest {
     readonly claim: Observed<PersistentVolumeClaim>;
   };
   /**
-   * True if the pod or the volume requires read-only access. Containers always mount it read-only then; a plugin may
-   * enforce that too.
+   * True if the pod or the volume requires read-only access. Containers then always get a read-only mount, and a plugin
+   * may additionally enforce read-only access itself.
    */
   readonly readOnly: boolean;
   /** Aborted when the pod begins to terminate, so that a plugin can stop waiting. */

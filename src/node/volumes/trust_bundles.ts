@@ -9,9 +9,9 @@ import { readPem, writePem } from "../../lib/pem.ts";
 type Projection = DeepReadonly<ClusterTrustBundleProjection>;
 
 /**
- * Returns the selected trust anchors as PEM, sorted and without duplicates or comments, or "" if no bundle matches. It
- * uses list even for a single bundle. With get, a 404 from a server that does not serve this kind would look like a
- * missing bundle.
+ * Returns the selected trust anchors as PEM, sorted and without duplicates or comments, or "" if no bundle matches.
+ * Uses a list request even for a single bundle. With a get request, a 404 from a server that does not serve this kind
+ * would look like a missing bundle.
  */
 export async function readTrustAnchors(
   client: Client,

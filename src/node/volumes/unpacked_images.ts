@@ -1,7 +1,7 @@
 /**
- * Manages the contents of `image` volumes. Docker cannot mount an image before version 28, so each image is unpacked
- * once into ID/root and shared between pods. Each pod that uses it has an entry in ID/users, and the image's directory
- * is removed with the last entry.
+ * Manages the contents of `image` volumes. Docker before version 28 cannot mount an image, so each image is unpacked
+ * once into IMAGE-ID/root and shared between pods. Each pod that uses the image has an entry in IMAGE-ID/users, and the
+ * image's directory is removed together with the last entry.
  */
 import { describeError } from "../../env/log.ts";
 import type { ContainerRuntime } from "../container/runtime.ts";

@@ -1,4 +1,4 @@
-/** A volume cannot be set up. The pod waits and retries, and `message` is reported as an event. */
+/** Thrown if a volume cannot be set up. The pod waits and retries, and `message` is reported as an event. */
 export class VolumeError extends Error {
   override readonly name = "VolumeError";
   /** The reason of the event. */
@@ -7,8 +7,8 @@ export class VolumeError extends Error {
   readonly problem: string;
 
   /**
-   * `volume` is the PersistentVolume's name, or the name in the pod. `step` is the Kubernetes kubelet's prefix for the
-   * failed operation.
+   * `volume` is the PersistentVolume's name, or the volume's name in the pod spec. `step` is the Kubernetes kubelet's
+   * prefix for the failed operation.
    */
   constructor(volume: string, problem: string, cause?: unknown, step = "MountVolume.SetUp failed") {
     super(`${step} for volume "${volume}" : ${problem}`, { cause });
@@ -16,7 +16,7 @@ export class VolumeError extends Error {
   }
 }
 
-/** The volume's claim cannot be resolved to a PersistentVolume yet. */
+/** Thrown if the volume's claim cannot be resolved to a PersistentVolume yet. */
 export class ClaimError extends VolumeError {
   constructor(volume: string, problem: string) {
     super(volume, problem);

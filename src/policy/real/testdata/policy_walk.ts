@@ -143,7 +143,7 @@ try {
   client.kill();
   echo.kill();
 
-  // Another process removes the rules, and then a restarted node takes over.
+  // Another process removes the rules, and they are restored. Then simulate a node restart with a new KernelPolicies.
   await kernel.apply(view(pods, { podSelector }));
   assert.deepEqual(await kernel.restore(), []);
   run("nft", "flush", "ruleset");
