@@ -5,24 +5,24 @@
 import type { Log, LogLevel } from "./env/log.ts";
 import { version } from "./server/version.ts";
 
-const [command, ...rest] = process.argv.slice(2);
+const [command, ...args] = process.argv.slice(2);
 
 async function run(): Promise<number> {
   switch (command) {
     case "up":
-      return (await import("./server/process/up.ts")).up(rest, version);
+      return (await import("./server/process/up.ts")).up(args, version);
     case "witness":
-      return (await import("./server/process/witness.ts")).witness(rest, version);
+      return (await import("./server/process/witness.ts")).witness(args, version);
     case "data-plane":
-      return dataPlane(rest);
+      return dataPlane(args);
     case "relay-thread":
       // Hidden: the entry point of a worker thread that the data plane starts from this file.
       await (await import("./proxy/dataplane/relay/thread/thread_main.ts")).runRelayThread();
       return 0;
     case "thaw-containers":
-      return thaw(rest);
+      return thaw(args);
     case "inner-door":
-      return netnsHelper(rest);
+      return netnsHelper(args);
     case "read-deploy-input":
       // Hidden: a server runs this command to parse a user's files without blocking its own event loop.
       return (await import("./additions/deploy/read/real/child.ts")).readFromStandardInput();

@@ -89,8 +89,8 @@ async function runLifecycle(kind: AnyKind): Promise<void> {
   if (!verbs.includes("get")) return;
 
   const name = String(valueAt(created, "metadata.name"));
-  const { apiVersion, metadata, ...parts } = example;
-  expect(created).toMatchObject({ apiVersion, metadata: Object(metadata), ...parts });
+  const { apiVersion, metadata, ...exampleFields } = example;
+  expect(created).toMatchObject({ apiVersion, metadata: Object(metadata), ...exampleFields });
   for (const field of ["uid", "creationTimestamp", "resourceVersion"])
     expect(valueAt(created, `metadata.${field}`)).toMatch(/./);
   expect(await client.send("get", { name })).toEqual(created);

@@ -6,7 +6,7 @@ import { rejectionOf, TestCluster, valueAt } from "./registry/cluster.test_suppo
 const jane: Identity = { name: "jane", groups: ["system:authenticated"], uid: "7", extra: { reason: ["audit"] } };
 const clusterScope = { namespace: undefined };
 
-async function started(): Promise<TestCluster> {
+async function startCluster(): Promise<TestCluster> {
   const cluster = await TestCluster.started();
   for (const name of ["kube-system", "kube-public"])
     await cluster.create("namespaces", { metadata: { name } }, clusterScope);
@@ -22,22 +22,22 @@ async function started(): Promise<TestCluster> {
 const pods = { verb: "get", resource: "pods", namespace: "default" };
 
 test("users can review their own identity and permissions, but not those of other users", async () => {
-  const cluster = await started();
-  const as = { identity: jane, namespace: undefined };
-  expect(valueAt(await cluster.create("selfsubjectreviews", {}, as), "status.userInfo")).toEqual({
+  const cluster = await startCluster();
+  const asJane = { identity: jane, namespace: undefined };
+  expect(valueAt(await cluster.create("selfsubjectreviews", {}, asJane), "status.userInfo")).toEqual({
     username: "jane",
     groups: ["system:authenticated"],
     uid: "7",
     extra: { reason: ["audit"] },
   });
-  const own = await cluster.create("selfsubjectaccessreviews", { spec: { resourceAttributes: pods } }, as);
+  const own = await cluster.create("selfsubjectaccessreviews", { spec: { resourceAttributes: pods } }, asJane);
   expect(own.status).toEqual({
     allowed: true,
     reason: 'RBAC: allowed by RoleBinding "jane/default" of ClusterRole "system:aggregate-to-view" to User "jane"',
   });
   const elsewhere = { spec: { resourceAttributes: { ...pods, namespace: "shop" } } };
-  expect((await cluster.create("selfsubjectaccessreviews", elsewhere, as)).status).toEqual({ allowed: false });
-  const rules = await cluster.create("selfsubjectrulesreviews", { spec: { namespace: "default" } }, as);
+  expect((await cluster.create("selfsubjectaccessreviews", elsewhere, asJane)).status).toEqual({ allowed: false });
+  const rules = await cluster.create("selfsubjectrulesreviews", { spec: { namespace: "default" } }, asJane);
   expect(valueAt(rules, "status.incomplete")).toBeFalse();
   expect(valueAt(rules, "status.resourceRules")).toContainEqual({
     verbs: ["get", "list", "watch"],
@@ -45,13 +45,13 @@ test("users can review their own identity and permissions, but not those of othe
     resources: ["namespaces"],
   });
 
-  const others = { spec: { user: "bob", resourceAttributes: pods } };
-  expect((await rejectionOf(cluster.create("subjectaccessreviews", others, as))).code).toBe(403);
-  expect((await rejectionOf(cluster.create("tokenreviews", { spec: { token: "x" } }, as))).code).toBe(403);
+  const reviewOfBob = { spec: { user: "bob", resourceAttributes: pods } };
+  expect((await rejectionOf(cluster.create("subjectaccessreviews", reviewOfBob, asJane))).code).toBe(403);
+  expect((await rejectionOf(cluster.create("tokenreviews", { spec: { token: "x" } }, asJane))).code).toBe(403);
 });
 
 test("a SubjectAccessReview works for users and groups, and for resources and paths", async () => {
-  const cluster = await started();
+  const cluster = await startCluster();
   const review = async (spec: object) =>
     valueAt(await cluster.create("subjectaccessreviews", { spec }, clusterScope), "status.allowed");
   expect(await review({ user: "jane", resourceAttributes: pods })).toBeTrue();
@@ -65,7 +65,7 @@ test("a SubjectAccessReview works for users and groups, and for resources and pa
 });
 
 test("a LocalSubjectAccessReview must be for its own namespace", async () => {
-  const cluster = await started();
+  const cluster = await startCluster();
   const review = (namespace: string) =>
     cluster.create("localsubjectaccessreviews", { spec: { user: "jane", resourceAttributes: { ...pods, namespace } } });
   expect(valueAt(await review("default"), "status.allowed")).toBeTrue();

@@ -34,9 +34,9 @@ export class WebhookClient {
     const target = await this.#targetOf(config);
     const query = `?timeout=${timeoutSeconds}s`;
     const timeout = new AbortController();
-    const served = new AbortController();
-    const deadline = sleep(clock, timeoutSeconds * 1000, served.signal).then(() => {
-      if (served.signal.aborted) return new Promise<never>(() => undefined);
+    const finished = new AbortController();
+    const deadline = sleep(clock, timeoutSeconds * 1000, finished.signal).then(() => {
+      if (finished.signal.aborted) return new Promise<never>(() => undefined);
       timeout.abort();
       throw new Error("context deadline exceeded");
     });
@@ -62,7 +62,7 @@ export class WebhookClient {
         cause: error,
       });
     } finally {
-      served.abort();
+      finished.abort();
     }
   }
 

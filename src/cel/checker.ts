@@ -143,10 +143,10 @@ class Checker {
       case "list":
         return this.#list(expr);
       case "map": {
-        const mixed = this.#allowsMixedTypes;
+        const allowedMixedTypes = this.#allowsMixedTypes;
         const keys = expr.entries.map(({ key }) => [key, this.#checkAndResolve(key)] as const);
         const values = expr.entries.map((entry) => [entry.value, this.#item(entry.value, entry.optional)] as const);
-        this.#allowsMixedTypes = mixed;
+        this.#allowsMixedTypes = allowedMixedTypes;
         return mapOf(this.#commonType(keys), this.#commonType(values));
       }
       case "struct":
@@ -228,12 +228,12 @@ class Checker {
       target !== undefined && (container === undefined || isLocal || !this.#declarations.functions.has(absolute));
     const found = this.#declarations.functions.get(member ? name : absolute);
     const operands = member && target !== undefined ? [target, ...args] : args;
-    const mixed = this.#allowsMixedTypes;
+    const allowedMixedTypes = this.#allowsMixedTypes;
     const types = operands.map((operand, index) => {
-      this.#allowsMixedTypes = mixed || (member && name === "format" && index > 0);
+      this.#allowsMixedTypes = allowedMixedTypes || (member && name === "format" && index > 0);
       return this.check(operand);
     });
-    this.#allowsMixedTypes = mixed;
+    this.#allowsMixedTypes = allowedMixedTypes;
     if (found === undefined) return this.#undeclared(at, name);
     this.#checkLiteralArguments(expr, member);
     return this.#resolve(expr, found, types, member);

@@ -104,7 +104,7 @@ export class Environment {
       const checked = check(parse(source), this.#declarations);
       if (!("expr" in checked)) return { problems: checked.map((problem) => problemText(source, problem)).join("\n") };
       const step = plan(checked);
-      const used = new Set(
+      const usedVariables = new Set(
         [...checked.references.values()].map((found) => ("variable" in found ? found.variable : "")),
       );
       const run = (
@@ -124,7 +124,7 @@ export class Environment {
       const program: Program = {
         source,
         type: checked.type,
-        reads: (variable) => used.has(variable),
+        reads: (variable) => usedVariables.has(variable),
         estimate: (sizes) => estimateCost(checked, sizes),
         run,
         async settle(variables, options = {}) {
@@ -158,6 +158,6 @@ function problemText(source: string, { message, at }: Problem): string {
   const before = source.slice(0, at).split("\n");
   const column = [...(before[before.length - 1] ?? "")].length;
   const line = source.split("\n")[before.length - 1] ?? "";
-  const mark = `${".".repeat(column)}^`;
-  return `ERROR: <input>:${before.length}:${column + 1}: ${message}\n | ${line.replaceAll("\t", " ")}\n | ${mark}`;
+  const caretLine = `${".".repeat(column)}^`;
+  return `ERROR: <input>:${before.length}:${column + 1}: ${message}\n | ${line.replaceAll("\t", " ")}\n | ${caretLine}`;
 }

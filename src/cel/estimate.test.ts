@@ -4,36 +4,40 @@ import { type RuleSchema, schemaType, sizesOf } from "./schema_type.ts";
 import { estimates } from "./testdata/estimates.json";
 
 /** Builds a schema whose size is limited to `max`, if given. */
-type Bounded = (max?: number) => RuleSchema;
+type SchemaBuilder = (max?: number) => RuleSchema;
 
 const formats = ["duration", "date", "date-time", "byte"];
-function plain(type: string): RuleSchema {
+function schemaOfType(type: string): RuleSchema {
   if (type === "int-or-string") return { "x-kubernetes-int-or-string": true };
   return formats.includes(type) ? { type: "string", format: type } : { type };
 }
-const bound = (key: "maxItems" | "maxLength" | "maxProperties", max?: number) =>
+const sizeLimit = (key: "maxItems" | "maxLength" | "maxProperties", max?: number) =>
   max === undefined ? {} : { [key]: max };
-const array = (items: RuleSchema, max?: number): RuleSchema => ({ type: "array", items, ...bound("maxItems", max) });
+const array = (items: RuleSchema, max?: number): RuleSchema => ({
+  type: "array",
+  items,
+  ...sizeLimit("maxItems", max),
+});
 const map = (values: RuleSchema, max?: number): RuleSchema => ({
   type: "object",
   additionalProperties: values,
-  ...bound("maxProperties", max),
+  ...sizeLimit("maxProperties", max),
 });
-const text = (max?: number): RuleSchema => ({ type: "string", ...bound("maxLength", max) });
+const text = (max?: number): RuleSchema => ({ type: "string", ...sizeLimit("maxLength", max) });
 const object: RuleSchema = {
   type: "object",
-  properties: { required: plain("string"), optional: plain("string") },
+  properties: { required: schemaOfType("string"), optional: schemaOfType("string") },
   required: ["required"],
 };
 
 const arrayOf =
-  (type: string): Bounded =>
+  (type: string): SchemaBuilder =>
   (max) =>
-    array(plain(type), max);
+    array(schemaOfType(type), max);
 const mapOf =
-  (type: string): Bounded =>
+  (type: string): SchemaBuilder =>
   (max) =>
-    map(plain(type), max);
+    map(schemaOfType(type), max);
 
 function maxCost(schema: RuleSchema, rule: string): number {
   const type = schemaType(schema, false);
@@ -47,11 +51,11 @@ function maxCost(schema: RuleSchema, rule: string): number {
  * Expected costs, as computed by Kubernetes 1.35. Each row is [rule, schema, cost without a size limit, size limit,
  * cost with that limit].
  */
-const costs: readonly [string, Bounded, number, number, number][] = [
+const costs: readonly [string, SchemaBuilder, number, number, number][] = [
   ["self.all(x, true)", arrayOf("number"), 4_718_591, 10, 32],
   ["self.all(x, true)", arrayOf("string"), 3_145_727, 20, 62],
   ["self.all(x, true)", arrayOf("boolean"), 1_887_437, 5, 17],
-  ["self.all(x, true)", (max) => array(array(plain("number")), max), 3_145_727, 100, 302],
+  ["self.all(x, true)", (max) => array(array(schemaOfType("number")), max), 3_145_727, 100, 302],
   ["self.all(x, true)", (max) => array(object, max), 555_128, 50, 152],
   ["self.all(x, true)", mapOf("number"), 1_348_169, 10, 32],
   ["self.all(x, true)", mapOf("string"), 1_179_647, 3, 11],
@@ -62,8 +66,8 @@ const costs: readonly [string, Bounded, number, number, number][] = [
   ["self.all(x, true)", arrayOf("date-time"), 428_963, 25, 77],
   ["self.all(x, true)", mapOf("int-or-string"), 1_348_169, 15, 47],
   ["self.all(x, true)", (max) => map(object, max), 428_963, 20, 62],
-  ["self.all(x, true)", (max) => map(map(plain("number")), max), 1_179_647, 10, 32],
-  ["self.all(x, true)", (max) => map(array(plain("number")), max), 1_179_647, 25, 77],
+  ["self.all(x, true)", (max) => map(map(schemaOfType("number")), max), 1_179_647, 10, 32],
+  ["self.all(x, true)", (max) => map(array(schemaOfType("number")), max), 1_179_647, 25, 77],
   ["self.all(x, true)", mapOf("duration"), 1_048_577, 5, 17],
   ["self.all(x, true)", mapOf("date"), 524_288, 10, 32],
   ["self.all(x, true)", mapOf("date-time"), 349_526, 25, 77],
@@ -78,12 +82,12 @@ const costs: readonly [string, Bounded, number, number, number][] = [
   [`"".matches("(((((((((())))))))))[0-9]")`, text, 7, 10, 7],
   [`self.matches("")`, text, 1, 100, 1],
   [`self == "x"`, text, 2, 0, 1],
-  [`self == b"x"`, (max) => ({ ...plain("byte"), ...bound("maxLength", max) }), 2, 0, 1],
+  [`self == b"x"`, (max) => ({ ...schemaOfType("byte"), ...sizeLimit("maxLength", max) }), 2, 0, 1],
   ["self[0] == 5", arrayOf("int-or-string"), 3, 10, 3],
   ["self[0] == null", (max) => array(object, max), 2, 422, 2],
-  ["self[0][0] == -1.0", (max) => array(array(plain("number")), max), 3, 51, 3],
-  ["self.all(x, x.y == 25.2)", (max) => array(map(plain("number")), max), 6_291_452, 12, 74],
-  ["self[0].x > 2.0", (max) => array(map(plain("number")), max), 4, 3_000, 4],
+  ["self[0][0] == -1.0", (max) => array(array(schemaOfType("number")), max), 3, 51, 3],
+  ["self.all(x, x.y == 25.2)", (max) => array(map(schemaOfType("number")), max), 6_291_452, 12, 74],
+  ["self[0].x > 2.0", (max) => array(map(schemaOfType("number")), max), 4, 3_000, 4],
   ["self[0].getHours() == 2", arrayOf("duration"), 4, 525, 4],
   ["self[2].getDayOfMonth() == 13", arrayOf("date"), 4, 42, 4],
   ["self.find('[0-9]+') == ''", text, 629_147, 10, 11],
@@ -107,7 +111,7 @@ const costs: readonly [string, Bounded, number, number, number][] = [
   ["oldSelf.size() == self.size()", mapOf("integer"), 5, 10, 5],
   [`self["a"] == self["b"]`, mapOf("date-time"), 8, 7, 8],
   ["self.contains('A')", (max) => ({ ...text(max), enum: ["A", "B", "C", "LongValue"] }), 2, 1_000, 401],
-  ["isQuantity(self)", (max) => ({ ...plain("int-or-string"), ...bound("maxLength", max) }), 314_574, 20, 9],
+  ["isQuantity(self)", (max) => ({ ...schemaOfType("int-or-string"), ...sizeLimit("maxLength", max) }), 314_574, 20, 9],
 ];
 
 const allTypesSchema: RuleSchema = {
@@ -117,16 +121,16 @@ const allTypesSchema: RuleSchema = {
     t: text(20),
     ls: array(text()),
     lt: array(text(10), 5),
-    li: array(plain("integer")),
-    lj: array(plain("integer"), 5),
+    li: array(schemaOfType("integer")),
+    lj: array(schemaOfType("integer"), 5),
     m: map(text(8), 6),
-    q: plain("int-or-string"),
-    d: plain("duration"),
-    dt: plain("date-time"),
-    b: { ...plain("byte"), maxLength: 12 },
-    n: plain("integer"),
-    f: plain("number"),
-    o: plain("boolean"),
+    q: schemaOfType("int-or-string"),
+    d: schemaOfType("duration"),
+    dt: schemaOfType("date-time"),
+    b: { ...schemaOfType("byte"), maxLength: 12 },
+    n: schemaOfType("integer"),
+    f: schemaOfType("number"),
+    o: schemaOfType("boolean"),
   },
 };
 

@@ -133,10 +133,12 @@ describe("properties", () => {
   test("JSON round-trips, and equals itself", () => {
     fc.assert(
       fc.property(fc.jsonValue({ noUnicodeString: false }), (value) => {
-        const same = JSON.parse(JSON.stringify(value));
-        if (/e\+?\d|\d{16}/.test(JSON.stringify(same))) return;
-        expect(toJson(fromJson(same))).toEqual(same);
-        expect(evaluateToJson("a == b", { a: fromJson(same), b: fromJson(structuredClone(same)) })).toBe(true);
+        const roundTripped = JSON.parse(JSON.stringify(value));
+        if (/e\+?\d|\d{16}/.test(JSON.stringify(roundTripped))) return;
+        expect(toJson(fromJson(roundTripped))).toEqual(roundTripped);
+        expect(
+          evaluateToJson("a == b", { a: fromJson(roundTripped), b: fromJson(structuredClone(roundTripped)) }),
+        ).toBe(true);
       }),
       { numRuns: 300 },
     );

@@ -208,16 +208,16 @@ describe("messages", () => {
 });
 
 describe("limits", () => {
-  const long = fromJson(Array.from({ length: 10_000 }, (_, index) => index));
+  const longList = fromJson(Array.from({ length: 10_000 }, (_, index) => index));
 
   test("exceeding the cost limit aborts the evaluation, and the expression cannot catch it", () => {
-    const outcome = evaluate("l.all(x, l.all(y, x + y >= 0)) || true", { l: long });
+    const outcome = evaluate("l.all(x, l.all(y, x + y >= 0)) || true", { l: longList });
     expect(outcome).toMatchObject({ error: "operation cancelled: actual cost limit exceeded", exceeded: true });
   });
 
   test("limits the work of traversals that Kubernetes' cost model treats as free", () => {
     const text = "é".repeat(1_000_000);
-    const outcome = evaluate("l.all(x, t.size() > 0)", { l: long, t: text });
+    const outcome = evaluate("l.all(x, t.size() > 0)", { l: longList, t: text });
     expect(outcome).toMatchObject({ exceeded: true });
   });
 
@@ -240,13 +240,13 @@ describe("limits", () => {
   });
 
   test("operations on small values that expand to huge trees are bounded", () => {
-    const bomb = `optional.of([1])${".optMap(x, [x, x])".repeat(40)}.value()`;
-    expect(evaluateToJson(bomb)).toBe("!the value is too large for JSON");
+    const hugeTree = `optional.of([1])${".optMap(x, [x, x])".repeat(40)}.value()`;
+    expect(evaluateToJson(hugeTree)).toBe("!the value is too large for JSON");
     for (const use of [
-      `${bomb} == ${bomb}`,
-      `'%s'.format([${bomb}])`,
-      `[${bomb}].indexOf([])`,
-      `${bomb}.flatten(99).size()`,
+      `${hugeTree} == ${hugeTree}`,
+      `'%s'.format([${hugeTree}])`,
+      `[${hugeTree}].indexOf([])`,
+      `${hugeTree}.flatten(99).size()`,
     ])
       expect(evaluateToJson(use)).toBe("!operation cancelled: actual cost limit exceeded");
   });

@@ -173,7 +173,7 @@ class Planner {
   #special(name: string, args: readonly Expr[]): Step | undefined {
     const [first, second, third] = args;
     if (first === undefined) return undefined;
-    if (name === "@not_strictly_false") return notFalse(this.step(first));
+    if (name === "@not_strictly_false") return notFalseStep(this.step(first));
     if (second === undefined) return undefined;
     switch (name) {
       case "_&&_":
@@ -183,7 +183,7 @@ class Planner {
         return third && ternaryStep(this.step(first), this.step(second), this.step(third));
       case "or":
       case "orValue":
-        return alternative(this.step(first), this.step(second), name === "or");
+        return optionalOrStep(this.step(first), this.step(second), name === "or");
       case "_+_":
         if (first.op !== "name" || first.name !== accumulator || second.op !== "list") return undefined;
         return second.items[0] && appendStep(this.step(first), this.step(second.items[0]));
@@ -306,7 +306,7 @@ class Planner {
   }
 }
 
-const notFalse =
+const notFalseStep =
   (operand: Step): Step =>
   (run) => {
     run.spend(1);
@@ -323,7 +323,7 @@ const ternaryStep =
 /**
  * Implements `optional.or(other)` and `optional.orValue(other)`. `other` is evaluated only if the optional is empty.
  */
-const alternative =
+const optionalOrStep =
   (optional: Step, other: Step, keepsOptional: boolean): Step =>
   (run) => {
     const first = optional(run);
@@ -402,11 +402,11 @@ function put(
   entries: Map<string, readonly [Value, Value]>,
   key: Value,
   value: Value,
-  repeated = "Failed with repeated key",
+  duplicateKeyMessage = "Failed with repeated key",
 ): CelError | undefined {
   const text = keyText(key);
   if (text === undefined) return new CelError("unsupported key type");
-  if (entries.has(text)) return new CelError(repeated.replace("%s", text.slice(1)));
+  if (entries.has(text)) return new CelError(duplicateKeyMessage.replace("%s", text.slice(1)));
   entries.set(text, [key, value]);
   return undefined;
 }

@@ -25,13 +25,13 @@ export function compilePattern(pattern: string): RE2JS {
     compiled.set(pattern, cached);
     return cached;
   }
-  const fresh = compile(pattern);
-  compiled.set(pattern, fresh);
+  const newProgram = compile(pattern);
+  compiled.set(pattern, newProgram);
   for (const oldest of compiled.keys()) {
     if (compiled.size <= maxCached) break;
     compiled.delete(oldest);
   }
-  return fresh;
+  return newProgram;
 }
 
 function compile(pattern: string): RE2JS {

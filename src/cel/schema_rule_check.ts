@@ -157,7 +157,7 @@ function overBudget(label: string, factor: number): string {
   return `${label} exceeds budget by factor of ${times} (try simplifying the rule, or adding maxItems, maxProperties, and maxLength where arrays, maps, and strings are declared)`;
 }
 
-const hasBreak = (text: string) => /[\n\r]/.test(text);
+const hasLineBreak = (text: string) => /[\n\r]/.test(text);
 
 function ruleFieldProblems(rule: SchemaRule, path: string, type: SchemaType | undefined): FieldError[] {
   const { message = "", messageExpression = "", fieldPath = "", reason } = rule;
@@ -165,9 +165,9 @@ function ruleFieldProblems(rule: SchemaRule, path: string, type: SchemaType | un
   if (rule.rule.trim() === "") errors.push(requiredValue(`${path}.rule`, "rule is not specified"));
   else if (message !== "" && message.trim() === "")
     errors.push(invalidValue(`${path}.message`, message, "message must be non-empty if specified"));
-  else if (hasBreak(message.trim()))
+  else if (hasLineBreak(message.trim()))
     errors.push(invalidValue(`${path}.message`, message, "message must not contain line breaks"));
-  else if (hasBreak(rule.rule.trim()) && message.trim() === "")
+  else if (hasLineBreak(rule.rule.trim()) && message.trim() === "")
     errors.push(requiredValue(`${path}.message`, "message must be specified if rule contains line breaks"));
   if (messageExpression !== "" && messageExpression.trim() === "")
     errors.push(requiredValue(`${path}.messageExpression`, "messageExpression must be non-empty if specified"));
@@ -175,7 +175,7 @@ function ruleFieldProblems(rule: SchemaRule, path: string, type: SchemaType | un
     errors.push(notSupportedValue(`${path}.reason`, reason, reasons));
   if (fieldPath !== "" && fieldPath.trim() === "")
     errors.push(invalidValue(`${path}.fieldPath`, fieldPath, "fieldPath must be non-empty if specified"));
-  else if (hasBreak(fieldPath))
+  else if (hasLineBreak(fieldPath))
     errors.push(invalidValue(`${path}.fieldPath`, fieldPath, "fieldPath must not contain line breaks"));
   if (fieldPath !== "" && !isValidFieldPath(fieldPath, type))
     errors.push(invalidValue(`${path}.fieldPath`, fieldPath, "fieldPath must be a valid path"));

@@ -20,16 +20,16 @@ const problems = (schema: RuleSchema) =>
   ruleProblems(schema, "schema").map(({ field, message }) => `${field}: ${message}`);
 
 describe("rules of a custom resource", () => {
-  const scaled = object({
+  const minMaxSchema = object({
     spec: object({ min: int, max: int, name: text }, { rule: "self.min <= self.max", message: "min is above max" }),
   });
 
   test("a failed rule gives an error with its field path and message", () => {
-    expect(validationMessages(scaled, { spec: { min: 1, max: 2 } })).toEqual([]);
-    expect(validationMessages(scaled, { spec: { min: 3, max: 2 } })).toEqual([
+    expect(validationMessages(minMaxSchema, { spec: { min: 1, max: 2 } })).toEqual([]);
+    expect(validationMessages(minMaxSchema, { spec: { min: 3, max: 2 } })).toEqual([
       'spec: Invalid value: "object": min is above max',
     ]);
-    expect(validationMessages(scaled, {})).toEqual([]);
+    expect(validationMessages(minMaxSchema, {})).toEqual([]);
   });
 
   test("a schema without rules compiles to nothing", () => {
@@ -37,7 +37,7 @@ describe("rules of a custom resource", () => {
   });
 
   test("reading an absent field gives an error that names the rule", () => {
-    expect(validationMessages(scaled, { spec: { min: 1 } })).toEqual([
+    expect(validationMessages(minMaxSchema, { spec: { min: 1 } })).toEqual([
       'spec: Invalid value: "object": no such key: max evaluating rule: min is above max',
     ]);
   });
@@ -77,12 +77,16 @@ describe("rules of a custom resource", () => {
   });
 
   test("transition rules are skipped on create, unless oldSelf is optional", () => {
-    const fixed = (rule: SchemaRule) => object({ n: { ...int, "x-kubernetes-validations": [rule] } });
-    const schema = fixed({ rule: "self == oldSelf", message: "may not change" });
+    const schemaWithRule = (rule: SchemaRule) => object({ n: { ...int, "x-kubernetes-validations": [rule] } });
+    const schema = schemaWithRule({ rule: "self == oldSelf", message: "may not change" });
     expect(validationMessages(schema, { n: 1 })).toEqual([]);
     expect(validationMessages(schema, { n: 1 }, {})).toEqual([]);
     expect(validationMessages(schema, { n: 2 }, { n: 1 })).toEqual(['n: Invalid value: "integer": may not change']);
-    const optional = fixed({ rule: "oldSelf.hasValue() || self == 0", message: "starts at 0", optionalOldSelf: true });
+    const optional = schemaWithRule({
+      rule: "oldSelf.hasValue() || self == 0",
+      message: "starts at 0",
+      optionalOldSelf: true,
+    });
     expect(validationMessages(optional, { n: 1 })).toEqual(['n: Invalid value: "integer": starts at 0']);
     expect(validationMessages(optional, { n: 1 }, { n: 0 })).toEqual([]);
   });
@@ -114,11 +118,11 @@ describe("rules of a custom resource", () => {
 
   test("a failure in an unchanged value is only a warning on update", () => {
     const old = { spec: { min: 3, max: 2, name: "a" }, other: 1 };
-    expect(validationMessages(scaled, { ...old, other: 2 }, old)).toEqual([
+    expect(validationMessages(minMaxSchema, { ...old, other: 2 }, old)).toEqual([
       'warning: spec: Invalid value: "object": min is above max',
     ]);
-    expect(validationMessages(scaled, { spec: { ...old.spec, name: "b" } }, old)).toHaveLength(1);
-    expect(validationMessages(scaled, { spec: { ...old.spec, name: "b" } }, old)[0]).not.toStartWith("warning");
+    expect(validationMessages(minMaxSchema, { spec: { ...old.spec, name: "b" } }, old)).toHaveLength(1);
+    expect(validationMessages(minMaxSchema, { spec: { ...old.spec, name: "b" } }, old)[0]).not.toStartWith("warning");
   });
 
   test("formatted strings have the format's type, and int-or-string is dyn", () => {

@@ -38,7 +38,7 @@ export function compileRules(schema: RuleSchema): SchemaRules | undefined {
       run.node(
         root,
         object,
-        { value: old, known: old !== undefined, same: once(() => old !== undefined && sameValue(object, old)) },
+        { value: old, known: old !== undefined, same: memoize(() => old !== undefined && sameValue(object, old)) },
         "",
       );
       return { errors: run.errors, warnings: run.warnings };
@@ -148,7 +148,7 @@ interface OldValue {
   same(): boolean;
 }
 
-function once(work: () => boolean): () => boolean {
+function memoize(work: () => boolean): () => boolean {
   let result: boolean | undefined;
   return () => {
     result ??= work();
@@ -212,7 +212,7 @@ class RuleRun {
       const ruleLabel = rule.message?.trim() || rule.rule.trim();
       if ("error" in outcome) {
         const { error, exceeded } = outcome;
-        this.errors.push(invalidValue(at, schemaTypeName, failure(error, exceeded, ruleLabel)));
+        this.errors.push(invalidValue(at, schemaTypeName, evaluationErrorMessage(error, exceeded, ruleLabel)));
         if (exceeded) this.#isExhausted = true;
         if (exceeded) return;
         continue;
@@ -247,7 +247,7 @@ class RuleRun {
 const noFurtherRules = "no further validation rules will be run";
 const maxMessageLength = 5 * 1024;
 
-function failure(error: string, exceeded: boolean, ruleLabel: string): string {
+function evaluationErrorMessage(error: string, exceeded: boolean, ruleLabel: string): string {
   if (exceeded) return `'${error}': ${noFurtherRules} due to call cost exceeds limit for rule: ${ruleLabel}`;
   if (error.startsWith("no such overload"))
     return `'${error}': call arguments did not match a supported operator, function or macro signature for rule: ${ruleLabel}`;
@@ -265,7 +265,7 @@ function childOldValue(before: OldValue, value: unknown, old: unknown, comparabl
   return {
     value: known ? old : undefined,
     known,
-    same: known ? once(() => old !== undefined && sameValue(value, old)) : before.same,
+    same: known ? memoize(() => old !== undefined && sameValue(value, old)) : before.same,
   };
 }
 

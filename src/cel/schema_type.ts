@@ -87,11 +87,11 @@ export function valuesOf({ additionalProperties: values }: RuleSchema): RuleSche
   return typeof values === "object" ? values : undefined;
 }
 
-const embedded = (schema: RuleSchema) => schema["x-kubernetes-embedded-resource"] === true;
+const isEmbeddedResource = (schema: RuleSchema) => schema["x-kubernetes-embedded-resource"] === true;
 
 function listType(schema: RuleSchema, name: string): SchemaType | undefined {
   const items = itemsOf(schema);
-  const item = items && schemaType(items, embedded(items), `${name}.@items`);
+  const item = items && schemaType(items, isEmbeddedResource(items), `${name}.@items`);
   if (item === undefined) return undefined;
   const keys = schema["x-kubernetes-list-map-keys"];
   const kind = schema["x-kubernetes-list-type"];
@@ -107,7 +107,7 @@ function listType(schema: RuleSchema, name: string): SchemaType | undefined {
 
 function mapType(schema: RuleSchema, name: string): SchemaType | undefined {
   const values = valuesOf(schema);
-  const item = values && schemaType(values, embedded(values), `${name}.@values`);
+  const item = values && schemaType(values, isEmbeddedResource(values), `${name}.@values`);
   if (item === undefined) return undefined;
   return {
     type: { kind: "map", key: string, value: item.type },
@@ -123,12 +123,12 @@ function objectType(schema: RuleSchema, name: string): SchemaType {
   const required = new Set(schema.required);
   let minJsonBytes = 2;
   for (const [jsonName, property] of Object.entries(schema.properties ?? {})) {
-    const field = schemaType(property, embedded(property), `${name}.${jsonName}`);
+    const field = schemaType(property, isEmbeddedResource(property), `${name}.${jsonName}`);
     if (field === undefined) continue;
-    const visible = escapeName(jsonName);
-    if (visible !== undefined) {
-      fields.set(visible, field);
-      typed.set(visible, { jsonName, type: field.type });
+    const escapedName = escapeName(jsonName);
+    if (escapedName !== undefined) {
+      fields.set(escapedName, field);
+      typed.set(escapedName, { jsonName, type: field.type });
     }
     if (required.has(jsonName) && property.default === undefined)
       minJsonBytes += jsonName.length + field.minJsonBytes + 4;

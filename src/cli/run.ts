@@ -131,23 +131,24 @@ function resolveCommand(argv: readonly string[]): ResolvedCommand {
   const meta = metaCommands.find(({ name }) => name === argv[0]);
   if (meta !== undefined) return { path: [meta.name], entry: meta, rest: argv.slice(1) };
   const path: string[] = [];
-  const rest: string[] = [];
+  const remainingArgs: string[] = [];
   let entry: Omit<CommandEntry, "group"> | undefined;
   let table: readonly Omit<CommandEntry, "group">[] = commandTable;
   for (let position = 0; position < argv.length; position++) {
     const arg = argv[position] ?? "";
-    if (arg === "--") return finish(entry, path, [...rest, ...argv.slice(position)]);
+    if (arg === "--") return finish(entry, path, [...remainingArgs, ...argv.slice(position)]);
     const [, flag = "", value] = /^(--[^=]+|-[a-z])=?(.+)?$/s.exec(arg) ?? [];
     const long = entry?.leadingFlags?.[flag];
-    if (long !== undefined) rest.push(long, ...(value === undefined ? argv.slice(++position, position + 1) : [value]));
+    if (long !== undefined)
+      remainingArgs.push(long, ...(value === undefined ? argv.slice(++position, position + 1) : [value]));
     else if (globalValueFlags.includes(arg)) {
-      rest.push(arg, ...argv.slice(position + 1, position + 2));
+      remainingArgs.push(arg, ...argv.slice(position + 1, position + 2));
       position++;
     } else if (arg.startsWith("-")) {
-      rest.push(arg);
+      remainingArgs.push(arg);
       // This flag belongs to the command. The next argument may be its value, so stop looking for subcommands.
       if (entry !== undefined && entry.leadingFlags === undefined)
-        return finish(entry, path, [...rest, ...argv.slice(position + 1)]);
+        return finish(entry, path, [...remainingArgs, ...argv.slice(position + 1)]);
     } else {
       const found = table.find(({ name, aliases }) => name === arg || aliases?.includes(arg) === true);
       if (entry?.unsupportedSubcommands !== undefined && Object.hasOwn(entry.unsupportedSubcommands, arg))
@@ -164,21 +165,22 @@ function resolveCommand(argv: readonly string[]): ResolvedCommand {
       if (found === undefined) throw missingFlagError([], argv[position - 1] ?? "") ?? unknownCommand(arg, path, table);
       entry = found;
       path.push(found.name);
-      if (found.subcommands === undefined) return finish(entry, path, [...rest, ...argv.slice(position + 1)]);
+      if (found.subcommands === undefined) return finish(entry, path, [...remainingArgs, ...argv.slice(position + 1)]);
       table = found.subcommands;
-      for (const [index, earlierArg] of rest.entries()) rest[index] = found.leadingFlags?.[earlierArg] ?? earlierArg;
+      for (const [index, earlierArg] of remainingArgs.entries())
+        remainingArgs[index] = found.leadingFlags?.[earlierArg] ?? earlierArg;
     }
   }
-  return finish(entry, path, rest);
+  return finish(entry, path, remainingArgs);
 }
 
 function finish(
   entry: ResolvedCommand["entry"] | undefined,
   path: readonly string[],
-  rest: readonly string[],
+  remainingArgs: readonly string[],
 ): ResolvedCommand {
-  if (entry !== undefined) return { entry, path, rest };
-  const flag = rest.find((arg) => arg.startsWith("-")) ?? "";
+  if (entry !== undefined) return { entry, path, rest: remainingArgs };
+  const flag = remainingArgs.find((arg) => arg.startsWith("-")) ?? "";
   throw new UsageError(`no command given${flag === "" ? "" : ` with ${flag}`}: see wherry --help`);
 }
 

@@ -34,7 +34,7 @@ interface RecordedEvent {
 }
 
 /** The token bucket that limits events per source and object. Matches client-go's spam filter. */
-const burst = 25;
+const maxBurstEvents = 25;
 const refillMs = 300_000;
 const maxCacheEntries = 4096;
 /**
@@ -99,8 +99,8 @@ export class EventRecorder {
 
   #takeToken(uid: string): boolean {
     const now = this.#options.clock.monotonicMs();
-    const bucket = this.#buckets.get(uid) ?? { tokens: burst, atMs: now };
-    bucket.tokens = Math.min(burst, bucket.tokens + (now - bucket.atMs) / refillMs);
+    const bucket = this.#buckets.get(uid) ?? { tokens: maxBurstEvents, atMs: now };
+    bucket.tokens = Math.min(maxBurstEvents, bucket.tokens + (now - bucket.atMs) / refillMs);
     bucket.atMs = now;
     putInLru(this.#buckets, uid, bucket);
     if (bucket.tokens < 1) return false;
@@ -125,12 +125,12 @@ export class EventRecorder {
     involvedObject: ObjectReference,
     type: "Normal" | "Warning",
     reason: string,
-    original: string,
+    originalMessage: string,
     atMs: number,
   ): Promise<void> {
     const { client, component, host } = this.#options;
-    const combined = this.#shouldCombine(involvedObject.uid, type, reason, original, atMs);
-    const message = combined ? `(combined from similar events): ${original}` : original;
+    const combined = this.#shouldCombine(involvedObject.uid, type, reason, originalMessage, atMs);
+    const message = combined ? `(combined from similar events): ${originalMessage}` : originalMessage;
     const details = combined ? [] : [involvedObject.fieldPath ?? "", message];
     const key = JSON.stringify([involvedObject.uid, type, reason, ...details]);
     const recorded = this.#recordedEvents.get(key);

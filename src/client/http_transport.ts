@@ -122,13 +122,13 @@ function queryString(query: Readonly<Record<string, string>> | undefined): strin
 async function* lines(body: ReadableStream<Uint8Array>): AsyncGenerator<string> {
   const reader = body.getReader();
   const decoder = new TextDecoder();
-  let rest = "";
+  let partialLine = "";
   try {
     for (;;) {
       const { done, value } = await reader.read();
       if (done) break;
-      const parts = (rest + decoder.decode(value, { stream: true })).split("\n");
-      rest = parts.pop() ?? "";
+      const parts = (partialLine + decoder.decode(value, { stream: true })).split("\n");
+      partialLine = parts.pop() ?? "";
       for (const part of parts) if (part !== "") yield part;
     }
   } finally {

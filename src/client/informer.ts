@@ -125,7 +125,7 @@ export class Informer<T extends KubeObject> {
         if (isAbsent) this.#noteSynced();
         this.#log[isAbsent ? "debug" : "warn"]("list or watch failed; listing again", { error: describeError(error) });
       }
-      failures = clock.monotonicMs() - startedMs > healthyAfterMs ? 0 : failures + 1;
+      failures = clock.monotonicMs() - startedMs > backoffResetAfterMs ? 0 : failures + 1;
       const delayMs = backoffDelayMs(Math.min(failures, 20), initialBackoffMs, maxBackoffMs);
       await sleep(clock, delayMs * (1 + random.fraction()), signal);
     }
@@ -179,7 +179,7 @@ export class Informer<T extends KubeObject> {
         this.#put(key, item, undefined);
       } else if (oldMetadata.resourceVersion !== metadata.resourceVersion) this.#put(key, item, old);
     }
-    for (const [key, gone] of before) this.#remove(key, gone);
+    for (const [key, deletedObject] of before) this.#remove(key, deletedObject);
     this.#noteSynced();
   }
 
@@ -237,7 +237,7 @@ export const byNamespace = "namespace";
 
 const initialBackoffMs = 400;
 const maxBackoffMs = 30_000;
-const healthyAfterMs = 120_000;
+const backoffResetAfterMs = 120_000;
 
 class Index<T extends KubeObject> {
   readonly #values: (object: Observed<T>) => readonly string[];

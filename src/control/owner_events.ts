@@ -4,7 +4,7 @@ import type { WorkQueue } from "../client/workqueue.ts";
 import type { Kind, KubeObject, Observed } from "../kinds/kind.ts";
 import { controllerOf } from "./ownership.ts";
 
-export interface OwnerEvents<Owner extends KubeObject, Owned extends KubeObject> {
+export interface EnqueueOwnersOptions<Owner extends KubeObject, Owned extends KubeObject> {
   readonly queue: WorkQueue;
   readonly kind: Kind<Owner>;
   readonly owners: Informer<Owner>;
@@ -21,7 +21,7 @@ export interface OwnerEvents<Owner extends KubeObject, Owned extends KubeObject>
  * owners of one object.
  */
 export function enqueueOwners<Owner extends KubeObject, Owned extends KubeObject>(
-  options: OwnerEvents<Owner, Owned>,
+  options: EnqueueOwnersOptions<Owner, Owned>,
 ): (object: Observed<Owned>) => void {
   const { queue, kind, owners, owned, mayAdopt, batchMs } = options;
   const enqueue = (owner: Observed<Owner>) => queue.add(keyOf(anyObserved<Owner>(owner)));

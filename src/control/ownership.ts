@@ -129,13 +129,13 @@ export async function setOwners<T extends KubeObject>(
   finalizers?: readonly string[],
 ): Promise<void> {
   const { uid, resourceVersion } = object.metadata;
-  const orNone = <Item>(list: readonly Item[]) => (list.length > 0 ? list : null);
+  const nullIfEmpty = <Item>(list: readonly Item[]) => (list.length > 0 ? list : null);
   await client.patch(kind, object.metadata, "application/merge-patch+json", {
     metadata: {
       uid,
       resourceVersion,
-      ownerReferences: orNone(ownerReferences),
-      ...(finalizers === undefined ? {} : { finalizers: orNone(finalizers) }),
+      ownerReferences: nullIfEmpty(ownerReferences),
+      ...(finalizers === undefined ? {} : { finalizers: nullIfEmpty(finalizers) }),
     },
   });
 }

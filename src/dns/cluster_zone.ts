@@ -41,8 +41,9 @@ export class ClusterZone {
     for (const { otherNames = [], namespace, addresses, endpoints } of records.services)
       for (const other of otherNames) {
         const key = `${other}.${namespace}`;
-        const sorted = addresses ?? endpoints.flatMap(({ members }) => members.map(({ address }) => address));
-        if (!this.#services.has(key)) this.#otherNames.set(key, [...(this.#otherNames.get(key) ?? []), ...sorted]);
+        const aliasAddresses = addresses ?? endpoints.flatMap(({ members }) => members.map(({ address }) => address));
+        if (!this.#services.has(key))
+          this.#otherNames.set(key, [...(this.#otherNames.get(key) ?? []), ...aliasAddresses]);
       }
   }
 
@@ -63,7 +64,7 @@ export class ClusterZone {
         return this.#replyWith(type, [{ name, ttl: schemaTtl, type: "TXT", text: schemaVersion }]);
       case "dns":
         if (labels.length === 0) return this.#replyWith(type, []);
-        if (name !== this.#server) return this.#nxdomain();
+        if (name !== this.#nameServer) return this.#nxdomain();
         return this.#replyWith(type, [addressRecord(name, this.#records.addresses[0] ?? "")]);
       case "svc":
         return this.#inNamespace(labels, type, () => this.#service(name, labels, type));
@@ -74,7 +75,7 @@ export class ClusterZone {
     }
   }
 
-  get #server(): string {
+  get #nameServer(): string {
     return `ns.dns.${this.#records.domain}`;
   }
 
@@ -98,7 +99,7 @@ export class ClusterZone {
 
   #apex(type: number): Reply {
     const { domain: name, addresses } = this.#records;
-    const server = this.#server;
+    const server = this.#nameServer;
     return this.#replyWith(
       type,
       [this.#soa(), { name, ttl, type: "NS", target: server }],
@@ -233,10 +234,10 @@ export class ClusterZone {
     }
     for (const [address, records] of endpointNames)
       if (!namesByAddress.has(address)) {
-        const sorted = records.sort((a, b) => Number(b.isOwn) - Number(a.isOwn));
+        const aliasAddresses = records.sort((a, b) => Number(b.isOwn) - Number(a.isOwn));
         namesByAddress.set(
           address,
-          sorted.map(({ name }) => name),
+          aliasAddresses.map(({ name }) => name),
         );
       }
     return namesByAddress;

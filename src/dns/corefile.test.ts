@@ -117,9 +117,9 @@ test.each([
   ["10.0.0.0/12 {\n log\n}", "reverse zones"],
   ["forward . 192.0.2.1", "expected a server block"],
   ["a.example {\n log", "is not closed"],
-])("reports an ignored line in %j", (text, part) => {
+])("reports an ignored line in %j", (text, expectedMessage) => {
   expect(serverRecords(text).ignored.map(({ line, reason }) => `${line}: ${reason}`)).toEqual([
-    expect.stringContaining(part),
+    expect.stringContaining(expectedMessage),
   ]);
 });
 

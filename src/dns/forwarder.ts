@@ -94,7 +94,7 @@ export class Forwarder {
     const responded = new Set<ServerAddress>();
     let errorReply: UpstreamReply | undefined;
     let attempts = 0;
-    let waiting = 0;
+    let pendingAttempts = 0;
     let retry: Timer | undefined;
     const finish = (reply: UpstreamReply | undefined) => {
       retry?.cancel();
@@ -106,9 +106,9 @@ export class Forwarder {
     const tryNext = () => {
       const server = order[attempts++ % order.length];
       if (server === undefined) return finish(undefined);
-      waiting++;
+      pendingAttempts++;
       this.#queryServer(server, query, id, done.signal).then((reply) => {
-        waiting--;
+        pendingAttempts--;
         if (done.signal.aborted) return;
         if (reply !== undefined) {
           this.#isOffline = false;
@@ -120,7 +120,7 @@ export class Forwarder {
         }
         // Try the next server. When all have failed, return the last error response.
         if (attempts < order.length) tryNext();
-        else if (waiting === 0) finish(errorReply);
+        else if (pendingAttempts === 0) finish(errorReply);
       });
     };
     const scheduleRetry = (pauseMs: number) => {

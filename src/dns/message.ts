@@ -82,8 +82,8 @@ const classIn = 1;
  * ignored.
  */
 export function readQuery(bytes: Uint8Array): Query | { readonly code: ResponseCode } | undefined {
-  if (bytes.length < headerBytes || (at(bytes, 2) & 0x80) !== 0) return undefined;
-  if ((at(bytes, 2) & 0x78) !== 0) return { code: responseCode.NOTIMP };
+  if (bytes.length < headerBytes || (byteAt(bytes, 2) & 0x80) !== 0) return undefined;
+  if ((byteAt(bytes, 2) & 0x78) !== 0) return { code: responseCode.NOTIMP };
   const name = readName(bytes, headerBytes);
   if (uint16(bytes, 4) !== 1 || uint16(bytes, 6) !== 0 || name === undefined || name.end + 4 > bytes.length)
     return { code: responseCode.FORMERR };
@@ -130,8 +130,8 @@ function readEdns(bytes: Uint8Array, questionEnd: number) {
     if (uint16(bytes, fieldsOffset) === recordType.OPT)
       return {
         udpBytes: uint16(bytes, fieldsOffset + 2),
-        version: at(bytes, fieldsOffset + 5),
-        dnssecOk: (at(bytes, fieldsOffset + 6) & 0x80) !== 0,
+        version: byteAt(bytes, fieldsOffset + 5),
+        dnssecOk: (byteAt(bytes, fieldsOffset + 6) & 0x80) !== 0,
       };
     start = fieldsOffset + 10 + uint16(bytes, fieldsOffset + 8);
   }
@@ -153,11 +153,11 @@ export function readName(
   let nameBytes = 1;
   let pointers = 0;
   for (let position = start; position < bytes.length; ) {
-    const length = at(bytes, position++);
+    const length = byteAt(bytes, position++);
     if (length === 0) return { text, end: endOffset ?? position };
     if (length >= 0xc0 && allowPointers) {
       endOffset ??= position + 1;
-      position = ((length & 0x3f) << 8) | at(bytes, position);
+      position = ((length & 0x3f) << 8) | byteAt(bytes, position);
       if (position >= before || endOffset > bytes.length || ++pointers > maxNameBytes / 2) return undefined;
       before = position;
       continue;
@@ -166,7 +166,7 @@ export function readName(
     if (length > 63 || nameBytes > maxNameBytes || position + length > bytes.length) return undefined;
     if (text !== "") text += ".";
     for (const end = position + length; position < end; position++) {
-      const code = at(bytes, position);
+      const code = byteAt(bytes, position);
       if (code === 0x2e || code === 0x5c) text += "\\";
       text += String.fromCharCode(code >= 0x41 && code <= 0x5a ? code + 32 : code);
     }
@@ -177,7 +177,7 @@ export function readName(
 /** Returns the end offset of a possibly compressed name, or undefined if the name is malformed or truncated. */
 export function skipName(bytes: Uint8Array, start: number): number | undefined {
   for (let position = start; position < bytes.length; ) {
-    const length = at(bytes, position);
+    const length = byteAt(bytes, position);
     if (length === 0) return position + 1;
     if (length >= 0xc0) return position + 2;
     if (length > 63) return undefined;
@@ -186,8 +186,9 @@ export function skipName(bytes: Uint8Array, start: number): number | undefined {
   return undefined;
 }
 
-export const at = (bytes: Uint8Array, index: number): number => bytes[index] ?? 0;
-export const uint16 = (bytes: Uint8Array, index: number): number => (at(bytes, index) << 8) | at(bytes, index + 1);
+export const byteAt = (bytes: Uint8Array, index: number): number => bytes[index] ?? 0;
+export const uint16 = (bytes: Uint8Array, index: number): number =>
+  (byteAt(bytes, index) << 8) | byteAt(bytes, index + 1);
 
 export interface Reply {
   readonly code: ResponseCode;
@@ -231,8 +232,8 @@ function writeSections(query: Query, reply: Reply, maxBytes: number): Uint8Array
   const aa = reply.isForwarded ? 0 : 0x04;
   const counts = [1, count, authority, additional + (query.hasEdns ? 1 : 0)];
   return writer.finish(
-    0x80 | aa | (isTruncated ? 0x02 : 0) | (at(query.bytes, 2) & 0x01),
-    0x80 | (at(query.bytes, 3) & 0x10) | (reply.code & 15),
+    0x80 | aa | (isTruncated ? 0x02 : 0) | (byteAt(query.bytes, 2) & 0x01),
+    0x80 | (byteAt(query.bytes, 3) & 0x10) | (reply.code & 15),
     counts,
   );
 }
@@ -241,7 +242,7 @@ function writeSections(query: Query, reply: Reply, maxBytes: number): Uint8Array
 export function writeErrorReply(bytes: Uint8Array, code: ResponseCode): Uint8Array {
   const reply = new Uint8Array(code > 15 ? headerBytes + optBytes : headerBytes);
   reply.set(bytes.subarray(0, 3));
-  reply[2] = 0x80 | (at(bytes, 2) & 0x79);
+  reply[2] = 0x80 | (byteAt(bytes, 2) & 0x79);
   reply[3] = 0x80 | (code & 15);
   if (code > 15) {
     reply[11] = 1;

@@ -1,4 +1,4 @@
-import { at, headerBytes, recordType, uint16 } from "./message.ts";
+import { byteAt, headerBytes, recordType, uint16 } from "./message.ts";
 
 interface Entry {
   readonly query: Uint8Array;
@@ -29,10 +29,10 @@ export class PacketCache {
   /** Returns the cached reply to `query`. Send it immediately, because the next call may modify the buffer. */
   get(query: Uint8Array, nowMs: number): Uint8Array | undefined {
     const entry = this.#entries.get(hashOf(query));
-    if (entry === undefined || entry.untilMs <= nowMs || !isSame(entry.query, query)) return undefined;
+    if (entry === undefined || entry.untilMs <= nowMs || !equalsIgnoringId(entry.query, query)) return undefined;
     const { reply, rotation } = entry;
-    reply[0] = at(query, 0);
-    reply[1] = at(query, 1);
+    reply[0] = byteAt(query, 0);
+    reply[1] = byteAt(query, 1);
     if (rotation !== undefined) {
       const first = reply.slice(rotation.start, rotation.start + rotation.size);
       reply.copyWithin(rotation.start, rotation.start + rotation.size, rotation.end);
@@ -62,11 +62,11 @@ export class PacketCache {
 function hashOf(query: Uint8Array): number {
   let hash = 0x811c9dc5;
   for (let index = identifierBytes; index < query.length; index++)
-    hash = Math.imul(hash ^ at(query, index), 0x01000193);
+    hash = Math.imul(hash ^ byteAt(query, index), 0x01000193);
   return hash;
 }
 
-function isSame(one: Uint8Array, other: Uint8Array): boolean {
+function equalsIgnoringId(one: Uint8Array, other: Uint8Array): boolean {
   if (one.length !== other.length) return false;
   for (let index = identifierBytes; index < one.length; index++) if (one[index] !== other[index]) return false;
   return true;

@@ -84,7 +84,7 @@ describe("the resolver", () => {
   });
 
   describe("for a Compose service", () => {
-    const member = (namespace: string, name: string, host: number, ...networks: string[]): NamedService => ({
+    const composeService = (namespace: string, name: string, host: number, ...networks: string[]): NamedService => ({
       namespace,
       name,
       otherNames: [`${name}.example.com`],
@@ -94,11 +94,11 @@ describe("the resolver", () => {
       ports: [],
       endpoints: [],
     });
-    const proxy = member("edge", "proxy", 1, "shared:front");
-    const others = [
-      member("shop", "app", 2, "shared:front", "shop_default"),
-      member("shop", "db", 3, "shop_default"),
-      member("staging", "db", 4, "shop_default"),
+    const proxy = composeService("edge", "proxy", 1, "shared:front");
+    const otherServices = [
+      composeService("shop", "app", 2, "shared:front", "shop_default"),
+      composeService("shop", "db", 3, "shop_default"),
+      composeService("staging", "db", 4, "shop_default"),
     ];
     const use = (services: NamedService[]) =>
       resolver.use({ ...records, namespaces: ["edge", "shop", "staging"], services }, []);
@@ -110,7 +110,7 @@ describe("the resolver", () => {
     };
 
     test("resolves short names only within the client's networks", async () => {
-      use([proxy, ...others]);
+      use([proxy, ...otherServices]);
       expect([await resolveName("db", 2), await resolveName("db", 4), await resolveName("db", 1)]).toEqual([
         "10.43.0.3",
         "10.43.0.4",
@@ -132,9 +132,9 @@ describe("the resolver", () => {
     });
 
     test("waits briefly for the address of a pod that has just started", async () => {
-      use([{ ...proxy, pods: [] }, ...others]);
+      use([{ ...proxy, pods: [] }, ...otherServices]);
       expect(await resolveName("app.edge.svc.cluster.local", 1)).toBe("SOA");
-      clock.schedule(300, () => use([proxy, ...others]));
+      clock.schedule(300, () => use([proxy, ...otherServices]));
       expect(await resolveName("app.edge.svc.cluster.local", 1)).toBe("10.43.0.2");
     });
   });
@@ -289,10 +289,13 @@ describe("the resolver", () => {
     });
     const exchange = async (_: string, query: Uint8Array) => upstream(query);
     const forwarder = new Forwarder({ exchange, clock, random: new SeededRandom(1) });
-    const bare = new Resolver({ clock, forwarder, servers: () => ["192.0.2.53:53"] });
-    expect(await bare.lookup("www.example.com")).toEqual({ addresses: ["192.0.2.80"], ttlSeconds: 100 });
+    const resolverWithoutRecords = new Resolver({ clock, forwarder, servers: () => ["192.0.2.53:53"] });
+    expect(await resolverWithoutRecords.lookup("www.example.com")).toEqual({
+      addresses: ["192.0.2.80"],
+      ttlSeconds: 100,
+    });
     for (const name of ["no.example.com", "a..b"])
-      expect(await bare.lookup(name)).toEqual({ addresses: [], ttlSeconds: 0 });
+      expect(await resolverWithoutRecords.lookup(name)).toEqual({ addresses: [], ttlSeconds: 0 });
   });
 
   test("returns error codes for invalid queries, and ignores messages that are not queries", async () => {
@@ -317,9 +320,9 @@ describe("the resolver", () => {
   test("survives arbitrary bytes from clients and upstream servers", async () => {
     const query = queryOf("www.example.com", "A", { udpBytes: 1232 });
     const mangled = (intact: Uint8Array) =>
-      uint8Array({ minLength: 3, maxLength: 3 }).map(([place = 0, value = 0, length = 0]) => {
+      uint8Array({ minLength: 3, maxLength: 3 }).map(([offset = 0, value = 0, length = 0]) => {
         const bytes = intact.slice(0, intact.length - (length > 200 ? length % intact.length : 0));
-        if (bytes.length > 0) bytes[place % bytes.length] = value;
+        if (bytes.length > 0) bytes[offset % bytes.length] = value;
         return bytes;
       });
     const replies: Uint8Array[] = [];

@@ -116,7 +116,7 @@ export class Resolver {
     const query = readQuery(new Uint8Array(message));
     if (query === undefined || "code" in query) return undefined;
     const { name, type, udpBytes } = query;
-    const isEarly = () => this.#shortNames?.isEarly(name, client) === true;
+    const isEarlyQuery = () => this.#shortNames?.isEarly(name, client) === true;
     const found = (): Reply | undefined => {
       const addresses = this.#shortNames?.find(name, client) ?? [];
       const answers = addresses.map((address) => ({ name, ttl: shortNameTtl, type: "A" as const, address }));
@@ -124,14 +124,14 @@ export class Resolver {
       return { code: responseCode.NOERROR, answers: type === recordType.A ? answers : [] };
     };
     const reply = found();
-    if (reply === undefined && !(isEarly() && this.#earlyQueries < maxEarlyQueries)) return undefined;
+    if (reply === undefined && !(isEarlyQuery() && this.#earlyQueries < maxEarlyQueries)) return undefined;
     const localAnswer = this.#findLocalRecords(name, type);
     if (localAnswer !== undefined && ("alias" in localAnswer || localAnswer.code !== responseCode.NXDOMAIN))
       return undefined;
     if (reply !== undefined) return writeReply(query, reply, udpBytes);
     const waitAndReply = async () => {
       this.#earlyQueries++;
-      for (let waitedMs = 0; waitedMs < earlyWaitMs && isEarly(); waitedMs += earlyPollMs)
+      for (let waitedMs = 0; waitedMs < earlyWaitMs && isEarlyQuery(); waitedMs += earlyPollMs)
         await sleep(this.#options.clock, earlyPollMs);
       this.#earlyQueries--;
       return writeReply(
@@ -172,7 +172,7 @@ export class Resolver {
 
   /** Forwards the query, and relays the upstream response without decoding its records. */
   #forward(query: Query, maxBytes: number): MaybePromise<Uint8Array> {
-    return andThen(this.#lookUp(query), (found) =>
+    return andThen(this.#queryCacheOrUpstream(query), (found) =>
       found === undefined
         ? writeReply(query, { code: responseCode.SERVFAIL, isForwarded: true }, maxBytes)
         : writeForwarded(query, found.reply, found.ageSeconds, maxBytes),
@@ -180,7 +180,7 @@ export class Resolver {
   }
 
   /** Looks in the cache, then queries upstream. `servers` overrides the servers of the name's zone. */
-  #lookUp(query: Query, servers?: readonly ServerAddress[]): MaybePromise<AgedReply | undefined> {
+  #queryCacheOrUpstream(query: Query, servers?: readonly ServerAddress[]): MaybePromise<AgedReply | undefined> {
     const { clock, forwarder } = this.#options;
     const key = servers === undefined ? questionKey(query) : `${servers.join()} ${questionKey(query)}`;
     const cached = this.#cache.get(key, clock.monotonicMs());
@@ -230,7 +230,7 @@ export class Resolver {
         : localAnswer;
     const upstreamQuery = queryFor(name, query);
     if (upstreamQuery === undefined) return { code: responseCode.SERVFAIL };
-    return andThen(this.#lookUp(upstreamQuery, servers), (found) =>
+    return andThen(this.#queryCacheOrUpstream(upstreamQuery, servers), (found) =>
       found === undefined ? { code: responseCode.SERVFAIL } : decodeUpstreamReply(found.reply, found.ageSeconds),
     );
   }

@@ -7,7 +7,8 @@ import type { ClusterRecords, NamedService } from "./cluster_records.ts";
 
 /** Marks a network that is shared across namespaces, because it is external or has an explicit name. */
 const sharedPrefix = "shared:";
-const nameOf = (network: string) => (network.startsWith(sharedPrefix) ? network.slice(sharedPrefix.length) : network);
+const withoutSharedPrefix = (network: string) =>
+  network.startsWith(sharedPrefix) ? network.slice(sharedPrefix.length) : network;
 
 interface Entry {
   readonly service: NamedService;
@@ -19,8 +20,8 @@ function haveCommonNetwork(one: NamedService, other: NamedService): boolean {
   return (one.networks ?? []).some((own) =>
     other.networks?.some(
       (otherNetwork) =>
-        nameOf(own) === nameOf(otherNetwork) &&
-        (isSameNamespace || own !== nameOf(own) || otherNetwork !== nameOf(otherNetwork)),
+        withoutSharedPrefix(own) === withoutSharedPrefix(otherNetwork) &&
+        (isSameNamespace || own !== withoutSharedPrefix(own) || otherNetwork !== withoutSharedPrefix(otherNetwork)),
     ),
   );
 }

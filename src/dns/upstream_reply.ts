@@ -3,7 +3,7 @@
  * pass through.
  */
 import {
-  at,
+  byteAt,
   headerBytes,
   optRecord,
   type Query,
@@ -45,7 +45,7 @@ export function readUpstreamReply(bytes: Uint8Array): UpstreamReply | undefined 
   const questionEnd = nameEnd + 4;
   if (questionEnd > bytes.length) return undefined;
   const isTruncated = hasTruncatedBit(bytes);
-  const code = at(bytes, 3) & 15;
+  const code = byteAt(bytes, 3) & 15;
   const answers = uint16(bytes, 6);
   const answerEnds: number[] = [];
   const ttlOffsets: number[] = [];
@@ -86,13 +86,13 @@ export function readUpstreamReply(bytes: Uint8Array): UpstreamReply | undefined 
   };
 }
 
-export const hasTruncatedBit = (message: Uint8Array): boolean => (at(message, 2) & 0x02) !== 0;
+export const hasTruncatedBit = (message: Uint8Array): boolean => (byteAt(message, 2) & 0x02) !== 0;
 
 /**
  * Returns true if the reply has an error code that servers without EDNS support return for EDNS queries (RFC 6891, 7).
  */
 export function mayLackEdns(reply: Uint8Array): boolean {
-  const code = at(reply, 3) & 15;
+  const code = byteAt(reply, 3) & 15;
   return code === responseCode.FORMERR || code === responseCode.NOTIMP;
 }
 
@@ -109,9 +109,9 @@ export function writeForwarded(query: Query, reply: UpstreamReply, ageSeconds: n
   bytes.set(query.bytes.subarray(headerBytes, query.questionEnd), headerBytes);
   bytes.set(query.bytes.subarray(0, 2));
   const isTruncated = reply.isTruncated || isTooLong;
-  bytes[2] = 0x80 | (isTruncated ? 0x02 : 0) | (at(query.bytes, 2) & 0x01);
+  bytes[2] = 0x80 | (isTruncated ? 0x02 : 0) | (byteAt(query.bytes, 2) & 0x01);
   // Pass on the AD bit only to clients that set the DO bit.
-  bytes[3] = 0x80 | (query.dnssecOk ? at(reply.bytes, 3) & 0x20 : 0) | (at(query.bytes, 3) & 0x10) | reply.code;
+  bytes[3] = 0x80 | (query.dnssecOk ? byteAt(reply.bytes, 3) & 0x20 : 0) | (byteAt(query.bytes, 3) & 0x10) | reply.code;
   bytes[6] = fitting.length >> 8;
   bytes[7] = fitting.length & 255;
   if (isTooLong) bytes[8] = bytes[9] = 0;
@@ -173,7 +173,7 @@ export function upstreamQuery({ bytes, questionEnd, dnssecOk }: Query, id: numbe
   const opt = withEdns ? optRecord(0, dnssecOk) : new Uint8Array();
   const message = new Uint8Array(questionEnd + opt.length);
   message.set(bytes.subarray(0, questionEnd));
-  message.set([id >> 8, id & 255, 0x01, at(bytes, 3) & 0x10, 0, 1, 0, 0, 0, 0, 0, withEdns ? 1 : 0]);
+  message.set([id >> 8, id & 255, 0x01, byteAt(bytes, 3) & 0x10, 0, 1, 0, 0, 0, 0, 0, withEdns ? 1 : 0]);
   message.set(opt, questionEnd);
   return message;
 }
@@ -181,11 +181,12 @@ export function upstreamQuery({ bytes, questionEnd, dnssecOk }: Query, id: numbe
 /** Whether a response matches the query's ID and question, which guards against spoofing. */
 export function isReplyTo(query: Uint8Array, reply: Uint8Array): boolean {
   const nameEnd = skipName(query, headerBytes) ?? query.length;
-  if (reply.length < headerBytes || uint16(reply, 0) !== uint16(query, 0) || (at(reply, 2) & 0x80) === 0) return false;
+  if (reply.length < headerBytes || uint16(reply, 0) !== uint16(query, 0) || (byteAt(reply, 2) & 0x80) === 0)
+    return false;
   // An error or a truncated response may come without the question.
-  if (uint16(reply, 4) === 0) return (at(reply, 3) & 15) !== 0 || hasTruncatedBit(reply);
+  if (uint16(reply, 4) === 0) return (byteAt(reply, 3) & 15) !== 0 || hasTruncatedBit(reply);
   for (let index = headerBytes; index < nameEnd; index++)
-    if (lower(at(reply, index)) !== lower(at(query, index))) return false;
+    if (lower(byteAt(reply, index)) !== lower(byteAt(query, index))) return false;
   return uint32(reply, nameEnd) === uint32(query, nameEnd);
 }
 
@@ -197,7 +198,7 @@ function uint32(bytes: Uint8Array, index: number): number {
 
 /** Reads the TTL at `index`. A TTL with the top bit set is treated as zero (RFC 2181, 8). */
 function ttlAt(bytes: Uint8Array, index: number): number {
-  return at(bytes, index) >= 0x80 ? 0 : uint32(bytes, index);
+  return byteAt(bytes, index) >= 0x80 ? 0 : uint32(bytes, index);
 }
 
 function writeUint32(bytes: Uint8Array, index: number, value: number): void {

@@ -14,15 +14,15 @@ export interface ServedCertificate {
   readonly notAfterMs: number;
 }
 
-export type ReadCertificate = ServedCertificate | { readonly problem: string };
+export type CertificateOrProblem = ServedCertificate | { readonly problem: string };
 
 /**
  * Caches the parsed certificate for each version of a Secret, because routes are recomputed whenever an endpoint
  * changes.
  */
-const parsed = new WeakMap<Observed<Secret>, ReadCertificate>();
+const parsed = new WeakMap<Observed<Secret>, CertificateOrProblem>();
 
-export function certificateIn(secret: Observed<Secret>): ReadCertificate {
+export function certificateIn(secret: Observed<Secret>): CertificateOrProblem {
   let found = parsed.get(secret);
   if (found === undefined) {
     found = parse(secret);
@@ -31,7 +31,7 @@ export function certificateIn(secret: Observed<Secret>): ReadCertificate {
   return found;
 }
 
-function parse({ data = {} }: Observed<Secret>): ReadCertificate {
+function parse({ data = {} }: Observed<Secret>): CertificateOrProblem {
   const [certificate, key] = [textOf(data["tls.crt"]), textOf(data["tls.key"])];
   if (certificate === "" || key === "")
     return {

@@ -21,13 +21,13 @@ export function mergedState(
     listeners.set(443, { port: 443, tls: true, hosts: secure });
   }
   for (const listener of gateways.listeners) {
-    const before = listeners.get(listener.port);
-    const hosts = before ? merged(before.hosts, listener.hosts) : listener.hosts;
+    const existing = listeners.get(listener.port);
+    const hosts = existing ? merged(existing.hosts, listener.hosts) : listener.hosts;
     // Reserve the console's host on every port, because a browser sends the console's cookie to all ports of that host.
     listeners.set(listener.port, {
-      ...(before ?? listener),
+      ...(existing ?? listener),
       ...(listener.tlsRoutes && { tlsRoutes: listener.tlsRoutes }),
-      hosts: withConsoleHosts(hosts, reservedHosts, before?.hosts ?? []),
+      hosts: withConsoleHosts(hosts, reservedHosts, existing?.hosts ?? []),
     });
   }
   return {
@@ -43,9 +43,9 @@ export function mergedState(
 function merged(fromIngresses: readonly HttpHost[], fromGateways: readonly HttpHost[]): HttpHost[] {
   const hosts = new Map(fromIngresses.map((host) => [host.name, host]));
   for (const host of fromGateways) {
-    const before = hosts.get(host.name);
-    if (before === undefined) hosts.set(host.name, host);
-    else hosts.set(host.name, { ...host, routes: interleaved(before.routes, host.routes) });
+    const existing = hosts.get(host.name);
+    if (existing === undefined) hosts.set(host.name, host);
+    else hosts.set(host.name, { ...host, routes: interleaved(existing.routes, host.routes) });
   }
   return [...hosts.values()];
 }
@@ -56,10 +56,10 @@ function merged(fromIngresses: readonly HttpHost[], fromGateways: readonly HttpH
  */
 function interleaved(fromIngresses: readonly HttpRoute[], fromGateways: readonly HttpRoute[]): HttpRoute[] {
   const routes: HttpRoute[] = [];
-  const waiting = [...fromGateways];
+  const remainingGatewayRoutes = [...fromGateways];
   for (const route of fromIngresses) {
-    const stop = waiting.findIndex((other) => compareRoutes(other, route) >= 0);
-    routes.push(...waiting.splice(0, stop < 0 ? waiting.length : stop), route);
+    const stop = remainingGatewayRoutes.findIndex((other) => compareRoutes(other, route) >= 0);
+    routes.push(...remainingGatewayRoutes.splice(0, stop < 0 ? remainingGatewayRoutes.length : stop), route);
   }
-  return [...routes, ...waiting];
+  return [...routes, ...remainingGatewayRoutes];
 }

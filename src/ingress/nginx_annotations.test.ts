@@ -15,7 +15,7 @@ const settingsOf = (values: Readonly<Record<string, string>>) => {
   const context = { ingress, objects: clusterOf([]), report() {} };
   const settings = ingressSettings(annotations, context);
   accessFilters(annotations, context);
-  return { ...settings, ...annotations.rest() };
+  return { ...settings, ...annotations.unhonoured() };
 };
 
 test("sizes and times are parsed in nginx's syntax", () => {
@@ -118,7 +118,7 @@ test("a line break in a value never reaches a header", () => {
 });
 
 test("an unused annotation is reported unless it matches Wherry's own behaviour", () => {
-  const { ignored, missingGuards } = settingsOf({
+  const { ignored, unenforceable: missingGuards } = settingsOf({
     "proxy-buffering": "off",
     "websocket-services": "web",
     "enable-global-auth": "false",

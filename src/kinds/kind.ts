@@ -216,11 +216,11 @@ export interface KindDefinition<T extends KubeObject> {
   /**
    * If true, an update returns warnings only if it changes the generation, so that metadata changes do not repeat them.
    */
-  readonly warnsOfNewGenerationsOnly?: boolean;
+  readonly warnsOnlyOnGenerationChange?: boolean;
   /** If set, a completed DELETE returns the deleted object instead of a Status. */
   readonly deleteShowsObject?: true;
   /** If set, a DELETE without a propagation policy orphans the dependents. The value is the warning, or "" for none. */
-  readonly leavesDependents?: string;
+  readonly orphanByDefaultWarning?: string;
   /** Returns the reason why the object may not be deleted (the text after `is forbidden: `), or undefined if it may. */
   deleteForbiddenReason?(object: Observed<T>): string | undefined;
 }

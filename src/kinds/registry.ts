@@ -13,7 +13,7 @@ export class KindRegistry {
    * The API versions that extension API servers currently serve. The built-in fallback kinds of these versions, such as
    * those of metrics.k8s.io, are hidden.
    */
-  #replaced: ReadonlySet<string> = new Set();
+  #extensionApiVersions: ReadonlySet<string> = new Set();
   #kinds: readonly AnyKind[] = [];
   #generation = 0;
   #byResource = new Map<string, AnyKind>();
@@ -46,9 +46,9 @@ export class KindRegistry {
    * every lookup except `ownResource`.
    */
   setReplaced(apiVersions: ReadonlySet<string>): void {
-    const present = this.#replaced;
+    const present = this.#extensionApiVersions;
     if (apiVersions.size === present.size && apiVersions.isSubsetOf(present)) return;
-    this.#replaced = apiVersions;
+    this.#extensionApiVersions = apiVersions;
     this.#rebuild();
   }
 
@@ -60,7 +60,7 @@ export class KindRegistry {
     const builtInResources = new Set(this.#builtIn.map(qualifiedResource));
     const nonConflicting = this.#custom.filter((kind) => !builtInResources.has(qualifiedResource(kind)));
     const present = this.#builtIn.filter(
-      ({ isFallback, apiVersion }) => !(isFallback && this.#replaced.has(apiVersion)),
+      ({ isFallback, apiVersion }) => !(isFallback && this.#extensionApiVersions.has(apiVersion)),
     );
     this.#kinds = [...present, ...nonConflicting].filter((kind) => this.#add(kind));
     for (const listener of this.#listeners) listener();

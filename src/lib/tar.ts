@@ -16,14 +16,14 @@ const blockSize = 512;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-function field(block: Uint8Array, offset: number, length: number, text: string): void {
+function writeField(block: Uint8Array, offset: number, length: number, text: string): void {
   const bytes = encoder.encode(text);
   if (bytes.length > length) throw new Error(`"${text}" does not fit into ${length} bytes of a tar header`);
   block.set(bytes, offset);
 }
 
-function octal(block: Uint8Array, offset: number, length: number, value: number): void {
-  field(block, offset, length, value.toString(8).padStart(length - 1, "0"));
+function writeOctal(block: Uint8Array, offset: number, length: number, value: number): void {
+  writeField(block, offset, length, value.toString(8).padStart(length - 1, "0"));
 }
 
 function headerBlock(
@@ -32,19 +32,19 @@ function headerBlock(
   { mode, size, target = "", modifiedAt = 0 }: Pick<TarHeader, "mode" | "size" | "target" | "modifiedAt">,
 ): Uint8Array {
   const block = new Uint8Array(blockSize);
-  field(block, 0, 100, name);
-  octal(block, 100, 8, mode);
-  octal(block, 108, 8, 0);
-  octal(block, 116, 8, 0);
-  octal(block, 124, 12, size);
-  octal(block, 136, 12, modifiedAt);
+  writeField(block, 0, 100, name);
+  writeOctal(block, 100, 8, mode);
+  writeOctal(block, 108, 8, 0);
+  writeOctal(block, 116, 8, 0);
+  writeOctal(block, 124, 12, size);
+  writeOctal(block, 136, 12, modifiedAt);
   block.fill(32, 148, 156);
-  field(block, 156, 1, type);
-  field(block, 157, 100, target);
-  field(block, 257, 8, "ustar\u000000");
-  field(block, 345, 155, prefix);
+  writeField(block, 156, 1, type);
+  writeField(block, 157, 100, target);
+  writeField(block, 257, 8, "ustar\u000000");
+  writeField(block, 345, 155, prefix);
   const sum = block.reduce((total, byte) => total + byte, 0);
-  field(block, 148, 8, `${sum.toString(8).padStart(6, "0")}\0 `);
+  writeField(block, 148, 8, `${sum.toString(8).padStart(6, "0")}\0 `);
   return block;
 }
 
@@ -65,13 +65,13 @@ export function tarHeader(entry: TarHeader): Uint8Array {
     return "";
   };
   const length = (text: string) => encoder.encode(text).length;
-  const cut = length(path) <= 100 ? -1 : path.lastIndexOf("/", 155);
-  const parts = [path.slice(0, Math.max(cut, 0)), path.slice(cut + 1)] as const;
+  const splitAt = length(path) <= 100 ? -1 : path.lastIndexOf("/", 155);
+  const parts = [path.slice(0, Math.max(splitAt, 0)), path.slice(splitAt + 1)] as const;
   const fits = length(parts[0]) <= 155 && length(parts[1]) <= 100 && parts[1] !== "";
   const name = fits ? parts : (["", addLongName("L", path)] as const);
   const { target = "" } = entry;
   const headerTarget = length(target) <= 100 ? target : addLongName("K", target);
-  return joined([...longNameBlocks, headerBlock(type, name, { ...entry, mode, target: headerTarget })]);
+  return concatenate([...longNameBlocks, headerBlock(type, name, { ...entry, mode, target: headerTarget })]);
 }
 
 /** The padding that follows `size` bytes of content. */
@@ -82,7 +82,7 @@ export function tarPadding(size: number): Uint8Array {
 /** The end-of-archive marker. */
 export const tarEnd = new Uint8Array(2 * blockSize);
 
-function joined(parts: readonly Uint8Array[]): Uint8Array {
+function concatenate(parts: readonly Uint8Array[]): Uint8Array {
   const result = new Uint8Array(parts.reduce((total, { length }) => total + length, 0));
   let at = 0;
   for (const part of parts) {
@@ -133,7 +133,7 @@ export async function* readTar(
   const readBytes = async (length: number) => {
     const pieces: Uint8Array[] = [];
     for await (const piece of take({ left: length })) pieces.push(piece);
-    return joined(pieces);
+    return concatenate(pieces);
   };
   let [longPath, longTarget] = ["", ""];
   for (;;) {

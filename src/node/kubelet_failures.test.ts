@@ -197,14 +197,14 @@ describe("after a failure on the host, the kubelet", () => {
     expect(warnings()).toEqual(["restored parts of the pod network that another process removed"]);
     const problem = () => node.node()?.status.conditions?.find(({ type }) => type === "NetworkProblem");
     expect(problem()).toBeUndefined();
-    node.network.trouble = "Cannot set the routes";
+    node.network.restoreError = "Cannot set the routes";
     await node.until(() => problem()?.status === "True", "a condition", 10_000);
     expect(problem()?.message).toBe("Cannot set the routes");
     expect(node.nodeReady()).toBe(true);
     await node.until(() => node.events("boat").includes("Warning NetworkProblem: Cannot set the routes"), "an event");
     await node.clock.advance(60_000);
     expect(warnings()).toHaveLength(2);
-    node.network.trouble = undefined;
+    node.network.restoreError = undefined;
     await node.until(() => problem() === undefined, "no condition", 10_000);
     node.gate = { ...node.gate, problem: () => "Services do not follow" };
     await node.until(() => problem()?.message === "Services do not follow", "the proxy's problem", 10_000);

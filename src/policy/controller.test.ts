@@ -87,7 +87,7 @@ describe("NetworkPolicies on a node", () => {
     await fixture.start();
     await fixture.deny();
     await fixture.clock.advance(1000);
-    fixture.kernel.trouble = "nft says no";
+    fixture.kernel.applyError = "nft says no";
     const pod = await fixture.pod("web");
     let isGuarded = false;
     const guarded = fixture.policies.guarded(pod, "10.42.0.2").then(() => {
@@ -96,7 +96,7 @@ describe("NetworkPolicies on a node", () => {
     await fixture.clock.advance(20_000);
     expect(isGuarded).toBe(false);
     expect((await fixture.policies.restore(false)).problems).toEqual(["NetworkPolicies are not enforced: nft says no"]);
-    fixture.kernel.trouble = undefined;
+    fixture.kernel.applyError = undefined;
     await fixture.clock.advance(6000);
     await guarded;
     expect(fixture.restricted).toEqual(["10.42.0.2"]);

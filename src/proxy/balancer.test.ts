@@ -7,15 +7,15 @@ const endpoint = (n: number): EndpointAddress => ({ address: `10.42.0.${n}`, por
 
 function balancer(count: number, affinitySeconds = 0) {
   const time = { ms: 0 };
-  const subject = new Balancer({ nowMs: () => time.ms, failureCooldownMs: 2000, affinityLimit: 3 });
-  subject.replace(
+  const loadBalancer = new Balancer({ nowMs: () => time.ms, failureCooldownMs: 2000, affinityLimit: 3 });
+  loadBalancer.replace(
     Array.from({ length: count }, (_, n) => endpoint(n)),
     affinitySeconds,
   );
-  return { subject, time };
+  return { subject: loadBalancer, time };
 }
-const picks = (subject: Balancer, times: number, client = "c") =>
-  Array.from({ length: times }, () => subject.pick(client)?.address.split(".")[3]).join("");
+const picks = (loadBalancer: Balancer, times: number, client = "c") =>
+  Array.from({ length: times }, () => loadBalancer.pick(client)?.address.split(".")[3]).join("");
 
 describe("Balancer", () => {
   test("picks endpoints in round-robin order", () => {
@@ -25,69 +25,69 @@ describe("Balancer", () => {
   });
 
   test("skips a failed endpoint during its cooldown, then tries it again", () => {
-    const { subject, time } = balancer(3);
-    subject.failed(endpoint(1));
-    expect(picks(subject, 4)).toBe("0202");
+    const { subject: loadBalancer, time } = balancer(3);
+    loadBalancer.failed(endpoint(1));
+    expect(picks(loadBalancer, 4)).toBe("0202");
     time.ms = 2000;
-    expect(picks(subject, 3)).toContain("1");
+    expect(picks(loadBalancer, 3)).toContain("1");
   });
 
   test("a success ends an endpoint's cooldown immediately", () => {
-    const { subject } = balancer(2);
-    subject.failed(endpoint(1));
-    subject.succeeded(endpoint(1));
-    expect(picks(subject, 2)).toBe("01");
+    const { subject: loadBalancer } = balancer(2);
+    loadBalancer.failed(endpoint(1));
+    loadBalancer.succeeded(endpoint(1));
+    expect(picks(loadBalancer, 2)).toBe("01");
   });
 
   test("still picks an endpoint if all have failed", () => {
-    const { subject } = balancer(2);
-    subject.failed(endpoint(0));
-    subject.failed(endpoint(1));
-    expect(subject.pick("c")).toBeDefined();
+    const { subject: loadBalancer } = balancer(2);
+    loadBalancer.failed(endpoint(0));
+    loadBalancer.failed(endpoint(1));
+    expect(loadBalancer.pick("c")).toBeDefined();
   });
 
   test("tries each endpoint once per connection", () => {
-    const { subject } = balancer(3);
+    const { subject: loadBalancer } = balancer(3);
     const tried = new Set<EndpointAddress>();
-    for (let next = subject.pick("c", tried); next !== undefined; next = subject.pick("c", tried)) {
+    for (let next = loadBalancer.pick("c", tried); next !== undefined; next = loadBalancer.pick("c", tried)) {
       expect(tried.has(next)).toBe(false);
       tried.add(next);
-      subject.failed(next);
+      loadBalancer.failed(next);
     }
     expect(tried.size).toBe(3);
   });
 
   test("session affinity ends on idle timeout, endpoint removal or endpoint failure", () => {
-    const { subject, time } = balancer(3, 60);
-    expect(picks(subject, 3, "a")).toBe("000");
-    expect(picks(subject, 2, "b")).toBe("11");
+    const { subject: loadBalancer, time } = balancer(3, 60);
+    expect(picks(loadBalancer, 3, "a")).toBe("000");
+    expect(picks(loadBalancer, 2, "b")).toBe("11");
     time.ms = 59_000;
-    expect(picks(subject, 1, "a")).toBe("0");
+    expect(picks(loadBalancer, 1, "a")).toBe("0");
     time.ms = 118_000;
-    expect(picks(subject, 1, "a")).toBe("0");
-    expect(picks(subject, 1, "b")).toBe("2");
-    subject.failed(endpoint(0));
-    expect(picks(subject, 2, "a")).not.toContain("0");
-    subject.replace([endpoint(0)], 60);
-    expect(picks(subject, 1, "b")).toBe("0");
+    expect(picks(loadBalancer, 1, "a")).toBe("0");
+    expect(picks(loadBalancer, 1, "b")).toBe("2");
+    loadBalancer.failed(endpoint(0));
+    expect(picks(loadBalancer, 2, "a")).not.toContain("0");
+    loadBalancer.replace([endpoint(0)], 60);
+    expect(picks(loadBalancer, 1, "b")).toBe("0");
   });
 
   test("the affinity table is bounded", () => {
-    const { subject } = balancer(2, 60);
-    const first = subject.pick("a");
-    for (const client of ["b", "c", "d"]) subject.pick(client);
-    subject.pick("e");
+    const { subject: loadBalancer } = balancer(2, 60);
+    const first = loadBalancer.pick("a");
+    for (const client of ["b", "c", "d"]) loadBalancer.pick(client);
+    loadBalancer.pick("e");
     // "a" was evicted, so round robin assigns it the other endpoint.
-    expect(subject.pick("a")).not.toEqual(first);
+    expect(loadBalancer.pick("a")).not.toEqual(first);
   });
 
   test("replace returns the time of the last pick if an endpoint was removed", () => {
-    const { subject, time } = balancer(2);
+    const { subject: loadBalancer, time } = balancer(2);
     time.ms = 500;
-    subject.pick("c");
+    loadBalancer.pick("c");
     time.ms = 900;
-    expect(subject.replace([endpoint(1), endpoint(0), endpoint(2)])).toBe(Number.NEGATIVE_INFINITY);
-    expect(subject.replace([endpoint(1), endpoint(0)])).toBe(500);
+    expect(loadBalancer.replace([endpoint(1), endpoint(0), endpoint(2)])).toBe(Number.NEGATIVE_INFINITY);
+    expect(loadBalancer.replace([endpoint(1), endpoint(0)])).toBe(500);
   });
 
   test("picks only current endpoints after any sequence of operations", () => {
@@ -101,23 +101,23 @@ describe("Balancer", () => {
     );
     fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
-        const { subject, time } = balancer(2);
+        const { subject: loadBalancer, time } = balancer(2);
         let present = new Set([0, 1]);
         for (const s of steps) {
           if (s.do === "replace") {
             present = new Set(s.endpoints);
-            subject.replace(s.endpoints.map(endpoint));
-          } else if (s.do === "fail") subject.failed(endpoint(s.n));
-          else if (s.do === "succeed") subject.succeeded(endpoint(s.n));
+            loadBalancer.replace(s.endpoints.map(endpoint));
+          } else if (s.do === "fail") loadBalancer.failed(endpoint(s.n));
+          else if (s.do === "succeed") loadBalancer.succeeded(endpoint(s.n));
           else if (s.do === "wait") time.ms += s.n * 700;
-          const picked = subject.pick("c");
+          const picked = loadBalancer.pick("c");
           expect(picked !== undefined).toBe(present.size > 0);
           if (picked !== undefined) expect(present.has(Number(picked.address.split(".")[3]))).toBe(true);
         }
         time.ms += 10_000;
         expect(
           new Set(
-            picks(subject, present.size)
+            picks(loadBalancer, present.size)
               .split("")
               .filter((c) => c !== ""),
           ).size,

@@ -45,7 +45,7 @@ class FakeLink implements ProxyLink {
   }
 }
 
-class World {
+class TestCluster {
   readonly clock = new VirtualClock();
   readonly api = new FakeApi(this.clock, new SeededRandom(1));
   readonly client = new Client(this.api);
@@ -139,152 +139,152 @@ const terminating = (address: string): Endpoint => ({
   conditions: { ready: false, serving: true, terminating: true },
 });
 
-async function startedWorld(endpoints: Endpoint[]): Promise<World> {
-  const world = new World();
-  await world.service("web", "10.43.0.9");
-  await world.slice("web", endpoints);
-  const proxy = world.start();
-  await world.clock.complete(proxy.ready, 5000);
-  return world;
+async function startedCluster(endpoints: Endpoint[]): Promise<TestCluster> {
+  const cluster = new TestCluster();
+  await cluster.service("web", "10.43.0.9");
+  await cluster.slice("web", endpoints);
+  const proxy = cluster.start();
+  await cluster.clock.complete(proxy.ready, 5000);
+  return cluster;
 }
 
 describe("the proxy controller", () => {
   test("sends a complete first state once Services and EndpointSlices have synced", async () => {
-    const world = await startedWorld([ready("10.42.0.5"), ready("10.42.0.6")]);
-    expect(world.link.states).toHaveLength(1);
-    expect(world.link.states[0]).toMatchObject({ version: 1, generation: 1, serviceCidr: "10.43.0.0/16" });
-    expect(world.link.endpoints).toEqual(["10.42.0.5", "10.42.0.6"]);
-    world.stop();
+    const cluster = await startedCluster([ready("10.42.0.5"), ready("10.42.0.6")]);
+    expect(cluster.link.states).toHaveLength(1);
+    expect(cluster.link.states[0]).toMatchObject({ version: 1, generation: 1, serviceCidr: "10.43.0.0/16" });
+    expect(cluster.link.endpoints).toEqual(["10.42.0.5", "10.42.0.6"]);
+    cluster.stop();
   });
 
   test("batches changes into one state, and skips changes that have no effect", async () => {
-    const world = await startedWorld([ready("10.42.0.5")]);
-    for (let n = 1; n <= 20; n++) await world.service(`more-${n}`, `10.43.1.${n}`);
-    await world.settle();
-    expect(world.link.states).toHaveLength(2);
-    expect(world.link.states[1]?.listeners).toHaveLength(21);
-    await world.client.patch(serviceKind, { namespace: "default", name: "web" }, "application/merge-patch+json", {
+    const cluster = await startedCluster([ready("10.42.0.5")]);
+    for (let n = 1; n <= 20; n++) await cluster.service(`more-${n}`, `10.43.1.${n}`);
+    await cluster.settle();
+    expect(cluster.link.states).toHaveLength(2);
+    expect(cluster.link.states[1]?.listeners).toHaveLength(21);
+    await cluster.client.patch(serviceKind, { namespace: "default", name: "web" }, "application/merge-patch+json", {
       metadata: { labels: { a: "b" } },
     });
-    await world.settle();
-    expect(world.link.states).toHaveLength(2);
-    world.stop();
+    await cluster.settle();
+    expect(cluster.link.states).toHaveLength(2);
+    cluster.stop();
   });
 
   test("retries a rejected state with the latest endpoints", async () => {
-    const world = await startedWorld([ready("10.42.0.5")]);
-    world.link.mode = "reject";
-    await world.replaceEndpoints("web", [ready("10.42.0.7")]);
-    await world.until(() => world.link.states.length === 3, "a second attempt");
-    await world.replaceEndpoints("web", [ready("10.42.0.8")]);
-    world.link.mode = "prompt";
-    await world.until(() => world.link.acknowledged > 1, "an acknowledgement");
-    expect(world.link.endpoints).toEqual(["10.42.0.8"]);
-    world.stop();
+    const cluster = await startedCluster([ready("10.42.0.5")]);
+    cluster.link.mode = "reject";
+    await cluster.replaceEndpoints("web", [ready("10.42.0.7")]);
+    await cluster.until(() => cluster.link.states.length === 3, "a second attempt");
+    await cluster.replaceEndpoints("web", [ready("10.42.0.8")]);
+    cluster.link.mode = "prompt";
+    await cluster.until(() => cluster.link.acknowledged > 1, "an acknowledgement");
+    expect(cluster.link.endpoints).toEqual(["10.42.0.8"]);
+    cluster.stop();
   });
 
   test("reports a node problem while the proxy keeps rejecting the state", async () => {
-    const world = new World();
+    const cluster = new TestCluster();
     const logged: string[] = [];
-    world.link.mode = "reject";
-    const proxy = world.start({ log: { ...silent, error: (message) => void logged.push(message) } });
-    await world.until(() => world.link.states.length === 2, "a second attempt");
+    cluster.link.mode = "reject";
+    const proxy = cluster.start({ log: { ...silent, error: (message) => void logged.push(message) } });
+    await cluster.until(() => cluster.link.states.length === 2, "a second attempt");
     expect(proxy.problem()).toBeUndefined();
-    await world.clock.advance(60_000);
+    await cluster.clock.advance(60_000);
     expect(proxy.problem()).toBe("Service routing and DNS are out of date on this node: nft failed");
     expect(logged).toHaveLength(1);
-    world.link.mode = "prompt";
-    await world.clock.advance(6000);
+    cluster.link.mode = "prompt";
+    await cluster.clock.advance(6000);
     expect(proxy.problem()).toBeUndefined();
-    world.stop();
+    cluster.stop();
   });
 
   test("`withdrawn` waits until the EndpointSlice is updated and the proxy acknowledges it", async () => {
-    const world = await startedWorld([ready("10.42.0.5"), ready("10.42.0.6")]);
-    world.link.mode = "hold";
-    const withdrawal = world.watch("10.42.0.5");
-    await world.settle();
+    const cluster = await startedCluster([ready("10.42.0.5"), ready("10.42.0.6")]);
+    cluster.link.mode = "hold";
+    const withdrawal = cluster.watch("10.42.0.5");
+    await cluster.settle();
     expect(withdrawal.done).toBe(false);
-    await world.replaceEndpoints("web", [terminating("10.42.0.5"), ready("10.42.0.6")]);
-    await world.settle();
-    expect(world.link.endpoints).toEqual(["10.42.0.6"]);
+    await cluster.replaceEndpoints("web", [terminating("10.42.0.5"), ready("10.42.0.6")]);
+    await cluster.settle();
+    expect(cluster.link.endpoints).toEqual(["10.42.0.6"]);
     expect(withdrawal.done).toBe(false);
-    world.link.release();
-    await world.settle();
+    cluster.link.release();
+    await cluster.settle();
     expect(withdrawal.done).toBe(true);
-    world.stop();
+    cluster.stop();
   });
 
   test("`withdrawn` resolves immediately for an address that was never an endpoint", async () => {
-    const world = await startedWorld([ready("10.42.0.5")]);
-    world.link.mode = "hold";
-    await world.replaceEndpoints("web", [ready("10.42.0.6")]);
-    await world.settle();
-    const withdrawal = world.watch("10.42.0.99");
+    const cluster = await startedCluster([ready("10.42.0.5")]);
+    cluster.link.mode = "hold";
+    await cluster.replaceEndpoints("web", [ready("10.42.0.6")]);
+    await cluster.settle();
+    const withdrawal = cluster.watch("10.42.0.99");
     await Promise.resolve();
     await Promise.resolve();
     expect(withdrawal.done).toBe(true);
-    world.stop();
+    cluster.stop();
   });
 
   test("`withdrawn` waits if an unacknowledged state contains the address", async () => {
-    const world = await startedWorld([ready("10.42.0.5")]);
-    world.link.mode = "hold";
-    await world.replaceEndpoints("web", [ready("10.42.0.5"), ready("10.42.0.6")]);
-    await world.settle();
-    await world.replaceEndpoints("web", [ready("10.42.0.5")]);
-    await world.settle();
-    const withdrawal = world.watch("10.42.0.6");
-    await world.settle();
+    const cluster = await startedCluster([ready("10.42.0.5")]);
+    cluster.link.mode = "hold";
+    await cluster.replaceEndpoints("web", [ready("10.42.0.5"), ready("10.42.0.6")]);
+    await cluster.settle();
+    await cluster.replaceEndpoints("web", [ready("10.42.0.5")]);
+    await cluster.settle();
+    const withdrawal = cluster.watch("10.42.0.6");
+    await cluster.settle();
     expect(withdrawal.done).toBe(false);
-    world.link.release();
-    await world.settle();
+    cluster.link.release();
+    await cluster.settle();
     expect(withdrawal.done).toBe(true);
-    expect(world.link.endpoints).toEqual(["10.42.0.5"]);
-    world.stop();
+    expect(cluster.link.endpoints).toEqual(["10.42.0.5"]);
+    cluster.stop();
   });
 
   test("a Service's last endpoint counts as withdrawn while it is terminating but still serving", async () => {
-    const world = await startedWorld([ready("10.42.0.5")]);
-    const withdrawal = world.watch("10.42.0.5");
-    await world.settle();
+    const cluster = await startedCluster([ready("10.42.0.5")]);
+    const withdrawal = cluster.watch("10.42.0.5");
+    await cluster.settle();
     expect(withdrawal.done).toBe(false);
-    await world.replaceEndpoints("web", [terminating("10.42.0.5")]);
-    await world.settle();
+    await cluster.replaceEndpoints("web", [terminating("10.42.0.5")]);
+    await cluster.settle();
     expect(withdrawal.done).toBe(true);
-    expect(world.link.endpoints).toEqual(["10.42.0.5"]);
-    world.stop();
+    expect(cluster.link.endpoints).toEqual(["10.42.0.5"]);
+    cluster.stop();
   });
 
   test("`withdrawn` stops waiting after five seconds or when aborted", async () => {
-    const world = await startedWorld([ready("10.42.0.5")]);
-    const [waiting, aborted] = [world.watch("10.42.0.5"), world.watch("10.42.0.5")];
-    await world.clock.advance(4900);
+    const cluster = await startedCluster([ready("10.42.0.5")]);
+    const [waiting, aborted] = [cluster.watch("10.42.0.5"), cluster.watch("10.42.0.5")];
+    await cluster.clock.advance(4900);
     expect([waiting.done, aborted.done]).toEqual([false, false]);
     aborted.abort();
-    await world.clock.advance(1);
+    await cluster.clock.advance(1);
     expect([waiting.done, aborted.done]).toEqual([false, true]);
-    await world.clock.advance(200);
+    await cluster.clock.advance(200);
     expect(waiting.done).toBe(true);
-    world.stop();
+    cluster.stop();
   });
 
   test("`withdrawn` distinguishes host-network pods by UID", async () => {
     const withPodUid = (uid: string, endpoint: Endpoint) => ({ ...endpoint, targetRef: { kind: "Pod", uid } });
-    const world = await startedWorld([withPodUid("a", ready("192.0.2.7")), withPodUid("b", ready("192.0.2.7"))]);
-    const withdrawal = world.watch("192.0.2.7", "a");
-    await world.replaceEndpoints("web", [
+    const cluster = await startedCluster([withPodUid("a", ready("192.0.2.7")), withPodUid("b", ready("192.0.2.7"))]);
+    const withdrawal = cluster.watch("192.0.2.7", "a");
+    await cluster.replaceEndpoints("web", [
       withPodUid("a", terminating("192.0.2.7")),
       withPodUid("b", ready("192.0.2.7")),
     ]);
-    await world.settle();
+    await cluster.settle();
     expect(withdrawal.done).toBe(true);
-    world.stop();
+    cluster.stop();
   });
 
   test("stops forwarding a host port when a host process starts listening on it", async () => {
-    const world = new World();
-    const { client, clock } = world;
+    const cluster = new TestCluster();
+    const { client, clock } = cluster;
     await client.create(podKind, {
       metadata: { namespace: "default", name: "git" },
       spec: { containers: [{ name: "git", image: "x", ports: [{ containerPort: 2222, hostPort: 22 }] }] },
@@ -292,12 +292,12 @@ describe("the proxy controller", () => {
     });
     let listeningPorts: HostListeningPort[] = [];
     const events = new EventRecorder({ client, clock, log: silent, component: "kube-proxy" });
-    world.start({ pods: world.pods(), events, listeningPorts: async () => listeningPorts });
-    await world.until(() => world.link.endpoints.length === 1, "the pod's port");
+    cluster.start({ pods: cluster.pods(), events, listeningPorts: async () => listeningPorts });
+    await cluster.until(() => cluster.link.endpoints.length === 1, "the pod's port");
     // Simulate an SSH server that starts after Wherry.
     listeningPorts = [{ protocol: "TCP", address: "0.0.0.0", port: 22 }];
     await clock.advance(31_000);
-    expect(world.link.endpoints).toEqual([]);
+    expect(cluster.link.endpoints).toEqual([]);
     await clock.advance(90_000);
     const { items } = await clock.complete(client.list(eventKind), 1000);
     expect(items.map(({ reason, message, count }) => [reason, message, count])).toEqual([
@@ -309,49 +309,49 @@ describe("the proxy controller", () => {
     ]);
     listeningPorts = [];
     await clock.advance(31_000);
-    expect(world.link.endpoints).toEqual(["10.42.0.5"]);
-    world.stop();
+    expect(cluster.link.endpoints).toEqual(["10.42.0.5"]);
+    cluster.stop();
   });
 
   test("adds HTTP listeners once an Ingress exists, and routes them to ready pods", async () => {
-    const world = new World();
-    const { client, clock, link } = world;
+    const cluster = new TestCluster();
+    const { client, clock, link } = cluster;
     const options = { client, clock, random: new SeededRandom(4), log: silent };
     const informers = new Informers(options);
-    informers.start(world.signal);
-    await world.service("web", "10.43.0.7");
-    await world.slice("web", [ready("10.42.0.5")]);
-    await clock.complete(world.start({ http: { ...options, informers } }).ready, 5000);
+    informers.start(cluster.signal);
+    await cluster.service("web", "10.43.0.7");
+    await cluster.slice("web", [ready("10.42.0.5")]);
+    await clock.complete(cluster.start({ http: { ...options, informers } }).ready, 5000);
     expect(link.states.at(-1)?.http).toEqual({ listeners: [], certificates: [], settings: {} });
     const defaultBackend = { service: { name: "web", port: { number: 80 } } };
     await client.create(ingressKind, { metadata: { namespace: "default", name: "web" }, spec: { defaultBackend } });
     const endpoints = () =>
       link.states.at(-1)?.http?.listeners.map(({ port, hosts }) => [port, hosts[0]?.routes[0]?.backends[0]?.endpoints]);
     const pod = { address: "10.42.0.5", port: 8080 };
-    await world.until(() => endpoints()?.length === 2, "both ports");
+    await cluster.until(() => endpoints()?.length === 2, "both ports");
     expect(endpoints()).toEqual([
       [80, [pod]],
       [443, [pod]],
     ]);
-    await world.replaceEndpoints("web", []);
-    await world.until(
+    await cluster.replaceEndpoints("web", []);
+    await cluster.until(
       () => endpoints()?.[0]?.[1] !== undefined && JSON.stringify(endpoints()) === "[[80,[]],[443,[]]]",
       "no pod",
     );
-    world.stop();
+    cluster.stop();
   });
 
   test("waits for NetworkPolicies and applies their source restrictions to Ingress routes", async () => {
-    const world = new World();
-    const { client, clock, link } = world;
+    const cluster = new TestCluster();
+    const { client, clock, link } = cluster;
     const options = { client, clock, random: new SeededRandom(4), log: silent };
     const informers = new Informers(options);
-    informers.start(world.signal);
-    await world.service("web", "10.43.0.7");
-    await world.slice("web", [ready("10.42.0.5")]);
+    informers.start(cluster.signal);
+    await cluster.service("web", "10.43.0.7");
+    await cluster.slice("web", [ready("10.42.0.5")]);
     const defaultBackend = { service: { name: "web", port: { number: 80 } } };
     await client.create(ingressKind, { metadata: { namespace: "default", name: "web" }, spec: { defaultBackend } });
-    const proxy = world.start({ http: { ...options, informers }, hasNetworkPolicies: true });
+    const proxy = cluster.start({ http: { ...options, informers }, hasNetworkPolicies: true });
     await clock.advance(5000);
     expect(link.states).toEqual([]);
     for (const allowed of [[], ["192.0.2.0/24"], undefined]) {
@@ -363,12 +363,12 @@ describe("the proxy controller", () => {
       [{ type: "sources", allowed: ["192.0.2.0/24"] }],
       undefined,
     ]);
-    world.stop();
+    cluster.stop();
   });
 
   test("a pod of a headless Service is withdrawn when its DNS record is removed", async () => {
-    const world = new World();
-    const { client, clock } = world;
+    const cluster = new TestCluster();
+    const { client, clock } = cluster;
     const options = { client, clock, random: new SeededRandom(4), log: silent };
     const informers = new Informers(options);
     const dns = {
@@ -380,37 +380,37 @@ describe("the proxy controller", () => {
       configMaps: [informers.of(configMapKind)],
       log: silent,
     };
-    informers.start(world.signal);
+    informers.start(cluster.signal);
     await client.create(serviceKind, {
       metadata: { name: "db", namespace: "default" },
       spec: { clusterIP: "None", clusterIPs: ["None"] },
     });
-    await world.slice("db", [ready("10.42.0.5")]);
-    await clock.complete(world.start({ dns }).ready, 5000);
-    const withdrawal = world.watch("10.42.0.5");
-    await world.settle();
+    await cluster.slice("db", [ready("10.42.0.5")]);
+    await clock.complete(cluster.start({ dns }).ready, 5000);
+    const withdrawal = cluster.watch("10.42.0.5");
+    await cluster.settle();
     expect(withdrawal.done).toBe(false);
-    world.link.mode = "hold";
-    await world.replaceEndpoints("db", [terminating("10.42.0.5")]);
-    await world.settle();
+    cluster.link.mode = "hold";
+    await cluster.replaceEndpoints("db", [terminating("10.42.0.5")]);
+    await cluster.settle();
     expect(withdrawal.done).toBe(false);
-    world.link.release();
-    await world.settle();
+    cluster.link.release();
+    await cluster.settle();
     expect(withdrawal.done).toBe(true);
-    world.stop();
+    cluster.stop();
   });
 
   test("the state has DNS records for namespaces, nodes, Services and custom CoreDNS configuration", async () => {
-    const world = new World();
-    const { client, clock } = world;
+    const cluster = new TestCluster();
+    const { client, clock } = cluster;
     const informer = <T extends KubeObject>(kind: Kind<T>) => {
       const created = new Informer(kind, { client, clock, random: new SeededRandom(4), log: silent });
-      created.run(world.signal);
+      created.run(cluster.signal);
       return created;
     };
     const events = new EventRecorder({ client, clock, log: silent, component: "kube-proxy" });
     await client.create(namespaceKind, { metadata: { name: "default" } });
-    await world.service("web", "10.43.0.9");
+    await cluster.service("web", "10.43.0.9");
     const dns = {
       domain: "cluster.local",
       address: "10.43.0.10",
@@ -421,8 +421,8 @@ describe("the proxy controller", () => {
       log: silent,
       events,
     };
-    await clock.complete(world.start({ dns }).ready, 5000);
-    const names = () => world.link.states.at(-1)?.names;
+    await clock.complete(cluster.start({ dns }).ready, 5000);
+    const names = () => cluster.link.states.at(-1)?.names;
     expect(names()).toMatchObject({
       domain: "cluster.local",
       addresses: ["10.43.0.10"],
@@ -443,7 +443,7 @@ describe("the proxy controller", () => {
         "c.override": "rewrite name regex (a) {2}",
       },
     });
-    await world.until(() => names()?.hosts?.length === 2, "the custom DNS records");
+    await cluster.until(() => names()?.hosts?.length === 2, "the custom DNS records");
     expect(names()).toMatchObject({
       hosts: [
         { address: "192.0.2.9", names: ["nas.lan"] },
@@ -459,6 +459,6 @@ describe("the proxy controller", () => {
         `The cluster's DNS server ignores "rewrite name regex (a) {2}": the regular expression has no group {2}`,
       ],
     ]);
-    world.stop();
+    cluster.stop();
   });
 });

@@ -2,53 +2,53 @@ import { describe, expect, test } from "bun:test";
 import { ConfChangeError, type ConfStep, changeConf, leaveJoint } from "./conf_change.ts";
 import { type ConfState, noConf } from "./types.ts";
 
-const three: ConfState = { ...noConf, voters: [1n, 2n, 3n] };
+const threeVoters: ConfState = { ...noConf, voters: [1n, 2n, 3n] };
 const withWitness: ConfState = { ...noConf, voters: [1n, 2n, 9n], witnesses: [9n] };
 const step = (type: ConfStep["type"], id: bigint): ConfStep => ({ type, id });
-const simple = (conf: ConfState, type: ConfStep["type"], id: bigint) =>
+const applySimpleChange = (conf: ConfState, type: ConfStep["type"], id: bigint) =>
   changeConf(conf, { type: "simple", step: step(type, id) });
 
 describe("A simple change", () => {
   test("adds a learner, makes it a voter, and makes it a learner again", () => {
-    const learner = simple(three, "addLearner", 4n);
-    expect(learner).toEqual({ ...three, learners: [4n] });
-    const voter = simple(learner, "addVoter", 4n);
-    expect(voter).toEqual({ ...three, voters: [1n, 2n, 3n, 4n] });
-    expect(simple(voter, "addLearner", 4n)).toEqual(learner);
+    const learner = applySimpleChange(threeVoters, "addLearner", 4n);
+    expect(learner).toEqual({ ...threeVoters, learners: [4n] });
+    const voter = applySimpleChange(learner, "addVoter", 4n);
+    expect(voter).toEqual({ ...threeVoters, voters: [1n, 2n, 3n, 4n] });
+    expect(applySimpleChange(voter, "addLearner", 4n)).toEqual(learner);
   });
 
   test("adds and removes a witness", () => {
     const two = { ...noConf, voters: [1n, 2n] };
-    expect(simple(two, "addWitness", 9n)).toEqual(withWitness);
-    expect(simple(withWitness, "remove", 9n)).toEqual(two);
+    expect(applySimpleChange(two, "addWitness", 9n)).toEqual(withWitness);
+    expect(applySimpleChange(withWitness, "remove", 9n)).toEqual(two);
   });
 
   test("requires a data member in every quorum", () => {
-    expect(() => simple({ ...noConf, voters: [1n] }, "remove", 1n)).toThrow(ConfChangeError);
-    expect(() => simple({ ...noConf, voters: [1n, 9n], witnesses: [9n] }, "remove", 1n)).toThrow(
+    expect(() => applySimpleChange({ ...noConf, voters: [1n] }, "remove", 1n)).toThrow(ConfChangeError);
+    expect(() => applySimpleChange({ ...noConf, voters: [1n, 9n], witnesses: [9n] }, "remove", 1n)).toThrow(
       "member with data must remain",
     );
-    expect(() => simple({ ...noConf, voters: [1n], learners: [2n] }, "addLearner", 1n)).toThrow(
+    expect(() => applySimpleChange({ ...noConf, voters: [1n], learners: [2n] }, "addLearner", 1n)).toThrow(
       "member with data must remain",
     );
-    expect(() => simple(withWitness, "addWitness", 8n)).toThrow("at most one is allowed");
+    expect(() => applySimpleChange(withWitness, "addWitness", 8n)).toThrow("at most one is allowed");
   });
 
   test("does not turn a witness into a data member, or the reverse", () => {
-    expect(() => simple(withWitness, "addVoter", 9n)).toThrow("it is a witness");
-    expect(() => simple(withWitness, "addLearner", 9n)).toThrow("it is a witness");
-    expect(() => simple(three, "addWitness", 3n)).toThrow("it holds data");
+    expect(() => applySimpleChange(withWitness, "addVoter", 9n)).toThrow("it is a witness");
+    expect(() => applySimpleChange(withWitness, "addLearner", 9n)).toThrow("it is a witness");
+    expect(() => applySimpleChange(threeVoters, "addWitness", 3n)).toThrow("it holds data");
   });
 
   test("cannot remove an unknown member", () => {
-    expect(() => simple(three, "remove", 7n)).toThrow("it is not a member");
+    expect(() => applySimpleChange(threeVoters, "remove", 7n)).toThrow("it is not a member");
   });
 });
 
 describe("A joint change", () => {
   test("keeps the old and new voters, and demotes voters only when it ends", () => {
     const steps = [step("addVoter", 4n), step("addLearner", 1n), step("remove", 2n), step("addLearner", 5n)];
-    const joint = changeConf(three, { type: "joint", steps, autoLeave: true });
+    const joint = changeConf(threeVoters, { type: "joint", steps, autoLeave: true });
     expect(joint).toEqual({
       voters: [3n, 4n],
       votersOutgoing: [1n, 2n, 3n],
@@ -69,9 +69,9 @@ describe("A joint change", () => {
   });
 
   test("blocks other membership changes until it is finished", () => {
-    const joint = changeConf(three, { type: "joint", steps: [step("remove", 1n)], autoLeave: false });
-    expect(() => simple(joint, "addVoter", 5n)).toThrow("must finish first");
+    const joint = changeConf(threeVoters, { type: "joint", steps: [step("remove", 1n)], autoLeave: false });
+    expect(() => applySimpleChange(joint, "addVoter", 5n)).toThrow("must finish first");
     expect(() => changeConf(joint, { type: "joint", steps: [], autoLeave: true })).toThrow("must finish first");
-    expect(() => leaveJoint(three)).toThrow("no joint change is in progress");
+    expect(() => leaveJoint(threeVoters)).toThrow("no joint change is in progress");
   });
 });

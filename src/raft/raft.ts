@@ -444,8 +444,8 @@ export class Raft {
     this.#silentLeader = id;
     this.#leader = noMember;
     this.#sinceLeader = Math.max(this.#sinceLeader, this.#config.electionTicks);
-    const soon = 1 + Math.floor(this.#config.random() * 3);
-    this.#electionElapsed = Math.max(this.#electionElapsed, this.#electionTimeout - soon);
+    const ticksUntilCampaign = 1 + Math.floor(this.#config.random() * 3);
+    this.#electionElapsed = Math.max(this.#electionElapsed, this.#electionTimeout - ticksUntilCampaign);
   }
 
   /**
@@ -926,9 +926,9 @@ export class Raft {
       (this.#vote === noMember && this.#leader === noMember && this.#term !== this.#noVoteTerm) ||
       (isPreVote && message.term > this.#term);
     const { lastIndex, lastTerm } = message;
-    const isLongEnough =
+    const isLogUpToDate =
       this.log.isUpToDate(lastIndex, lastTerm) && this.#recovery.allows(lastTerm, lastIndex, this.#now);
-    const grant = mayVote && isLongEnough;
+    const grant = mayVote && isLogUpToDate;
     if (grant && !isPreVote) {
       this.#electionElapsed = 0;
       if (this.#vote !== message.from) this.#hardStateDirty = true;

@@ -151,7 +151,7 @@ describe("A cluster with one rolled-back disk", () => {
 
 describe("The invariant checks", () => {
   // These fault mixes expose particular bugs quickly. They were found by random search.
-  const crashing = {
+  const frequentCrashes = {
     often: { deliver: 80, tick: 200, write: 40, crash: 6, restart: 12, cut: 1, heal: 3, hang: 0, read: 0 },
   };
   const competingCandidates = {
@@ -189,7 +189,9 @@ describe("The invariant checks", () => {
   // Startup recovery usually hides a forgotten vote, so it is disabled here.
   test("catch a member that does not persist its vote", () => {
     const mutations = { forgetsVotes: true, skipsRecovery: true };
-    expect(firstFailure(mutations, { members: 3, cuts: "member", ...crashing })).toContain("Two leaders of term");
+    expect(firstFailure(mutations, { members: 3, cuts: "member", ...frequentCrashes })).toContain(
+      "Two leaders of term",
+    );
   }, 120_000);
 
   test("catch a member that acknowledges entries without writing them", () => {

@@ -230,10 +230,10 @@ class Script {
       case "settle": {
         const trace: string[] = [];
         const verbose = args.includes("tell");
-        let left = args[0] === "first" ? Number(args[1]) : Number.POSITIVE_INFINITY;
+        let remainingDeliveries = args[0] === "first" ? Number(args[1]) : Number.POSITIVE_INFINITY;
         cluster.settle((message) => {
-          const lost = this.#isCut(message) || !cluster.isUp(message.to) || left <= 0;
-          left--;
+          const lost = this.#isCut(message) || !cluster.isUp(message.to) || remainingDeliveries <= 0;
+          remainingDeliveries--;
           if (verbose) trace.push(`${describeMessage(message)}${lost ? " (lost)" : ""}`);
           return lost;
         });

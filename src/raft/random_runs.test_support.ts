@@ -292,7 +292,7 @@ export function runLoss({ seed, members, witness, lost, how }: Loss): number {
   };
   let proposal = 0;
   /** Runs pending work in random order. Many such steps fit in one tick. */
-  const work = (steps: number) => {
+  const runSteps = (steps: number) => {
     for (let step = 0; step < steps; step++) {
       const { network } = cluster;
       if (dice.chance(0.6) && network.length > 0) {
@@ -302,16 +302,16 @@ export function runLoss({ seed, members, witness, lost, how }: Loss): number {
       else cluster.act(cluster.leader?.id ?? 1n, (raft) => raft.propose(bytes(`p${++proposal}`)));
     }
   };
-  const pass = (ticks: number) => {
+  const runTicks = (ticks: number) => {
     for (let tick = 0; tick < ticks; tick++) {
       clocks.advance(cluster);
-      work(60);
+      runSteps(60);
     }
   };
-  pass(60);
+  runTicks(60);
   const writes = [...cluster.witnesses.values()].map((it) => it.writes);
-  pass(Math.floor(20 * dice.fraction()));
-  work(Math.floor(60 * dice.fraction()));
+  runTicks(Math.floor(20 * dice.fraction()));
+  runSteps(Math.floor(60 * dice.fraction()));
   // In a healthy cluster, the witness must not be written to.
   if ([...cluster.witnesses.values()].some((it, at) => it.writes !== writes[at]))
     throw new Error(`The witness was written to without need: ${describe(cluster)}`);
@@ -324,7 +324,7 @@ export function runLoss({ seed, members, witness, lost, how }: Loss): number {
   }
   const before = cluster.committed.length;
   for (let ticks = 1; ticks <= 150; ticks++) {
-    pass(1);
+    runTicks(1);
     // Require several new entries, so that those already in flight are not enough.
     if (cluster.committed.length > before + 5) return ticks;
   }
@@ -355,7 +355,7 @@ export function runRollback({ seed, members, witness, powerCut, mutations }: Rol
   let partitioned: MemberId = 0n;
   const savedImages = new Map<MemberId, DiskState>();
   let proposal = 0;
-  const work = (steps: number) => {
+  const runSteps = (steps: number) => {
     for (let step = 0; step < steps; step++) {
       const { network } = cluster;
       if (dice.chance(0.6) && network.length > 0) {
@@ -366,29 +366,29 @@ export function runRollback({ seed, members, witness, powerCut, mutations }: Rol
       else cluster.act(cluster.leader?.id ?? 1n, (raft) => raft.propose(bytes(`p${++proposal}`)));
     }
   };
-  const pass = (ticks: number) => {
+  const runTicks = (ticks: number) => {
     for (let tick = 0; tick < ticks; tick++) {
       clocks.advance(cluster);
-      work(60);
+      runSteps(60);
       // Do not save disk images from term 0, because a member restored to one looks like a new member (§3.4).
       for (const id of ids)
         if (dice.chance(0.02) && cluster.image(id).hardState.term > 0) savedImages.set(id, cluster.image(id));
     }
   };
   const partitionCandidates = witness === undefined ? ids : [];
-  pass(Math.floor(80 * dice.fraction()));
+  runTicks(Math.floor(80 * dice.fraction()));
   const rolledBackId = (dice.chance(0.5) ? cluster.leader?.id : undefined) ?? dice.pick(ids) ?? 1n;
   partitioned = dice.chance(0.7) ? (dice.pick(partitionCandidates.filter((id) => id !== rolledBackId)) ?? 0n) : 0n;
-  pass(Math.floor(40 * dice.fraction()));
+  runTicks(Math.floor(40 * dice.fraction()));
   partitioned = 0n;
-  work(Math.floor(20 * dice.fraction()));
+  runSteps(Math.floor(20 * dice.fraction()));
   for (const id of powerCut ? all : [rolledBackId]) cluster.crash(id);
   if (powerCut) cluster.network = [];
   cluster.rollBack(rolledBackId, savedImages.get(rolledBackId) ?? cluster.image(rolledBackId));
   for (const id of powerCut ? all : [rolledBackId]) cluster.restart(id);
   const before = cluster.committed.length;
   for (let ticks = 1; ticks <= 300; ticks++) {
-    pass(1);
+    runTicks(1);
     // A member that detects its data loss stops, and the others continue without it.
     if (cluster.raft(rolledBackId)?.hasForgotten === true) cluster.crash(rolledBackId);
     if (cluster.committed.length > before + 5) return ticks;

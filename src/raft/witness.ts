@@ -28,7 +28,7 @@ export function stepWitness(id: MemberId, record: WitnessRecord, message: Messag
   switch (message.type) {
     case "requestVote": {
       // Grant one vote per term (§3.4), and only to a candidate that has the marked entry (§3.6.1).
-      const mayVote = message.term > record.term || (message.term === record.term && isFreeFor(record, message.from));
+      const mayVote = message.term > record.term || (message.term === record.term && mayVoteFor(record, message.from));
       const grant = mayVote && reachesMark(record, message);
       const voted = { ...record, term: message.term, vote: message.from };
       return {
@@ -46,7 +46,7 @@ export function stepWitness(id: MemberId, record: WitnessRecord, message: Messag
     }
     case "requestPreVote": {
       // Report whether the vote would be granted, without changing the record (§9.6).
-      const mayVote = message.term > record.term || (message.term === record.term && isFreeFor(record, message.from));
+      const mayVote = message.term > record.term || (message.term === record.term && mayVoteFor(record, message.from));
       const grant = mayVote && reachesMark(record, message);
       return {
         record,
@@ -120,7 +120,7 @@ export function stepWitness(id: MemberId, record: WitnessRecord, message: Messag
   }
 }
 
-function isFreeFor(record: WitnessRecord, candidate: MemberId): boolean {
+function mayVoteFor(record: WitnessRecord, candidate: MemberId): boolean {
   return record.vote === noMember || record.vote === candidate;
 }
 

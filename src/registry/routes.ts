@@ -40,11 +40,11 @@ const group = (listener: Route["listener"], origin: "Wherry" | "Kubernetes", row
     return { listener, method, path, callers, requires, effect, isStandard: origin === "Kubernetes" };
   });
 
-const backups = "`create` on `backups.wherry`";
+const createBackups = "`create` on `backups.wherry`";
 const asCaller = "The caller's rights for each object";
-const agent = "An agent's certificate";
+const agentCertificate = "An agent's certificate";
 const signature = "Another server's signature of this request";
-const url = "`get` on the URL";
+const getOnUrl = "`get` on the URL";
 const nodeProxy = "`get` on `nodes/proxy`";
 
 // biome-ignore format: one line for each route
@@ -62,11 +62,11 @@ export const routes: readonly Route[] = [
 
     ["POST /wherry/v1/join", "join-token", "A join token for the member's role", "Adds a server or a witness. A server receives the cluster's keys"],
     ["POST /wherry/v1/agent/join", "join-token", "A join token for agents", "Adds an agent, and returns its certificate"],
-    ["GET /wherry/v1/agent/tunnel", "agents", agent, "Opens the agent's tunnel"],
-    ["POST /wherry/v1/agent/sync", "agents", agent, "Returns the agent's settings"],
-    ["POST /wherry/v1/agent/certificate", "agents", agent, "Renews the agent's certificate"],
-    ["POST /wherry/v1/agent/volumes", "agents", agent, "Calls another node about a volume that the agent holds, replicates or receives"],
-    ["GET /wherry/v1/agent/pods", "agents", agent, "Lists the labels, IPs and ports of all pods, for NetworkPolicies"],
+    ["GET /wherry/v1/agent/tunnel", "agents", agentCertificate, "Opens the agent's tunnel"],
+    ["POST /wherry/v1/agent/sync", "agents", agentCertificate, "Returns the agent's settings"],
+    ["POST /wherry/v1/agent/certificate", "agents", agentCertificate, "Renews the agent's certificate"],
+    ["POST /wherry/v1/agent/volumes", "agents", agentCertificate, "Calls another node about a volume that the agent holds, replicates or receives"],
+    ["GET /wherry/v1/agent/pods", "agents", agentCertificate, "Lists the labels, IPs and ports of all pods, for NetworkPolicies"],
     ["GET /wherry/v1/image", "nodes", "A server, or an agent with a pod that uses the image", "Downloads an image from this server"],
 
     ["GET /wherry/v1/history", "signed-in", "`list` on `events`; log lines need `get` on `pods/log`", "Returns a namespace's past events"],
@@ -99,20 +99,20 @@ export const routes: readonly Route[] = [
 
     ["GET /wherry/v1/data/volumes", "users", "`list` on claims, for each namespace shown", "Lists volumes with their sizes and backups"],
     ["GET /wherry/v1/data/trash", "users", "`list` on claims, for each namespace shown", "Lists deleted volumes and namespaces"],
-    ["GET /wherry/v1/data/jobs", "users", `Nothing; other users' jobs need ${backups}`, "Lists the console's backups, restores and undeletes"],
+    ["GET /wherry/v1/data/jobs", "users", `Nothing; other users' jobs need ${createBackups}`, "Lists the console's backups, restores and undeletes"],
     ["POST /wherry/v1/data/trash/undelete", "admins", "`create` on `volumeoperations.wherry`", "Brings back deleted data"],
     ["POST /wherry/v1/data/trash/purge", "admins", "`create` on `volumeoperations.wherry`", "Permanently deletes data in the trash"],
-    ["GET /wherry/v1/data/backups", "admins", backups, "Lists the backups and their schedule"],
-    ["POST /wherry/v1/data/backups", "admins", backups, "Takes a backup"],
-    ["PUT /wherry/v1/data/backups/schedule", "admins", backups, "Sets the schedule and the destination"],
-    ["DELETE /wherry/v1/data/backups/schedule", "admins", backups, "Removes the schedule"],
-    ["POST /wherry/v1/data/backups/key", "admins", backups, "Generates a backup key"],
-    ["POST /wherry/v1/data/backups/contents", "admins", backups, "Lists what a backup contains"],
-    ["POST /wherry/v1/data/backups/files", "admins", backups, "Lists the files of a saved volume"],
-    ["POST /wherry/v1/data/backups/preview", "admins", backups, "Plans a restore"],
-    ["POST /wherry/v1/data/backups/restore", "admins", backups, "Restores objects and volumes"],
+    ["GET /wherry/v1/data/backups", "admins", createBackups, "Lists the backups and their schedule"],
+    ["POST /wherry/v1/data/backups", "admins", createBackups, "Takes a backup"],
+    ["PUT /wherry/v1/data/backups/schedule", "admins", createBackups, "Sets the schedule and the destination"],
+    ["DELETE /wherry/v1/data/backups/schedule", "admins", createBackups, "Removes the schedule"],
+    ["POST /wherry/v1/data/backups/key", "admins", createBackups, "Generates a backup key"],
+    ["POST /wherry/v1/data/backups/contents", "admins", createBackups, "Lists what a backup contains"],
+    ["POST /wherry/v1/data/backups/files", "admins", createBackups, "Lists the files of a saved volume"],
+    ["POST /wherry/v1/data/backups/preview", "admins", createBackups, "Plans a restore"],
+    ["POST /wherry/v1/data/backups/restore", "admins", createBackups, "Restores objects and volumes"],
 
-    ["GET /wherry/v1/backup", "admins", backups, "Downloads the store and the cluster's keys"],
+    ["GET /wherry/v1/backup", "admins", createBackups, "Downloads the store and the cluster's keys"],
     ["POST /wherry/v1/tokens", "admins", "`create` on `tokens.wherry`", "Creates a join token"],
     ["GET /wherry/v1/members", "admins", "`list` on `members.wherry`", "Lists the servers and witnesses"],
     ["GET /wherry/v1/agents", "admins", "`list` on `members.wherry`", "Lists the agents"],
@@ -143,21 +143,21 @@ export const routes: readonly Route[] = [
     ["GET /livez", "anyone", "Nothing", "Liveness"],
     ["GET /readyz", "anyone", "Nothing", "Readiness"],
     ["GET /version", "anyone", "Nothing", "The version"],
-    ["GET /healthz/*", "admins", url, "One health check"],
-    ["GET /livez/*", "admins", url, "One liveness check"],
-    ["GET /readyz/*", "admins", url, "One readiness check"],
-    ["GET /", "admins", url, "The list of paths"],
-    ["GET /metrics", "admins", url, "The server's metrics"],
-    ["GET /.well-known/openid-configuration", "users", url, "The issuer of ServiceAccount tokens"],
-    ["GET /openid/v1/jwks", "users", url, "Its public keys"],
-    ["GET /api", "signed-in", url, "Discovery"],
-    ["GET /api/:version", "signed-in", url, "Discovery"],
-    ["GET /apis", "signed-in", url, "Discovery"],
-    ["GET /apis/:group", "signed-in", url, "Discovery"],
-    ["GET /apis/:group/:version", "signed-in", url, "Discovery"],
-    ["GET /openapi/v2", "signed-in", url, "Schemas"],
-    ["GET /openapi/v3", "signed-in", url, "Schemas"],
-    ["GET /openapi/v3/*", "signed-in", url, "Schemas"],
+    ["GET /healthz/*", "admins", getOnUrl, "One health check"],
+    ["GET /livez/*", "admins", getOnUrl, "One liveness check"],
+    ["GET /readyz/*", "admins", getOnUrl, "One readiness check"],
+    ["GET /", "admins", getOnUrl, "The list of paths"],
+    ["GET /metrics", "admins", getOnUrl, "The server's metrics"],
+    ["GET /.well-known/openid-configuration", "users", getOnUrl, "The issuer of ServiceAccount tokens"],
+    ["GET /openid/v1/jwks", "users", getOnUrl, "Its public keys"],
+    ["GET /api", "signed-in", getOnUrl, "Discovery"],
+    ["GET /api/:version", "signed-in", getOnUrl, "Discovery"],
+    ["GET /apis", "signed-in", getOnUrl, "Discovery"],
+    ["GET /apis/:group", "signed-in", getOnUrl, "Discovery"],
+    ["GET /apis/:group/:version", "signed-in", getOnUrl, "Discovery"],
+    ["GET /openapi/v2", "signed-in", getOnUrl, "Schemas"],
+    ["GET /openapi/v3", "signed-in", getOnUrl, "Schemas"],
+    ["GET /openapi/v3/*", "signed-in", getOnUrl, "Schemas"],
   ]),
   ...group("kubelet", "Kubernetes", [
     ["GET /healthz", "servers", "`get` on `nodes/healthz`", "Health"],
@@ -214,7 +214,7 @@ export const dispatchers: readonly Dispatcher[] = [
 const resourceMounts = ["/api/*", "/apis/*"];
 
 /** Normalizes a route pattern for comparison, by removing parameter names and a trailing slash. */
-const shapeOf = (path: string) =>
+const normalizePattern = (path: string) =>
   path
     .replace(/:\w+\{\.\+\}/, "*")
     .replace(/:\w+/g, ":")
@@ -226,7 +226,10 @@ export function isListedRoute(pattern: string, method = "ALL"): boolean {
   if (optional !== undefined) return isListedRoute(optional, method) && isListedRoute(pattern.slice(0, -1), method);
   return (
     resourceMounts.includes(pattern) ||
-    dispatchers.some(({ mount }) => shapeOf(mount) === shapeOf(pattern)) ||
-    routes.some((route) => shapeOf(route.path) === shapeOf(pattern) && (method === "ALL" || method === route.method))
+    dispatchers.some(({ mount }) => normalizePattern(mount) === normalizePattern(pattern)) ||
+    routes.some(
+      (route) =>
+        normalizePattern(route.path) === normalizePattern(pattern) && (method === "ALL" || method === route.method),
+    )
   );
 }

@@ -11,7 +11,7 @@ import type { ServerEnv } from "./server_env.ts";
 /** Starts the server's components, and restarts them whenever the store has lost its membership. */
 export async function startRejoining(
   env: ServerEnv,
-  startParts: (env: ServerEnv, lifecycle: Lifecycle) => Promise<Server>,
+  startComponents: (env: ServerEnv, lifecycle: Lifecycle) => Promise<Server>,
 ): Promise<Server> {
   const ready = Promise.withResolvers<void>();
   ready.promise.catch(() => undefined);
@@ -36,7 +36,7 @@ export async function startRejoining(
     };
     let server: Server;
     try {
-      server = await startParts({ ...env, failed }, runLifecycle);
+      server = await startComponents({ ...env, failed }, runLifecycle);
     } catch (error) {
       const next = isLost ? await restart() : await runLifecycle.stop().catch(() => undefined);
       if (next === undefined) throw error;

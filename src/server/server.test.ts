@@ -79,9 +79,9 @@ test("edits to the node's kubeconfig survive a restart, unless they change the s
     const read = async () => new TextDecoder().decode(await clock.complete(node.disk.readFile(path), 1000));
     const write = (text: string) =>
       clock.complete(node.disk.writeFileAtomic(path, new TextEncoder().encode(text)), 1000);
-    const written = await read();
-    const edited = written.replace("    user: wherry\n", "    user: wherry\n    namespace: harbour\n");
-    expect(edited).not.toBe(written);
+    const original = await read();
+    const edited = original.replace("    user: wherry\n", "    user: wherry\n    namespace: harbour\n");
+    expect(edited).not.toBe(original);
     await write(edited);
     await clock.complete(node.stop(), 12_000);
     await start();
@@ -89,7 +89,7 @@ test("edits to the node's kubeconfig survive a restart, unless they change the s
     await clock.complete(node.stop(), 12_000);
     await write(edited.replace(/https:[^"]+/, "https://127.0.0.1:1"));
     await start();
-    expect(await read()).toBe(written);
+    expect(await read()).toBe(original);
   }));
 
 test("an APIService replaces the built-in metrics.k8s.io until it is deleted", () =>

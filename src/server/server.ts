@@ -44,10 +44,10 @@ export type { Server };
  * case, the components that have already started are stopped.
  */
 export function startServer(config: Config, env: ServerEnv): Promise<Server> {
-  return startRejoining(env, (ownEnv, lifecycle) => startParts(config, ownEnv, lifecycle));
+  return startRejoining(env, (ownEnv, lifecycle) => startComponents(config, ownEnv, lifecycle));
 }
 
-async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle): Promise<Server> {
+async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecycle): Promise<Server> {
   const { disk, random } = env;
   await disk.makeDirectory(config.dataDir);
   await rejectAgentDirectory(disk, config.dataDir, "server");

@@ -97,9 +97,9 @@ export class AdminApi {
     await sleep(this.#clock, ms);
   }
 
-  async until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
+  async until(description: string, condition: () => boolean | Promise<boolean>): Promise<void> {
     for (let tries = 0; !(await condition()); tries++) {
-      if (tries === 240) throw new Error(`not within two minutes: ${what}`);
+      if (tries === 240) throw new Error(`not within two minutes: ${description}`);
       await this.pause(500);
     }
   }

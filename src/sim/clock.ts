@@ -1,6 +1,6 @@
 import type { Clock, Timer } from "../env/clock.ts";
 
-interface Entry {
+interface TimerEntry {
   readonly at: number;
   readonly sequence: number;
   readonly callback: () => void;
@@ -27,7 +27,7 @@ export class VirtualClock implements Clock {
   #wallMs: number;
   #sequence = 0;
   /** The pending timers, as a binary heap ordered by due time and then by scheduling order. */
-  readonly #heap: Entry[] = [];
+  readonly #heap: TimerEntry[] = [];
   #running = false;
 
   constructor(startMs = defaultStartMs) {
@@ -44,7 +44,7 @@ export class VirtualClock implements Clock {
 
   schedule(delayMs: number, callback: () => void): Timer {
     const delay = Number.isFinite(delayMs) && delayMs > 0 ? delayMs : 0;
-    const entry: Entry = { at: this.#elapsedMs + delay, sequence: this.#sequence++, callback, cancelled: false };
+    const entry: TimerEntry = { at: this.#elapsedMs + delay, sequence: this.#sequence++, callback, cancelled: false };
     push(this.#heap, entry);
     return {
       cancel: () => {
@@ -76,25 +76,25 @@ export class VirtualClock implements Clock {
    * Runs until `condition` holds, checking it after each timer. Throws if it does not hold within `limitMs` of virtual
    * time, or if no timer is left.
    */
-  async runUntil(condition: () => boolean, limitMs: number, what = "the condition"): Promise<void> {
+  async runUntil(condition: () => boolean, limitMs: number, description = "the condition"): Promise<void> {
     const startMs = this.#elapsedMs;
     const outcome = await this.#run(startMs + limitMs, condition, true);
     if (outcome === "met") return;
     const why = outcome === "idle" ? "no timer is pending" : `${limitMs} ms of virtual time have passed`;
-    throw new Error(`Timed out waiting for ${what}: ${why} (since ${startMs} ms, now ${this.#elapsedMs} ms)`);
+    throw new Error(`Timed out waiting for ${description}: ${why} (since ${startMs} ms, now ${this.#elapsedMs} ms)`);
   }
 
   /**
    * Advances the time until the promise settles. Do not call this inside Bun's `expect().rejects`, where it stalls if
    * any socket is open.
    */
-  async complete<T>(promise: Promise<T>, limitMs: number, what = "a promise"): Promise<T> {
+  async complete<T>(promise: Promise<T>, limitMs: number, description = "a promise"): Promise<T> {
     let settled = false;
     const mark = () => {
       settled = true;
     };
     promise.then(mark, mark);
-    await this.runUntil(() => settled, limitMs, what);
+    await this.runUntil(() => settled, limitMs, description);
     return promise;
   }
 
@@ -120,17 +120,17 @@ export class VirtualClock implements Clock {
     }
   }
 
-  #peek(): Entry | undefined {
+  #peek(): TimerEntry | undefined {
     while (this.#heap[0]?.cancelled) pop(this.#heap);
     return this.#heap[0];
   }
 }
 
-function firesBefore(a: Entry, b: Entry): boolean {
+function firesBefore(a: TimerEntry, b: TimerEntry): boolean {
   return a.at < b.at || (a.at === b.at && a.sequence < b.sequence);
 }
 
-function push(heap: Entry[], entry: Entry): void {
+function push(heap: TimerEntry[], entry: TimerEntry): void {
   let at = heap.length;
   heap.push(entry);
   while (at > 0) {
@@ -143,7 +143,7 @@ function push(heap: Entry[], entry: Entry): void {
   heap[at] = entry;
 }
 
-function pop(heap: Entry[]): void {
+function pop(heap: TimerEntry[]): void {
   const last = heap.pop();
   if (last === undefined || heap.length === 0) return;
   let at = 0;

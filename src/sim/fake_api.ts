@@ -30,7 +30,7 @@ const gatewayKinds: readonly AnyKind[] = [
 ].map((kind: AnyKind) => ({ ...kind, generation: true }));
 
 /** A stored object of any kind. */
-interface Stored {
+interface StoredObject {
   apiVersion: string;
   kind: string;
   metadata: ObjectMeta & { name: string; uid: string; resourceVersion: string; creationTimestamp: string };
@@ -43,7 +43,7 @@ interface Change {
   readonly version: number;
   readonly resource: string;
   readonly type: "ADDED" | "MODIFIED" | "DELETED";
-  readonly object: Stored;
+  readonly object: StoredObject;
 }
 
 /**
@@ -54,7 +54,7 @@ interface Change {
 export class FakeApi implements Transport {
   readonly #clock: Clock;
   readonly #random: Random;
-  readonly #objects = new Map<string, Map<string, Stored>>();
+  readonly #objects = new Map<string, Map<string, StoredObject>>();
   #history: Change[] = [];
   #compactedVersion = 0;
   #version = 1;
@@ -113,7 +113,7 @@ export class FakeApi implements Transport {
         return this.#update(
           { ...call, subresource: call.subresource === "scale" ? undefined : call.subresource },
           old,
-          merged as unknown as Stored,
+          merged as unknown as StoredObject,
         );
       }
       case "delete":
@@ -169,7 +169,7 @@ export class FakeApi implements Transport {
     for (const wake of [...this.#wakers]) wake();
   }
 
-  #table(resource: ResourceRef): Map<string, Stored> {
+  #table(resource: ResourceRef): Map<string, StoredObject> {
     const key = resourceKey(resource);
     let table = this.#objects.get(key);
     if (table === undefined) {
@@ -179,13 +179,13 @@ export class FakeApi implements Transport {
     return table;
   }
 
-  #find(call: ApiCall): Stored {
+  #find(call: ApiCall): StoredObject {
     const object = this.#table(call.resource).get(keyIn(call.namespace, call.name));
     if (object === undefined) throw notFound(call.resource, call.name ?? "");
     return object;
   }
 
-  #select(call: ApiCall | WatchCall): Stored[] {
+  #select(call: ApiCall | WatchCall): StoredObject[] {
     const table = this.#table(call.resource);
     return [...table.keys()]
       .sort()
@@ -197,13 +197,13 @@ export class FakeApi implements Transport {
     return { metadata: { resourceVersion: String(this.#version) }, items: this.#select(call) };
   }
 
-  #create(call: ApiCall): Stored {
+  #create(call: ApiCall): StoredObject {
     const body = bodyOf(call);
     const kind = kindOf(call.resource);
     const name = body.metadata?.name || `${body.metadata?.generateName ?? ""}${nameSuffix(this.#random)}`;
     const key = keyIn(call.namespace, name);
     if (this.#table(call.resource).has(key)) throw alreadyExists(call.resource, name);
-    const object: Stored = {
+    const object: StoredObject = {
       ...structuredClone(body),
       apiVersion: kind.apiVersion,
       kind: kind.kind,
@@ -221,7 +221,7 @@ export class FakeApi implements Transport {
     return this.#commit(call.resource, "ADDED", object);
   }
 
-  #update(call: ApiCall, old: Stored, body: Stored): Stored {
+  #update(call: ApiCall, old: StoredObject, body: StoredObject): StoredObject {
     const kind = kindOf(call.resource);
     const name = old.metadata.name;
     const { resourceVersion } = body.metadata;
@@ -233,7 +233,7 @@ export class FakeApi implements Transport {
       );
     if (body.metadata.uid && body.metadata.uid !== old.metadata.uid)
       throw conflict(call.resource, name, `Precondition failed: UID in precondition: ${body.metadata.uid}`);
-    const next: Stored =
+    const next: StoredObject =
       call.subresource === "status"
         ? { ...old, status: structuredClone(body.status ?? {}) }
         : { ...structuredClone(body), ...(kind.status ? { status: old.status ?? {} } : {}) };
@@ -258,7 +258,7 @@ export class FakeApi implements Transport {
     return this.#commit(call.resource, "MODIFIED", next);
   }
 
-  #delete(call: ApiCall, old: Stored, options: unknown): Stored {
+  #delete(call: ApiCall, old: StoredObject, options: unknown): StoredObject {
     // Safe cast: Wherry's client sends DeleteOptions.
     const { gracePeriodSeconds, propagationPolicy, preconditions } = (options ?? {}) as {
       readonly gracePeriodSeconds?: number;
@@ -281,7 +281,7 @@ export class FakeApi implements Transport {
     if (grace === 0 && finalizers.length === 0) return this.#remove(call.resource, old);
     // A grace period can only be shortened.
     if (old.metadata.deletionTimestamp && grace >= Number(old.metadata.deletionGracePeriodSeconds ?? 0)) return old;
-    const next: Stored = {
+    const next: StoredObject = {
       ...old,
       metadata: {
         ...old.metadata,
@@ -309,7 +309,7 @@ export class FakeApi implements Transport {
     return { apiVersion: "v1", kind: "Status", status: "Success" };
   }
 
-  #commit(resource: ResourceRef, type: "ADDED" | "MODIFIED" | "DELETED", object: Stored): Stored {
+  #commit(resource: ResourceRef, type: "ADDED" | "MODIFIED" | "DELETED", object: StoredObject): StoredObject {
     const version = ++this.#version;
     const stored = freeze({ ...object, metadata: { ...object.metadata, resourceVersion: String(version) } });
     const key = keyIn(stored.metadata.namespace, stored.metadata.name);
@@ -321,7 +321,7 @@ export class FakeApi implements Transport {
     return stored;
   }
 
-  #remove(resource: ResourceRef, object: Stored): Stored {
+  #remove(resource: ResourceRef, object: StoredObject): StoredObject {
     return this.#commit(resource, "DELETED", object);
   }
 }
@@ -332,13 +332,13 @@ type JsonObject = { [key: string]: unknown };
  * Whether the object can be removed as soon as it has no finalizers. A scheduled pod must first be deleted with a grace
  * period of 0.
  */
-function isGracePeriodOver({ kind, spec, metadata }: Stored): boolean {
+function isGracePeriodOver({ kind, spec, metadata }: StoredObject): boolean {
   return kind !== "Pod" || spec?.nodeName === undefined || metadata.deletionGracePeriodSeconds === 0;
 }
 
-function bodyOf(call: ApiCall): Stored {
+function bodyOf(call: ApiCall): StoredObject {
   // Safe cast: Wherry's client sends objects.
-  return call.body as Stored;
+  return call.body as StoredObject;
 }
 
 function replicasIn(body: unknown): unknown {
@@ -361,7 +361,7 @@ function keyIn(namespace: string | undefined, name: string | undefined): string 
   return `${namespace ?? ""}/${name ?? ""}`;
 }
 
-function matchesCall(object: Stored, call: ApiCall | WatchCall): boolean {
+function matchesCall(object: StoredObject, call: ApiCall | WatchCall): boolean {
   if (call.namespace !== undefined && object.metadata.namespace !== call.namespace) return false;
   for (const term of (call.query?.labelSelector ?? "").split(",")) {
     const [key = "", value] = term.split("=");

@@ -14,7 +14,7 @@ setDefaultTimeout(simulationTimeoutMs);
 const web = { namespace: "default", name: "web" };
 const podLabels = { app: "web" };
 
-function deployment(replicas: number, image = "nginx:1"): Deployment {
+function deployment(replicas: number, setImage = "nginx:1"): Deployment {
   return {
     metadata: web,
     spec: {
@@ -22,7 +22,7 @@ function deployment(replicas: number, image = "nginx:1"): Deployment {
       selector: { matchLabels: podLabels },
       template: {
         metadata: { labels: podLabels },
-        spec: { containers: [{ name: "nginx", image, ports: [{ containerPort: 80 }] }] },
+        spec: { containers: [{ name: "nginx", image: setImage, ports: [{ containerPort: 80 }] }] },
       },
     },
   };
@@ -44,27 +44,28 @@ async function boot(sim: Simulation, options?: SimulatedNodeOptions) {
   };
   const get = () => complete(client.get(deploymentKind, web));
   /** Polls every 50 virtual milliseconds. */
-  const until = async (what: string, condition: (web: Observed<Deployment>) => boolean, limitMs = 60_000) => {
+  const until = async (description: string, condition: (web: Observed<Deployment>) => boolean, limitMs = 60_000) => {
     const endMs = clock.monotonicMs() + limitMs;
     while (!condition(await get())) {
-      if (clock.monotonicMs() > endMs) throw new Error(`Waited in vain for ${what}: ${JSON.stringify(await get())}`);
+      if (clock.monotonicMs() > endMs)
+        throw new Error(`Waited in vain for ${description}: ${JSON.stringify(await get())}`);
       await clock.advance(50);
     }
   };
-  const image = async (to: string) => {
+  const setImage = async (to: string) => {
     const copy = editable(await get());
     for (const container of copy.spec.template.spec?.containers ?? []) container.image = to;
     return complete(client.update(deploymentKind, copy));
   };
   await start();
-  return { node, client, clock, complete, start, get, until, image };
+  return { node, client, clock, complete, start, get, until, image: setImage };
 }
 
-const hasReadyReplicas = (replicas: number) => (one: Observed<Deployment>) =>
-  one.status.observedGeneration === one.metadata.generation &&
-  one.status.replicas === replicas &&
-  one.status.updatedReplicas === replicas &&
-  one.status.availableReplicas === replicas;
+const hasReadyReplicas = (replicas: number) => (observed: Observed<Deployment>) =>
+  observed.status.observedGeneration === observed.metadata.generation &&
+  observed.status.replicas === replicas &&
+  observed.status.updatedReplicas === replicas &&
+  observed.status.availableReplicas === replicas;
 
 /** Creates a Deployment with three replicas, and waits until its Service has three endpoints. */
 async function deployToReady(sim: Simulation) {
@@ -133,13 +134,13 @@ test("containers survive a node restart, but are re-created after a Docker resta
 
 test("a power cut during a rollout loses no acknowledged write and restarts no container", () =>
   simulate(3, async (sim) => {
-    const { node, client, clock, complete, start, until, image } = await boot(sim);
+    const { node, client, clock, complete, start, until, image: setImage } = await boot(sim);
     await complete(client.create(deploymentKind, deployment(4)));
     await complete(client.create(serviceKind, service));
     await until("four pods", hasReadyReplicas(4));
 
     const acknowledged: string[] = [];
-    await image("nginx:2");
+    await setImage("nginx:2");
     // Advance into the rollout, with writes that are still in flight when the power is cut.
     let failedWrites = 0;
     for (let index = 0; index < 20; index++) {

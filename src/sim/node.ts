@@ -76,7 +76,7 @@ export class SharedNetwork {
 
   /** The powered hosts that can exchange packets with `node` in both directions. */
   neighboursOf(node: SimulatedNode): SimulatedNode[] {
-    const reaches = (one: SimulatedNode, other: SimulatedNode) => this.network.carries(one.host, other.host);
+    const reaches = (from: SimulatedNode, other: SimulatedNode) => this.network.carries(from.host, other.host);
     return this.nodes.filter(
       (other) => other !== node && other.isPowered && node.isPowered && reaches(node, other) && reaches(other, node),
     );
@@ -362,8 +362,8 @@ export class SimulatedNode {
 
   /** Whether something at a pod's address would accept a connection. */
   acceptsConnections(address: string): boolean {
-    for (const [uid, taken] of this.network.wired()) {
-      if (taken.split("/")[0] !== address || this.engine.frozenPods.has(uid)) continue;
+    for (const [uid, podAddress] of this.network.liveAttachments()) {
+      if (podAddress.split("/")[0] !== address || this.engine.frozenPods.has(uid)) continue;
       for (const { config, state } of this.engine.containers.values())
         if (config.pod.uid === uid && state === "running") return true;
     }

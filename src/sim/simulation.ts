@@ -86,16 +86,16 @@ export async function simulate<T>(
  */
 function forbidEffects(): () => void {
   const undo: (() => void)[] = [];
-  const replace = (holder: object, key: string, value: unknown) => {
-    const before = Object.getOwnPropertyDescriptor(holder, key);
-    Object.defineProperty(holder, key, { value, configurable: true, writable: true });
+  const replace = (owner: object, key: string, value: unknown) => {
+    const before = Object.getOwnPropertyDescriptor(owner, key);
+    Object.defineProperty(owner, key, { value, configurable: true, writable: true });
     undo.push(() => {
-      if (before === undefined) Reflect.deleteProperty(holder, key);
-      else Object.defineProperty(holder, key, before);
+      if (before === undefined) Reflect.deleteProperty(owner, key);
+      else Object.defineProperty(owner, key, before);
     });
   };
-  const forbid = (holder: object, key: string, name: string) =>
-    replace(holder, key, () => {
+  const forbid = (owner: object, key: string, name: string) =>
+    replace(owner, key, () => {
       throw new Error(`${name} was called in the simulator: use env instead`);
     });
 

@@ -276,7 +276,7 @@ class EmbeddedStore implements ClusterStore {
         reads: options.reads ?? "quorum",
         onCall: (publicKey, call) => this.#handleLeaderRequest(publicKey, call),
         checkChange: (command) => this.#changes.check(command),
-        onApplied: (isLeading) => this.#maintain(isLeading),
+        onApplied: (isActiveLeader) => this.#maintain(isActiveLeader),
         onFailure: options.onFailure,
       },
       snapshot,
@@ -587,12 +587,12 @@ class EmbeddedStore implements ClusterStore {
     );
   }
 
-  #maintain(isLeading: boolean): void {
-    if (isLeading) {
+  #maintain(isActiveLeader: boolean): void {
+    if (isActiveLeader) {
       this.#checkQuota();
       this.#corruptionCheck.maintain(() => this.#corruptionCheckView());
     } else this.#corruptionCheck.reset();
-    if (!isLeading || this.#compactionInFlight) return;
+    if (!isActiveLeader || this.#compactionInFlight) return;
     const { mvcc } = this.#replica.state;
     const target = this.#compaction?.due(mvcc.revision, mvcc.compactRevision);
     if (target === undefined) return;

@@ -24,7 +24,7 @@ export interface StoreUnderTest {
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 const text = (value: Uint8Array) => new TextDecoder().decode(value);
-const everything = { key: Uint8Array.of(0), end: Uint8Array.of(0) };
+const allKeys = { key: Uint8Array.of(0), end: Uint8Array.of(0) };
 const prefix = (start: string) => ({ key: bytes(start), end: bytes(`${start}\u{7f}`) });
 
 const put = (key: string, value: string, more: Partial<Extract<Operation, { type: "put" }>> = {}): Operation => ({
@@ -76,10 +76,10 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
 
     const write = async (key: string, value: string) => (await store.txn(txn([put(key, value)]))).revision;
     const get = async (key: string, revision = 0) => (await store.range({ key: bytes(key), revision })).kvs[0];
-    const list = async (request = {}) => (await store.range({ ...everything, ...request })).kvs.map(formatKv);
+    const list = async (request = {}) => (await store.range({ ...allKeys, ...request })).kvs.map(formatKv);
 
     /** Collects a watch's events. `until` waits for a condition on them. */
-    const watcher = (request: Partial<WatchRequest> = {}, range: KeyRange = everything) => {
+    const watcher = (request: Partial<WatchRequest> = {}, range: KeyRange = allKeys) => {
       const received: string[] = [];
       const batches: { revision: number; events: readonly WatchEvent[] }[] = [];
       const endReasons: StoreError[] = [];
@@ -117,7 +117,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
     };
 
     test("a fresh store is at revision 1 and empty", async () => {
-      const response = await store.range(everything);
+      const response = await store.range(allKeys);
       expect(response).toEqual({ revision: 1, kvs: [], count: 0, more: false });
       expect(store.status().revision).toBe(1);
     });
@@ -149,7 +149,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
     test("keys are ordered by their bytes, and any byte may be in a key", async () => {
       const keys = [[255], [0, 1], [1], [128, 0], [1, 0], [127]].map((key) => Uint8Array.from(key));
       for (const key of keys) await store.txn(txn([{ type: "put", key, value: key }]));
-      const response = await store.range(everything);
+      const response = await store.range(allKeys);
       expect(response.kvs.map((kv) => [...kv.key])).toEqual([[0, 1], [1], [1, 0], [127], [128, 0], [255]]);
       expect(response.kvs.map((kv) => [...kv.value])).toEqual(response.kvs.map((kv) => [...kv.key]));
     });
@@ -166,13 +166,13 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
 
     test("a range request returns at most `limit` keys, but counts all keys in the range", async () => {
       for (const key of ["a", "b", "c"]) await write(key, key);
-      const two = await store.range({ ...everything, limit: 2 });
+      const two = await store.range({ ...allKeys, limit: 2 });
       expect([two.kvs.map(formatKv), two.count, two.more]).toEqual([["a=a", "b=b"], 3, true]);
-      const three = await store.range({ ...everything, limit: 3 });
+      const three = await store.range({ ...allKeys, limit: 3 });
       expect([three.kvs.length, three.count, three.more]).toEqual([3, 3, false]);
-      const counted = await store.range({ ...everything, countOnly: true });
+      const counted = await store.range({ ...allKeys, countOnly: true });
       expect([counted.kvs.length, counted.count]).toEqual([0, 3]);
-      const keys = await store.range({ ...everything, keysOnly: true });
+      const keys = await store.range({ ...allKeys, keysOnly: true });
       expect(keys.kvs.map(formatKv)).toEqual(["a=", "b=", "c="]);
     });
 
@@ -206,13 +206,13 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect(await list({ revision: 4 })).toEqual(["a=2", "b=1"]);
       expect(await list({ revision: 5 })).toEqual(["a=2"]);
       await store.compact(4);
-      await expectRejected(store.range({ ...everything, revision: 3 }), "Compacted");
+      await expectRejected(store.range({ ...allKeys, revision: 3 }), "Compacted");
       expect(await list({ revision: 4 })).toEqual(["a=2", "b=1"]);
       expect(await list()).toEqual(["a=2"]);
     });
 
     test("a future revision is rejected", async () => {
-      await expectRejected(store.range({ ...everything, revision: 2 }), "FutureRevision");
+      await expectRejected(store.range({ ...allKeys, revision: 2 }), "FutureRevision");
       await expectRejected(store.compact(2), "FutureRevision");
     });
 
@@ -258,9 +258,9 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       await write("b", "2");
       const succeeds = async (compare: TxnRequest["compare"][number]) =>
         (await store.txn({ compare: [compare], success: [], failure: [read("a")] })).succeeded;
-      expect(await succeeds({ ...everything, target: "version", result: "=", operand: 1 })).toBe(true);
-      expect(await succeeds({ ...everything, target: "mod", result: "=", operand: 2 })).toBe(false);
-      expect(await succeeds({ ...everything, target: "mod", result: ">", operand: 1 })).toBe(true);
+      expect(await succeeds({ ...allKeys, target: "version", result: "=", operand: 1 })).toBe(true);
+      expect(await succeeds({ ...allKeys, target: "mod", result: "=", operand: 2 })).toBe(false);
+      expect(await succeeds({ ...allKeys, target: "mod", result: ">", operand: 1 })).toBe(true);
     });
 
     test("all changes of a transaction share one revision, and later operations see earlier ones", async () => {
@@ -272,7 +272,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       expect(second?.type === "put" && second.previous).toBeUndefined();
       expect(third?.type === "range" && third.kvs.map(formatKv)).toEqual(["a=2"]);
       expect(fourth?.type === "deleteRange" && fourth.deleted).toBe(0);
-      expect((await store.range(everything)).kvs.map((kv) => kv.modRevision)).toEqual([3, 3]);
+      expect((await store.range(allKeys)).kvs.map((kv) => kv.modRevision)).toEqual([3, 3]);
     });
 
     test("exactly one of several concurrent compare-and-swaps succeeds", async () => {
@@ -378,7 +378,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
     test("a transaction that reads an unavailable revision is rejected entirely", async () => {
       for (let at = 0; at < 4; at++) await write("a", `${at}`);
       await store.compact(3);
-      const readAt = (revision: number): Operation => ({ type: "range", request: { ...everything, revision } });
+      const readAt = (revision: number): Operation => ({ type: "range", request: { ...allKeys, revision } });
       await expectRejected(store.txn(txn([put("b", "1"), readAt(2)])), "Compacted");
       await expectRejected(store.txn(txn([put("b", "1"), readAt(6)])), "FutureRevision");
       await expectRejected(store.txn(txn([readAt(2)])), "Compacted");
@@ -408,7 +408,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       ] as const)
         await write(key, value);
       const page = async (request: Partial<RangeRequest>) => {
-        const response = await store.range({ ...everything, ...request });
+        const response = await store.range({ ...allKeys, ...request });
         return [response.kvs.map(formatKv).join(" "), response.count, response.more];
       };
       const sort = (sortedBy: NonNullable<RangeRequest["sort"]>["by"], order: "ascend" | "descend" = "descend") => ({
@@ -431,7 +431,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       await expectRejected(store.compact(5), "FutureRevision");
       await store.compact(4);
       expect(await list({ revision: 4 })).toEqual(["a=2"]);
-      await expectRejected(store.range({ ...everything, revision: 3 }), "Compacted");
+      await expectRejected(store.range({ ...allKeys, revision: 3 }), "Compacted");
     });
 
     test("an empty key is rejected", async () => {
@@ -583,16 +583,16 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
 
     test("a watch reports progress on request, after all earlier events", async () => {
       for (let at = 0; at < 50; at++) await write(at % 2 === 0 ? "a" : "z", `${at}`);
-      const { revision } = await store.range(everything);
-      const late = watcher({ startRevision: 2 }, prefix("a"));
+      const { revision } = await store.range(allKeys);
+      const fromPast = watcher({ startRevision: 2 }, prefix("a"));
       const quiet = watcher({}, { key: bytes("q") });
       const filtered = watcher({ startRevision: 2, filter: { noPut: true } }, { key: bytes("a") });
       const future = watcher({ startRevision: revision + 1000 }, prefix("a"));
-      const all = [late, quiet, filtered, future];
+      const all = [fromPast, quiet, filtered, future];
       for (const w of all) w.requestProgress();
       for (const w of all) await w.until(() => w.progress.length >= 1);
       for (const w of all) expect(w.progress[0]).toBeGreaterThanOrEqual(revision);
-      expect(late.seen.length).toBe(25);
+      expect(fromPast.seen.length).toBe(25);
       expect([quiet.seen, filtered.seen, future.seen]).toEqual([[], [], []]);
       // The watch continues, and progress can be requested again.
       const next = await write("q", "1");
@@ -601,9 +601,9 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       await quiet.until(() => quiet.progress.length >= 2);
       expect(quiet.progress[1]).toBeGreaterThanOrEqual(next);
       await write("a", "last");
-      await late.until(() => late.seen.length >= 26);
-      expect(late.batches.map((batch) => batch.revision)).toEqual(
-        [...late.batches.map((batch) => batch.revision)].sort((x, y) => x - y),
+      await fromPast.until(() => fromPast.seen.length >= 26);
+      expect(fromPast.batches.map((batch) => batch.revision)).toEqual(
+        [...fromPast.batches.map((batch) => batch.revision)].sort((x, y) => x - y),
       );
       expect([quiet.seen.length, filtered.seen, future.seen]).toEqual([1, [], []]);
       for (const w of all) w.cancel();
@@ -737,7 +737,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       const revisions = await Promise.all(Array.from({ length: 200 }, (_, at) => write(`k${at}`, `${at}`)));
       expect(new Set(revisions).size).toBe(200);
       expect(Math.max(...revisions)).toBe(201);
-      expect((await store.range({ ...everything, countOnly: true })).count).toBe(200);
+      expect((await store.range({ ...allKeys, countOnly: true })).count).toBe(200);
     });
 
     test("all data survives reopening the store", async () => {
@@ -746,9 +746,9 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       await store.txn(txn([put("a", "1", { lease: id }), put("b", "1")]));
       await write("a", "2");
       await store.txn(txn([remove("b")]));
-      const before = await store.range(everything);
+      const before = await store.range(allKeys);
       store = await subject.reopen();
-      expect(await store.range(everything)).toEqual(before);
+      expect(await store.range(allKeys)).toEqual(before);
       expect(await list({ revision: 2 })).toEqual(["a=1", "b=1"]);
       expect((await store.leaseTimeToLive(id)).keys).toEqual([]);
       const w = watcher({ startRevision: 2 });
@@ -762,7 +762,7 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
       const w = watcher();
       await store.close();
       expect(w.ends.map(({ code }) => code)).toEqual(["Unavailable"]);
-      await expectRejected(store.range(everything), "Unavailable");
+      await expectRejected(store.range(allKeys), "Unavailable");
       await expectRejected(store.txn(txn([put("a", "1")])), "Unavailable");
     });
   });

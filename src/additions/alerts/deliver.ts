@@ -40,7 +40,7 @@ export class DeliveryRejected extends Error {
 }
 
 /** The timeout of a whole delivery, including retries. */
-const limitMs = 20_000;
+const deliveryTimeoutMs = 20_000;
 const [ntfyMaxLength, discordMaxLength, teamsMaxLength] = [3500, 1900, 10_000];
 
 const truncate = (text: string, maxLength: number) =>
@@ -62,7 +62,7 @@ export async function deliver(target: Target, message: AlertPayload, context: De
       subject,
       text,
       mustEncrypt: !plain,
-      limitMs,
+      limitMs: deliveryTimeoutMs,
       ...credentials,
       ...caOption,
     });
@@ -93,7 +93,7 @@ async function sendRequest(
   // A 2xx status confirms delivery, so do not wait for the response body. Retry a POST only if the target did not
   // process it.
   const retry = init.method === "GET" ? "always" : "unprocessed";
-  const limits = { totalMs: limitMs, attempts: 3, maxBytes: 1 << 20, stream: true, retry } as const;
+  const limits = { totalMs: deliveryTimeoutMs, attempts: 3, maxBytes: 1 << 20, stream: true, retry } as const;
   const response = await httpClient.fetch(url, { ...init, isOutside: true, limits }).catch((error: unknown) => {
     // Replace any other error, because its message may contain the whole URL.
     if (error instanceof OutboundError || error instanceof ResponseTooLarge) throw error;

@@ -37,16 +37,16 @@ function titleOf(active: readonly Alert[], resolved: readonly Alert[]): string {
   const [first] = active;
   if (first !== undefined)
     return active.length === 1
-      ? shortened(first.finding)
-      : `${shortened(first.finding)}, and ${active.length - 1} more`;
+      ? shortenForTitle(first.finding)
+      : `${shortenForTitle(first.finding)}, and ${active.length - 1} more`;
   const [firstResolved] = resolved;
   return resolved.length === 1 && firstResolved
-    ? `resolved: ${shortened(firstResolved.finding)}`
+    ? `resolved: ${shortenForTitle(firstResolved.finding)}`
     : `${resolved.length} problems resolved`;
 }
 
 /** Shortens a finding for the title, by dropping the details after the first colon. */
-function shortened(text: string): string {
+function shortenForTitle(text: string): string {
   const [head = ""] = text.split(": ");
   return head.length > 100 ? `${head.slice(0, 97)}...` : head;
 }

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { Finding, Severity } from "../diagnosis/finding.ts";
-import { delivered, isWithin, messageFor, observed, withTargets } from "./plan.ts";
+import { isWithinQuietHours, mergeFindings, messageFor, recordDelivery, withTargets } from "./plan.ts";
 import { AlertSettings } from "./settings.ts";
 import { type AlertState, noAlerts } from "./state.ts";
 
@@ -24,7 +24,7 @@ function finding(id: Finding["id"], about?: string, severity: Severity = "high")
  * A line starts with the minute, as in "3 +NodeLost n1". "+" marks a new alert, "-" a resolved alert and "=" a
  * reminder.
  */
-function notifications(
+function simulateAlerting(
   minutes: number,
   findingsAt: (minute: number) => readonly Finding[],
   {
@@ -47,7 +47,7 @@ function notifications(
   let currentState = state;
   for (let minute = from; minute < from + minutes; minute++) {
     const ms = startMs + minute * minuteMs;
-    currentState = observed(currentState, findingsAt(minute), parsedSettings, ms);
+    currentState = mergeFindings(currentState, findingsAt(minute), parsedSettings, ms);
     const message = messageFor("ops", currentState, parsedSettings, { ms, isQuiet: isQuiet(minute) });
     if (message === undefined || fails(minute)) continue;
     const marked = (mark: string, alerts: readonly { readonly key: string }[]) => alerts.map(({ key }) => mark + key);
@@ -59,14 +59,14 @@ function notifications(
         ...marked("-", message.resolved),
       ].join(" "),
     );
-    currentState = delivered(currentState, "ops", message, ms);
+    currentState = recordDelivery(currentState, "ops", message, ms);
   }
   return { said: sentMessages, state: currentState };
 }
 
 test("a lasting problem sends one alert and one resolution", () => {
   const lost = [finding("NodeNotReady", "n2")];
-  expect(notifications(600, (minute) => (minute >= 10 && minute < 300 ? lost : [])).said).toEqual([
+  expect(simulateAlerting(600, (minute) => (minute >= 10 && minute < 300 ? lost : [])).said).toEqual([
     "13 +NodeNotReady n2",
     "303 -NodeNotReady n2",
   ]);
@@ -74,42 +74,48 @@ test("a lasting problem sends one alert and one resolution", () => {
 
 test("a short problem sends nothing, and a flapping one sends a single alert", () => {
   const down = [finding("AppDown", "shop/web")];
-  expect(notifications(600, (minute) => (minute % 10 < 2 ? down : [])).said).toEqual([]);
-  expect(notifications(600, (minute) => (minute % 10 < 8 ? down : [])).said).toEqual(["3 +AppDown shop/web"]);
+  expect(simulateAlerting(600, (minute) => (minute % 10 < 2 ? down : [])).said).toEqual([]);
+  expect(simulateAlerting(600, (minute) => (minute % 10 < 8 ? down : [])).said).toEqual(["3 +AppDown shop/web"]);
 });
 
 test("alerts from one fault are grouped into a message, and the next message waits for minInterval", () => {
   const apps = Array.from({ length: 40 }, (_, at) => finding("AppDown", `shop/${at}`));
-  const { said } = notifications(60, (minute) => [
+  const { said: messages } = simulateAlerting(60, (minute) => [
     finding("NodeNotReady", "n2"),
     ...(minute >= 2 ? apps : []),
     ...(minute >= 4 ? [finding("SwapFull")] : []),
   ]);
-  expect(said).toHaveLength(2);
-  expect(said[0]?.split(" +")).toHaveLength(42);
-  expect(said[1]).toBe("8 +SwapFull");
+  expect(messages).toHaveLength(2);
+  expect(messages[0]?.split(" +")).toHaveLength(42);
+  expect(messages[1]).toBe("8 +SwapFull");
 });
 
 test("a high-severity alert is repeated daily, and other alerts are sent once", () => {
-  const { said } = notifications(2 * 24 * 60, () => [
+  const { said: messages } = simulateAlerting(2 * 24 * 60, () => [
     finding("DiskFull", "n1"),
     finding("EvenMembers", undefined, "medium"),
   ]);
-  expect(said).toEqual(["3 +DiskFull n1 +EvenMembers", "1443 =DiskFull n1"]);
+  expect(messages).toEqual(["3 +DiskFull n1 +EvenMembers", "1443 =DiskFull n1"]);
 });
 
 test("an alert is sent again if its severity rises", () => {
-  const { said } = notifications(60, (minute) => [finding("DiskFull", "n1", minute < 30 ? "medium" : "high")]);
-  expect(said).toEqual(["3 +DiskFull n1", "30 +DiskFull n1"]);
+  const { said: messages } = simulateAlerting(60, (minute) => [
+    finding("DiskFull", "n1", minute < 30 ? "medium" : "high"),
+  ]);
+  expect(messages).toEqual(["3 +DiskFull n1", "30 +DiskFull n1"]);
 });
 
 test("quiet hours delay all alerts except high-severity alerts", () => {
   const findings = [finding("AppDown", "shop/web"), finding("AppDegraded", "shop/db", "medium")];
   const temporaryFinding = finding("AppDegraded", "shop/x", "medium");
-  const { said } = notifications(120, (minute) => [...findings, ...(minute < 30 ? [temporaryFinding] : [])], {
-    isQuiet: (minute) => minute < 60,
-  });
-  expect(said).toEqual(["3 +AppDown shop/web", "60 +AppDegraded shop/db"]);
+  const { said: messages } = simulateAlerting(
+    120,
+    (minute) => [...findings, ...(minute < 30 ? [temporaryFinding] : [])],
+    {
+      isQuiet: (minute) => minute < 60,
+    },
+  );
+  expect(messages).toEqual(["3 +AppDown shop/web", "60 +AppDegraded shop/db"]);
 });
 
 test("a target that becomes reachable again receives only the current problems that are not ignored", () => {
@@ -119,29 +125,29 @@ test("a target that becomes reachable again receives only the current problems t
     finding("AppDown", "test/a"),
   ];
   const settings = { ignore: ["NoBackup", "AppDown test/*"], least: "high" };
-  expect(notifications(60, findings, { settings, fails: (minute) => minute < 40 }).said).toEqual(["40 +SwapFull"]);
+  expect(simulateAlerting(60, findings, { settings, fails: (minute) => minute < 40 }).said).toEqual(["40 +SwapFull"]);
 });
 
 test("a new leader continues from the stored state", () => {
   const down = [finding("AppDown", "shop/web")];
-  const { state } = notifications(10, () => down);
-  expect(notifications(10, () => down, { state, from: 10 }).said).toEqual([]);
-  expect(notifications(10, () => [], { state, from: 10 }).said).toEqual(["13 -AppDown shop/web"]);
+  const { state } = simulateAlerting(10, () => down);
+  expect(simulateAlerting(10, () => down, { state, from: 10 }).said).toEqual([]);
+  expect(simulateAlerting(10, () => [], { state, from: 10 }).said).toEqual(["13 -AppDown shop/web"]);
   // The new leader's clock is correct, and the previous leader's was a year ahead.
-  expect(notifications(10, () => [], { state, from: -365 * 24 * 60 }).said).toEqual([
+  expect(simulateAlerting(10, () => [], { state, from: -365 * 24 * 60 }).said).toEqual([
     `${-365 * 24 * 60 + 3} -AppDown shop/web`,
   ]);
   // If the notified target has been removed from the settings, the resolved alert is dropped immediately.
   const stateWithoutTarget = withTargets(state, ["others"]);
-  expect(observed(stateWithoutTarget, [], AlertSettings.parse({}), startMs).alerts).toEqual([]);
+  expect(mergeFindings(stateWithoutTarget, [], AlertSettings.parse({}), startMs).alerts).toEqual([]);
 });
 
 test("quiet hours can span midnight", () => {
-  const within = ["21:59", "22:00", "00:00", "06:59", "07:00"].map((time) => isWithin("22:00-07:00", time));
+  const within = ["21:59", "22:00", "00:00", "06:59", "07:00"].map((time) => isWithinQuietHours("22:00-07:00", time));
   expect(within).toEqual([false, true, true, true, false]);
-  expect([isWithin("12:00-13:00", "12:30"), isWithin("12:00-13:00", "13:00"), isWithin(undefined, "12:30")]).toEqual([
-    true,
-    false,
-    false,
-  ]);
+  expect([
+    isWithinQuietHours("12:00-13:00", "12:30"),
+    isWithinQuietHours("12:00-13:00", "13:00"),
+    isWithinQuietHours(undefined, "12:30"),
+  ]).toEqual([true, false, false]);
 });

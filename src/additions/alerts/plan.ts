@@ -26,7 +26,7 @@ const elapsedMs = (fromMs: number, nowMs: number) => (fromMs > nowMs ? Number.PO
 
 export const keyOf = ({ id, about }: Finding) => (about === undefined ? id : `${id} ${about}`);
 
-function isWanted(finding: Finding, { minSeverity, ignore }: AlertSettings): boolean {
+function shouldAlert(finding: Finding, { minSeverity, ignore }: AlertSettings): boolean {
   if (isMoreSevere(minSeverity, finding.severity)) return false;
   const key = keyOf(finding);
   return !ignore.some(
@@ -35,13 +35,15 @@ function isWanted(finding: Finding, { minSeverity, ignore }: AlertSettings): boo
 }
 
 /** Merges the current findings into the alert state. */
-export function observed(
+export function mergeFindings(
   state: AlertState,
   findings: readonly Finding[],
   settings: AlertSettings,
   nowMs: number,
 ): AlertState {
-  const unmatchedFindings = new Map(findings.filter((one) => isWanted(one, settings)).map((one) => [keyOf(one), one]));
+  const unmatchedFindings = new Map(
+    findings.filter((one) => shouldAlert(one, settings)).map((one) => [keyOf(one), one]),
+  );
   const existingAlerts = state.alerts.flatMap((alert): Alert[] => {
     const finding = unmatchedFindings.get(alert.key);
     unmatchedFindings.delete(alert.key);
@@ -99,7 +101,7 @@ const bySeverity = (alerts: readonly Alert[]) =>
   severities.flatMap((severity) => alerts.filter((alert) => alert.gravity === severity));
 
 /** Records that the target received the message. */
-export function delivered(state: AlertState, target: string, message: Message, nowMs: number): AlertState {
+export function recordDelivery(state: AlertState, target: string, message: Message, nowMs: number): AlertState {
   const sentKeys = new Set([...message.firing, ...message.reminders].map(({ key }) => key));
   const resolvedKeys = new Set(message.resolved.map(({ key }) => key));
   // An alert that cleared while the message was in flight is restored, so that the target gets its resolution.
@@ -128,7 +130,7 @@ export function withTargets(state: AlertState, targets: readonly string[]): Aler
 }
 
 /** Whether `time`, such as "23:15", is within the quiet hours, such as "22:00-07:00". */
-export function isWithin(quiet: string | undefined, time: string): boolean {
+export function isWithinQuietHours(quiet: string | undefined, time: string): boolean {
   const [from = "", to = ""] = quiet?.split("-") ?? [];
   if (quiet === undefined) return false;
   return from <= to ? time >= from && time < to : time >= from || time < to;

@@ -24,10 +24,14 @@ const Ntfy = z.strictObject({
   token: z.string().optional(),
   ...credentials,
 });
-type Spelling<T> = readonly [key: string, value: T | undefined];
+type KeyAndValue<T> = readonly [key: string, value: T | undefined];
 
 /** The value of a key that is also accepted under its earlier name. It is an error if the two values differ. */
-function eitherKey<T>(context: z.RefinementCtx, [key, value]: Spelling<T>, [oldKey, oldValue]: Spelling<T>) {
+function valueOfRenamedKey<T>(
+  context: z.RefinementCtx,
+  [key, value]: KeyAndValue<T>,
+  [oldKey, oldValue]: KeyAndValue<T>,
+) {
   if (value !== undefined && oldValue !== undefined && JSON.stringify(value) !== JSON.stringify(oldValue)) {
     const message = `conflicts with "${oldKey}", the earlier name of this key; remove "${oldKey}"`;
     context.addIssue({ code: "custom", path: [key], message });
@@ -48,7 +52,7 @@ const Webhook = z
   })
   .transform(({ format, form, ...rest }, context) => ({
     ...rest,
-    format: eitherKey(context, ["format", format], ["form", form]) ?? "json",
+    format: valueOfRenamedKey(context, ["format", format], ["form", form]) ?? "json",
   }));
 
 const Mail = z.strictObject({
@@ -124,10 +128,10 @@ const AlertsFile = z.strictObject({
 
 export const AlertSettings = AlertsFile.transform(({ alive, least, wait, pause, ...file }, context) => ({
   ...file,
-  heartbeat: eitherKey(context, ["heartbeat", file.heartbeat], ["alive", alive]),
-  minSeverity: eitherKey(context, ["minSeverity", file.minSeverity], ["least", least]) ?? "medium",
-  for: eitherKey(context, ["for", file.for], ["wait", wait]) ?? 180_000,
-  minInterval: eitherKey(context, ["minInterval", file.minInterval], ["pause", pause]) ?? 300_000,
+  heartbeat: valueOfRenamedKey(context, ["heartbeat", file.heartbeat], ["alive", alive]),
+  minSeverity: valueOfRenamedKey(context, ["minSeverity", file.minSeverity], ["least", least]) ?? "medium",
+  for: valueOfRenamedKey(context, ["for", file.for], ["wait", wait]) ?? 180_000,
+  minInterval: valueOfRenamedKey(context, ["minInterval", file.minInterval], ["pause", pause]) ?? 300_000,
 }));
 export type AlertSettings = z.infer<typeof AlertSettings>;
 

@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
-import { backupName, backupOfSidecar, keyFileName, ownerOf, parseBackupName } from "./names.ts";
+import { archiveOfCompanionFile, backupName, keyFileName, ownerOf, parseBackupName } from "./names.ts";
 
 const archives = [backupName(0), backupName(0, ownerOf("cluster", "incarnation", "schedule"))];
 
 test.each(archives)("the name of the key file for %s can be converted back to the archive's name", (archive) => {
-  expect(backupOfSidecar(keyFileName(archive))).toBe(archive);
-  expect(backupOfSidecar(archive)).toBeUndefined();
+  expect(archiveOfCompanionFile(keyFileName(archive))).toBe(archive);
+  expect(archiveOfCompanionFile(archive)).toBeUndefined();
 });
 
 test.each(archives)("glob patterns that match the archive %s do not match its key file", (archive) => {

@@ -18,14 +18,14 @@ export interface BackupName {
 
 const pattern = /^wherry-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z(?:-([0-9a-f]{8})-([0-9a-f]{8}))?\.tar\.gz\.age$/;
 
-const tagOf = (text: string) => createHash("sha256").update(text).digest("hex").slice(0, 8);
+const shortHash = (text: string) => createHash("sha256").update(text).digest("hex").slice(0, 8);
 
 /**
  * Returns the cluster and schedule hashes that appear in the names of a schedule's backups. `incarnation` is the
  * store's cluster ID, which changes with every restore.
  */
 export function ownerOf(clusterUid: string, incarnation: string, scheduleId: string): Owner {
-  return { cluster: tagOf(clusterUid), writer: tagOf(`${incarnation}/${scheduleId}`) };
+  return { cluster: shortHash(clusterUid), writer: shortHash(`${incarnation}/${scheduleId}`) };
 }
 
 /**
@@ -64,7 +64,7 @@ export const manifestFileName = (backup: string): string => `${backup.replace(/\
 /**
  * Returns the name of the archive that a key file or manifest file belongs to. Returns undefined for any other file.
  */
-export function backupOfSidecar(name: string): string | undefined {
+export function archiveOfCompanionFile(name: string): string | undefined {
   const backup = name.replace(/\.(restic-key|manifest)$/, ".tar.gz.age");
   return backup === name ? undefined : backup;
 }

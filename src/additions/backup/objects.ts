@@ -42,16 +42,17 @@ export function objectsOf(
   const namespaceObjects: BackedUpObject[] = [];
   const volumes: BackedUpObject[] = [];
   const names = new Set<string>();
-  for (const head of headsAt(snapshot, targetRevision)) {
-    const key = keyOfName(head.name);
+  for (const keyValue of headsAt(snapshot, targetRevision)) {
+    const key = keyOfName(keyValue.name);
     const [, root, group, plural = "", first, second] = key.split("/");
     if (root !== "registry") continue;
     const isNamespace = group === "core" && plural === "namespaces" && second === undefined;
     if (isNamespace && first !== undefined) names.add(first);
     const isVolume = group === "core" && plural === "persistentvolumes";
     if (!isVolume && (first !== namespace || (second === undefined && !isNamespace))) continue;
-    const plain = head.value[0] === encryptedValueVersion ? encryption.decrypt(key, head.value) : head.value;
-    const entry = { plural, object: { ...decodeStored(key, plain, head.modRevision) } };
+    const plain =
+      keyValue.value[0] === encryptedValueVersion ? encryption.decrypt(key, keyValue.value) : keyValue.value;
+    const entry = { plural, object: { ...decodeStored(key, plain, keyValue.modRevision) } };
     if (isVolume) volumes.push(entry);
     else if (isNamespace) namespaceObjects.unshift(entry);
     else namespaceObjects.push(entry);
@@ -77,8 +78,8 @@ export function agentsIn(backup: Backup, revision?: number): string[] {
 }
 
 function namesUnder({ manifest, snapshot }: Backup, prefix: string, revision: number | undefined): string[] {
-  const heads = headsAt(snapshot, checkRevision(manifest, revision));
-  return heads.flatMap(({ name }) => (name.startsWith(prefix) ? [name.slice(prefix.length)] : []));
+  const keyValues = headsAt(snapshot, checkRevision(manifest, revision));
+  return keyValues.flatMap(({ name }) => (name.startsWith(prefix) ? [name.slice(prefix.length)] : []));
 }
 
 function checkRevision(manifest: Backup["manifest"], revision: number | undefined): number {

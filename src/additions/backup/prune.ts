@@ -1,7 +1,7 @@
 /** Decides which old backups a schedule may delete under its retention policy, and deletes them. */
 import { describeError } from "../../env/log.ts";
 import type { Destination } from "./destination.ts";
-import { backupOfSidecar, isWrittenBy, type Owner, parseBackupName } from "./names.ts";
+import { archiveOfCompanionFile, isWrittenBy, type Owner, parseBackupName } from "./names.ts";
 import { policyOf, retainedBackups } from "./retention.ts";
 import type { BackupSchedule } from "./schedule.ts";
 
@@ -45,10 +45,10 @@ export function planPrune(names: readonly string[], retention: Retention): Prune
   const others = names.filter((name) => name !== latest);
   const managed = others.filter((name) => isManaged(name, retention)).sort();
   const retained = retainedBackups([latest, ...managed.toReversed()], policyOf(schedule));
-  const ofCluster = others.filter((name) => parseBackupName(name)?.owner?.cluster === owner.cluster);
+  const clusterBackups = others.filter((name) => parseBackupName(name)?.owner?.cluster === owner.cluster);
   return {
     remove: managed.filter((name) => !retained.has(name) && !needed.includes(name)),
-    unadopted: ofCluster.filter((name) => !managed.includes(name)).length,
+    unadopted: clusterBackups.filter((name) => !managed.includes(name)).length,
   };
 }
 
@@ -73,11 +73,11 @@ export async function prune(destination: Destination, retention: Retention, sign
     if (!signal.aborted) await destination.remove(name).then(() => remaining.delete(name), recordProblem);
   // Delete a key file or manifest only if its archive is gone. An archive that could not be deleted still needs them.
   for (const name of names) {
-    const backup = backupOfSidecar(name);
+    const backup = archiveOfCompanionFile(name);
     if (backup !== undefined && !remaining.has(backup) && isManaged(backup, retention) && !signal.aborted)
       await destination.remove(name).catch(recordProblem);
   }
-  const isOwn = (name: string) => isWrittenBy(backupOfSidecar(name) ?? name, retention.owner);
+  const isOwn = (name: string) => isWrittenBy(archiveOfCompanionFile(name) ?? name, retention.owner);
   if (!signal.aborted) await destination.removeIncomplete?.(isOwn).catch(recordProblem);
   const [first] = problems;
   if (first === undefined) return { unadopted };

@@ -64,7 +64,7 @@ export async function restoreBackup(backup: Backup, options: RestoreOptions, env
       `--revision ${revision} is not in this backup, which has revisions ${manifest.oldestRevision} to ${manifest.revision}`,
     );
   await checkEmpty(disk, dataDir);
-  const heads = headsAt(snapshot, revision);
+  const keyValues = headsAt(snapshot, revision);
   try {
     await disk.makeDirectory(dataDir);
     await disk.writeFileAtomic(restoreMarkerPath(dataDir), new Uint8Array(0));
@@ -81,7 +81,7 @@ export async function restoreBackup(backup: Backup, options: RestoreOptions, env
       if (await disk.exists(path))
         for (const name of await disk.list(path)) if (name !== "wal") await disk.remove(`${path}/${name}`);
     const founder = { name: "", peerAddresses: [], clientUrls: [], publicKey: identity.publicKeySha256 };
-    await createClusterFromState({ ...env, log: silentLog, directory }, staging, founder, snapshot.state, heads);
+    await createClusterFromState({ ...env, log: silentLog, directory }, staging, founder, snapshot.state, keyValues);
     await disk.syncDirectory(staging);
     await disk.rename(staging, directory);
     await disk.syncDirectory(dataDir);
@@ -98,8 +98,8 @@ export async function restoreBackup(backup: Backup, options: RestoreOptions, env
       },
     );
   }
-  const nodes = heads.flatMap(({ name }) => (name.startsWith(nodePrefix) ? [name.slice(nodePrefix.length)] : []));
-  return { revision, keys: heads.length, nodes };
+  const nodes = keyValues.flatMap(({ name }) => (name.startsWith(nodePrefix) ? [name.slice(nodePrefix.length)] : []));
+  return { revision, keys: keyValues.length, nodes };
 }
 
 /** Discards the new store's log messages, because the caller reports the result. */

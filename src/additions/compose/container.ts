@@ -1,11 +1,11 @@
 import { type ContainerSettings, healthProbes } from "../wherry_api/deploy/compose_settings.ts";
 import { ComposeError } from "./compose_error.ts";
 import type { Context } from "./context.ts";
-import { type Environment, hasCredential, literal } from "./environment.ts";
+import { type Environment, escapeVariableReferences, hasCredential } from "./environment.ts";
 import { hostSettingsOf } from "./host_access.ts";
 import { hasHostIp } from "./ports.ts";
 import type { HealthCheck, PortSpec, ServiceSpec } from "./service_spec.ts";
-import { bytes, cpuQuantity, seconds } from "./units.ts";
+import { cpuQuantity, seconds, sizeQuantity } from "./units.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -15,7 +15,7 @@ export function fieldIfSet(key: string, value: unknown): Fields {
   return isUnset ? {} : { [key]: value };
 }
 
-export interface ContainerParts {
+export interface ContainerInputs {
   readonly environment: Environment;
   readonly mounts: readonly Fields[];
   readonly hostPorts: readonly PortSpec[];
@@ -28,7 +28,7 @@ export async function containerOf(
   context: Context,
   service: string,
   spec: ServiceSpec,
-  { environment, mounts, hostPorts, gatesStart }: ContainerParts,
+  { environment, mounts, hostPorts, gatesStart }: ContainerInputs,
 ): Promise<Fields> {
   const toArguments = (list: readonly string[] | null | undefined) => list?.map((word) => environment.argument(word));
   // An empty entrypoint clears the image's entrypoint, so only the service's command runs.
@@ -46,7 +46,7 @@ export async function containerOf(
     ...fieldIfSet("env", await environment.finish()),
     ...fieldIfSet("ports", containerPorts(spec, hostPorts)),
     ...fieldIfSet("resources", resourcesOf(context, service, spec)),
-    ...(check === undefined ? {} : healthProbes(check, timingOf(service, spec.healthcheck), gatesStart)),
+    ...(check === undefined ? {} : healthProbes(check, healthCheckTiming(service, spec.healthcheck), gatesStart)),
     ...fieldIfSet(
       "lifecycle",
       spec.stop_signal === undefined ? undefined : { stopSignal: normalizedSignal(spec.stop_signal) },
@@ -74,7 +74,7 @@ export function settingsOf(service: string, spec: ServiceSpec, isAlone: boolean)
   return {
     ...(user === "" || numericUser(user) !== undefined ? {} : { user }),
     ...(groups.length === 0 ? {} : { groups }),
-    ...(usesImageCheck ? { imageHealthCheck: timingOf(service, healthcheck) } : {}),
+    ...(usesImageCheck ? { imageHealthCheck: healthCheckTiming(service, healthcheck) } : {}),
     ...(pidsLimit > 0 ? { pidsLimit } : {}),
     ...(spec.init === true ? { init: true } : {}),
     ...(spec.entrypoint?.join("") === "" && !spec.command?.length ? { noEntrypoint: true } : {}),
@@ -130,7 +130,7 @@ function resourcesOf({ note }: Context, service: string, spec: ServiceSpec): Fie
   const { limits, reservations } = spec.deploy?.resources ?? {};
   const amounts = (cpus: string | undefined, memory: string | undefined) => ({
     ...(cpus === undefined || Number(cpus) === 0 ? {} : { cpu: cpuQuantity(cpus, where) }),
-    ...(memory === undefined || memory === "0" ? {} : { memory: bytes(memory, where) }),
+    ...(memory === undefined || memory === "0" ? {} : { memory: sizeQuantity(memory, where) }),
   });
   const { cpu_quota: quota = 0, cpu_period: period } = spec;
   const quotaCpus = quota > 0 ? String(quota / (period || 100_000)) : undefined;
@@ -158,15 +158,16 @@ function healthCommand(
     throw new ComposeError(`${where} starts with "${kind}": expected CMD, CMD-SHELL or NONE`);
   const line = words.join(" ");
   const isSecret = hasCredential(context, line);
-  if (kind === "CMD-SHELL") return ["/bin/sh", "-c", isSecret ? `eval "$${environment.hide(line)}"` : literal(line)];
+  if (kind === "CMD-SHELL")
+    return ["/bin/sh", "-c", isSecret ? `eval "$${environment.hide(line)}"` : escapeVariableReferences(line)];
   if (isSecret)
     context.note(
       `${where} contains a password that users who can read the workload will see. Use CMD-SHELL to hide it`,
     );
-  return words.map(literal);
+  return words.map(escapeVariableReferences);
 }
 
-function timingOf(service: string, check: HealthCheck = {}) {
+function healthCheckTiming(service: string, check: HealthCheck = {}) {
   const where = `services.${service}.healthcheck`;
   return {
     ...fieldIfSet("periodSeconds", seconds(check.interval, where)),

@@ -8,7 +8,7 @@ import type { Tree } from "./short_syntax.ts";
 type Values = Readonly<Record<string, string | undefined>>;
 
 /** Describes how to generate the value of a variable such as SERVICE_PASSWORD_DB. */
-export interface Generator {
+export interface ValueGenerator {
   readonly type: "secret" | "user";
   readonly encoding: "alphanumeric" | "symbols" | "lowercase" | "hex" | "base64";
   /** In characters; for base64, in bytes before encoding. */
@@ -16,7 +16,7 @@ export interface Generator {
 }
 
 /** Coolify's BASE64 is alphanumeric, despite its name. */
-const encodings: Readonly<Record<string, Generator["encoding"]>> = {
+const encodings: Readonly<Record<string, ValueGenerator["encoding"]>> = {
   PASSWORD: "alphanumeric",
   PASSWORDWITHSYMBOLS: "symbols",
   BASE64: "alphanumeric",
@@ -24,7 +24,7 @@ const encodings: Readonly<Record<string, Generator["encoding"]>> = {
   HEX: "hex",
 };
 
-export function generatorOf(variable: string): Generator | undefined {
+export function generatorOf(variable: string): ValueGenerator | undefined {
   const [, command = "", length = 32] = /^SERVICE_([A-Z0-9]+)(?:_(32|64|128))?_\w+$/.exec(variable) ?? [];
   if (command === "USER") return { type: "user", encoding: "alphanumeric", length: 16 };
   if (command === "LOWERCASEUSER") return { type: "user", encoding: "lowercase", length: 16 };
@@ -51,13 +51,13 @@ export function isCoolifyTemplate(text: string): boolean {
 
 /** The route that an entry of a service's `environment` declares. `value` is null if the entry is only a name. */
 export function declaredDomain(service: string, variable: string, value: string | null, isCoolify: boolean) {
-  const [, form, id = "", port] = domainVariable.exec(variable) ?? [];
-  if (form === undefined || (value !== null && !value.startsWith("/"))) return undefined;
+  const [, variableKind, id = "", port] = domainVariable.exec(variable) ?? [];
+  if (variableKind === undefined || (value !== null && !value.startsWith("/"))) return undefined;
   const letters = (text: string) => text.toUpperCase().replaceAll(/[^A-Z0-9]/g, "");
   // Projects that were not written for Coolify may pass through a variable such as SERVICE_URL_PAYMENTS. Such a
   // variable must not publish the service.
-  const isCertain = isCoolify || form === "FQDN" || port !== undefined || letters(id) === letters(service);
-  return isCertain ? { port: port === undefined ? undefined : Number(port), path: value ?? "" } : undefined;
+  const declaresRoute = isCoolify || variableKind === "FQDN" || port !== undefined || letters(id) === letters(service);
+  return declaresRoute ? { port: port === undefined ? undefined : Number(port), path: value ?? "" } : undefined;
 }
 
 export interface Domain {
@@ -79,8 +79,10 @@ export function domainOf(variable: string, values: Values): Domain | undefined {
     `SERVICE_URL_${rest}`,
     `SERVICE_FQDN_${rest}`,
   ]);
-  const others = Object.keys(values).filter((name) => domainId(name) === domainId(variable));
-  const value = [variable, ...relatedNames, ...others.sort()].map((name) => values[name]?.trim()).find(Boolean);
+  const sameDomainVariables = Object.keys(values).filter((name) => domainId(name) === domainId(variable));
+  const value = [variable, ...relatedNames, ...sameDomainVariables.sort()]
+    .map((name) => values[name]?.trim())
+    .find(Boolean);
   if (value === undefined) return undefined;
   const urls = value
     .split(/\s*,\s*/)

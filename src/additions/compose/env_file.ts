@@ -37,7 +37,7 @@ export function parseEnvFile(
   const text = normalized(rawText, path);
   const values = new Map<string, string>();
   let at = 0;
-  const take = (pattern: RegExp) => {
+  const consume = (pattern: RegExp) => {
     pattern.lastIndex = at;
     const match = pattern.exec(text);
     if (match !== null) at = pattern.lastIndex;
@@ -48,20 +48,20 @@ export function parseEnvFile(
     interpolate(value, { values: { ...earlier, ...Object.fromEntries(values), ...outer }, unset, used }, path);
   const takeValue = (name: string): string => {
     if (text[at] !== "'" && text[at] !== '"') {
-      const [value = ""] = take(restOfLine)?.[0].split(" #") ?? [];
+      const [value = ""] = consume(restOfLine)?.[0].split(" #") ?? [];
       return substituted(value.trimEnd());
     }
-    const [, single, double] = take(quotedValue) ?? [];
+    const [, single, double] = consume(quotedValue) ?? [];
     if (single !== undefined) return single.replace(/\\[\s\S]/g, (pair) => (pair === "\\'" ? "'" : pair));
     if (double !== undefined) return substituted(unescaped(double));
     throw new ComposeError(`${path}: the value of ${name} has no closing ${text[at]} (line ${line()})`);
   };
 
-  for (take(spaceAndComments); at < text.length; take(spaceAndComments)) {
-    const [, name, separator] = take(nameAndSeparator) ?? [];
+  for (consume(spaceAndComments); at < text.length; consume(spaceAndComments)) {
+    const [, name, separator] = consume(nameAndSeparator) ?? [];
     if (name === undefined)
       throw new ComposeError(
-        `${path}: "${take(restOfLine)?.[0].trim()}" is not of the form NAME=VALUE (line ${line()})`,
+        `${path}: "${consume(restOfLine)?.[0].trim()}" is not of the form NAME=VALUE (line ${line()})`,
       );
     const value = separator === undefined ? lookUp(outer, name) : takeValue(name);
     if (value !== undefined) values.set(name, requireUtf8(value, name, path));
@@ -75,10 +75,10 @@ export function parseRawEnvFile(rawText: string, path: string, outer: Values): R
   for (const [index, raw] of normalized(rawText, path).split("\n").entries()) {
     const line = raw.trimStart();
     if (line === "" || line.startsWith("#")) continue;
-    const [, name, given] = /^([^=\s]+)(?:=(.*))?$/s.exec(line) ?? [];
+    const [, name, rawValue] = /^([^=\s]+)(?:=(.*))?$/s.exec(line) ?? [];
     if (name === undefined)
       throw new ComposeError(`${path}: "${line}" is not of the form NAME=VALUE (line ${index + 1})`);
-    const value = given ?? lookUp(outer, name);
+    const value = rawValue ?? lookUp(outer, name);
     if (value !== undefined) values.set(name, requireUtf8(value, name, path));
   }
   return Object.fromEntries(values);

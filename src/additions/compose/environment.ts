@@ -5,7 +5,7 @@ import { ComposeError } from "./compose_error.ts";
 import { type Context, environmentLabel, hiddenArgumentPrefix } from "./context.ts";
 import { generatorOf } from "./coolify.ts";
 import { parseEnvFile, parseRawEnvFile } from "./env_file.ts";
-import { lookUp, Uses } from "./interpolation.ts";
+import { lookUp, VariableUses } from "./interpolation.ts";
 import { credentialName, type ProjectFiles } from "./project.ts";
 import type { ServiceSpec } from "./service_spec.ts";
 
@@ -15,7 +15,7 @@ type Fields = Readonly<Record<string, unknown>>;
  * Escapes text so that Kubernetes does not expand $(NAME) or turn "$$" into "$". Compose's own variables are already
  * substituted.
  */
-export const literal = (text: string) => text.replaceAll(/\$(?=[$(])/g, () => "$$");
+export const escapeVariableReferences = (text: string) => text.replaceAll(/\$(?=[$(])/g, () => "$$");
 
 export const hasCredential = ({ project }: Context, text: string) =>
   project.credentials?.some((value) => text.includes(value)) === true;
@@ -38,7 +38,7 @@ export class Environment {
   readonly #context: Context;
   readonly #service: string;
   readonly #values = new Map<string, { readonly value: string; readonly isSecret: boolean }>();
-  readonly #uses = new Uses();
+  readonly #uses = new VariableUses();
   #hiddenCount = 0;
 
   private constructor(context: Context, service: string) {
@@ -122,7 +122,7 @@ export class Environment {
    * variable from the Secret.
    */
   argument(word: string): string {
-    return hasCredential(this.#context, word) ? `$(${this.hide(word)})` : literal(word);
+    return hasCredential(this.#context, word) ? `$(${this.hide(word)})` : escapeVariableReferences(word);
   }
 
   /**
@@ -131,7 +131,7 @@ export class Environment {
    */
   async finish(): Promise<Fields[]> {
     const { add, labels, names, project } = this.#context;
-    const owner = names.get(this.#service) ?? this.#service;
+    const workloadName = names.get(this.#service) ?? this.#service;
     const entries = [...this.#values].map(([name, entry], at) => ({
       ...entry,
       name,
@@ -139,14 +139,17 @@ export class Environment {
     }));
     const secrets = entries.filter(({ isSecret }) => isSecret);
     const data = Object.fromEntries(secrets.map(({ key, value }) => [key, Buffer.from(value).toString("base64")]));
-    const digest = secrets.length === 0 ? "" : await slowDigest(JSON.stringify(data), `${project.name}/${owner}`);
-    const secretName = `${owner}-env-${digest}`;
+    const digest =
+      secrets.length === 0 ? "" : await slowDigest(JSON.stringify(data), `${project.name}/${workloadName}`);
+    const secretName = `${workloadName}-env-${digest}`;
     if (secrets.length > 0) {
-      const metadata = { name: secretName, labels: { ...labels, [environmentLabel]: owner } };
+      const metadata = { name: secretName, labels: { ...labels, [environmentLabel]: workloadName } };
       add({ apiVersion: "v1", kind: "Secret", metadata, type: "Opaque", data });
     }
     return entries.map(({ name, key, value, isSecret }) =>
-      isSecret ? { name, valueFrom: { secretKeyRef: { name: secretName, key } } } : { name, value: literal(value) },
+      isSecret
+        ? { name, valueFrom: { secretKeyRef: { name: secretName, key } } }
+        : { name, value: escapeVariableReferences(value) },
     );
   }
 }

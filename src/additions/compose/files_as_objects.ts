@@ -19,7 +19,7 @@ export function filesToObject(
   files: readonly LocalFile[],
 ): FileVolume {
   const isSecret = files.some(({ mode }) => (mode & 0o077) === 0);
-  return filesToKind(context, { name, volumeName, isSecret }, files);
+  return filesToSecretOrConfigMap(context, { name, volumeName, isSecret }, files);
 }
 
 interface FileTarget {
@@ -33,7 +33,7 @@ interface FileTarget {
 /**
  * Copies local files into a Secret or a ConfigMap, depending on `isSecret`, and returns the volume that mounts them.
  */
-export function filesToKind(
+export function filesToSecretOrConfigMap(
   { add, labels }: Context,
   { name, volumeName, isSecret, keepsMode = false }: FileTarget,
   files: readonly LocalFile[],

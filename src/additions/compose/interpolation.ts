@@ -4,19 +4,19 @@ import { YamlNumber } from "./yaml_scalars.ts";
 /**
  * How a variable reference was resolved: to the variable's value, to a default from the file, or to an empty string.
  */
-export type Use = "value" | "default" | "blank";
-const byStrength: readonly Use[] = ["blank", "default", "value"];
+export type Resolution = "value" | "default" | "blank";
+const worstFirst: readonly Resolution[] = ["blank", "default", "value"];
 
 /**
  * Records how each variable was resolved. If a variable is referenced several times, the worst result is kept: "blank"
  * is worse than "default", which is worse than "value".
  */
-export class Uses extends Map<string, Use> {
-  readonly add = (name: string, use: Use): void => {
-    if (byStrength.indexOf(use) <= byStrength.indexOf(this.get(name) ?? "value")) this.set(name, use);
+export class VariableUses extends Map<string, Resolution> {
+  readonly add = (name: string, use: Resolution): void => {
+    if (worstFirst.indexOf(use) <= worstFirst.indexOf(this.get(name) ?? "value")) this.set(name, use);
   };
 
-  addAll(other: ReadonlyMap<string, Use> | undefined): void {
+  addAll(other: ReadonlyMap<string, Resolution> | undefined): void {
     for (const [name, use] of other ?? []) this.add(name, use);
   }
 }
@@ -26,7 +26,7 @@ export interface Variables {
   /** Called for each variable that is not set and has no default. Its value is then the empty string. */
   readonly unset: (name: string) => void;
   /** Called for each reference that is evaluated. */
-  readonly used?: ((name: string, use: Use) => void) | undefined;
+  readonly used?: ((name: string, use: Resolution) => void) | undefined;
   /** Called with each string of a file that contains the value of a variable, and with the names of those variables. */
   readonly substituted?: (text: string, names: readonly string[]) => void;
   /** Called if a setting's unquoted number does not reach the container as it was written. */
@@ -55,7 +55,7 @@ export function interpolate(text: string, variables: Variables, where: string): 
       out += "$";
       at = dollar + 2;
     } else if (plain !== undefined) {
-      out += valueNamed(plain, variables);
+      out += variableValue(plain, variables);
       at = dollar + 1 + plain.length;
     } else if (rest.startsWith("{")) {
       const end = closingBraceIndex(text, dollar + 2);
@@ -85,7 +85,7 @@ function closingBraceIndex(text: string, from: number): number {
   return last < from ? -1 : last;
 }
 
-function valueNamed(variable: string, { values, unset, used }: Variables): string {
+function variableValue(variable: string, { values, unset, used }: Variables): string {
   const value = lookUp(values, variable);
   used?.(variable, value ? "value" : "blank");
   if (value === undefined) unset(variable);
@@ -104,7 +104,7 @@ function expandBraced(inner: string, variables: Variables, where: string): strin
   const isSet = value !== undefined && !(colon === ":" && value === "");
   switch (operator) {
     case "-": {
-      if (isSet) return valueNamed(variable, variables);
+      if (isSet) return variableValue(variable, variables);
       const fallback = interpolate(operand, variables, where);
       variables.used?.(variable, fallback === "" ? "blank" : "default");
       return fallback;
@@ -113,10 +113,10 @@ function expandBraced(inner: string, variables: Variables, where: string): strin
       variables.used?.(variable, value ? "value" : "default");
       return isSet ? interpolate(operand, variables, where) : "";
     case "?":
-      if (isSet) return valueNamed(variable, variables);
+      if (isSet) return variableValue(variable, variables);
       throw new ComposeError(`${where}: the variable ${variable} is not set${operand === "" ? "" : `: ${operand}`}`);
     default:
-      return valueNamed(variable, variables);
+      return variableValue(variable, variables);
   }
 }
 

@@ -24,7 +24,7 @@ export interface Directive {
 }
 
 /** Merges two Compose files. If they conflict, the later file wins. */
-export function merged(earlier: Tree, later: Tree, directives: readonly Directive[] = []): Tree {
+export function mergeTrees(earlier: Tree, later: Tree, directives: readonly Directive[] = []): Tree {
   const out: Record<string, unknown> = { ...earlier };
   const directivesUnder = (key: string) =>
     directives.filter(({ path }) => path[0] === key).map((one) => ({ ...one, path: one.path.slice(1) }));
@@ -39,7 +39,7 @@ export function merged(earlier: Tree, later: Tree, directives: readonly Directiv
 
 function mergedValue(key: string, earlier: unknown, later: unknown, nestedDirectives: readonly Directive[]): unknown {
   if (later === null || later === undefined) return earlier ?? later;
-  if (isRecord(earlier) && isRecord(later)) return merged(earlier, later, nestedDirectives);
+  if (isRecord(earlier) && isRecord(later)) return mergeTrees(earlier, later, nestedDirectives);
   if (!Array.isArray(earlier) || !Array.isArray(later) || replacedLists.has(key)) return later;
   const mergeKey = mergeKeys[key];
   const nameOf = (entry: unknown) =>
@@ -47,7 +47,7 @@ function mergedValue(key: string, earlier: unknown, later: unknown, nestedDirect
   const entries = new Map<string, unknown>(earlier.map((entry) => [nameOf(entry), entry]));
   for (const entry of later) {
     const before = entries.get(nameOf(entry));
-    entries.set(nameOf(entry), isRecord(before) && isRecord(entry) ? merged(before, entry) : entry);
+    entries.set(nameOf(entry), isRecord(before) && isRecord(entry) ? mergeTrees(before, entry) : entry);
   }
   return [...entries.values()];
 }

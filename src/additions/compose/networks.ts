@@ -117,8 +117,8 @@ export function policyOf(
     ],
     ports: ["UDP", "TCP"].map((protocol) => ({ port: 53, protocol })),
   };
-  const isClosed = isIsolated(context, service, spec);
-  if (isClosed && peers.length > 0)
+  const isServiceIsolated = isIsolated(context, service, spec);
+  if (isServiceIsolated && peers.length > 0)
     context.note(
       `services.${service}.networks: an internal network blocks other hosts, but not DNS queries or connections to the service's own node`,
     );
@@ -133,9 +133,9 @@ export function policyOf(
       metadata: { name: `${context.names.get(service)}-networks`, labels: context.labels },
       spec: {
         podSelector: { matchLabels: selector },
-        policyTypes: isClosed ? ["Ingress", "Egress"] : ["Ingress"],
+        policyTypes: isServiceIsolated ? ["Ingress", "Egress"] : ["Ingress"],
         ...(peers.length === 0 ? {} : { ingress }),
-        ...(isClosed && peers.length > 0 ? { egress: [{ to: peers }, dns] } : {}),
+        ...(isServiceIsolated && peers.length > 0 ? { egress: [{ to: peers }, dns] } : {}),
       },
     },
   ];

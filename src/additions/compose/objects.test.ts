@@ -472,8 +472,10 @@ volumes: {one: {external: {name: old_data}}, two: {external: "true"}}
 
 test("a private secret file is mounted in place on a node, and copied with a warning elsewhere", async () => {
   const text = "services: {db: {image: a, secrets: [key]}}\nsecrets: {key: {file: key}}";
-  const given = { files: { "/app/key": "oar" }, mode: 0o600 };
-  const onServer = await convertFile(text, { ...given, node: "n1" });
+  const privateFileOptions = { files: { "/app/key": "oar" }, mode: 0o600 };
+  const onServer = await convertFile(text, { ...privateFileOptions, node: "n1" });
   expect(onServer.pod("db").volumes).toMatchObject([{ hostPath: { path: "/app/key" } }]);
-  expect((await convertFile(text, given)).notes.join()).toContain("key is owned by root and readable by all users");
+  expect((await convertFile(text, privateFileOptions)).notes.join()).toContain(
+    "key is owned by root and readable by all users",
+  );
 });

@@ -134,8 +134,8 @@ function inDependencyOrder(specs: ReadonlyMap<string, ServiceSpec>): [string, Se
   };
   for (const name of specs.keys()) visit(name, []);
   // If several services share a pod, sort the pod by whichever of them comes last.
-  const owners = [...ordered.keys()].map((service) => ownerOf(specs, service));
+  const podServices = [...ordered.keys()].map((service) => ownerOf(specs, service));
   return [...ordered]
-    .filter(([service]) => owners.includes(service))
-    .sort(([a], [b]) => owners.lastIndexOf(a) - owners.lastIndexOf(b));
+    .filter(([service]) => podServices.includes(service))
+    .sort(([a], [b]) => podServices.lastIndexOf(a) - podServices.lastIndexOf(b));
 }

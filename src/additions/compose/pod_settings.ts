@@ -6,7 +6,7 @@ import { ComposeError } from "./compose_error.ts";
 import { fieldIfSet } from "./container.ts";
 import type { Context } from "./context.ts";
 import type { ServiceSpec } from "./service_spec.ts";
-import { knownNames, serviceNamesOf } from "./services.ts";
+import { dockerDnsNames, serviceNamesOf } from "./services.ts";
 import { seconds } from "./units.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -14,7 +14,7 @@ type Members = readonly (readonly [string, ServiceSpec])[];
 
 /** Docker's default stop grace period. */
 const graceSeconds = 10;
-const plainModes = ["", "host", "none", "bridge", "default"];
+const supportedNetworkModes = ["", "host", "none", "bridge", "default"];
 
 /** The pod-level fields and the /etc/hosts settings. `members` are the services in the pod, starting with `service`. */
 export function podSettings(
@@ -25,7 +25,7 @@ export function podSettings(
   const specs = members.map(([, spec]) => spec);
   const [spec = {}] = specs;
   for (const [member, memberSpec] of members) checkNamespaces(context, member, memberSpec, spec);
-  const sysctls = Object.entries(Object.assign({}, ...specs.map((own) => own.sysctls)));
+  const sysctls = Object.entries(Object.assign({}, ...specs.map((serviceSpec) => serviceSpec.sysctls)));
   // supplementalGroups applies to all containers, so if services share a pod, their groups go in the settings
   // annotation instead.
   const groups = members.length > 1 ? [] : (spec.group_add ?? []).filter((group) => /^\d+$/.test(group)).map(Number);
@@ -37,7 +37,9 @@ export function podSettings(
     ),
     ...fieldIfSet("supplementalGroups", [...new Set(groups)]),
   };
-  const graces = members.map(([member, own]) => seconds(own.stop_grace_period, `services.${member}.stop_grace_period`));
+  const gracePeriods = members.map(([member, serviceSpec]) =>
+    seconds(serviceSpec.stop_grace_period, `services.${member}.stop_grace_period`),
+  );
   const extraHosts = Object.entries(spec.extra_hosts ?? {});
   const nodeHosts = extraHosts.flatMap(([name, ip]) => (ip === "host-gateway" && /^[\w.-]+$/.test(name) ? [name] : []));
   const entries = extraHosts.flatMap(([name, ip]) => {
@@ -51,7 +53,7 @@ export function podSettings(
     .map(([name, ip]) => ({ ip, hostnames: [name] }));
   const hasOwnDns = (spec.dns ?? []).length > 0;
   const serviceHosts = hasOwnDns
-    ? [...context.specs].flatMap(([other, own]) => serviceNamesOf(context, other, own))
+    ? [...context.specs].flatMap(([other, serviceSpec]) => serviceNamesOf(context, other, serviceSpec))
     : [];
   const isHost = spec.network_mode === "host";
   const sharesProcesses = specs.some(({ pid }) => members.some(([name]) => pid === `service:${name}`));
@@ -65,8 +67,8 @@ export function podSettings(
     ...(sharesProcesses ? { shareProcessNamespace: true } : {}),
     ...fieldIfSet("runtimeClassName", runtimeClassOf(context, service, spec)),
     // Kubernetes accepts a stop signal only for a known operating system.
-    ...(specs.some((own) => own.stop_signal !== undefined) ? { os: { name: "linux" } } : {}),
-    terminationGracePeriodSeconds: Math.max(...graces.map((grace) => grace ?? graceSeconds)),
+    ...(specs.some((serviceSpec) => serviceSpec.stop_signal !== undefined) ? { os: { name: "linux" } } : {}),
+    terminationGracePeriodSeconds: Math.max(...gracePeriods.map((grace) => grace ?? graceSeconds)),
     securityContext: security,
   };
   const hosts = {
@@ -89,7 +91,7 @@ function ownHostsOf(context: Context, service: string, spec: ServiceSpec): strin
   const { deploy, scale, network_mode: mode } = spec;
   if (mode === "host" || mode === "none" || deploy?.mode === "global" || (deploy?.replicas ?? scale ?? 1) > 1)
     return [];
-  const names = [...serviceNamesOf(context, service, spec), ...knownNames(context, service, spec)];
+  const names = [...serviceNamesOf(context, service, spec), ...dockerDnsNames(context, service, spec)];
   return [...new Set(names.filter(isDnsAlias))];
 }
 
@@ -97,34 +99,34 @@ function ownHostsOf(context: Context, service: string, spec: ServiceSpec): strin
 function checkNamespaces({ note, reject }: Context, service: string, spec: ServiceSpec, owner: ServiceSpec): void {
   const where = `services.${service}`;
   const { network_mode: mode = "", userns_mode: userNamespaceMode = "" } = spec;
-  const isGuest = spec !== owner;
-  if (!isGuest && !plainModes.includes(mode))
+  const usesOtherPod = spec !== owner;
+  if (!usesOtherPod && !supportedNetworkModes.includes(mode))
     reject(
       `${where}.network_mode: ${mode} is not supported, and the service would get its own network. Use service:NAME`,
     );
-  if (isGuest && (spec.ports ?? []).length > 0)
+  if (usesOtherPod && (spec.ports ?? []).length > 0)
     throw new ComposeError(`${where}.ports cannot be used with network_mode: ${mode}. Publish them in that service`);
-  if (isGuest)
+  if (usesOtherPod)
     note(
       `${where} runs as a container in the pod of the service whose network it uses, and is replaced and scaled with it`,
     );
-  if (isGuest && owner.network_mode === "none")
+  if (usesOtherPod && owner.network_mode === "none")
     note(`${where}.network_mode: the services have no network, except that they can connect to their own node`);
-  if (isGuest && owner.cap_add?.some((name) => /NET_ADMIN$/i.test(name)))
+  if (usesOtherPod && owner.cap_add?.some((name) => /NET_ADMIN$/i.test(name)))
     note(
       `${where}.network_mode: other services and the DNS server are outside the pod's subnet, in the Service CIDR (default: 10.43.0.0/16). If a VPN routes or filters all traffic, exempt that range`,
     );
   if (userNamespaceMode !== "" && userNamespaceMode !== "host")
     reject(`${where}.userns_mode: user namespaces are not supported. Remove the key`);
-  if (isGuest && spec.runtime !== undefined && spec.runtime !== owner.runtime)
+  if (usesOtherPod && spec.runtime !== undefined && spec.runtime !== owner.runtime)
     reject(`${where}.runtime: services that share a network need the same runtime`);
   for (const key of ["pid", "ipc"] as const) {
     const value = spec[key] ?? "";
     const isSupported =
       ["", "private", "shareable"].includes(value) ||
-      (isGuest ? value === mode || value === owner[key] : value === "host");
+      (usesOtherPod ? value === mode || value === owner[key] : value === "host");
     if (!isSupported) note(`${where}.${key}: ${value} is not supported and is ignored: it needs the same network_mode`);
-    if (isGuest && owner[key] === "host" && value !== "host")
+    if (usesOtherPod && owner[key] === "host" && value !== "host")
       reject(
         `${where} would share the host's ${key} namespace with the service whose network it uses. Set ${key}: host in both or in neither`,
       );

@@ -2,8 +2,8 @@ import { isRecord } from "../../lib/record.ts";
 import { ComposeError } from "./compose_error.ts";
 import { derivedDomains, isCoolifyTemplate } from "./coolify.ts";
 import { parseEnvFile } from "./env_file.ts";
-import { interpolate, interpolateAll, Uses, type Variables } from "./interpolation.ts";
-import { type Directive, merged } from "./merge.ts";
+import { interpolate, interpolateAll, type Variables, VariableUses } from "./interpolation.ts";
+import { type Directive, mergeTrees } from "./merge.ts";
 import { longForm, type Tree } from "./short_syntax.ts";
 import { type YamlNumber, yamlNumber } from "./yaml_scalars.ts";
 
@@ -59,7 +59,7 @@ export interface Project {
   /** The values of the substituted variables whose names suggest a password or a key. */
   readonly credentials?: readonly string[];
   /** The variables that each service and config references, by a key such as "services.web". */
-  readonly uses?: ReadonlyMap<string, Uses>;
+  readonly uses?: ReadonlyMap<string, VariableUses>;
   /** The absolute form of each path that is relative in the Compose files. */
   readonly relativePaths?: ReadonlySet<string>;
   /**
@@ -109,13 +109,12 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
   let combined: Tree = {};
   for (const source of sources) {
     const { tree, directives } = await reader.read(source, directory);
-    combined = merged(combined, tree, directives);
+    combined = mergeTrees(combined, tree, directives);
   }
   const profiles = [...options.profiles, ...(environment.COMPOSE_PROFILES ?? "").split(",")];
-  const sections = Object.fromEntries(sectionNames.map((part) => [part, section(combined, part)])) as Pick<
-    Project,
-    (typeof sectionNames)[number]
-  >;
+  const sections = Object.fromEntries(
+    sectionNames.map((sectionName) => [sectionName, section(combined, sectionName)]),
+  ) as Pick<Project, (typeof sectionNames)[number]>;
   // Earlier releases had no --env-file, and read COMPOSE_PROJECT_NAME only from the shell.
   const isNamedByDotEnv = !shell.COMPOSE_PROJECT_NAME && !options.envFiles?.length;
   const services = activeServices(sections.services, profiles);
@@ -154,12 +153,12 @@ function withoutUndefined(values: Readonly<Record<string, string | undefined>>):
   );
 }
 
-function section(combined: Tree, part: string): Readonly<Record<string, Tree>> {
-  const entries = combined[part] ?? {};
-  if (!isRecord(entries)) throw new ComposeError(`${part} must be a map of names`);
+function section(combined: Tree, sectionName: string): Readonly<Record<string, Tree>> {
+  const entries = combined[sectionName] ?? {};
+  if (!isRecord(entries)) throw new ComposeError(`${sectionName} must be a map of names`);
   return Object.fromEntries(
     Object.entries(entries).map(([name, entry]) => {
-      if (entry !== null && !isRecord(entry)) throw new ComposeError(`${part}.${name} must be a map`);
+      if (entry !== null && !isRecord(entry)) throw new ComposeError(`${sectionName}.${name} must be a map`);
       return [name, entry ?? {}];
     }),
   );
@@ -200,9 +199,9 @@ export function resolvePath(directory: string, path: string, home: string | unde
       ? path
       : `${directory}/${path}`;
   const out: string[] = [];
-  for (const part of absolute.split("/")) {
-    if (part === "..") out.pop();
-    else if (part !== "" && part !== ".") out.push(part);
+  for (const sectionName of absolute.split("/")) {
+    if (sectionName === "..") out.pop();
+    else if (sectionName !== "" && sectionName !== ".") out.push(sectionName);
   }
   return `/${out.join("/")}`;
 }
@@ -226,7 +225,7 @@ interface ReadResult {
 }
 
 interface References {
-  readonly uses: Map<string, Uses>;
+  readonly uses: Map<string, VariableUses>;
   readonly relativePaths: Set<string>;
 }
 
@@ -238,7 +237,7 @@ class Reader {
   readonly #includeStack: string[];
   readonly #references: References;
   /** Maps the interpolated definition of each service and config to the variables that it references. */
-  readonly #usesOf = new Map<unknown, Uses>();
+  readonly #usesOf = new Map<unknown, VariableUses>();
 
   constructor(files: ProjectFiles, variables: Variables, references: References, includeStack: string[] = []) {
     this.#references = references;
@@ -253,15 +252,15 @@ class Reader {
       throw new ComposeError(`${path} includes itself: ${[...this.#includeStack, path].join(", ")}`);
     this.#includeStack.push(path);
     const { value, directives } = await parse(path, text);
-    const interpolated = this.#interpolated(value);
+    const interpolated = this.#interpolateFile(value);
     if (!isRecord(interpolated) || !isRecord(interpolated.services ?? {}))
       throw new ComposeError(`${path} is not a map with services`);
     const resolve = (name: string) => this.#resolve(directory, name);
     const services: Record<string, unknown> = {};
     for (const [name, service] of Object.entries(isRecord(interpolated.services) ? interpolated.services : {})) {
       if (service !== null && !isRecord(service)) throw new ComposeError(`${path}: services.${name} must be a map`);
-      const uses = this.#usesIn(`services.${name}`, service);
-      services[name] = await this.#extended(
+      const uses = this.#recordUses(`services.${name}`, service);
+      services[name] = await this.#resolveExtends(
         longForm(service ?? {}, `services.${name}`, resolve),
         name,
         interpolated,
@@ -270,10 +269,10 @@ class Reader {
       );
     }
     for (const [name, config] of Object.entries(isRecord(interpolated.configs) ? interpolated.configs : {}))
-      this.#usesIn(`configs.${name}`, config);
-    const files = (part: string) =>
+      this.#recordUses(`configs.${name}`, config);
+    const files = (sectionName: string) =>
       Object.fromEntries(
-        Object.entries(isRecord(interpolated[part]) ? interpolated[part] : {}).map(([name, entry]) => [
+        Object.entries(isRecord(interpolated[sectionName]) ? interpolated[sectionName] : {}).map(([name, entry]) => [
           name,
           isRecord(entry) && typeof entry.file === "string" ? { ...entry, file: resolve(entry.file) } : entry,
         ]),
@@ -285,9 +284,9 @@ class Reader {
     const { include, ...own } = { ...interpolated, ...resolved, ...volumes } as Tree;
     let tree: Tree = {};
     for (const one of include === undefined ? [] : [include].flat())
-      tree = merged(tree, await this.#included(one, directory));
+      tree = mergeTrees(tree, await this.#readIncluded(one, directory));
     this.#includeStack.pop();
-    return { tree: merged(tree, own), directives };
+    return { tree: mergeTrees(tree, own), directives };
   }
 
   #resolve(directory: string, path: string): string {
@@ -296,14 +295,14 @@ class Reader {
     return resolved;
   }
 
-  #interpolated(file: unknown): unknown {
+  #interpolateFile(file: unknown): unknown {
     const interpolated = interpolateAll(file, this.#variables, "");
     if (!isRecord(file) || !isRecord(interpolated)) return interpolated;
-    for (const part of ["services", "configs"]) {
-      const [before, after] = [file[part], interpolated[part]];
+    for (const sectionName of ["services", "configs"]) {
+      const [before, after] = [file[sectionName], interpolated[sectionName]];
       if (!isRecord(before) || !isRecord(after)) continue;
       for (const [name, entry] of Object.entries(before)) {
-        const uses = new Uses();
+        const uses = new VariableUses();
         interpolateAll(entry, { values: this.#variables.values, unset: () => undefined, used: uses.add }, "");
         this.#usesOf.set(after[name], uses);
       }
@@ -312,8 +311,8 @@ class Reader {
   }
 
   /** Adds the variables that `entry` references to the set stored under `key`, and returns that set. */
-  #usesIn(key: string, entry: unknown): Uses {
-    const uses = this.#references.uses.get(key) ?? new Uses();
+  #recordUses(key: string, entry: unknown): VariableUses {
+    const uses = this.#references.uses.get(key) ?? new VariableUses();
     this.#references.uses.set(key, uses);
     uses.addAll(this.#usesOf.get(entry));
     return uses;
@@ -329,7 +328,7 @@ class Reader {
    * Reads an included project. Its paths are relative to the directory of its first file, and its .env supplies the
    * variables that the including project does not set.
    */
-  async #included(entry: unknown, directory: string): Promise<Tree> {
+  async #readIncluded(entry: unknown, directory: string): Promise<Tree> {
     const {
       path,
       project_directory: projectDirectory,
@@ -355,13 +354,13 @@ class Reader {
     let tree: Tree = {};
     for (const one of paths) {
       const read = await reader.read(await this.#source(one, "referenced by include"), base);
-      tree = merged(tree, read.tree, read.directives);
+      tree = mergeTrees(tree, read.tree, read.directives);
     }
     return tree;
   }
 
   /** Resolves `extends`. The service's own settings override the inherited ones. */
-  async #extended(service: Tree, name: string, file: Tree, directory: string, uses: Uses): Promise<Tree> {
+  async #resolveExtends(service: Tree, name: string, file: Tree, directory: string, uses: VariableUses): Promise<Tree> {
     const { extends: from, ...own } = service;
     if (from === undefined) return service;
     const { file: baseFile, service: base = name } = isRecord(from) ? from : { file: undefined, service: from };
@@ -371,14 +370,14 @@ class Reader {
     if (typeof baseFile === "string") {
       const source = await this.#source(resolvePath(directory, baseFile, this.#home), `referenced by ${where}`);
       origin = directoryOf(source.path);
-      tree = this.#interpolated((await parse(source.path, source.text)).value) as Tree;
+      tree = this.#interpolateFile((await parse(source.path, source.text)).value) as Tree;
     } else if (base === name) throw new ComposeError(`${where}: it extends itself`);
     const baseService = isRecord(tree.services) ? tree.services[String(base)] : undefined;
     if (!isRecord(baseService)) throw new ComposeError(`${where}: there is no service ${String(base)}`);
     uses.addAll(this.#usesOf.get(baseService));
     const resolve = (path: string) => this.#resolve(origin, path);
     const long = longForm(baseService, `services.${String(base)}`, resolve);
-    return merged(await this.#extended(long, String(base), tree, origin, uses), own);
+    return mergeTrees(await this.#resolveExtends(long, String(base), tree, origin, uses), own);
   }
 }
 

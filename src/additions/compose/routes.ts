@@ -184,7 +184,7 @@ export function ingressesOf(
   const modeOf = (host: string) =>
     (["auto", "internal"] as const).find((tls) => entries.some((one) => one.host === host && one.tls === tls));
   const unique = [...new Map(entries.map((entry) => [`${entry.host} ${entry.path}`, entry])).values()];
-  return [...Map.groupBy(unique, ({ host }) => modeOf(host))].map(([tls, own], at) => ({
+  return [...Map.groupBy(unique, ({ host }) => modeOf(host))].map(([tls, ingressEntries], at) => ({
     apiVersion: "networking.k8s.io/v1",
     kind: "Ingress",
     metadata: {
@@ -193,7 +193,7 @@ export function ingressesOf(
       ...(tls === undefined ? {} : { annotations: { [tlsAnnotation]: tls } }),
     },
     spec: {
-      rules: [...Map.groupBy(own, ({ host }) => host)].map(([host, paths]) => ({
+      rules: [...Map.groupBy(ingressEntries, ({ host }) => host)].map(([host, paths]) => ({
         host,
         http: {
           paths: paths.map(({ path, port }) => ({

@@ -14,7 +14,7 @@ import { membersOf, ownerOf } from "./pod_groups.ts";
 import { isLoopback, portsOf } from "./ports.ts";
 import { imagePortService, ingressesOf, routesOf } from "./routes.ts";
 import type { ServiceSpec } from "./service_spec.ts";
-import { range } from "./short_syntax.ts";
+import { parsePortRange } from "./short_syntax.ts";
 
 /**
  * The default ports of well-known images. Clients often connect to these services by hostname, without naming the port.
@@ -52,7 +52,7 @@ export function networkObjectsOf(
   const members = membersOf(specs, service);
   const routes = members.map(([member, own]) => [member, routesOf(context, member, own)] as const);
   const routedPorts = routes.flatMap(([, own]) => own.flatMap(({ port }) => port ?? []));
-  const dockerNames = knownNames(context, service, spec);
+  const dockerNames = dockerDnsNames(context, service, spec);
   const exposedPorts = exposedPortsOf(service, spec, dockerNames, configText, routedPorts);
   const serviceNames = serviceNamesOf(context, service, spec);
   const aliases = [...new Set(dockerNames.map((one) => one.toLowerCase()))].filter(
@@ -153,7 +153,7 @@ export function serviceNamesOf(context: Context, service: string, spec: ServiceS
 }
 
 /** All names that Docker's DNS server would resolve to the service. */
-export function knownNames(context: Context, service: string, spec: ServiceSpec): string[] {
+export function dockerDnsNames(context: Context, service: string, spec: ServiceSpec): string[] {
   const { hostname, domainname, container_name: containerName } = spec;
   return [
     service,
@@ -196,7 +196,8 @@ function exposedPortsOf(
   for (const port of routed) add(port);
   for (const text of spec.expose ?? []) {
     const [ports = "", protocol] = text.split("/");
-    for (const port of range(ports, `services.${service}.expose`)) add(port, protocol === "udp" ? "udp" : "tcp");
+    for (const port of parsePortRange(ports, `services.${service}.expose`))
+      add(port, protocol === "udp" ? "udp" : "tcp");
   }
   for (const name of names) {
     const pattern = new RegExp(`(?<![\\w.-])${name.replaceAll(/[^\w-]/g, "\\$&")}:(\\d{2,5})(?!\\d)`, "g");

@@ -15,19 +15,21 @@ export function longForm(service: Tree, where: string, resolve: (path: string) =
   const convertKey = (key: string, convert: (value: unknown, at: string) => unknown) => {
     if (service[key] !== undefined && service[key] !== null) out[key] = convert(service[key], `${where}.${key}`);
   };
-  for (const key of ["environment", "labels", "annotations", "sysctls"]) convertKey(key, pairs("="));
+  for (const key of ["environment", "labels", "annotations", "sysctls"]) convertKey(key, keyValueParser("="));
   convertKey("extra_hosts", hosts);
-  for (const key of ["depends_on", "networks"]) convertKey(key, names);
+  for (const key of ["depends_on", "networks"]) convertKey(key, namesToMap);
   for (const key of ["command", "entrypoint"])
     convertKey(key, (value) => (typeof value === "string" ? shellSplit(value) : value));
   for (const key of ["dns", "dns_opt", "dns_search", "tmpfs", "profiles"]) convertKey(key, (value) => [value].flat());
-  convertKey("ports", (value, at) => list(value, at).flatMap((one) => port(one, at)));
-  convertKey("volumes", (value, at) => list(value, at).map((one) => volume(one, at, resolve)));
+  convertKey("ports", (value, at) => requireList(value, at).flatMap((one) => port(one, at)));
+  convertKey("volumes", (value, at) => requireList(value, at).map((one) => volume(one, at, resolve)));
   for (const key of ["secrets", "configs"])
-    convertKey(key, (value, at) => list(value, at).map((one) => (typeof one === "string" ? { source: one } : one)));
-  convertKey("devices", (value, at) => list(value, at).map(device));
+    convertKey(key, (value, at) =>
+      requireList(value, at).map((one) => (typeof one === "string" ? { source: one } : one)),
+    );
+  convertKey("devices", (value, at) => requireList(value, at).map(device));
   convertKey("deploy", (value, at) =>
-    isRecord(value) && value.labels ? { ...value, labels: pairs("=")(value.labels, `${at}.labels`) } : value,
+    isRecord(value) && value.labels ? { ...value, labels: keyValueParser("=")(value.labels, `${at}.labels`) } : value,
   );
   convertKey("label_file", (value) => [value].flat().map((path) => resolve(String(path))));
   convertKey("env_file", (value) =>
@@ -39,24 +41,24 @@ export function longForm(service: Tree, where: string, resolve: (path: string) =
   convertKey("build", (value) => {
     const build = typeof value === "string" ? { context: value } : (value as Tree);
     const context = String(build.context ?? ".");
-    const args = build.args === undefined ? {} : { args: pairs("=")(build.args, `${where}.build.args`) };
+    const args = build.args === undefined ? {} : { args: keyValueParser("=")(build.args, `${where}.build.args`) };
     return { ...build, ...args, context: /^[\w+]+:\/\/|^git@/.test(context) ? context : resolve(context) };
   });
   return out;
 }
 
-function list(value: unknown, where: string): readonly unknown[] {
+function requireList(value: unknown, where: string): readonly unknown[] {
   if (Array.isArray(value)) return value;
   throw new ComposeError(`${where} must be a list`);
 }
 
 /** Converts ["A=b", "C"] to { A: "b", C: null }. */
-const pairs =
+const keyValueParser =
   (separator: string) =>
   (value: unknown, where: string): Tree => {
     if (isRecord(value)) return value;
     return Object.fromEntries(
-      list(value, where).map((one) => {
+      requireList(value, where).map((one) => {
         const text = String(one);
         const at = text.indexOf(separator);
         return at < 0 ? [text, null] : [text.slice(0, at), text.slice(at + 1)];
@@ -68,7 +70,7 @@ const pairs =
 function hosts(value: unknown, where: string): Tree {
   if (isRecord(value)) return value;
   return Object.fromEntries(
-    list(value, where).map((one) => {
+    requireList(value, where).map((one) => {
       const [, name, address] = /^([^:=]+)[:=]\[?([^\]]+)\]?$/.exec(String(one)) ?? [];
       if (name === undefined) throw new ComposeError(`${where}: "${String(one)}" is not of the form NAME:ADDRESS`);
       return [name, address];
@@ -85,9 +87,9 @@ function device(value: unknown): unknown {
 }
 
 /** Converts ["a"] to { a: {} }. */
-function names(value: unknown, where: string): Tree {
+function namesToMap(value: unknown, where: string): Tree {
   if (isRecord(value)) return Object.fromEntries(Object.entries(value).map(([name, entry]) => [name, entry ?? {}]));
-  return Object.fromEntries(list(value, where).map((name) => [String(name), {}]));
+  return Object.fromEntries(requireList(value, where).map((name) => [String(name), {}]));
 }
 
 /** Expands a mapping such as "127.0.0.1:8080-8081:80-81/udp" to one entry per port. */
@@ -95,14 +97,16 @@ function port(value: unknown, where: string): Tree[] {
   if (isRecord(value)) {
     if (value.published === undefined) return [value];
     // Docker would pick any free port from a published range. Wherry uses the first port of the range.
-    return [{ ...value, published: value.published === "" ? undefined : range(String(value.published), where)[0] }];
+    return [
+      { ...value, published: value.published === "" ? undefined : parsePortRange(String(value.published), where)[0] },
+    ];
   }
   const text = String(value);
   const [, ip, published, target = "", protocol] =
     /^(?:(?:(\[[^\]]+\]|[\d.]*|[\da-f]*:[\da-f:]+):)?([\d-]*):)?([\d-]+)(?:\/(\w+))?$/.exec(text) ?? [];
   if (target === "") throw new ComposeError(`${where}: "${text}" is not a port mapping such as "8080:80"`);
-  const targets = range(target, where);
-  const publishedPorts = published ? range(published, where) : [];
+  const targets = parsePortRange(target, where);
+  const publishedPorts = published ? parsePortRange(published, where) : [];
   if (publishedPorts.length > 0 && publishedPorts.length !== targets.length && targets.length !== 1)
     throw new ComposeError(
       `${where}: "${text}" maps ${publishedPorts.length} published ports to ${targets.length} container ports`,
@@ -115,7 +119,7 @@ function port(value: unknown, where: string): Tree[] {
   }));
 }
 
-export function range(text: string, where: string): number[] {
+export function parsePortRange(text: string, where: string): number[] {
   const [first = Number.NaN, last = first] = text.split("-").map(Number);
   if (!(first >= 1 && last >= first && last <= 65535))
     throw new ComposeError(`${where}: "${text}" is not a valid port`);

@@ -23,7 +23,7 @@ const unitBytes: readonly (readonly [RegExp, string])[] = [
 ];
 
 /** Converts a Compose size to a Kubernetes quantity, such as "512m" to "512Mi". Compose uses powers of 1024. */
-export function bytes(text: string | number, where: string): string {
+export function sizeQuantity(text: string | number, where: string): string {
   const [, amount, unit = ""] = /^(\d+(?:\.\d+)?)\s*([a-z]*)$/i.exec(String(text).trim()) ?? [];
   const suffix = unitBytes.find(([pattern]) => pattern.test(unit.toLowerCase()))?.[1];
   if (amount === undefined || suffix === undefined)
@@ -40,7 +40,7 @@ export function cpuQuantity(text: string | number, where: string): string {
 
 /** Converts "1.5m" to a number of bytes. */
 export function byteCount(text: string | number, where: string): number {
-  const quantity = bytes(text, where);
+  const quantity = sizeQuantity(text, where);
   const power = ["Ki", "Mi", "Gi", "Ti"].indexOf(quantity.slice(-2)) + 1;
   return Math.ceil(Number.parseFloat(quantity) * 1024 ** power);
 }

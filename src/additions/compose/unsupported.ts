@@ -102,15 +102,15 @@ const sections = {
 export function ignoredProjectKeyNotes(project: Project): string[] {
   const isDefaultDriver = (key: string, value: unknown) =>
     key === "driver" && ["local", "default", "bridge", "overlay"].includes(String(value));
-  const notesFor = (part: keyof typeof sections, name: string, entry: Tree) => {
-    const [known, why]: readonly [readonly string[], string] = sections[part];
+  const notesFor = (sectionName: keyof typeof sections, name: string, entry: Tree) => {
+    const [supportedKeys, why]: readonly [readonly string[], string] = sections[sectionName];
     return Object.entries(entry)
-      .filter(([key, value]) => isSet(key, value) && !known.includes(key) && !isDefaultDriver(key, value))
-      .map(([key]) => `${part}.${name}.${key} is not supported and is ignored: ${why}`);
+      .filter(([key, value]) => isSet(key, value) && !supportedKeys.includes(key) && !isDefaultDriver(key, value))
+      .map(([key]) => `${sectionName}.${name}.${key} is not supported and is ignored: ${why}`);
   };
   return [
-    ...(["volumes", "configs", "secrets", "networks"] as const).flatMap((part) =>
-      Object.entries(project[part]).flatMap(([name, entry]) => notesFor(part, name, entry)),
+    ...(["volumes", "configs", "secrets", "networks"] as const).flatMap((sectionName) =>
+      Object.entries(project[sectionName]).flatMap(([name, entry]) => notesFor(sectionName, name, entry)),
     ),
     ...Object.entries(project.networks)
       .filter(([, { external }]) => Boolean(external) && external !== "false")

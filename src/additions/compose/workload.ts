@@ -52,7 +52,7 @@ export async function workloadOf(
   const services: ServiceInfo[] = [];
   const replicas = spec.deploy?.replicas ?? spec.scale ?? 1;
   for (const [member, memberSpec] of members) {
-    const isOwner = member === service;
+    const isMainService = member === service;
     const environment = await Environment.read(context, files, member, memberSpec);
     const { mounts, settings: mountSettings, data } = await mountsOf(context, volumes, member, memberSpec);
     const { variables, fromEnvFiles } = environment;
@@ -63,8 +63,13 @@ export async function workloadOf(
       variables,
       ...(fromEnvFiles && { fromEnvFiles }),
     });
-    const parts = { environment, mounts, hostPorts: isOwner ? onHost : [], gatesStart: isOwner && isSidecar };
-    containers.push(await containerOf(context, member, memberSpec, parts));
+    const containerInputs = {
+      environment,
+      mounts,
+      hostPorts: isMainService ? onHost : [],
+      gatesStart: isMainService && isSidecar,
+    };
+    containers.push(await containerOf(context, member, memberSpec, containerInputs));
     settings[context.names.get(member) ?? member] = {
       ...settingsOf(member, memberSpec, members.length === 1),
       ...mountSettings,
@@ -133,7 +138,7 @@ export async function workloadOf(
   const selector = { matchLabels: labels };
   if (spec.deploy?.mode === "global") return workload("apps/v1", "DaemonSet", { selector });
   // Two pods must not overlap if they would write to the same volume or need the same host port.
-  const isExclusive = volumes.isSingle || onHost.length > 0 || spec.network_mode === "host";
+  const isExclusive = volumes.isExclusive || onHost.length > 0 || spec.network_mode === "host";
   // By default, stop the old pod of a single replica first, as Compose stops a container before it starts the
   // replacement.
   const order = spec.deploy?.update_config?.order ?? (replicas > 1 ? "start-first" : "stop-first");
@@ -154,16 +159,16 @@ function dependenciesOf(context: Context, owner: string, members: readonly [stri
   const conditions = new Map<string | undefined, string>();
   for (const [member, { depends_on: all = {} }] of members)
     for (const [other, { condition }] of Object.entries(all).filter(([name]) => specs.has(name))) {
-      const dependencyOwner = ownerOf(specs, other);
+      const dependencyMainService = ownerOf(specs, other);
       const where = `services.${member}.depends_on.${other}`;
-      if (condition === "service_completed_successfully" && membersOf(specs, dependencyOwner).length > 1)
+      if (condition === "service_completed_successfully" && membersOf(specs, dependencyMainService).length > 1)
         reject(
           `${where}: a service that shares a network cannot be waited for until it completes. Give it its own network`,
         );
-      else if (dependencyOwner === owner && other !== owner && condition === "service_healthy")
+      else if (dependencyMainService === owner && other !== owner && condition === "service_healthy")
         note(`${where}: both run in the pod of ${owner}, so they start together`);
-      const isStricter = condition !== "service_started" || !conditions.has(names.get(dependencyOwner));
-      if (dependencyOwner !== owner && isStricter) conditions.set(names.get(dependencyOwner), condition);
+      const isStricter = condition !== "service_started" || !conditions.has(names.get(dependencyMainService));
+      if (dependencyMainService !== owner && isStricter) conditions.set(names.get(dependencyMainService), condition);
     }
   return conditions;
 }

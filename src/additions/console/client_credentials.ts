@@ -29,11 +29,11 @@ export function clientCredentials({ clientId, clientSecret }: OAuthClient, metho
 /** Redacts the client secret before text is logged, because an issuer's error may quote the request. */
 export function withoutSecret(text: string, { clientId, clientSecret }: OAuthClient): string {
   if (clientSecret === undefined) return text;
-  const forms = [
+  const encodings = [
     basic(clientId, clientSecret),
     formEncoded(clientSecret),
     JSON.stringify(clientSecret).slice(1, -1),
     clientSecret,
   ];
-  return forms.reduce((rest, form) => rest.replaceAll(form, "[redacted]"), text);
+  return encodings.reduce((redacted, encoded) => redacted.replaceAll(encoded, "[redacted]"), text);
 }

@@ -80,9 +80,9 @@ test("a sign-in link works once and expires after two minutes", async () => {
   const instance = server();
   const createCode = async () => {
     const response = await instance.send("POST", "/console/code", { authorization: "Bearer good" });
-    const given: { code: string; address: string } = await response.json();
-    expect(given.address).toBe(host);
-    return given.code;
+    const issued: { code: string; address: string } = await response.json();
+    expect(issued.address).toBe(host);
+    return issued.code;
   };
   const signInStatus = async (body: unknown) => (await instance.send("POST", "/console/session", origin, body)).status;
   const first = await createCode();

@@ -121,13 +121,13 @@ test.each([{ issuer: "https://other.example.com" }, { authorization_endpoint: "h
   },
 );
 
-const both = ["client_secret_post", "client_secret_basic"];
+const bothMethods = ["client_secret_post", "client_secret_basic"];
 
 test.each([
   [undefined, "basic wherry:s%3A%2B+%C3%A9", 1],
-  [both, "basic wherry:s%3A%2B+%C3%A9", 1],
+  [bothMethods, "basic wherry:s%3A%2B+%C3%A9", 1],
   [["client_secret_post"], "post s:+ é", 1],
-  [both, "post s:+ é", 2],
+  [bothMethods, "post s:+ é", 2],
 ])("authenticates to an issuer that lists the methods %j and requires %j", async (methods, accepts, requests) => {
   const { begin, issuer } = setUp({ token_endpoint_auth_methods_supported: methods }, { secret: "s:+ é", accepts });
   const { location, finish } = await begin();
@@ -136,7 +136,7 @@ test.each([
   expect(issuer.redeemed.map((form) => form.has("code_verifier"))).toEqual(Array(requests).fill(true));
 });
 
-test.each([[both], [["private_key_jwt"]]])(
+test.each([[bothMethods], [["private_key_jwt"]]])(
   "reports failed client authentication with the methods %j without logging the secret",
   async (methods) => {
     const { begin, issuer } = setUp(

@@ -11,9 +11,9 @@ const peer: Peer = { address: "192.0.2.12", certificate: { commonName: "proxy", 
 
 function server() {
   const key = { caKeyPem: "key", clock: new VirtualClock(), random: new SeededRandom(1) };
-  const seen: { authorization: string | null; peer: Peer }[] = [];
+  const apiRequests: { authorization: string | null; peer: Peer }[] = [];
   const api = async (request: Request, from: Peer) => {
-    seen.push({ authorization: request.headers.get("authorization"), peer: from });
+    apiRequests.push({ authorization: request.headers.get("authorization"), peer: from });
     return new Response("from the API");
   };
   const inner = withConsole({
@@ -36,7 +36,7 @@ function server() {
     handler,
     request,
     status,
-    seen,
+    seen: apiRequests,
     cookie,
     key: session.key,
     page: { cookie, "x-wherry-console": session.key },
@@ -44,7 +44,7 @@ function server() {
 }
 
 test("without a session, the public hostname serves only the console's page", async () => {
-  const { status, seen, cookie } = server();
+  const { status, seen: apiRequests, cookie } = server();
   expect([await status("/"), await status("/console/"), await status("/console/app.js")]).toEqual([302, 200, 200]);
   for (const path of ["/version", "/healthz", "/cacerts", "/api/v1/pods", "/console/../version"])
     for (const headers of [
@@ -54,13 +54,13 @@ test("without a session, the public hostname serves only the console's page", as
       { authorization: "Bearer admin", "x-wherry-console": "1" },
     ])
       expect([path, await status(path, headers)]).toEqual([path, 401]);
-  expect(seen).toEqual([]);
+  expect(apiRequests).toEqual([]);
 });
 
 test("a proxied request carries the session's token and the client's address, but not the proxy's certificate", async () => {
-  const { status, seen, page } = server();
+  const { status, seen: apiRequests, page } = server();
   expect(await status("/wherry/v1/agents", { ...page, authorization: "Bearer other" })).toBe(200);
-  expect(seen).toEqual([
+  expect(apiRequests).toEqual([
     { authorization: "Bearer ada", peer: { address: peer.address, forwardedFor: "198.51.100.7" } },
   ]);
 });
@@ -72,7 +72,7 @@ test("node join routes are blocked even with a session", async () => {
 });
 
 test("only the console's own origin can open a WebSocket", async () => {
-  const { handler, request, seen, cookie, key } = server();
+  const { handler, request, seen: apiRequests, cookie, key } = server();
   const socket = { cookie, "sec-websocket-protocol": `wherry-session-key.${key}` };
   for (const origin of [
     "https://shop.example.com",
@@ -82,7 +82,7 @@ test("only the console's own origin can open a WebSocket", async () => {
     `https://${host}`,
   ])
     await handler.upgrade(request("/api/v1/namespaces/a/pods/b/exec", { ...socket, origin }), peer);
-  expect(seen.map(({ authorization }) => authorization)).toEqual(["Bearer ada"]);
+  expect(apiRequests.map(({ authorization }) => authorization)).toEqual(["Bearer ada"]);
 });
 
 test("a sign-in link for the public hostname includes the issuing server's address", async () => {

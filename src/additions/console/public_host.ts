@@ -19,7 +19,7 @@ export function withPublicHost(inner: HttpHandler, cookie: SessionCookie): HttpH
     request.headers.delete("authorization");
     const path = pathOf(request.url);
     if (path === "/") return new Response(null, { status: 302, headers: { location: "/console/" } });
-    if (nodeRoutes.test(decoded(path)))
+    if (nodeRoutes.test(decodeAsciiEscapes(path)))
       return messageResponse(404, "Nodes cannot connect through the console's hostname. Use a server's address.");
     if (cookie.tokenOf(request, key) !== undefined) return undefined;
     return messageResponse(401, "This hostname serves only the web console. Sign in at /console/.");
@@ -29,12 +29,12 @@ export function withPublicHost(inner: HttpHandler, cookie: SessionCookie): HttpH
       if (!request.headers.has(consoleHostHeader)) return inner.fetch(request, peer);
       const response = rejection(request, requestKey(request));
       if (response !== undefined && !isConsolePath(pathOf(request.url))) return Promise.resolve(response);
-      return inner.fetch(request, proxied(request, peer));
+      return inner.fetch(request, proxiedPeer(request, peer));
     },
     upgrade(request, peer) {
       if (!request.headers.has(consoleHostHeader)) return inner.upgrade(request, peer);
       const response = rejection(request, socketKey(request));
-      return response === undefined ? inner.upgrade(request, proxied(request, peer)) : Promise.resolve(response);
+      return response === undefined ? inner.upgrade(request, proxiedPeer(request, peer)) : Promise.resolve(response);
     },
   };
 }
@@ -42,9 +42,9 @@ export function withPublicHost(inner: HttpHandler, cookie: SessionCookie): HttpH
 /**
  * The peer of a proxied request. Any client certificate is omitted, because it would be the proxy's and not the user's.
  */
-function proxied({ headers }: Request, { address }: Peer): Peer {
+function proxiedPeer({ headers }: Request, { address }: Peer): Peer {
   const client = headers.get("x-real-ip") ?? "";
   return parseIp(client) === undefined ? { address } : { address, forwardedFor: client };
 }
 
-const decoded = (path: string) => path.replace(/%([0-7][0-9a-f])/gi, (byte) => decodeURIComponent(byte));
+const decodeAsciiEscapes = (path: string) => path.replace(/%([0-7][0-9a-f])/gi, (byte) => decodeURIComponent(byte));

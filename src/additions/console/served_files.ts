@@ -7,14 +7,14 @@ import { type PageOptions, pageHeaders } from "./page.ts";
 
 const compress = promisify(gzip);
 
-interface Served {
+interface CachedFile {
   readonly etag: string;
   readonly compressed: Uint8Array<ArrayBuffer>;
 }
 
 export class ServedFiles {
   readonly #app: () => Promise<AppFiles>;
-  readonly #served = new Map<string, Promise<Served>>();
+  readonly #served = new Map<string, Promise<CachedFile>>();
 
   constructor(app: () => Promise<AppFiles>) {
     let files: Promise<AppFiles> | undefined;
@@ -57,7 +57,7 @@ export async function textResponse(
   return new Response(body, { headers: { ...headers, "content-encoding": "gzip" } });
 }
 
-async function prepare(text: string): Promise<Served> {
+async function prepare(text: string): Promise<CachedFile> {
   const etag = `"${sha256(new TextEncoder().encode(text)).slice(0, 12).toHex()}"`;
   return { etag, compressed: new Uint8Array(await compress(text)) };
 }

@@ -46,8 +46,8 @@ export class SessionCookie {
     if (key === undefined) return undefined;
     const session = this.#cookie.read(request);
     if (session === undefined) return undefined;
-    const [given, expected] = [Buffer.from(key), Buffer.from(session.key)];
-    return given.length === expected.length && timingSafeEqual(given, expected) ? session.token : undefined;
+    const [actual, expected] = [Buffer.from(key), Buffer.from(session.key)];
+    return actual.length === expected.length && timingSafeEqual(actual, expected) ? session.token : undefined;
   }
 }
 

@@ -259,9 +259,9 @@ const cases: readonly (readonly [name: string, given: object, state: HealthState
 ];
 
 describe("the findings and the diagnosis agree about an app's health", () => {
-  for (const [name, given, state, cause] of cases)
+  for (const [name, overrides, state, cause] of cases)
     test(name, () => {
-      const { objects, apps, findings } = cluster(given);
+      const { objects, apps, findings } = cluster(overrides);
       const [app] = apps;
       if (app === undefined) throw new Error("no app");
       expect(apps.map(({ status }) => status.state)).toEqual([state]);
@@ -282,7 +282,8 @@ describe("the findings and the diagnosis agree about an app's health", () => {
 });
 
 test("the AppUnreachable alert fires only if the app's pods are ready", () => {
-  const alerts = (given: object) => readyAppFindings(cluster(given).apps).map(({ id, severity }) => [id, severity]);
+  const alerts = (overrides: object) =>
+    readyAppFindings(cluster(overrides).apps).map(({ id, severity }) => [id, severity]);
   const wrongPort = { ingresses: [ingress({}, 81)] };
   const failedRenewal = { ingresses: withTls, events: [event("CertificateFailed", 1)], tlsSecrets: issued };
   expect(alerts({})).toEqual([]);
@@ -294,7 +295,7 @@ test("the AppUnreachable alert fires only if the app's pods are ready", () => {
 });
 
 test("an alert fires if a new version does not start, although the old pods are ready", () => {
-  const alerts = (given: object) => readyAppFindings(cluster(given).apps).map(({ finding }) => finding);
+  const alerts = (overrides: object) => readyAppFindings(cluster(overrides).apps).map(({ finding }) => finding);
   expect(alerts(midRollout(replicaFailure(1)))).toEqual([
     expect.stringContaining('serviceaccount "missing" not found'),
   ]);

@@ -177,9 +177,9 @@ const firstPodMs = 60_000;
  * reports.
  */
 function hasNoPodYet({ spec, status }: Observed<Job>): boolean {
-  const isHeld = spec.suspend === true || spec.parallelism === 0 || spec.managedBy !== undefined;
+  const expectsNoPods = spec.suspend === true || spec.parallelism === 0 || spec.managedBy !== undefined;
   const hasEnded = status.conditions?.some(({ status }) => status === "True");
-  return !isHeld && !hasEnded && !status.active && !status.succeeded && !status.failed;
+  return !expectsNoPods && !hasEnded && !status.active && !status.succeeded && !status.failed;
 }
 
 /**

@@ -89,7 +89,7 @@ export function clusterApps(objects: ClusterObjects, nowMs: number, checks: Rout
     const grandparent = owners.get(owner.uid);
     return grandparent !== undefined && workloadUids.has(grandparent) ? grandparent : owner.uid;
   };
-  const [podsOf, partsOf, jobsOf] = [
+  const [podsOf, dependentsOf, jobsOf] = [
     Map.groupBy(objects.pods, appOf),
     Map.groupBy(dependents, appOf),
     Map.groupBy(objects.jobs, appOf),
@@ -132,7 +132,7 @@ export function clusterApps(objects: ClusterObjects, nowMs: number, checks: Rout
         labels,
         template: template.spec ?? { containers: [] },
         replicas,
-        parts: (partsOf.get(metadata.uid ?? "") ?? []).flatMap((part) =>
+        parts: (dependentsOf.get(metadata.uid ?? "") ?? []).flatMap((part) =>
           part.metadata === metadata ? [] : part.metadata.name,
         ),
         status,

@@ -72,8 +72,10 @@ export async function probeTargetPorts(
       .flatMap((to) => (typeof to === "number" ? to : (declared.find(({ name }) => name === to)?.containerPort ?? [])));
     const closed = await closedOf(pod, targets);
     if (closed.length === 0) return [];
-    const others = declared.map(({ containerPort }) => containerPort).filter((port) => !targets.includes(port));
-    return [...closed, ...(await closedOf(pod, others))];
+    const otherDeclaredPorts = declared
+      .map(({ containerPort }) => containerPort)
+      .filter((port) => !targets.includes(port));
+    return [...closed, ...(await closedOf(pod, otherDeclaredPorts))];
   };
   const found: PodPort[] = [];
   const queue = services.values();

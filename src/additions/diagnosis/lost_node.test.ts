@@ -32,7 +32,7 @@ const volume = (phase = "Bound") => ({
   status: { phase },
 });
 
-function examine(given: object) {
+function diagnoseCluster(overrides: object) {
   const subject = { kind: "Deployment", typeName: "deployment", name: "db", namespace: "shop" };
   const state = {
     nowMs: Date.parse(atMinute(9)),
@@ -43,7 +43,7 @@ function examine(given: object) {
     volumes: [volume("Released")],
     ...{ events: [], past: [], services: [], storageClasses: [], settings: [], lastLogLines: [], closedPorts: [] },
     ...{ usage: [], leases: [], certificates: [], pods: [] },
-    ...given,
+    ...overrides,
   };
   // Safe casts: no other fields are read.
   const { causes } = diagnose(state as unknown as Observation);
@@ -52,26 +52,26 @@ function examine(given: object) {
 }
 
 test("reports a StatefulSet pod stuck on a lost node, and warns before releasing it", () => {
-  const { cause, findings } = examine({ pods: [stuckPod("StatefulSet")] });
+  const { cause, findings } = diagnoseCluster({ pods: [stuckPod("StatefulSet")] });
   expect(cause?.summary).toBe("the pod shop/db-0 is stuck in Terminating on the node n2, which is unreachable");
   expect(cause?.remedy.command).toBe("wherry taint node n2 node.kubernetes.io/out-of-service=nodeshutdown:NoExecute");
   expect(cause?.remedy.text).toContain("powered off");
   expect(findings).toMatchObject([{ id: "PodStuckOnLostNode", severity: "high", autoFixable: false }]);
   expect(findings[0]?.command).toContain("only if n2 is powered off");
-  expect(examine({ pods: [stuckPod("StatefulSet")], nodes: [n1, n2] }).findings).toEqual([]);
+  expect(diagnoseCluster({ pods: [stuckPod("StatefulSet")], nodes: [n1, n2] }).findings).toEqual([]);
 });
 
 test("the diagnosis says so if a stuck pod cannot move to another node", () => {
   const pinned = stuckPod("StatefulSet", { nodeSelector: { "kubernetes.io/hostname": "n2" } });
-  expect(examine({ pods: [pinned] }).cause?.evidence).toContain("No other node matches");
+  expect(diagnoseCluster({ pods: [pinned] }).cause?.evidence).toContain("No other node matches");
 });
 
 test("a stuck pod is not listed as a cause once its Deployment has replaced it", () => {
   const ready = pod("db-1", { nodeName: "n1" }, {}, { conditions: [{ type: "Ready", status: "True" }] });
-  const { ids, findings } = examine({ pods: [stuckPod("ReplicaSet"), ready] });
+  const { ids, findings } = diagnoseCluster({ pods: [stuckPod("ReplicaSet"), ready] });
   expect(ids).toEqual([]);
   expect(findings).toMatchObject([{ id: "PodStuckOnLostNode", severity: "medium" }]);
-  expect(examine({ pods: [stuckPod("ReplicaSet"), pod("db-1", {})] }).ids).toEqual([
+  expect(diagnoseCluster({ pods: [stuckPod("ReplicaSet"), pod("db-1", {})] }).ids).toEqual([
     "Unschedulable",
     "PodStuckOnLostNode",
   ]);
@@ -80,7 +80,7 @@ test("a stuck pod is not listed as a cause once its Deployment has replaced it",
 test("a volume on a lost node explains both the stuck pod and its replacement", () => {
   const [old, replacement] = [stuckPod("ReplicaSet", mounts), pod("db-1", mounts)];
   for (const pods of [[old], [replacement], [old, replacement]]) {
-    const { ids, cause, findings } = examine({ pods, volumes: [volume()] });
+    const { ids, cause, findings } = diagnoseCluster({ pods, volumes: [volume()] });
     expect(ids).toEqual(["VolumeOnLostNode"]);
     for (const { metadata } of pods) expect(cause?.evidence).toContain(metadata.name);
     expect(findings).toMatchObject([{ id: "VolumeOnLostNode", about: "shop/ledger", severity: "high" }]);
@@ -88,8 +88,8 @@ test("a volume on a lost node explains both the stuck pod and its replacement", 
 });
 
 test("reports a volume on a removed node, and warns that a new volume would be empty", () => {
-  const given = { pods: [pod("db-0", mounts)], nodes: [n1], volumes: [volume()] };
-  const { ids, cause, findings } = examine(given);
+  const overrides = { pods: [pod("db-0", mounts)], nodes: [n1], volumes: [volume()] };
+  const { ids, cause, findings } = diagnoseCluster(overrides);
   expect(ids).toEqual(["VolumeOnRemovedNode"]);
   expect(cause?.summary).toMatch(/shop\/ledger is on the node n2/);
   expect(cause?.remedy).toMatchObject({
@@ -97,9 +97,9 @@ test("reports a volume on a removed node, and warns that a new volume would be e
     command: "wherry volume adopt ledger --node NODE -n shop",
   });
   expect(findings).toMatchObject([{ id: "VolumeOnRemovedNode", severity: "high" }]);
-  expect(examine({ ...given, pods: [] }).findings).toMatchObject([{ severity: "medium" }]);
+  expect(diagnoseCluster({ ...overrides, pods: [] }).findings).toMatchObject([{ severity: "medium" }]);
   for (const other of [{ nodes: [] }, { nodes: [n1, n2] }, { volumes: [volume("Released")] }])
-    expect(examine({ ...given, ...other }).findings).toEqual([]);
+    expect(diagnoseCluster({ ...overrides, ...other }).findings).toEqual([]);
 });
 
 test("reports a missing volume directory only from a current event of the same pod", () => {
@@ -110,7 +110,7 @@ test("reports a missing volume directory only from a current event of the same p
     message: 'MountVolume.NewMounter initialization failed for volume "pv1" : path "/srv/db" does not exist',
   });
   const withState = (state: object, uid = "db-0") =>
-    examine({
+    diagnoseCluster({
       nodes: [n1, n2],
       volumes: [volume()],
       events: [event(uid)],
@@ -137,7 +137,7 @@ test("the remedy for a lost volume restores from its last good backup", () => {
     annotatedVolume("wherry.io/backup-status", { lastGood, lastAttempt: { time: atMinute(0), result: "good" } }),
   ];
   for (const nodes of [[n1], [n1, lostN2]])
-    expect(examine({ pods: [pod("db-0", mounts)], nodes, volumes }).cause?.remedy.text).toContain(
+    expect(diagnoseCluster({ pods: [pod("db-0", mounts)], nodes, volumes }).cause?.remedy.text).toContain(
       '"wherry restore s3://backups/shop --volume ledger --in-place -n shop"',
     );
 });
@@ -146,7 +146,7 @@ test("the remedy for a replicated volume on a lost node depends on whether a cop
   const spec = { claimRef: volume().spec.claimRef, csi: { driver: "replicated.wherry.io" } };
   const record = { sequence: 1, epoch: 1, holder: "n2", standby: "n1", since: atMinute(0), armed: false };
   const inState = (state: object) =>
-    examine({
+    diagnoseCluster({
       pods: [stuckPod("StatefulSet", mounts)],
       volumes: [annotatedVolume("wherry.io/replica", { ...record, ...state }, spec)],
     });
@@ -173,11 +173,15 @@ test("a volume locked by a move is diagnosed immediately, and becomes a finding 
     cancel: "wherry cancel",
     since: atMinute(0),
   };
-  const given = { nodes: [n1, n2], pods: [pod("db-0", mounts)], volumes: [annotatedVolume("wherry.io/hold", hold)] };
-  const { ids, cause, findings } = examine(given);
+  const overrides = {
+    nodes: [n1, n2],
+    pods: [pod("db-0", mounts)],
+    volumes: [annotatedVolume("wherry.io/hold", hold)],
+  };
+  const { ids, cause, findings } = diagnoseCluster(overrides);
   expect([ids, findings]).toEqual([["VolumeHeld"], []]);
   expect(cause?.remedy).toEqual({ text: expect.stringContaining('"wherry cancel"'), command: "wherry finish" });
-  expect(examine({ ...given, nowMs: Date.parse(atMinute(9)) + 60_000 }).findings).toMatchObject([
+  expect(diagnoseCluster({ ...overrides, nowMs: Date.parse(atMinute(9)) + 60_000 }).findings).toMatchObject([
     { id: "VolumeHeld", severity: "high" },
   ]);
 });

@@ -40,7 +40,7 @@ export interface Observation {
   readonly volumes?: readonly Observed<PersistentVolume>[];
   readonly storageClasses: readonly Observed<StorageClass>[];
   /** The ConfigMaps and Secrets that the pods reference and that exist. */
-  readonly settings: readonly Setting[];
+  readonly settings: readonly ConfigObject[];
   /** The last log lines of terminated containers. */
   readonly lastLogLines: readonly LastLogLines[];
   /** Pod ports that a Service targets, but on which nothing listens. */
@@ -95,7 +95,7 @@ export interface Revision {
   readonly template: DeepReadonly<PodSpec>;
 }
 
-export interface Setting {
+export interface ConfigObject {
   readonly kind: "ConfigMap" | "Secret";
   readonly name: string;
   readonly createdMs: number;

@@ -35,7 +35,7 @@ export function rolloutOf(
   if (metadata.generation > (status.observedGeneration ?? 0)) return progressing;
   return kind === "Deployment"
     ? deploymentRollout(workload as Observed<Deployment>, nowMs)
-    : setRollout(workload as Observed<StatefulSet & DaemonSet>, kind, pods, nowMs);
+    : statefulOrDaemonSetRollout(workload as Observed<StatefulSet & DaemonSet>, kind, pods, nowMs);
 }
 
 function deploymentRollout({ spec, status }: Observed<Deployment>, nowMs: number): RolloutStatus | undefined {
@@ -65,7 +65,7 @@ function deploymentRollout({ spec, status }: Observed<Deployment>, nowMs: number
  * Returns the rollout state of a StatefulSet or DaemonSet. These kinds have no progress deadline, so a rollout counts
  * as stalled if outdated pods remain although all pods are ready and nothing has changed recently.
  */
-function setRollout(
+function statefulOrDaemonSetRollout(
   { metadata, spec, status }: Observed<StatefulSet & DaemonSet>,
   kind: string,
   pods: readonly Observed<Pod>[],

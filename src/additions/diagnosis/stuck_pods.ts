@@ -15,9 +15,9 @@ const maxNamed = 5;
 
 export function stuckPodCauses(state: StorageState): Cause[] {
   return stuckPods(state).map(({ node, pods, summary, taint }) => {
-    const others = state.nodes.filter(({ metadata }) => metadata.name !== node);
+    const otherNodes = state.nodes.filter(({ metadata }) => metadata.name !== node);
     const isPinned = pods.some(
-      (pod) => !isOwnedBy(pod, "DaemonSet") && !others.some((other) => matchesNodeSelection(pod.spec, other)),
+      (pod) => !isOwnedBy(pod, "DaemonSet") && !otherNodes.some((other) => matchesNodeSelection(pod.spec, other)),
     );
     return {
       id: "PodStuckOnLostNode",

@@ -11,7 +11,7 @@ const directory = "/data/history";
 const hourMs = 3_600_000;
 
 /** A fixture whose store expires events after an hour, as Kubernetes does. */
-class World {
+class HistoryFixture {
   readonly clock = new VirtualClock();
   readonly disk = new SimulatedDisk({ random: new SeededRandom(7) });
   readonly events = new Map<string, { readonly event: HistoryEvent; readonly revision: number }>();
@@ -20,7 +20,7 @@ class World {
   readonly limits: { readonly maxDays?: number; readonly maxBytes?: number };
   history: History;
 
-  constructor(limits: World["limits"] = {}) {
+  constructor(limits: HistoryFixture["limits"] = {}) {
     this.limits = limits;
     this.history = this.#start();
   }
@@ -88,7 +88,7 @@ class World {
 }
 
 test("an event is still readable two days after it expired from the store", async () => {
-  const world = new World();
+  const world = new HistoryFixture();
   world.start();
   world.record("the disk is full");
   await world.clock.advance(50 * hourMs);
@@ -98,7 +98,7 @@ test("an event is still readable two days after it expired from the store", asyn
 });
 
 test("stores an event that repeats ten thousand times as a single line", async () => {
-  const world = new World();
+  const world = new HistoryFixture();
   world.start();
   for (let at = 0; at < 10_000; at++) {
     world.record(`port ${at} refused`, { uid: "one" });
@@ -117,7 +117,7 @@ test("stores an event that repeats ten thousand times as a single line", async (
 
 test("a power failure at any point of a write loses and duplicates no events", async () => {
   for (let operation = 1; operation < 60; operation++) {
-    const world = new World();
+    const world = new HistoryFixture();
     world.start();
     world.record("first");
     await world.clock.advance(20 * hourMs);
@@ -142,7 +142,7 @@ test("a power failure at any point of a write loses and duplicates no events", a
 });
 
 test("writes nothing for an idle cluster, and at most twice an hour for a busy cluster", async () => {
-  const world = new World();
+  const world = new HistoryFixture();
   world.start();
   await world.clock.advance(24 * hourMs);
   expect(await world.disk.exists(directory)).toBe(false);
@@ -159,7 +159,7 @@ test("writes nothing for an idle cluster, and at most twice an hour for a busy c
 });
 
 test("deletes expired entries, and deletes the oldest entries above the size limit", async () => {
-  const world = new World({ maxDays: 2 });
+  const world = new HistoryFixture({ maxDays: 2 });
   world.start();
   for (const day of ["Monday", "Tuesday", "Wednesday", "Thursday"]) {
     world.record(day);
@@ -168,7 +168,7 @@ test("deletes expired entries, and deletes the oldest entries above the size lim
   world.record("Friday");
   await world.clock.advance(hourMs);
   expect(await world.read()).toEqual(["Wednesday 1", "Thursday 1", "Friday 1"]);
-  const small = new World({ maxBytes: 600 });
+  const small = new HistoryFixture({ maxBytes: 600 });
   small.start();
   for (const day of ["Monday", "Tuesday", "Wednesday", "Thursday"]) {
     small.record(day);
@@ -180,7 +180,7 @@ test("deletes expired entries, and deletes the oldest entries above the size lim
 });
 
 test("a corrupt file loses only its own entries", async () => {
-  const world = new World();
+  const world = new HistoryFixture();
   world.start();
   world.record("Monday");
   await world.clock.advance(24 * hourMs);
@@ -192,7 +192,7 @@ test("a corrupt file loses only its own entries", async () => {
 });
 
 test("re-reads the store from the beginning if its revision goes backwards", async () => {
-  const world = new World();
+  const world = new HistoryFixture();
   world.revision = 1_000_000;
   world.start();
   world.record("old");
@@ -205,7 +205,7 @@ test("re-reads the store from the beginning if its revision goes backwards", asy
 });
 
 test("a noisy namespace cannot evict the entries of another namespace", async () => {
-  const world = new World({ maxBytes: 100_000 });
+  const world = new HistoryFixture({ maxBytes: 100_000 });
   const random = new SeededRandom(1);
   world.start();
   world.record("Monday");

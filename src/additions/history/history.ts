@@ -5,11 +5,11 @@
 import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
-import { addTo, type HistoryEvent } from "./history_event.ts";
+import { addOrMergeEvent, type HistoryEvent } from "./history_event.ts";
 import { HistoryFiles, type HistoryFilesOptions } from "./history_files.ts";
 
 /** The events that are currently in the store, which retains them for an hour. */
-export interface Recent {
+export interface RecentEvents {
   /** The store's revision at the time of the read. */
   readonly revision: number;
   /** The events that changed after the requested revision, in batches. */
@@ -17,7 +17,7 @@ export interface Recent {
 }
 
 export interface HistoryOptions extends HistoryFilesOptions, Pick<Env, "clock" | "disk" | "log"> {
-  readonly recent: (afterRevision: number) => Promise<Recent>;
+  readonly recent: (afterRevision: number) => Promise<RecentEvents>;
 }
 
 /**
@@ -70,7 +70,8 @@ export class History {
       // If the store is unavailable, return what has been recorded so far.
       await this.#poll().catch(() => undefined);
       const found = await this.#files.read(sinceMs, matches);
-      for (const event of this.#buffer.values()) if (event.lastMs >= sinceMs && matches(event)) addTo(found, event);
+      for (const event of this.#buffer.values())
+        if (event.lastMs >= sinceMs && matches(event)) addOrMergeEvent(found, event);
       return [...found.values()].sort((a, b) => a.lastMs - b.lastMs);
     });
   }
@@ -89,7 +90,7 @@ export class History {
     const changes = revision < recordedRevision ? await recent(0) : { revision, events };
     for await (const batch of changes.events) {
       if (this.#buffer.size === 0) this.#bufferedSinceMs = clock.monotonicMs();
-      for (const event of batch) addTo(this.#buffer, event);
+      for (const event of batch) addOrMergeEvent(this.#buffer, event);
       // Write with the old revision, because not all changes have been read yet. Events that are read again are
       // deduplicated by UID.
       if (this.#buffer.size >= maxBuffered) await this.#write(recordedRevision);

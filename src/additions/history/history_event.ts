@@ -86,7 +86,7 @@ export function deduplicationKey({
 }
 
 /** Merges two entries with the same key, keeping the later message. An Event that was read twice is counted once. */
-export function joined(a: HistoryEvent, b: HistoryEvent): HistoryEvent {
+export function mergeRepeats(a: HistoryEvent, b: HistoryEvent): HistoryEvent {
   const [older, newer] = a.lastMs <= b.lastMs ? [a, b] : [b, a];
   const isSameEvent = a.uid === b.uid;
   const lastLines = newer.lastLines ?? older.lastLines;
@@ -101,11 +101,11 @@ export function joined(a: HistoryEvent, b: HistoryEvent): HistoryEvent {
 
 /** Merges two servers' copies of an entry. The total count is the larger of the two, not their sum. */
 export function mergeReplicas(a: HistoryEvent, b: HistoryEvent): HistoryEvent {
-  const merged = joined(a, b);
+  const merged = mergeRepeats(a, b);
   return { ...merged, before: Math.max(a.before + a.count, b.before + b.count) - merged.count };
 }
 
-export function addTo(entries: Map<string, HistoryEvent>, event: HistoryEvent, join = joined): void {
+export function addOrMergeEvent(entries: Map<string, HistoryEvent>, event: HistoryEvent, join = mergeRepeats): void {
   const key = deduplicationKey(event);
   const existing = entries.get(key);
   entries.set(key, existing === undefined ? event : join(existing, event));

@@ -5,7 +5,7 @@
 import { gunzipSync, gzipSync } from "node:zlib";
 import type { Disk } from "../../env/disk.ts";
 import { describeError, type Log } from "../../env/log.ts";
-import { addTo, HistoryEvent } from "./history_event.ts";
+import { addOrMergeEvent, HistoryEvent } from "./history_event.ts";
 
 export interface HistoryFilesOptions {
   readonly disk: Disk;
@@ -35,7 +35,7 @@ const maxDecompressedBytes = 64 * 1024 * 1024;
 const minShareBytes = 16 * 1024;
 const dayMs = 86_400_000;
 
-const stampOf = (ms: number) => `${new Date(ms).toISOString().slice(0, 19).replace(/[-:]/g, "")}Z`;
+const formatTimestamp = (ms: number) => `${new Date(ms).toISOString().slice(0, 19).replace(/[-:]/g, "")}Z`;
 const dayOf = (stamp: string) => stamp.slice(0, 8);
 
 function segmentOf(file: string): Segment | undefined {
@@ -72,11 +72,11 @@ export class HistoryFiles {
   async write(events: readonly HistoryEvent[], revision: number, nowMs: number): Promise<void> {
     const { disk, directory } = this.#options;
     await disk.makeDirectory(directory);
-    const rangeAt = (ms: number) => ({ from: stampOf(ms), to: stampOf(ms), revision });
+    const rangeAt = (ms: number) => ({ from: formatTimestamp(ms), to: formatTimestamp(ms), revision });
     let ms = nowMs;
     while (await disk.exists(`${directory}/${fileOf(rangeAt(ms))}`)) ms += 1000;
     await this.#save(rangeAt(ms), events);
-    await this.#compact(stampOf(ms));
+    await this.#compact(formatTimestamp(ms));
     await this.#trim(nowMs);
     await this.#deleteOldFiles(nowMs);
   }
@@ -85,9 +85,9 @@ export class HistoryFiles {
   async read(sinceMs: number, matches: (event: HistoryEvent) => boolean): Promise<Map<string, HistoryEvent>> {
     const found = new Map<string, HistoryEvent>();
     for (const segment of await this.#segments())
-      if (segment.to >= stampOf(sinceMs))
+      if (segment.to >= formatTimestamp(sinceMs))
         for (const event of await this.#load(segment))
-          if (event.lastMs >= sinceMs && matches(event)) addTo(found, event);
+          if (event.lastMs >= sinceMs && matches(event)) addOrMergeEvent(found, event);
     return found;
   }
 
@@ -138,7 +138,7 @@ export class HistoryFiles {
       // Merge only a whole day, because a skipped file within the merged time range would count as superseded.
       if (small.length !== segments.length) continue;
       const entries = new Map<string, HistoryEvent>();
-      for (const segment of small) for (const event of await this.#load(segment)) addTo(entries, event);
+      for (const segment of small) for (const event of await this.#load(segment)) addOrMergeEvent(entries, event);
       await this.#save({ from: first.from, to: last.to, revision: last.revision }, [...entries.values()]);
       for (const { file } of small) await disk.remove(`${directory}/${file}`);
     }
@@ -161,7 +161,7 @@ export class HistoryFiles {
   async #trim(nowMs: number): Promise<void> {
     const { maxDays, maxBytes } = this.#options;
     const shareBytes = Math.max(minShareBytes, maxBytes / maxDays / 4);
-    const segments = (await this.#segments()).filter(({ to }) => to >= stampOf(nowMs - maxDays * dayMs));
+    const segments = (await this.#segments()).filter(({ to }) => to >= formatTimestamp(nowMs - maxDays * dayMs));
     let bytes = 0;
     for (const { file } of segments) bytes += await this.#size(file);
     for (const [day, daySegments] of Map.groupBy(segments, ({ to }) => dayOf(to))) {
@@ -181,14 +181,14 @@ export class HistoryFiles {
         await this.#save(segment, kept);
         bytes += await this.#size(segment.file);
       }
-      if (day < dayOf(stampOf(nowMs))) this.#trimmedDays.add(day);
+      if (day < dayOf(formatTimestamp(nowMs))) this.#trimmedDays.add(day);
     }
   }
 
   /** Deletes expired files, and the oldest files that exceed the size limit. */
   async #deleteOldFiles(nowMs: number): Promise<void> {
     const { disk, directory, maxDays, maxBytes } = this.#options;
-    const oldest = stampOf(nowMs - maxDays * dayMs);
+    const oldest = formatTimestamp(nowMs - maxDays * dayMs);
     const kept = new Set<string>();
     let bytes = 0;
     for (const { file, to } of (await this.#segments()).reverse()) {

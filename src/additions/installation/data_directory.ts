@@ -10,7 +10,7 @@ import { readRecord, recordFile } from "./record.ts";
 import { nodeService, witnessService } from "./service.ts";
 
 /** The entries that a node creates in its data directory. */
-const ownNames = [
+const wherryEntryNames = [
   agentStateFile,
   "api-address",
   "cluster-uid",
@@ -45,7 +45,7 @@ const storeCopy = /^store\.(restoring|recovering|damaged-\d+)$/;
  * For each subdirectory, a pattern for the files that hold the node's keys, objects and Secrets. Uninstall removes
  * these files even if the subdirectory existed before the node's first start.
  */
-const ownChildren: Readonly<Record<string, RegExp>> = {
+const wherryFilePatterns: Readonly<Record<string, RegExp>> = {
   kubelet: /^(pods|memory)$/,
   pki: /^((ca|apiserver|peer|node|front-proxy-client)\.(crt|key)|ca\.sha256|apiserver\.names|admin\.token|encryption\.keys|added-names|token-warning|etcd)$/,
   store: /^(wal|incoming-.+|snapshot(\..+)?|members\.json|place-lost)$/,
@@ -74,7 +74,7 @@ const signatures = [
   ["upgrade/backups/passphrase"],
   ["proxy/ports.json", "proxy/state.json", "kubelet"],
 ];
-const joinFile = /^(peer\.(key|crt)|node\.key|ca\.sha256)$/;
+const joinKeyPattern = /^(peer\.(key|crt)|node\.key|ca\.sha256)$/;
 /**
  * The entries that uninstall removes last, in this order, so that the directory is still recognized after an
  * interrupted uninstall.
@@ -85,7 +85,7 @@ export class UnusableDirectory extends Error {
   override readonly name = "UnusableDirectory";
 }
 
-const isOwnName = (name: string) => ownNames.includes(name) || storeCopy.test(name);
+const isWherryEntryName = (name: string) => wherryEntryNames.includes(name) || storeCopy.test(name);
 
 async function isDataDirectory(disk: DiskReader, dataDir: string, entries: readonly string[]): Promise<boolean> {
   if ([nodeService, witnessService].some(({ defaultDataDir }) => isSamePath(defaultDataDir, dataDir))) return true;
@@ -101,17 +101,17 @@ async function isDataDirectory(disk: DiskReader, dataDir: string, entries: reado
   const keys = await disk.list(`${dataDir}/pki`).catch(() => []);
   return (
     keys.length > 0 &&
-    keys.every((name) => joinFile.test(name)) &&
+    keys.every((name) => joinKeyPattern.test(name)) &&
     entries.every((name) => name === "pki" || name === "lock")
   );
 }
 
-async function entriesWithOwnNames(disk: DiskReader, dataDir: string): Promise<string[]> {
-  return (await disk.exists(dataDir)) ? (await disk.list(dataDir)).filter(isOwnName).sort() : [];
+async function entriesWithWherryNames(disk: DiskReader, dataDir: string): Promise<string[]> {
+  return (await disk.exists(dataDir)) ? (await disk.list(dataDir)).filter(isWherryEntryName).sort() : [];
 }
 
-async function childrenWithOwnNames(disk: DiskReader, dataDir: string, entry: string): Promise<string[]> {
-  const pattern = ownChildren[entry];
+async function childrenWithWherryNames(disk: DiskReader, dataDir: string, entry: string): Promise<string[]> {
+  const pattern = wherryFilePatterns[entry];
   if (pattern === undefined) return [];
   const names = await disk.list(`${dataDir}/${entry}`).catch(() => []);
   return names
@@ -139,23 +139,23 @@ async function forgetMissingPaths(disk: Disk, dataDir: string): Promise<void> {
 
 /** Returns the entries that existed before the node's first start. The node may have written to them since. */
 export async function keptEntriesIn(disk: DiskReader, dataDir: string): Promise<string[]> {
-  return (await keptPathsIn(disk, dataDir)).filter(isOwnName);
+  return (await keptPathsIn(disk, dataDir)).filter(isWherryEntryName);
 }
 
 /** The relative paths that uninstall removes, in order. Empty if the directory has never had a node. */
 export async function ownEntriesIn(disk: DiskReader, dataDir: string): Promise<string[]> {
-  const entries = await entriesWithOwnNames(disk, dataDir);
+  const entries = await entriesWithWherryNames(disk, dataDir);
   if (entries.length === 0 || !(await isDataDirectory(disk, dataDir, entries))) return [];
   const kept = await keptPathsIn(disk, dataDir);
   const paths: string[] = [];
   for (const entry of entries.sort((a, b) => removedLast.indexOf(a) - removedLast.indexOf(b)))
-    paths.push(...(kept.includes(entry) ? await childrenWithOwnNames(disk, dataDir, entry) : [entry]));
+    paths.push(...(kept.includes(entry) ? await childrenWithWherryNames(disk, dataDir, entry) : [entry]));
   return paths.filter((path) => !kept.includes(path));
 }
 
 /** Returns a warning about the entries that uninstall leaves because it cannot tell whether a node created them. */
 export async function describeUnrecognizedEntries(disk: DiskReader, dataDir: string): Promise<string | undefined> {
-  const entries = await entriesWithOwnNames(disk, dataDir).catch(() => []);
+  const entries = await entriesWithWherryNames(disk, dataDir).catch(() => []);
   if (entries.length === 0 || (await isDataDirectory(disk, dataDir, entries))) return undefined;
   const kept = await keptEntriesIn(disk, dataDir);
   const unrecognized = entries.filter((name) => name !== "lock" && !kept.includes(name));
@@ -170,7 +170,7 @@ export async function describeUnrecognizedEntries(disk: DiskReader, dataDir: str
 export async function protectExistingEntries(disk: Disk, dataDir: string): Promise<string | undefined> {
   // Ignore I/O errors here. If the directory is unusable, the caller reports that.
   await forgetMissingPaths(disk, dataDir).catch(() => undefined);
-  const entries = await entriesWithOwnNames(disk, dataDir).catch(() => []);
+  const entries = await entriesWithWherryNames(disk, dataDir).catch(() => []);
   if (entries.length === 0 || (await isDataDirectory(disk, dataDir, entries))) return undefined;
   const existing: string[] = [];
   // Skip the files that the node overwrites, because they belong to the node afterwards.
@@ -186,7 +186,7 @@ export async function protectExistingEntries(disk: Disk, dataDir: string): Promi
     throw new UnusableDirectory(
       `cannot use the data directory ${dataDir}: Wherry did not create its entry "pods", and a node would take it over. Move that entry, or choose an empty directory with --data-dir`,
     );
-  const children = await Promise.all(existing.map((entry) => childrenWithOwnNames(disk, dataDir, entry)));
+  const children = await Promise.all(existing.map((entry) => childrenWithWherryNames(disk, dataDir, entry)));
   await saveKeptPaths(disk, dataDir, [...existing, ...children.flat()]);
   return `${dataDir} already contains ${existing.join(", ")}. The node may write there, and uninstall will keep these entries. Prefer an empty directory for --data-dir`;
 }

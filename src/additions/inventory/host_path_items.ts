@@ -72,13 +72,15 @@ export function hostPathItems(
     const [first] = samePathMounts;
     if (first === undefined) return [];
     const { namespace, service } = first.workload;
-    const users = [...new Set(samePathMounts.map(({ workload }) => workload))];
-    const node = users.find((workload) => workload.node !== undefined)?.node;
-    const excludes = [...new Set(users.flatMap(({ annotations }) => listOf(annotations[excludeAnnotation])))];
+    const mountingWorkloads = [...new Set(samePathMounts.map(({ workload }) => workload))];
+    const node = mountingWorkloads.find((workload) => workload.node !== undefined)?.node;
+    const excludes = [
+      ...new Set(mountingWorkloads.flatMap(({ annotations }) => listOf(annotations[excludeAnnotation]))),
+    ];
     const kind = service === undefined ? "host-path" : "bind-mount";
     const title = `${kind.replace("-", " ")} ${first.path} of ${namespace}`;
     const coverage = coverageOf(first, samePathMounts, excludes, node);
-    return [{ id, kind, title, namespace, node, coverage, excludes, workloads: users, path: first.path }];
+    return [{ id, kind, title, namespace, node, coverage, excludes, workloads: mountingWorkloads, path: first.path }];
   });
   return items.map((item) => ({ ...item, excludes: [...item.excludes, ...nestedExcludePatterns(item, items)] }));
 }

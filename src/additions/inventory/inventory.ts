@@ -41,8 +41,8 @@ export function takeInventory(input: InventoryInput): Item[] {
     ...volumeItems(input.volumes ?? [], input.claims ?? [], workloads),
     ...hostPathItems(workloads, input.namespaces ?? []),
   ];
-  const others = [...dumpItems(input), ...imageItems(input.localImages ?? [])];
-  return [...assignGroups(storage), ...others.map((item) => ({ ...item, group: item.id }))].sort((a, b) =>
+  const dumpsAndImages = [...dumpItems(input), ...imageItems(input.localImages ?? [])];
+  return [...assignGroups(storage), ...dumpsAndImages.map((item) => ({ ...item, group: item.id }))].sort((a, b) =>
     a.id < b.id ? -1 : 1,
   );
 }

@@ -24,7 +24,7 @@ type Claim = Observed<PersistentVolumeClaim>;
 /**
  * Whether the volume is bound to the claim. This checks `claimRef`, because any user can write a claim's `volumeName`.
  */
-export function isOwner({ metadata }: Claim, { spec: { claimRef } }: Volume): boolean {
+export function isBoundTo({ metadata }: Claim, { spec: { claimRef } }: Volume): boolean {
   if (claimRef?.namespace !== metadata.namespace || claimRef?.name !== metadata.name) return false;
   return claimRef.uid === metadata.uid;
 }
@@ -43,7 +43,9 @@ export function isReservedFor(
  */
 export function volumeOfClaim(claim: Claim, volumes: readonly Volume[]): Volume | undefined {
   const volume = volumes.find(({ metadata }) => metadata.name === claim.spec.volumeName);
-  return volume !== undefined && (isOwner(claim, volume) || isReservedFor(volume, claim.metadata)) ? volume : undefined;
+  return volume !== undefined && (isBoundTo(claim, volume) || isReservedFor(volume, claim.metadata))
+    ? volume
+    : undefined;
 }
 
 /**
@@ -70,25 +72,25 @@ export function volumeItems(
   workloads: readonly Workload[],
 ): UngroupedItem[] {
   const claimByUid = new Map(claims.map((claim) => [claim.metadata.uid, claim]));
-  const ownerOf = (volume: Volume) => {
+  const boundClaimOf = (volume: Volume) => {
     const claim = claimByUid.get(volume.spec.claimRef?.uid ?? "");
-    return claim !== undefined && isOwner(claim, volume) ? claim : undefined;
+    return claim !== undefined && isBoundTo(claim, volume) ? claim : undefined;
   };
   const byNamespace = Map.groupBy(workloads, ({ namespace }) => namespace);
   const liveVolumes = volumes.filter((volume) => !isReclaimed(volume));
-  const claimedImageVolumes = liveVolumes.flatMap((volume) => (ownerOf(volume) && imageVolumeOf(volume)) ?? []);
+  const claimedImageVolumes = liveVolumes.flatMap((volume) => (boundClaimOf(volume) && imageVolumeOf(volume)) ?? []);
   return liveVolumes.flatMap((volume): UngroupedItem[] => {
     const { metadata, spec } = volume;
-    const claim = ownerOf(volume);
+    const claim = boundClaimOf(volume);
     const namespace = spec.claimRef?.namespace;
     const image = claim && imageVolumeOf(volume);
-    const users = (byNamespace.get(claim?.metadata.namespace ?? "") ?? []).filter(
+    const mountingWorkloads = (byNamespace.get(claim?.metadata.namespace ?? "") ?? []).filter(
       ({ claims: names, service, pod }) =>
         names.includes(claim?.metadata.name ?? "") ||
         // A replica on another node has its own image volumes.
         (image && isSameService(service, image) && (pod?.spec.nodeName || image.node) === image.node),
     );
-    const node = nodeOfVolume(volume) ?? users.find(({ pod }) => pod?.spec.nodeName)?.node;
+    const node = nodeOfVolume(volume) ?? mountingWorkloads.find(({ pod }) => pod?.spec.nodeName)?.node;
     const annotations = { ...metadata.annotations, ...claim?.metadata.annotations };
     const excludes = listOf(annotations[excludeAnnotation]);
     const coverage = coverageOf(volume, annotations[backupAnnotation] ?? "true", excludes, node);
@@ -101,7 +103,7 @@ export function volumeItems(
       node,
       coverage,
       excludes,
-      workloads: users,
+      workloads: mountingWorkloads,
       volume,
       claim,
       path: spec.local?.path,

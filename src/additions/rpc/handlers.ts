@@ -17,7 +17,7 @@ export class NodeOperations implements OperationHandlers {
   readonly #stopSignal: AbortSignal;
   readonly #responders = new Map<string, Responder>();
   readonly #alwaysAvailable = new Set<string>();
-  #unavailable: string | undefined = "it is still starting; try again in a moment";
+  #unavailableReason: string | undefined = "it is still starting; try again in a moment";
 
   /** Running handlers are aborted when `stopSignal` aborts. */
   constructor(nodeName: string, clock: Clock, stopSignal: AbortSignal) {
@@ -28,7 +28,7 @@ export class NodeOperations implements OperationHandlers {
 
   /** Call this when all handlers are registered. Until then, requests fail with 503 rather than 501. */
   start(): void {
-    this.#unavailable = undefined;
+    this.#unavailableReason = undefined;
   }
 
   /**
@@ -36,7 +36,7 @@ export class NodeOperations implements OperationHandlers {
    * that runs no kubelet and therefore has no volumes.
    */
   disable(reason: string): void {
-    this.#unavailable = reason;
+    this.#unavailableReason = reason;
   }
 
   handle<Request, Result, Progress>(
@@ -62,7 +62,7 @@ export class NodeOperations implements OperationHandlers {
   /** Returns the response body; the handler starts when it is read. Throws StatusError if the request is rejected. */
   open(request: NodeOperationRequest): AsyncIterable<Uint8Array> {
     const node = `node "${this.#nodeName}"`;
-    const notStarted = this.#alwaysAvailable.has(request.operation) ? undefined : this.#unavailable;
+    const notStarted = this.#alwaysAvailable.has(request.operation) ? undefined : this.#unavailableReason;
     const unavailable = this.#stopSignal.aborted ? "it is shutting down" : notStarted;
     if (unavailable !== undefined)
       throw new StatusError(

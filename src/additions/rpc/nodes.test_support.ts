@@ -14,7 +14,10 @@ export class FakeNodes {
   /** Every request so far, as "NODE OPERATION". */
   readonly calls: string[] = [];
   readonly #clock: Clock;
-  readonly #nodes = new Map<string, { readonly operations: NodeOperations; readonly power: AbortController }>();
+  readonly #nodes = new Map<
+    string,
+    { readonly operations: NodeOperations; readonly stopController: AbortController }
+  >();
   readonly #truncateAfterBytes = new Map<string, number>();
 
   constructor(clock: Clock) {
@@ -30,7 +33,7 @@ export class FakeNodes {
     const stopController = new AbortController();
     const operations = new NodeOperations(name, this.#clock, stopController.signal);
     operations.start();
-    this.#nodes.set(name, { operations, power: stopController });
+    this.#nodes.set(name, { operations, stopController: stopController });
     return operations;
   }
 
@@ -39,12 +42,12 @@ export class FakeNodes {
    * starts it again.
    */
   stop(name: string): void {
-    this.#nodes.get(name)?.power.abort();
+    this.#nodes.get(name)?.stopController.abort();
     this.#nodes.delete(name);
   }
 
   /** Truncates the next response to this operation or download after `afterBytes` bytes. */
-  cutNext(operation: string, afterBytes: number): void {
+  truncateNextResponse(operation: string, afterBytes: number): void {
     this.#truncateAfterBytes.set(operation, afterBytes);
   }
 

@@ -8,7 +8,7 @@ import { FakeNodes } from "./nodes.test_support.ts";
 import type { Download, Operation } from "./operation.ts";
 import { decodeFrames, encodeFrame, frameType } from "./wire.ts";
 
-const count: Operation<{ to: number }, string, number> = {
+const countOperation: Operation<{ to: number }, string, number> = {
   name: "count",
   allowed: "admins",
   request: z.object({ to: z.number() }),
@@ -37,49 +37,54 @@ function setUp() {
 
 test("an operation does not time out if it reports progress only once an hour", async () => {
   const { clock, nodes, n1, run } = setUp();
-  n1.handle(count, async ({ to }, { report }) => {
+  n1.handle(countOperation, async ({ to }, { report }) => {
     for (let step = 1; step <= to; step++) await sleep(clock, hourMs).then(() => report(step));
     return "done";
   });
   const reportedProgress: number[] = [];
   expect(
-    await run(nodes.adminCaller.call("n1", count, { to: 2 }, { onProgress: (step) => reportedProgress.push(step) })),
+    await run(
+      nodes.adminCaller.call("n1", countOperation, { to: 2 }, { onProgress: (step) => reportedProgress.push(step) }),
+    ),
   ).toBe("done");
   expect(reportedProgress).toEqual([1, 2]);
 });
 
 test("each kind of failure has its own status code", async () => {
   const { nodes, n1, failure: errorOfCall } = setUp();
-  expect(await errorOfCall(nodes.caller.call("n1", count, { to: 1 }))).toMatchObject({ code: 501 });
-  n1.handle(count, () => Promise.reject(new StatusError(409, "Busy", "not now")));
+  expect(await errorOfCall(nodes.caller.call("n1", countOperation, { to: 1 }))).toMatchObject({ code: 501 });
+  n1.handle(countOperation, () => Promise.reject(new StatusError(409, "Busy", "not now")));
   n1.serve(bytes, () => Promise.reject(new Error("disk on fire")));
-  expect(await errorOfCall(nodes.caller.call("n1", count, { to: 1 }))).toMatchObject({ code: 409, message: "not now" });
-  expect(await errorOfCall(nodes.caller.call("n1", count, { to: Number.NaN }))).toMatchObject({ code: 400 });
-  expect(await errorOfCall(nodes.caller.call("n2", count, { to: 1 }))).toMatchObject({ code: 503 });
+  expect(await errorOfCall(nodes.caller.call("n1", countOperation, { to: 1 }))).toMatchObject({
+    code: 409,
+    message: "not now",
+  });
+  expect(await errorOfCall(nodes.caller.call("n1", countOperation, { to: Number.NaN }))).toMatchObject({ code: 400 });
+  expect(await errorOfCall(nodes.caller.call("n2", countOperation, { to: 1 }))).toMatchObject({ code: 503 });
   expect(await errorOfCall(nodes.adminCaller.stream("n1", bytes, {}, neverAborted))).toMatchObject({ code: 403 });
 });
 
 test("a handler is aborted when the caller aborts or the node stops", async () => {
   const { clock, nodes, n1, failure: errorOfCall } = setUp();
   const signals: AbortSignal[] = [];
-  n1.handle(count, async (_, { signal }) => {
+  n1.handle(countOperation, async (_, { signal }) => {
     signals.push(signal);
     await sleep(clock, hourMs, signal);
     return "too early";
   });
   const caller = new AbortController();
   clock.schedule(1000, () => caller.abort(new Error("gave up")));
-  const aborted = nodes.caller.call("n1", count, { to: 1 }, { signal: caller.signal });
+  const aborted = nodes.caller.call("n1", countOperation, { to: 1 }, { signal: caller.signal });
   expect(await errorOfCall(aborted)).toMatchObject({ message: "gave up" });
   clock.schedule(1000, () => nodes.stop("n1"));
-  expect(await errorOfCall(nodes.caller.call("n1", count, { to: 1 }))).toMatchObject({ code: 503 });
+  expect(await errorOfCall(nodes.caller.call("n1", countOperation, { to: 1 }))).toMatchObject({ code: 503 });
   expect(signals.map((signal) => signal.aborted)).toEqual([true, true]);
 });
 
 test("a call fails after 30 s if the node stops responding", async () => {
   const { clock, failure: errorOfCall } = setUp();
   const caller = nodeCaller(() => new Promise(() => {}), clock);
-  expect(await errorOfCall(caller.call("n1", count, { to: 1 }))).toMatchObject({ code: 503 });
+  expect(await errorOfCall(caller.call("n1", countOperation, { to: 1 }))).toMatchObject({ code: 503 });
   expect(clock.monotonicMs()).toBe(30_000);
 });
 
@@ -89,7 +94,7 @@ test("a download throws if it is truncated at any offset", async () => {
   expect(await run(read())).toEqual([1, 2, 3]);
   // Five frames with five bytes of header each, and three bytes of data.
   for (let length = 0; length < 28; length++) {
-    nodes.cutNext("bytes", length);
+    nodes.truncateNextResponse("bytes", length);
     expect(await errorOfCall(read())).toMatchObject({ code: 503 });
   }
 });

@@ -121,7 +121,8 @@ class Step {
       return { ...upgrade, ...(backup === undefined ? {} : { backup }), phase: "staging" };
     }
     const [pending, restarting] = [find("pending"), find("restarting")];
-    if (pending !== undefined) return this.#stage(pending).catch((error: unknown) => this.#skip(pending, error));
+    if (pending !== undefined)
+      return this.#stage(pending).catch((error: unknown) => this.#skipOrRethrow(pending, error));
     if (restarting !== undefined) return this.#restart(restarting);
     if (upgrade.phase === "staging") return this.#pinFormats();
     const next = nextToRestart(upgrade, this.#cluster.nodeName);
@@ -158,7 +159,7 @@ class Step {
    * Handles a staging error. In a rollback, a node that does not respond in time is skipped. Any other error is
    * rethrown.
    */
-  #skip(node: NodeProgress, error: unknown): Upgrade {
+  #skipOrRethrow(node: NodeProgress, error: unknown): Upgrade {
     if (this.#upgrade.archive !== undefined || !(error instanceof TimedOut)) throw error;
     return this.#withNodeState(node, "unchanged", { skipped: error.message });
   }

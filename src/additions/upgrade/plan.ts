@@ -31,11 +31,11 @@ const architectureOf = (status: NodeStatus) => status.architecture ?? "amd64";
 /** Plans an upgrade. `archiveServer` is the name of the server that stores the uploaded archives. */
 export async function planUpgrade(
   cluster: UpgradeCluster,
-  holder: string,
+  archiveServer: string,
   uploaded: readonly ArchiveInfo[],
-  last: Upgrade | undefined,
+  lastUpgrade: Upgrade | undefined,
 ): Promise<Plan> {
-  const source = { name: holder, role: "server" } as const;
+  const source = { name: archiveServer, role: "server" } as const;
   const sourceStatus = await cluster.call(source, { type: "status" });
   const archives = new Map<string, ArchiveInfo>();
   for (const { sha256, size } of uploaded) {
@@ -68,7 +68,7 @@ export async function planUpgrade(
     const [from, architecture] = [status.version, architectureOf(status)];
     if (from === version) {
       // An earlier run of this upgrade may have changed the node.
-      const origin = last?.version === version ? originOf(last, node.name, status) : null;
+      const origin = lastUpgrade?.version === version ? versionBeforeUpgrade(lastUpgrade, node.name, status) : null;
       nodes.push({ ...node, from, to: from, state: "unchanged", architecture, origin });
       continue;
     }
@@ -82,16 +82,16 @@ export async function planUpgrade(
   if (problems.length > 0 || archive === undefined || version === undefined)
     throw nodesNotReadyError("upgraded", problems);
   if (nodes.some(({ state }) => state === "pending")) await checkVersion(cluster.client, version);
-  return { version, nodes, archive: { ...archive, node: holder } };
+  return { version, nodes, archive: { ...archive, node: archiveServer } };
 }
 
-export async function planRollback(cluster: UpgradeCluster, last: Upgrade | undefined): Promise<Plan> {
-  if (last === undefined)
+export async function planRollback(cluster: UpgradeCluster, lastUpgrade: Upgrade | undefined): Promise<Plan> {
+  if (lastUpgrade === undefined)
     throw conflictError("there is nothing to roll back: wherry upgrade has not run in this cluster");
-  const { version } = last;
+  const { version } = lastUpgrade;
   const problems: string[] = [];
   const nodes = (await collectStatuses(cluster)).flatMap(({ node, status, error }): NodeProgress[] => {
-    const origin = originOf(last, node.name, status);
+    const origin = versionBeforeUpgrade(lastUpgrade, node.name, status);
     const from = status?.version ?? version;
     const unchanged = { ...node, from, to: from, state: "unchanged", origin } as const;
     if (origin === null || from !== version) return status === undefined ? [] : [{ ...unchanged, origin: null }];
@@ -116,12 +116,12 @@ export async function planRollback(cluster: UpgradeCluster, last: Upgrade | unde
 }
 
 /** Returns the version that the node ran before `lastUpgrade`, or null if that upgrade did not change the node. */
-function originOf(last: Upgrade, name: string, status: NodeStatus | undefined): string | null {
-  const node = last.nodes.find((entry) => entry.name === name);
+function versionBeforeUpgrade(lastUpgrade: Upgrade, name: string, status: NodeStatus | undefined): string | null {
+  const node = lastUpgrade.nodes.find((entry) => entry.name === name);
   if (node === undefined) return null;
   // Earlier releases do not record `origin`. In that case, use the previous version that the node reports.
   if (node.state === "unchanged") return node.origin === undefined ? (status?.previous ?? null) : node.origin;
-  if (last.archive === undefined) return node.state === "done" ? null : node.to;
+  if (lastUpgrade.archive === undefined) return node.state === "done" ? null : node.to;
   return node.state === "pending" || node.state === "staged" ? null : node.from;
 }
 

@@ -64,10 +64,10 @@ type PrefilledField = "identity" | "namespace" | "warnings" | "auditAnnotations"
 /** Builds an AdmissionRequest for the given user and namespace. */
 export function admissionRequest(
   { identity, namespace, auditAnnotations = new Map() }: AdmissionSubject,
-  about: Omit<AdmissionRequest, PrefilledField> & Partial<Pick<AdmissionRequest, "warnings">>,
+  fields: Omit<AdmissionRequest, PrefilledField> & Partial<Pick<AdmissionRequest, "warnings">>,
 ): AdmissionRequest {
   const reinvocation = { wanted: false, again: false };
-  return { warnings: [], ...about, identity, namespace, auditAnnotations, conditions: [], reinvocation };
+  return { warnings: [], ...fields, identity, namespace, auditAnnotations, conditions: [], reinvocation };
 }
 
 interface AdmissionSubject {

@@ -20,7 +20,7 @@ const [ca, leaf] = [await selfSigned("CN=ca", true), await selfSigned("CN=leaf",
 const signerName = "example.com/signer";
 const clusterScope = { namespace: undefined };
 const user = (name: string): Identity => ({ name, groups: ["system:authenticated"] });
-const boat: Identity = { name: "system:node:boat", groups: ["system:nodes", "system:authenticated"] };
+const nodeIdentity: Identity = { name: "system:node:boat", groups: ["system:nodes", "system:authenticated"] };
 const messageOf = async (work: Promise<unknown>) => (await rejectionOf(work)).message;
 
 let cluster: TestCluster;
@@ -100,13 +100,15 @@ describe("a ClusterTrustBundle", () => {
     expect(await messageOf(patch({ labels: { live: "yes" } }))).toContain("not permitted to attest");
     await patch({ finalizers: ["example.com/hold"] });
     const selector = { fieldSelector: `spec.signerName=${signerName}` };
-    expect(await cluster.list("clustertrustbundles", selector, { ...clusterScope, identity: boat })).toHaveLength(1);
+    expect(
+      await cluster.list("clustertrustbundles", selector, { ...clusterScope, identity: nodeIdentity }),
+    ).toHaveLength(1);
   });
 });
 
 describe("a PodCertificateRequest", () => {
   const plural = "podcertificaterequests";
-  const asNode = { identity: boat };
+  const asNode = { identity: nodeIdentity };
 
   async function request(more: Fields = {}, pod = "mine", keyType = "ECDSAP256"): Promise<Fields> {
     const uid = async (of: string, name: string, where = {}) =>
@@ -202,12 +204,12 @@ describe("a PodCertificateRequest", () => {
     const fieldSelector = `spec.nodeName=boat,metadata.name=${name}`;
     expect(await cluster.list(plural, { fieldSelector }, asNode)).toHaveLength(1);
     await cluster.get(plural, name, asNode);
-    const ship = { identity: { ...boat, name: "system:node:ship" } };
+    const asOtherNode = { identity: { ...nodeIdentity, name: "system:node:ship" } };
     const denied = [
-      () => cluster.get(plural, name, ship),
-      () => cluster.list(plural, { fieldSelector }, ship),
+      () => cluster.get(plural, name, asOtherNode),
+      () => cluster.list(plural, { fieldSelector }, asOtherNode),
       () => cluster.list(plural, {}, asNode),
-      () => updateStatus(own, { conditions: [condition("Denied")] }, boat),
+      () => updateStatus(own, { conditions: [condition("Denied")] }, nodeIdentity),
     ];
     for (const send of denied) expect((await rejectionOf(send())).code).toBe(403);
   });

@@ -4,7 +4,7 @@ import type { WatchedObjects } from "../registry/watch/watched_objects.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 
 /** Describes how a resource refers to its class, and how a class is marked as the default. */
-export interface ClassUse {
+export interface DefaultClassConfig {
   readonly plugin: string;
   /** The resource as "PLURAL.GROUP", such as "persistentvolumeclaims." or "ingresses.networking.k8s.io". */
   readonly resource: string;
@@ -15,7 +15,7 @@ export interface ClassUse {
   readonly isDefault: readonly string[];
 }
 
-export const storageClassUse: ClassUse = {
+export const storageClassUse: DefaultClassConfig = {
   plugin: "DefaultStorageClass",
   resource: "persistentvolumeclaims.",
   field: "storageClassName",
@@ -23,7 +23,7 @@ export const storageClassUse: ClassUse = {
   isDefault: ["storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class"],
 };
 
-export const ingressClassUse: ClassUse = {
+export const ingressClassUse: DefaultClassConfig = {
   plugin: "DefaultIngressClass",
   resource: "ingresses.networking.k8s.io",
   field: "ingressClassName",
@@ -37,17 +37,17 @@ export const ingressClassUse: ClassUse = {
  */
 export class DefaultClass implements AdmissionPlugin {
   readonly name: string;
-  readonly #use: ClassUse;
+  readonly #config: DefaultClassConfig;
   readonly #classes: WatchedObjects;
 
-  constructor(use: ClassUse, classes: WatchedObjects) {
+  constructor(use: DefaultClassConfig, classes: WatchedObjects) {
     this.name = use.plugin;
-    this.#use = use;
+    this.#config = use;
     this.#classes = classes;
   }
 
   mutate({ kind, operation, subresource, object }: AdmissionRequest): void | Promise<void> {
-    const { resource, field, annotation } = this.#use;
+    const { resource, field, annotation } = this.#config;
     if (operation !== "CREATE" || subresource !== undefined || `${kind.plural}.${kind.group}` !== resource) return;
     const spec = object?.spec;
     // An empty name explicitly requests no class.
@@ -62,7 +62,7 @@ export class DefaultClass implements AdmissionPlugin {
   }
 
   #isDefault({ metadata }: StoredObject): boolean {
-    return this.#use.isDefault.some((annotation) => metadata.annotations?.[annotation] === "true");
+    return this.#config.isDefault.some((annotation) => metadata.annotations?.[annotation] === "true");
   }
 }
 

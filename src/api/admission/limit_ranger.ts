@@ -38,7 +38,7 @@ export class LimitRanger implements AdmissionPlugin {
   }
 
   validate(request: AdmissionRequest): void | Promise<void> {
-    if (!isPodCreateOrResize(request) && !isClaim(request)) return;
+    if (!isPodCreateOrResize(request) && !isPvcWrite(request)) return;
     return this.#forEachLimitRange(request, ({ spec }) => {
       const problems = (spec?.limits ?? []).flatMap((item) => problemsOf(item, request));
       if (problems.length === 0) return;
@@ -64,7 +64,7 @@ function isPodCreateOrResize({ kind, operation, subresource }: AdmissionRequest)
   return subresource === undefined ? operation === "CREATE" : subresource === "resize";
 }
 
-function isClaim({ kind, operation, subresource, old }: AdmissionRequest): boolean {
+function isPvcWrite({ kind, operation, subresource, old }: AdmissionRequest): boolean {
   if (kind.group !== "" || kind.plural !== "persistentvolumeclaims" || subresource !== undefined) return false;
   return operation === "CREATE" || (operation === "UPDATE" && old?.metadata.deletionTimestamp === undefined);
 }
@@ -101,7 +101,7 @@ interface Amounts {
 }
 
 function problemsOf(item: LimitRangeItem, request: AdmissionRequest): string[] {
-  if (isClaim(request)) return item.type === "PersistentVolumeClaim" ? claimProblems(item, request) : [];
+  if (isPvcWrite(request)) return item.type === "PersistentVolumeClaim" ? claimProblems(item, request) : [];
   const { spec } = checkMessage(Pod, request.object).object;
   if (spec === undefined) return [];
   if (item.type === "Pod")
@@ -160,11 +160,11 @@ function describeViolations(
   bound: Quantity,
   amounts: Amounts,
   parts: readonly (keyof Amounts)[],
-  side: -1 | 1,
+  violatingSign: -1 | 1,
 ): string[] {
   return parts.flatMap((part) => {
     const amount = amounts[part].get(name);
-    if (amount === undefined || compareQuantities(amount, bound) !== side) return [];
+    if (amount === undefined || compareQuantities(amount, bound) !== violatingSign) return [];
     return [`${part.slice(0, -1)} is ${formatQuantity(amount)}`];
   });
 }

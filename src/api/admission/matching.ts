@@ -47,9 +47,9 @@ export function matchedVersion(
   if (rules.some((rule) => matchesRule(rule, request, request.kind))) return request.kind;
   const { versions } = request.kind;
   if (versions === undefined || matchPolicy !== "Equivalent") return undefined;
-  const others = kinds.kinds.filter((kind) => kind.versions === versions && kind !== request.kind);
+  const otherVersions = kinds.kinds.filter((kind) => kind.versions === versions && kind !== request.kind);
   for (const rule of rules) {
-    const matchingKind = others.find((kind) => matchesRule(rule, request, kind));
+    const matchingKind = otherVersions.find((kind) => matchesRule(rule, request, kind));
     if (matchingKind !== undefined) return matchingKind;
   }
   return undefined;

@@ -13,7 +13,7 @@ export class MutatingPolicies implements AdmissionPlugin {
   readonly #options: PolicyOptions;
   readonly #source;
   #module: Promise<typeof import("./policies/mutate_object.ts")> | undefined;
-  readonly #rounds = new ReinvocationState<string>();
+  readonly #reinvocation = new ReinvocationState<string>();
 
   constructor(options: PolicyOptions & { readonly hub: WatchHub }) {
     this.#options = options;
@@ -37,6 +37,6 @@ export class MutatingPolicies implements AdmissionPlugin {
     if (hooks.length === 0) return;
     this.#module ??= import("./policies/mutate_object.ts");
     const { mutateObject } = await this.#module;
-    await mutateObject(hooks, request, this.#options, this.#rounds);
+    await mutateObject(hooks, request, this.#options, this.#reinvocation);
   }
 }

@@ -44,7 +44,7 @@ export class MutatingWebhooks implements AdmissionPlugin {
       const changed =
         verdict?.patch !== undefined && (await this.#patch(hook, request, convertedRequest, verdict.patch, keySuffix));
       annotate(request, hook, keySuffix, verdict === undefined, changed);
-      round.called(hook, changed, hook.webhook.reinvocationPolicy);
+      round.recordCall(hook, changed, hook.webhook.reinvocationPolicy);
     }
     round.end();
   }

@@ -36,16 +36,16 @@ export class NodeRestriction implements AdmissionPlugin {
 
   #problem(node: string, request: AdmissionRequest): string | undefined {
     const { kind, subresource, name, operation } = request;
-    const quoted = JSON.stringify(node);
+    const quotedNode = JSON.stringify(node);
     switch (`${kind.group}/${kind.plural}`) {
       case "/pods":
-        return this.#podProblem(quoted, node, request);
+        return this.#podProblem(quotedNode, node, request);
       case "/nodes":
         return name === node
-          ? nodeProblem(quoted, request)
-          : `node ${quoted} is not allowed to modify node ${JSON.stringify(name)}`;
+          ? nodeProblem(quotedNode, request)
+          : `node ${quotedNode} is not allowed to modify node ${JSON.stringify(name)}`;
       case "/serviceaccounts":
-        return subresource === "token" ? this.#tokenProblem(quoted, node, request) : undefined;
+        return subresource === "token" ? this.#tokenProblem(quotedNode, node, request) : undefined;
       case "certificates.k8s.io/certificatesigningrequests":
         return operation === "CREATE" ? nodeRequestProblem(node, request.object) : undefined;
       case "/persistentvolumeclaims":
@@ -65,31 +65,31 @@ export class NodeRestriction implements AdmissionPlugin {
     }
   }
 
-  #podProblem(quoted: string, node: string, request: AdmissionRequest): string | undefined {
+  #podProblem(quotedNode: string, node: string, request: AdmissionRequest): string | undefined {
     const { operation, subresource, namespace = "", name, object, old } = request;
     const isOwn = this.#index.nodeOf(namespace, name) === node;
     if (subresource === "eviction")
       return isOwn ? undefined : `node ${node} can only evict pods with spec.nodeName set to itself`;
     if (subresource === "status") {
-      if (!isOwn) return `node ${quoted} can only update pod status for pods with spec.nodeName set to itself`;
+      if (!isOwn) return `node ${quotedNode} can only update pod status for pods with spec.nodeName set to itself`;
       return equalJson(object?.metadata.labels, old?.metadata.labels)
         ? undefined
-        : `node ${quoted} cannot update labels through pod status`;
+        : `node ${quotedNode} cannot update labels through pod status`;
     }
     if (subresource !== undefined)
       return `unexpected pod subresource "${subresource}", only 'status' and 'eviction' are allowed`;
     if (operation === "DELETE")
-      return isOwn ? undefined : `node ${quoted} can only delete pods with spec.nodeName set to itself`;
+      return isOwn ? undefined : `node ${quotedNode} can only delete pods with spec.nodeName set to itself`;
     if (operation !== "CREATE")
-      return `unexpected operation "${operation}", node ${quoted} can only create and delete mirror pods`;
-    return newPodProblem(quoted, node, object as DeepReadonly<Pod>);
+      return `unexpected operation "${operation}", node ${quotedNode} can only create and delete mirror pods`;
+    return newPodProblem(quotedNode, node, object as DeepReadonly<Pod>);
   }
 
   /**
    * Checks a node's TokenRequest. The token must be bound to one of the node's pods. The token's audience must appear
    * in that pod's projected volumes, or be allowed by an RBAC role.
    */
-  #tokenProblem(quoted: string, node: string, request: AdmissionRequest): string | undefined {
+  #tokenProblem(quotedNode: string, node: string, request: AdmissionRequest): string | undefined {
     const { namespace = "", name, identity, object } = request;
     const spec = isRecord(object?.spec) ? object.spec : {};
     const bound: Fields = isRecord(spec.boundObjectRef) ? spec.boundObjectRef : {};
@@ -98,7 +98,7 @@ export class NodeRestriction implements AdmissionPlugin {
     if (typeof bound.uid !== "string" || bound.uid === "")
       return "node requested token with a pod binding without a uid";
     if (this.#index.nodeOf(namespace, bound.name) !== node)
-      return `node requested token bound to a pod scheduled on a different node than ${quoted}`;
+      return `node requested token bound to a pod scheduled on a different node than ${quotedNode}`;
     const audiences: readonly unknown[] = Array.isArray(spec.audiences) ? spec.audiences : [];
     const [audience] = audiences;
     if (audiences.length > 1) return "node may only request 0 or 1 audiences";
@@ -114,31 +114,31 @@ export class NodeRestriction implements AdmissionPlugin {
  * Checks a pod that a node creates. It must be a mirror pod. It must not reference objects such as Secrets, because the
  * reference would give the node read access to them.
  */
-function newPodProblem(quoted: string, node: string, pod: DeepReadonly<Pod>): string | undefined {
+function newPodProblem(quotedNode: string, node: string, pod: DeepReadonly<Pod>): string | undefined {
   const { metadata, spec } = pod;
   if (!isMirrorPod(pod))
-    return `pod does not have "kubernetes.io/config.mirror" annotation, node ${quoted} can only create mirror pods`;
-  if (spec?.nodeName !== node) return `node ${quoted} can only create pods with spec.nodeName set to itself`;
+    return `pod does not have "kubernetes.io/config.mirror" annotation, node ${quotedNode} can only create mirror pods`;
+  if (spec?.nodeName !== node) return `node ${quotedNode} can only create pods with spec.nodeName set to itself`;
   const [owner, ...more] = metadata?.ownerReferences ?? [];
   if (owner?.apiVersion !== "v1" || owner.kind !== "Node" || owner.name !== node || more.length > 0)
-    return `node ${quoted} can only create pods with an owner reference set to itself`;
+    return `node ${quotedNode} can only create pods with an owner reference set to itself`;
   const { secrets, configMaps, claims } = podReferences(spec, metadata?.name ?? "");
-  if (spec.serviceAccountName) return `node ${quoted} can not create pods that reference a service account`;
-  if (secrets.size > 0) return `node ${quoted} can not create pods that reference secrets`;
-  if (configMaps.size > 0) return `node ${quoted} can not create pods that reference configmaps`;
+  if (spec.serviceAccountName) return `node ${quotedNode} can not create pods that reference a service account`;
+  if (secrets.size > 0) return `node ${quotedNode} can not create pods that reference secrets`;
+  if (configMaps.size > 0) return `node ${quotedNode} can not create pods that reference configmaps`;
   const sources = (spec.volumes ?? []).flatMap(({ projected }) => projected?.sources ?? []);
   if (sources.some((source) => source.clusterTrustBundle))
-    return `node ${quoted} can not create pods that reference clustertrustbundles`;
+    return `node ${quotedNode} can not create pods that reference clustertrustbundles`;
   if (sources.some((source) => source.podCertificate))
-    return `node ${quoted} can not create pods that reference podcertificates`;
-  return claims.size > 0 ? `node ${quoted} can not create pods that reference persistentvolumeclaims` : undefined;
+    return `node ${quotedNode} can not create pods that reference podcertificates`;
+  return claims.size > 0 ? `node ${quotedNode} can not create pods that reference persistentvolumeclaims` : undefined;
 }
 
 /**
  * Checks a node's write to its own Node object. Labels and taints are restricted, because a node could use them to
  * attract pods and so gain access to those pods' Secrets.
  */
-function nodeProblem(quoted: string, { operation, object, old, identity }: AdmissionRequest): string | undefined {
+function nodeProblem(quotedNode: string, { operation, object, old, identity }: AdmissionRequest): string | undefined {
   if (operation === "DELETE" || object === undefined) return undefined;
   const [node, before] = [object as Node, old as DeepReadonly<Node> | undefined];
   // A kubelet may not change taints. A Wherry agent may change the taints that it declared with --node-taint, because
@@ -147,15 +147,16 @@ function nodeProblem(quoted: string, { operation, object, old, identity }: Admis
     agentNameOf(identity) === undefined
       ? equalJson(node.spec?.taints ?? [], from.spec?.taints ?? [])
       : changesOnlyDeclaredTaints(node, from);
-  if (before !== undefined && !isTaintChangeAllowed(before)) return `node ${quoted} is not allowed to modify taints`;
+  if (before !== undefined && !isTaintChangeAllowed(before))
+    return `node ${quotedNode} is not allowed to modify taints`;
   // By setting an ownerReference to a nonexistent object, a node could have itself garbage-collected and then
   // re-register with other labels and taints (CVE-2025-5187).
   if (before !== undefined && !equalJson(object.metadata.ownerReferences ?? [], before.metadata?.ownerReferences ?? []))
-    return `node ${quoted} is not allowed to modify ownerReferences`;
+    return `node ${quotedNode} is not allowed to modify ownerReferences`;
   const forbidden = changedLabels(node, before).filter(isRestrictedLabel).sort();
   if (forbidden.length === 0) return undefined;
   return operation === "CREATE"
-    ? `node ${quoted} is not allowed to set the following labels: ${forbidden.join(", ")}`
+    ? `node ${quotedNode} is not allowed to set the following labels: ${forbidden.join(", ")}`
     : `is not allowed to modify labels: ${forbidden.join(", ")}`;
 }
 

@@ -56,10 +56,13 @@ export interface PluginOptions {
 }
 
 /**
- * Returns the admission plugins in Kubernetes' order (see DESIGN.md). `others` are inserted before the policies and
+ * Returns the admission plugins in Kubernetes' order (see DESIGN.md). `extraPlugins` are inserted before the policies and
  * webhooks.
  */
-export function standardPlugins(options: PluginOptions, others: readonly AdmissionPlugin[] = []): AdmissionPlugin[] {
+export function standardPlugins(
+  options: PluginOptions,
+  extraPlugins: readonly AdmissionPlugin[] = [],
+): AdmissionPlugin[] {
   const { storage, hub, authorizer } = options;
   const client = new WebhookClient({ ...options, services: new ServiceResolver(storage) });
   const webhooks = new Webhooks({ ...options, client, matchConditions: matchConditions(storage, authorizer) });
@@ -80,7 +83,7 @@ export function standardPlugins(options: PluginOptions, others: readonly Admissi
     new ClaimResize(storageClasses),
     new RuntimeClassAdmission(watched(runtimeClassKind)),
     new DefaultClass(ingressClassUse, watched(ingressClassKind)),
-    ...others,
+    ...extraPlugins,
     new ExpressionCheck(options.kinds),
     new MutatingPolicies(options),
     new MutatingWebhooks(new WebhookSource(storage, hub, mutatingWebhookConfigurationKind), webhooks),

@@ -5,13 +5,13 @@ import type { AdmissionRequest } from "./admission.ts";
 
 let cluster: TestCluster;
 /** The audit annotations of the last request. */
-let audited: AdmissionRequest["auditAnnotations"];
+let auditAnnotationsOfLastRequest: AdmissionRequest["auditAnnotations"];
 
 beforeEach(async () => {
   const spy = {
     name: "Spy",
     mutate: (request: AdmissionRequest) => {
-      audited = request.auditAnnotations;
+      auditAnnotationsOfLastRequest = request.auditAnnotations;
     },
   };
   cluster = await TestCluster.started({ admission: [spy] });
@@ -107,7 +107,9 @@ describe("a validating policy", () => {
     expect(warnings).toEqual([
       "Validation failed for ValidatingAdmissionPolicy 'test' with binding 'test-binding': no",
     ]);
-    expect(JSON.parse(audited.get("validation.policy.admission.k8s.io/validation_failure") ?? "")).toEqual([
+    expect(
+      JSON.parse(auditAnnotationsOfLastRequest.get("validation.policy.admission.k8s.io/validation_failure") ?? ""),
+    ).toEqual([
       {
         message: "no",
         policy: "test",
@@ -125,7 +127,7 @@ describe("a validating policy", () => {
     ];
     await policy({ auditAnnotations });
     await create("a", { b: "" });
-    expect([...audited]).toEqual([["test/size", "has 1"]]);
+    expect([...auditAnnotationsOfLastRequest]).toEqual([["test/size", "has 1"]]);
   });
 
   test("denies on an evaluation error, unless its failurePolicy is Ignore", async () => {
@@ -181,12 +183,12 @@ describe("a validating policy", () => {
 describe("parameters of a policy", () => {
   const paramKind = { apiVersion: "v1", kind: "ConfigMap" };
   const writes = { resourceRules: [{ ...configMaps, operations: ["CREATE", "UPDATE"] }] };
-  const limited = {
+  const sizeLimitPolicy = {
     matchConstraints: writes,
     paramKind,
     ...rule("!has(object.data.size) || int(object.data.size) <= int(params.data.limit)"),
   };
-  const elsewhere = { namespace: "limits", parameterNotFoundAction: "Deny" };
+  const inLimitsNamespace = { namespace: "limits", parameterNotFoundAction: "Deny" };
 
   beforeEach(async () => {
     await cluster.create("namespaces", { metadata: { name: "limits" } });
@@ -198,25 +200,29 @@ describe("parameters of a policy", () => {
   });
 
   test("come from the object that the binding names", async () => {
-    await policy(limited, { paramRef: { name: "small", ...elsewhere } });
+    await policy(sizeLimitPolicy, { paramRef: { name: "small", ...inLimitsNamespace } });
     await create("a", { size: "3" });
     expect((await rejectionOf(create("b", { size: "4" }))).code).toBe(422);
   });
 
   test("come from all objects that the binding selects, and each must pass", async () => {
-    await policy(limited, { paramRef: { selector: { matchLabels: { use: "limits" } }, ...elsewhere } });
+    await policy(sizeLimitPolicy, { paramRef: { selector: { matchLabels: { use: "limits" } }, ...inLimitsNamespace } });
     await rejectionOf(create("b", { size: "4" }));
     await cluster.delete("configmaps", "small", undefined, { namespace: "limits" });
     await create("b", { size: "4" });
   });
 
   test("follow parameterNotFoundAction if they are missing", async () => {
-    await policy(limited, { paramRef: { name: "gone", ...elsewhere } });
+    await policy(sizeLimitPolicy, { paramRef: { name: "gone", ...inLimitsNamespace } });
     expect((await rejectionOf(create("a"))).message).toEndWith(
       "denied request: failed to configure binding: no params found for policy binding with `Deny` parameterNotFoundAction",
     );
     await cluster.delete("validatingadmissionpolicies", "test");
-    await policy(limited, { paramRef: { name: "gone", ...elsewhere, parameterNotFoundAction: "Allow" } }, "open");
+    await policy(
+      sizeLimitPolicy,
+      { paramRef: { name: "gone", ...inLimitsNamespace, parameterNotFoundAction: "Allow" } },
+      "open",
+    );
     await create("a", { size: "99" });
   });
 

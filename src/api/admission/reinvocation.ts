@@ -42,7 +42,7 @@ class Round<Caller> {
   }
 
   /** Records that a webhook or policy ran, and whether it changed the object. `policy` is its reinvocationPolicy. */
-  called(caller: Caller, changed: boolean, policy: string | undefined): void {
+  recordCall(caller: Caller, changed: boolean, policy: string | undefined): void {
     if (changed) {
       for (const earlier of this.#reinvocable) if (earlier !== caller) this.#dueForReinvocation.add(earlier);
       this.#request.reinvocation.wanted = true;

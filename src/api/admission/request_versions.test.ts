@@ -16,7 +16,7 @@ beforeEach(async () => {
 
 const rule = { operations: ["*"], apiGroups: ["events.k8s.io"], apiVersions: ["v1"], resources: ["events"] };
 /** Creates an Event through core/v1, whose "message" field is "note" in events.k8s.io/v1. */
-const report = (message: string) =>
+const createEvent = (message: string) =>
   cluster.create("events", {
     metadata: { name: message },
     involvedObject: { kind: "Pod", name: "web", namespace: "default" },
@@ -33,11 +33,11 @@ describe("the object is converted to the matched version", () => {
       metadata: { name: "a" },
       spec: { policyName: "a", validationActions: ["Deny"] },
     });
-    await report("yes");
-    expect((await rejectionOf(report("no"))).message).toContain("denied request: failed expression: object.note");
+    await createEvent("yes");
+    expect((await rejectionOf(createEvent("no"))).message).toContain("denied request: failed expression: object.note");
     const exact = { ...spec, matchConstraints: { resourceRules: [rule], matchPolicy: "Exact" } };
     await cluster.update("validatingadmissionpolicies", "a", { metadata: { name: "a" }, spec: exact });
-    await report("no");
+    await createEvent("no");
   });
 
   test("for a mutating policy, and the change is converted back", async () => {
@@ -51,7 +51,7 @@ describe("the object is converted to the matched version", () => {
       },
     });
     await cluster.create("mutatingadmissionpolicybindings", { metadata: { name: "a" }, spec: { policyName: "a" } });
-    expect(await report("hello")).toMatchObject({ apiVersion: "v1", message: "hello!" });
+    expect(await createEvent("hello")).toMatchObject({ apiVersion: "v1", message: "hello!" });
   });
 
   test("for a webhook, and the patch is converted back", async () => {
@@ -62,7 +62,7 @@ describe("the object is converted to the matched version", () => {
       ],
     });
     server.respond = () => patchOf({ op: "replace", path: "/note", value: "bye" });
-    const created = await report("hello");
+    const created = await createEvent("hello");
     expect(created).toMatchObject({ apiVersion: "v1", message: "bye" });
     expect(valueAt(created, "involvedObject.name")).toBe("web");
     expect(server.requests[0]).toMatchObject({

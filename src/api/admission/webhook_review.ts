@@ -33,12 +33,17 @@ export function requestOf(request: AdmissionRequest): object {
   const { kind, requestKind = kind, identity, operation, subresource, objectKind } = request;
   const isExistingNamespace = kind.group === "" && kind.plural === "namespaces" && operation !== "CREATE";
   const namespace = request.namespace ?? (isExistingNamespace ? request.name : undefined);
-  const ownKind = (of: AnyKind) => objectKind ?? { group: of.group, version: of.version, kind: of.kind };
-  const resource = (of: AnyKind) => ({ group: of.group, version: of.version, resource: of.plural });
+  const gvkOf = (resourceKind: AnyKind) =>
+    objectKind ?? { group: resourceKind.group, version: resourceKind.version, kind: resourceKind.kind };
+  const resource = (resourceKind: AnyKind) => ({
+    group: resourceKind.group,
+    version: resourceKind.version,
+    resource: resourceKind.plural,
+  });
   return {
-    kind: ownKind(kind),
+    kind: gvkOf(kind),
     resource: resource(kind),
-    requestKind: ownKind(requestKind),
+    requestKind: gvkOf(requestKind),
     requestResource: resource(requestKind),
     ...(subresource === undefined ? {} : { subResource: subresource, requestSubResource: subresource }),
     name: request.name,

@@ -40,7 +40,7 @@ export class Audit {
       ...(caller === attributes.identity ? {} : { impersonatedUser: userOf(attributes.identity) }),
       sourceIPs: [ctx.peer.forwardedFor ?? [], ctx.peer.address].flat(),
       userAgent: request.headers.get("user-agent") ?? undefined,
-      objectRef: "path" in attributes ? undefined : referenceOf(attributes, ctx),
+      objectRef: "path" in attributes ? undefined : objectRefOf(attributes, ctx),
       requestReceivedTimestamp: rfc3339Micro(clock.now()),
     });
     ctx.core = record.recording(core);
@@ -128,7 +128,7 @@ function userOf({ name, groups, uid, extra }: Identity): Record<string, unknown>
   return { username: name, uid, groups, extra };
 }
 
-function referenceOf(
+function objectRefOf(
   attributes: Exclude<Attributes, { path: string }>,
   { url }: RequestContext,
 ): Record<string, unknown> {

@@ -59,7 +59,7 @@ const credentialResources: ReadonlySet<string> = new Set([
   "authentication.k8s.io/tokenreviews/",
 ]);
 
-function isSecret(attributes: Attributes): boolean {
+function containsCredentials(attributes: Attributes): boolean {
   if ("path" in attributes) return false;
   const { group, resource, subresource = "" } = attributes;
   return credentialResources.has(`${group}/${resource}/${subresource}`);
@@ -70,7 +70,7 @@ export function evaluateAuditPolicy(policy: AuditPolicy, attributes: Attributes)
   const rule = policy.rules.find((each) => ruleMatches(each, attributes));
   if (rule === undefined || rule.level === "None") return notAudited;
   return {
-    level: isSecret(attributes) ? "Metadata" : rule.level,
+    level: containsCredentials(attributes) ? "Metadata" : rule.level,
     omitStages: new Set([...policy.omitStages, ...rule.omitStages]),
     omitManagedFields: rule.omitManagedFields ?? policy.omitManagedFields,
   };

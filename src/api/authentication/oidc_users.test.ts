@@ -8,15 +8,15 @@ const issuerUrl = "https://id.example.com";
 const clock: ManualClock & Clock = new ManualClock();
 const seconds = () => Math.floor(clock.now() / 1000);
 const rsa = generateKeyPairSync("rsa", { modulusLength: 2048 });
-const part = (value: unknown) => Buffer.from(JSON.stringify(value)).toString("base64url");
+const encodePart = (value: unknown) => Buffer.from(JSON.stringify(value)).toString("base64url");
 
 function idToken(claims: object, kid = "k1", key = rsa.privateKey): string {
   const body = { iss: issuerUrl, aud: "wherry", exp: seconds() + 600, sub: "42", ...claims };
-  const signed = `${part({ alg: "RS256", kid })}.${part(body)}`;
+  const signed = `${encodePart({ alg: "RS256", kid })}.${encodePart(body)}`;
   return `${signed}.${sign("sha256", Buffer.from(signed), key).toString("base64url")}`;
 }
 
-function users(changes: Partial<OidcSettings> = {}) {
+function createVerifier(changes: Partial<OidcSettings> = {}) {
   const fetched: string[] = [];
   const jwk = { ...rsa.publicKey.export({ format: "jwk" }), kid: "k1", use: "sig" };
   const documents: Record<string, unknown> = {
@@ -37,26 +37,26 @@ function users(changes: Partial<OidcSettings> = {}) {
 }
 
 test("the username is prefixed with the issuer, and the issuer's keys are fetched once", async () => {
-  const { identityOf, fetched } = users({ groupsClaim: "groups", groupsPrefix: "oidc:" });
+  const { identityOf, fetched } = createVerifier({ groupsClaim: "groups", groupsPrefix: "oidc:" });
   expect(await identityOf({ groups: ["clerks"] })).toEqual({ name: `${issuerUrl}#42`, groups: ["oidc:clerks"] });
   expect(await identityOf({ groups: "night" })).toEqual({ name: `${issuerUrl}#42`, groups: ["oidc:night"] });
   expect(fetched).toHaveLength(2);
 });
 
 test("an email username has no prefix, and is rejected if email_verified is false", async () => {
-  const { identityOf } = users({ usernameClaim: "email" });
+  const { identityOf } = createVerifier({ usernameClaim: "email" });
   expect((await identityOf({ email: "jane@example.com", email_verified: true }))?.name).toBe("jane@example.com");
   expect(identityOf({ email: "jane@example.com", email_verified: false })).rejects.toThrow("email not verified");
   expect(identityOf({})).rejects.toThrow('no claim "email"');
 });
 
 test("an issuer cannot grant system groups", async () => {
-  const { identityOf } = users({ groupsClaim: "groups" });
+  const { identityOf } = createVerifier({ groupsClaim: "groups" });
   expect((await identityOf({ groups: ["system:masters", "clerks"] }))?.groups).toEqual(["clerks"]);
 });
 
 test("rejects a token with an invalid audience, issuer, signature or expiry", async () => {
-  const { identityOf, verifier, fetched } = users();
+  const { identityOf, verifier, fetched } = createVerifier();
   expect(identityOf({ aud: "shop" })).rejects.toThrow("expected audience");
   expect(identityOf({ exp: undefined })).rejects.toThrow("no expiry");
   expect(identityOf({ exp: seconds() - 60 })).rejects.toThrow("expired");
@@ -74,7 +74,7 @@ test("rejects a token with an invalid audience, issuer, signature or expiry", as
 });
 
 test("concurrent verifications share a single fetch of the issuer's keys", async () => {
-  const { identityOf, fetched } = users();
+  const { identityOf, fetched } = createVerifier();
   const identities = await Promise.all([identityOf({}), identityOf({}), identityOf({})]);
   expect(identities.map((identity) => identity?.name)).toEqual(Array(3).fill(`${issuerUrl}#42`));
   expect(fetched).toHaveLength(2);

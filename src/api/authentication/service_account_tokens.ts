@@ -22,21 +22,21 @@ const deletionLeewayMs = 60_000;
  */
 export const podTokenSeconds = 3607;
 
-interface Named {
+interface NameAndUid {
   readonly name: string;
   readonly uid: string;
 }
 
 export interface TokenSpec {
   readonly namespace: string;
-  readonly account: Named;
+  readonly account: NameAndUid;
   readonly audiences: readonly string[];
   readonly seconds: number;
   /** The time after which the client should have refreshed the token, although it stays valid. */
   readonly warnAfterSeconds?: number;
-  readonly pod?: Named;
-  readonly secret?: Named;
-  readonly node?: Named;
+  readonly pod?: NameAndUid;
+  readonly secret?: NameAndUid;
+  readonly node?: NameAndUid;
 }
 
 const named = z.object({ name: z.string().min(1), uid: z.string() });
@@ -97,7 +97,7 @@ export class ServiceAccountTokens implements TokenVerifier {
   }
 
   /** Issues a token without an expiry. It is valid for as long as the Secret contains it. */
-  issueLegacy(namespace: string, account: Named, secretName: string): Promise<string> {
+  issueLegacy(namespace: string, account: NameAndUid, secretName: string): Promise<string> {
     return this.#sign({
       iss: legacyIssuer,
       "kubernetes.io/serviceaccount/namespace": namespace,
@@ -159,7 +159,7 @@ export class ServiceAccountTokens implements TokenVerifier {
   async #requireBoundObject(
     plural: string,
     namespace: string | undefined,
-    { name, uid }: Named,
+    { name, uid }: NameAndUid,
   ): Promise<StoredObject> {
     const object = await this.#options.objects.get(plural, namespace, name);
     if (object === undefined || object.metadata.uid !== uid)
@@ -196,7 +196,7 @@ export function serviceAccountGroups(namespace: string): readonly string[] {
   return ["system:serviceaccounts", `system:serviceaccounts:${namespace}`];
 }
 
-function serviceAccountIdentity(namespace: string, { name, uid }: Named, extra?: Identity["extra"]): Identity {
+function serviceAccountIdentity(namespace: string, { name, uid }: NameAndUid, extra?: Identity["extra"]): Identity {
   const groups = serviceAccountGroups(namespace);
   return { name: userName(namespace, name), uid, groups, ...(extra === undefined ? {} : { extra }) };
 }

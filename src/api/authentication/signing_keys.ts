@@ -128,7 +128,7 @@ export class SigningKeys {
         if (isOld) await this.#add(stored, present?.modRevision ?? 0);
         else if (stored) {
           this.#keys = stored.keys.map(importKey);
-          this.#follow(revision);
+          this.#watchKeys(revision);
           return;
         }
       } catch (error) {
@@ -158,7 +158,7 @@ export class SigningKeys {
     });
   }
 
-  #follow(revision: number): void {
+  #watchKeys(revision: number): void {
     const { store, clock, log } = this.#options;
     this.#watch = store.watch(
       { key: storeKey, startRevision: revision + 1 },

@@ -41,7 +41,7 @@ export function requestToken({ tokens, objects, audiences: defaultAudiences }: T
     if (expirationSeconds < minSeconds) addError("may not specify a duration less than 10 minutes");
     if (expirationSeconds > maxSeconds) addError("may not specify a duration larger than 2^32 seconds");
     // Kubernetes allows binding a token to a webhook configuration only behind a feature gate, which is off here.
-    // `boundTo` rejects such references below.
+    // `resolveBoundObjects` rejects such references below.
     const { attestations } = tokenSpec.spec;
     const detail = "attestations may only be specified with a webhook bound object reference";
     if (attestations && !boundObjectRef?.kind?.endsWith("WebhookConfiguration"))
@@ -50,7 +50,7 @@ export function requestToken({ tokens, objects, audiences: defaultAudiences }: T
 
     const account = await objects.get("serviceaccounts", namespace, name);
     if (account === undefined) throw notFound(accounts, name);
-    const bound = boundObjectRef && (await boundTo(objects, namespace, name, boundObjectRef));
+    const bound = boundObjectRef && (await resolveBoundObjects(objects, namespace, name, boundObjectRef));
     const audiences = tokenSpec.spec.audiences.length === 0 ? defaultAudiences : tokenSpec.spec.audiences;
     const isForPod =
       bound?.pod !== undefined &&
@@ -86,7 +86,7 @@ function parseTokenRequest(body: unknown): TokenRequest {
 
 const nameAndUidOf = ({ metadata: { name, uid } }: StoredObject) => ({ name, uid });
 
-async function boundTo(
+async function resolveBoundObjects(
   objects: ObjectReader,
   namespace: string,
   account: string,
@@ -111,8 +111,8 @@ async function boundTo(
   if (boundKind !== "Pod") throw badRequest(`cannot bind token to object of type /v1, Kind=${boundKind}`);
   const pod = await find("pods", namespace);
   const spec = typeof pod.spec === "object" && pod.spec !== null ? pod.spec : {};
-  const owner = "serviceAccountName" in spec ? spec.serviceAccountName : undefined;
-  if (owner !== account)
+  const podServiceAccount = "serviceAccountName" in spec ? spec.serviceAccountName : undefined;
+  if (podServiceAccount !== account)
     throw badRequest(
       `cannot bind token for serviceaccount "${account}" to pod running with different serviceaccount name.`,
     );

@@ -15,7 +15,7 @@ const authentication = {
   isEarlierServer: async (name: string) => name === "boat",
 };
 
-async function started(): Promise<TestCluster> {
+async function startCluster(): Promise<TestCluster> {
   const cluster = await TestCluster.started({ authentication });
   await cluster.create("serviceaccounts", { metadata: { name: "till" } });
   return cluster;
@@ -33,7 +33,7 @@ const account = "system:serviceaccount:default:till";
 
 describe("a ServiceAccount's token", () => {
   test("identifies the ServiceAccount until it expires", async () => {
-    const cluster = await started();
+    const cluster = await startCluster();
     const token = await tokenOf(cluster, { expirationSeconds: 3600 });
     expect(await cluster.core.authentication.tokens.identityOf(token)).toMatchObject({
       name: account,
@@ -46,7 +46,7 @@ describe("a ServiceAccount's token", () => {
   });
 
   test("is invalid after the account is deleted, even if it is re-created", async () => {
-    const cluster = await started();
+    const cluster = await startCluster();
     const token = await tokenOf(cluster);
     expect(await userOf(cluster, token)).toBe(account);
     await cluster.delete("serviceaccounts", "till");
@@ -57,7 +57,7 @@ describe("a ServiceAccount's token", () => {
   });
 
   test("is invalid after its bound pod is deleted", async () => {
-    const cluster = await started();
+    const cluster = await startCluster();
     const spec = { serviceAccountName: "till", containers: [{ name: "a", image: "x" }] };
     const pod = await cluster.create("pods", { metadata: { name: "web" }, spec });
     const boundObjectRef = { apiVersion: "v1", kind: "Pod", name: "web", uid: valueAt(pod, "metadata.uid") };
@@ -71,7 +71,7 @@ describe("a ServiceAccount's token", () => {
   });
 
   test("can be bound only to an existing object, and only to a pod that uses the account", async () => {
-    const cluster = await started();
+    const cluster = await startCluster();
     await cluster.create("pods", { metadata: { name: "web" }, spec: { containers: [{ name: "a", image: "x" }] } });
     const bind = (reference: object) =>
       rejectionOf(tokenOf(cluster, { boundObjectRef: { apiVersion: "v1", ...reference } }));
@@ -83,7 +83,7 @@ describe("a ServiceAccount's token", () => {
   });
 
   test("is rejected by the API if it has another audience, but passes a TokenReview for that audience", async () => {
-    const cluster = await started();
+    const cluster = await startCluster();
     const token = await tokenOf(cluster, { audiences: ["vault"] });
     expect(await userOf(cluster, token)).toBeUndefined();
     const review = (audiences: string[]) => cluster.create("tokenreviews", { spec: { token, audiences } });
@@ -96,7 +96,7 @@ describe("a ServiceAccount's token", () => {
   });
 
   test("is accepted by every server of the cluster, and after a restart", async () => {
-    const cluster = await started();
+    const cluster = await startCluster();
     const token = await tokenOf(cluster);
     const other = createApiCore({
       store: cluster.store,
@@ -111,7 +111,7 @@ describe("a ServiceAccount's token", () => {
   });
 
   test("stays verifiable after key rotation, which publishes the new key a day before using it", async () => {
-    const cluster = await started();
+    const cluster = await startCluster();
     const { keys } = cluster.core.authentication;
     await keys.load();
     const first = keys.current().id;
@@ -130,7 +130,7 @@ describe("a ServiceAccount's token", () => {
 });
 
 test("a legacy token is valid only while its Secret contains it", async () => {
-  const cluster = await started();
+  const cluster = await startCluster();
   const { accounts, tokens } = cluster.core.authentication;
   const uid = String(valueAt(await cluster.get("serviceaccounts", "till"), "metadata.uid"));
   const token = await accounts.issueLegacy("default", { name: "till", uid }, "old");
@@ -145,14 +145,14 @@ test("a legacy token is valid only while its Secret contains it", async () => {
 });
 
 /** Signs a token as a server of an earlier release does. */
-async function serverToken({ core, clock }: Awaited<ReturnType<typeof started>>, sub: string): Promise<string> {
+async function serverToken({ core, clock }: Awaited<ReturnType<typeof startCluster>>, sub: string): Promise<string> {
   await core.authentication.keys.load();
   const { privateKey, id } = core.authentication.keys.current();
   return signJwt({ iss: "wherry/server", sub, exp: Math.floor(clock.now() / 1000) + 600 }, privateKey, id);
 }
 
 test("a token without audiences passes a TokenReview only for the API server's audience", async () => {
-  const cluster = await started();
+  const cluster = await startCluster();
   const { tokens } = cluster.core.authentication;
   const token = await serverToken(cluster, "boat");
   expect(await tokens.review(token, ["vault"])).toBeUndefined();
@@ -162,7 +162,7 @@ test("a token without audiences passes a TokenReview only for the API server's a
 });
 
 test("a bootstrap token authenticates as a bootstrapper only if it is enabled for authentication", async () => {
-  const cluster = await started();
+  const cluster = await startCluster();
   await cluster.create("namespaces", { metadata: { name: "kube-system" } }, { namespace: undefined });
   const expiresAt = new Date(cluster.clock.now() + hourMs).toISOString();
   const put = (id: string, more: Record<string, string>) => {
@@ -189,7 +189,7 @@ test("a bootstrap token authenticates as a bootstrapper only if it is enabled fo
 });
 
 test("a server-to-server token is valid only until it expires or that server is upgraded", async () => {
-  const cluster = await started();
+  const cluster = await startCluster();
   const { tokens, keys } = cluster.core.authentication;
   const token = await serverToken(cluster, "boat");
   expect(await tokens.identityOf(await serverToken(cluster, "upgraded"))).toBeUndefined();

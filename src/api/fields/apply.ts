@@ -7,7 +7,7 @@ import {
   inVersion,
   isSameManager,
   type Manager,
-  type Owned,
+  type ManagerEntry,
   type Versions,
   withoutIdentity,
 } from "./managers.ts";
@@ -15,9 +15,9 @@ import {
 /** Thrown if an apply configuration changes fields that other field managers own. */
 export class ApplyConflict extends Error {
   override readonly name = "ApplyConflict";
-  readonly conflicts: readonly Owned[];
+  readonly conflicts: readonly ManagerEntry[];
 
-  constructor(conflicts: readonly Owned[]) {
+  constructor(conflicts: readonly ManagerEntry[]) {
     super("the configuration conflicts with fields owned by other managers");
     this.conflicts = conflicts;
   }
@@ -46,13 +46,13 @@ export async function serverSideApply(
   { versions, by: applier, config, force, ignored, time }: ApplyRequest,
   /** The current object, in the version of the request. */
   live: Readonly<Fields>,
-  owned: readonly Owned[],
-): Promise<{ readonly object: Readonly<Fields>; readonly owned: readonly Owned[] }> {
+  owned: readonly ManagerEntry[],
+): Promise<{ readonly object: Readonly<Fields>; readonly owned: readonly ManagerEntry[] }> {
   const schema = versions.schema(applier.apiVersion);
   if (schema === undefined) throw new Error(`no kind is registered for version ${applier.apiVersion}`);
   const previousEntry = owned.find((entry) => isSameManager(entry, applier));
-  const others = owned.filter((entry) => entry !== previousEntry);
-  const applierEntry: Owned = {
+  const otherEntries = owned.filter((entry) => entry !== previousEntry);
+  const applierEntry: ManagerEntry = {
     ...applier,
     set: difference(fieldsOf(schema, config), ignored, true),
     time: previousEntry?.time,
@@ -60,14 +60,14 @@ export async function serverSideApply(
   const mergedObject = merged(schema, live, config);
   const object =
     previousEntry && !isEmptySet(previousEntry.set)
-      ? await pruned(versions, mergedObject, [...others, applierEntry], previousEntry, applier)
+      ? await pruneOmittedFields(versions, mergedObject, [...otherEntries, applierEntry], previousEntry, applier)
       : mergedObject;
 
   const requestChanges = changesOf(schema, live, object);
-  const changes = await changesByVersion(versions, live, object, [applier.apiVersion, requestChanges], others);
-  const conflicts: Owned[] = [];
-  const result: Owned[] = [];
-  for (const entry of others) {
+  const changes = await changesByVersion(versions, live, object, [applier.apiVersion, requestChanges], otherEntries);
+  const conflicts: ManagerEntry[] = [];
+  const result: ManagerEntry[] = [];
+  for (const entry of otherEntries) {
     const versionChanges = changes.get(entry.apiVersion);
     if (versionChanges === undefined) continue;
     const conflictingFields = intersection(entry.set, difference(versionChanges.changed, ignored, true));
@@ -95,40 +95,44 @@ export async function serverSideApply(
 }
 
 /** Removes the fields that only this applier owned and that its new configuration omits. */
-async function pruned(
+async function pruneOmittedFields(
   versions: Versions,
   unpruned: Readonly<Fields>,
-  owned: readonly Owned[],
-  lastEntry: Owned,
+  owned: readonly ManagerEntry[],
+  lastEntry: ManagerEntry,
   manager: Manager,
 ): Promise<Readonly<Fields>> {
   const schema = versions.schema(lastEntry.apiVersion);
   if (schema === undefined) return unpruned;
   const before = await inVersion(versions, unpruned, lastEntry.apiVersion);
   const lastSet = withNamedFields(schema, lastEntry.set);
-  let rest: Readonly<Fields> = withoutFields(schema, before, lastSet);
+  let prunedObject: Readonly<Fields> = withoutFields(schema, before, lastSet);
 
   // Add back the fields that any manager owns, including those in this applier's new configuration.
-  const ownedAt = new Map<string, FieldSet>();
-  for (const { apiVersion, set } of owned) ownedAt.set(apiVersion, union(ownedAt.get(apiVersion) ?? emptySet, set));
-  const versionsInOrder = [...ownedAt.keys()].sort((a) => (a === lastEntry.apiVersion ? -1 : 0));
+  const ownedByVersion = new Map<string, FieldSet>();
+  for (const { apiVersion, set } of owned)
+    ownedByVersion.set(apiVersion, union(ownedByVersion.get(apiVersion) ?? emptySet, set));
+  const versionsInOrder = [...ownedByVersion.keys()].sort((a) => (a === lastEntry.apiVersion ? -1 : 0));
   for (const apiVersion of versionsInOrder) {
     const versionSchema = versions.schema(apiVersion);
     if (versionSchema === undefined) continue;
     const unprunedInVersion = await inVersion(versions, unpruned, apiVersion);
-    const kept = withNamedFields(versionSchema, fieldsOf(versionSchema, await inVersion(versions, rest, apiVersion)));
-    const claimed = withNamedFields(versionSchema, ownedAt.get(apiVersion) ?? emptySet);
+    const retainedFields = withNamedFields(
+      versionSchema,
+      fieldsOf(versionSchema, await inVersion(versions, prunedObject, apiVersion)),
+    );
+    const ownedFields = withNamedFields(versionSchema, ownedByVersion.get(apiVersion) ?? emptySet);
     const unownedFields = difference(
       withNamedFields(versionSchema, fieldsOf(versionSchema, unprunedInVersion)),
-      union(kept, claimed),
+      union(retainedFields, ownedFields),
     );
-    rest = withoutFields(versionSchema, unprunedInVersion, unownedFields);
+    prunedObject = withoutFields(versionSchema, unprunedInVersion, unownedFields);
   }
 
   // Add back the fields that this applier never owned.
   const remainingFields = withNamedFields(
     schema,
-    fieldsOf(schema, await inVersion(versions, rest, lastEntry.apiVersion)),
+    fieldsOf(schema, await inVersion(versions, prunedObject, lastEntry.apiVersion)),
   );
   const removedFields = difference(withNamedFields(schema, fieldsOf(schema, before)), remainingFields);
   return inVersion(versions, withoutFields(schema, before, intersection(removedFields, lastSet)), manager.apiVersion);

@@ -19,9 +19,9 @@ export function changesOf(schema: Message, before: unknown, after: unknown): Cha
 }
 
 /** Compares two values that both exist. Returns undefined if they are equal. */
-function compare(from: Shape, before: unknown, after: unknown): Changes | undefined {
+function compare(declaredShape: Shape, before: unknown, after: unknown): Changes | undefined {
   if (before === after) return undefined;
-  const shape = resolved(from, before, after);
+  const shape = resolved(declaredShape, before, after);
   switch (shape.how) {
     case "message":
     case "map":
@@ -43,7 +43,7 @@ class ChangeCollector {
     this.#changed ??= {};
     this.#changed[step] = set;
   }
-  gone(step: string, set: FieldSet): void {
+  removed(step: string, set: FieldSet): void {
     this.#removed ??= {};
     this.#removed[step] = set;
   }
@@ -51,10 +51,10 @@ class ChangeCollector {
    * Records the changes in a child that exists both before and after. `step` is the child's FieldsV1 key, such as
    * `f:spec`.
    */
-  different(step: string, changes: Changes | undefined): void {
+  recordChild(step: string, changes: Changes | undefined): void {
     if (changes === undefined) return;
     if (changes.changed !== emptySet || changes.removed === emptySet) this.added(step, changes.changed);
-    if (changes.removed !== emptySet) this.gone(step, changes.removed);
+    if (changes.removed !== emptySet) this.removed(step, changes.removed);
   }
   result(): Changes | undefined {
     if (this.#changed === undefined && this.#removed === undefined) return undefined;
@@ -78,12 +78,12 @@ function compareFields(
       if (oldValue !== undefined) collector.added(fieldStep(name), member);
     } else if (oldValue === undefined || oldValue === null)
       collector.added(fieldStep(name), allFieldsOf(inner, newValue));
-    else collector.different(fieldStep(name), compare(inner, oldValue, newValue));
+    else collector.recordChild(fieldStep(name), compare(inner, oldValue, newValue));
   }
   for (const name of Object.keys(before)) {
     const previousValue = before[name];
     if (previousValue === undefined || previousValue === null || ownField(after, name) !== undefined) continue;
-    collector.gone(fieldStep(name), allFieldsOf(fieldShape(shape, name), previousValue));
+    collector.removed(fieldStep(name), allFieldsOf(fieldShape(shape, name), previousValue));
   }
   return collector.result();
 }
@@ -104,22 +104,24 @@ function compareItems(
     before.length === after.length &&
     before.every((item, at) => sameKeys(shape, item, after[at]))
   ) {
-    for (const [at, now] of after.entries()) {
-      const changes = compare(shape.item(), before[at], now);
-      const step = changes && stepOf(shape, now);
-      if (step !== undefined) itemChanges.different(step, changes);
+    for (const [at, newItem] of after.entries()) {
+      const changes = compare(shape.item(), before[at], newItem);
+      const step = changes && stepOf(shape, newItem);
+      if (step !== undefined) itemChanges.recordChild(step, changes);
     }
     return itemChanges.result();
   }
   const oldItems = itemsByStep(shape, before);
   const newItems = itemsByStep(shape, after);
-  for (const [step, now] of newItems) {
-    const was = oldItems.get(step);
-    if (was === undefined) itemChanges.added(step, shape.how === "items" ? allFieldsOf(shape.item(), now) : member);
-    else if (shape.how === "items") itemChanges.different(step, compare(shape.item(), was, now));
+  for (const [step, newItem] of newItems) {
+    const oldItem = oldItems.get(step);
+    if (oldItem === undefined)
+      itemChanges.added(step, shape.how === "items" ? allFieldsOf(shape.item(), newItem) : member);
+    else if (shape.how === "items") itemChanges.recordChild(step, compare(shape.item(), oldItem, newItem));
   }
-  for (const [step, was] of oldItems)
-    if (!newItems.has(step)) itemChanges.gone(step, shape.how === "items" ? allFieldsOf(shape.item(), was) : member);
+  for (const [step, oldItem] of oldItems)
+    if (!newItems.has(step))
+      itemChanges.removed(step, shape.how === "items" ? allFieldsOf(shape.item(), oldItem) : member);
   return itemChanges.result();
 }
 
@@ -150,8 +152,8 @@ function stepOf(shape: Extract<Shape, { how: "items" }>, item: unknown): string 
 }
 
 /** Returns the field set that contains an added or removed value and all its descendants. */
-function allFieldsOf(from: Shape, value: unknown): FieldSet {
-  const shape = resolved(from, value);
+function allFieldsOf(declaredShape: Shape, value: unknown): FieldSet {
+  const shape = resolved(declaredShape, value);
   const set: Record<string, FieldSet> = { ".": member };
   let empty = true;
   if ((shape.how === "message" || shape.how === "map") && isRecord(value)) {

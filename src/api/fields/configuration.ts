@@ -10,18 +10,18 @@ export class ConfigurationError extends Error {
   override readonly name = "ConfigurationError";
 }
 
-type Items = Extract<Shape, { how: "items" | "set" }>;
-type Named = Extract<Shape, { how: "message" | "map" }>;
+type ListShape = Extract<Shape, { how: "items" | "set" }>;
+type ObjectShape = Extract<Shape, { how: "message" | "map" }>;
 
-function fieldShape(shape: Named, name: string): Shape {
+function fieldShape(shape: ObjectShape, name: string): Shape {
   return shape.how === "map" ? shape.value() : (shape.field(name) ?? { how: "unknown" });
 }
 
-function stepOf(shape: Items, item: unknown): string {
+function stepOf(shape: ListShape, item: unknown): string {
   return shape.how === "set" ? valueStep(item) : itemStep(shape, item);
 }
 
-function itemShape(shape: Items): Shape {
+function itemShape(shape: ListShape): Shape {
   return shape.how === "set" ? { how: "whole" } : shape.item();
 }
 
@@ -31,8 +31,8 @@ export function fieldsOf(schema: Message, value: unknown): FieldSet {
 }
 
 /** Returns the fields that a value specifies, or undefined if there are none, as with an empty list. */
-function specifiedFields(from: Shape, value: unknown): FieldSet | undefined {
-  const shape = resolved(from, value);
+function specifiedFields(declaredShape: Shape, value: unknown): FieldSet | undefined {
+  const shape = resolved(declaredShape, value);
   const set: Record<string, FieldSet> = {};
   if (shape.how === "message" || shape.how === "map") {
     if (!isRecord(value)) return member;
@@ -40,18 +40,22 @@ function specifiedFields(from: Shape, value: unknown): FieldSet | undefined {
       if (inner === undefined) continue;
       const isNullOrEmpty = inner === null || (isRecord(inner) && Object.keys(inner).length === 0);
       const isSchemaField = shape.how === "message" && shape.field(name) !== undefined;
-      const deeper = isNullOrEmpty ? member : specifiedFields(fieldShape(shape, name), inner);
+      const childSet = isNullOrEmpty ? member : specifiedFields(fieldShape(shape, name), inner);
       const fieldSet =
-        deeper === undefined ? undefined : isSchemaField || isMember(deeper) ? deeper : { ".": member, ...deeper };
+        childSet === undefined
+          ? undefined
+          : isSchemaField || isMember(childSet)
+            ? childSet
+            : { ".": member, ...childSet };
       if (fieldSet !== undefined) set[fieldStep(name)] = fieldSet;
       else if (!isSchemaField) set[fieldStep(name)] = member;
     }
   } else if (shape.how === "items" || shape.how === "set") {
     for (const item of Array.isArray(value) ? value : []) {
-      const deeper = shape.how === "items" ? specifiedFields(shape.item(), item) : undefined;
+      const childSet = shape.how === "items" ? specifiedFields(shape.item(), item) : undefined;
       const step = liveStep(shape, item);
       if (step !== undefined)
-        set[step] = deeper === undefined || isEmptySet(deeper) ? member : { ".": member, ...deeper };
+        set[step] = childSet === undefined || isEmptySet(childSet) ? member : { ".": member, ...childSet };
     }
   } else return member;
   return isEmptySet(set) ? undefined : set;
@@ -66,8 +70,8 @@ export function merged(schema: Message, live: Readonly<Fields>, config: Readonly
   return isRecord(result) ? result : {};
 }
 
-function merge(from: Shape, live: unknown, config: unknown, path: string): unknown {
-  const shape = resolved(from, live, config);
+function merge(declaredShape: Shape, live: unknown, config: unknown, path: string): unknown {
+  const shape = resolved(declaredShape, live, config);
   if ((shape.how === "message" || shape.how === "map") && isRecord(config)) {
     const result: Fields = { ...(isRecord(live) ? live : {}) };
     for (const [name, value] of Object.entries(config)) {
@@ -87,7 +91,7 @@ function merge(from: Shape, live: unknown, config: unknown, path: string): unkno
  * Whether the value is an empty optional map or list of a built-in kind. Kubernetes does not store those (Go's
  * omitempty), although the applier still owns the field.
  */
-function isOmitted(shape: Named, name: string, value: unknown): boolean {
+function isOmitted(shape: ObjectShape, name: string, value: unknown): boolean {
   if (shape.how !== "message" || !shape.schema.name.startsWith("io.k8s.")) return false;
   const field = shape.schema.fields[name];
   if (field === undefined || field.required) return false;
@@ -99,7 +103,7 @@ function isOmitted(shape: Named, name: string, value: unknown): boolean {
  * Merges two keyed lists. Items in the configuration take the configuration's order. Items that are only in the live
  * list keep their position relative to the items in both lists.
  */
-function mergeItems(shape: Items, live: readonly unknown[], config: readonly unknown[], path: string): unknown[] {
+function mergeItems(shape: ListShape, live: readonly unknown[], config: readonly unknown[], path: string): unknown[] {
   const configItems = new Map<string, unknown>();
   for (const [at, item] of config.entries()) {
     const step = configStep(shape, item, at, path);
@@ -128,7 +132,7 @@ function mergeItems(shape: Items, live: readonly unknown[], config: readonly unk
   return result;
 }
 
-function configStep(shape: Items, item: unknown, at: number, path: string): string {
+function configStep(shape: ListShape, item: unknown, at: number, path: string): string {
   try {
     return stepOf(shape, item);
   } catch (error) {
@@ -141,7 +145,7 @@ function configStep(shape: Items, item: unknown, at: number, path: string): stri
  * Returns a list item's FieldsV1 key, such as `k:{"name":"web"}`. Returns undefined if the item lacks its key fields,
  * in which case no manager can own it.
  */
-function liveStep(shape: Items, item: unknown): string | undefined {
+function liveStep(shape: ListShape, item: unknown): string | undefined {
   try {
     return stepOf(shape, item);
   } catch (error) {
@@ -165,8 +169,8 @@ export function withoutFields(schema: Message, value: Readonly<Fields>, set: Fie
 }
 
 /** Returns `value` without the fields in `set`, or undefined if nothing remains. */
-function without(from: Shape, value: unknown, set: FieldSet): unknown {
-  const shape = resolved(from, value);
+function without(declaredShape: Shape, value: unknown, set: FieldSet): unknown {
+  const shape = resolved(declaredShape, value);
   if ((shape.how === "message" || shape.how === "map") && isRecord(value)) {
     const result: Fields = {};
     for (const [name, inner] of Object.entries(value)) {
@@ -208,13 +212,13 @@ export function withNamedFields(schema: Message, set: FieldSet): FieldSet {
 
 function addNamedFields(shape: Shape, set: FieldSet): FieldSet {
   const result: Record<string, FieldSet> = {};
-  for (const [step, deeper] of Object.entries(set)) {
-    if (step === "." || isEmptySet(deeper)) {
-      result[step] = deeper;
+  for (const [step, childSet] of Object.entries(set)) {
+    if (step === "." || isEmptySet(childSet)) {
+      result[step] = childSet;
       continue;
     }
     const below = childShapeOf(shape, step);
-    const inner = below.of === undefined ? deeper : addNamedFields(below.of, deeper);
+    const inner = below.of === undefined ? childSet : addNamedFields(below.of, childSet);
     result[step] = below.isNamed && !isMember(inner) ? { ".": member, ...inner } : inner;
   }
   return result;

@@ -72,12 +72,12 @@ test("sortedSet uses Kubernetes' key order, and returns a sorted set unchanged",
     "f:spec": { "f:ports": { [port(443)]: { "f:port": {}, "f:name": {}, ".": {} }, [port(80)]: {} } },
     "f:metadata": {},
   };
-  const written = sortedSet(owned);
-  expect(JSON.stringify(written)).toBe(
+  const sorted = sortedSet(owned);
+  expect(JSON.stringify(sorted)).toBe(
     JSON.stringify({
       "f:metadata": {},
       "f:spec": { "f:ports": { [port(80)]: {}, [port(443)]: { ".": {}, "f:name": {}, "f:port": {} } } },
     }),
   );
-  expect(sortedSet(written)).toBe(written);
+  expect(sortedSet(sorted)).toBe(sorted);
 });

@@ -47,12 +47,12 @@ export function union(a: FieldSet, b: FieldSet): FieldSet {
   if (isEmptySet(a)) return b;
   let result: Record<string, FieldSet> | undefined;
   for (const step in b) {
-    const theirs = b[step] ?? member;
-    const mine = childAt(a, step);
-    const both = mine === undefined ? theirs : step === "." ? mine : unionNode(mine, theirs);
-    if (both === mine) continue;
+    const childOfB = b[step] ?? member;
+    const childOfA = childAt(a, step);
+    const combined = childOfA === undefined ? childOfB : step === "." ? childOfA : unionNode(childOfA, childOfB);
+    if (combined === childOfA) continue;
     result ??= { ...a };
-    result[step] = both;
+    result[step] = combined;
   }
   return result ?? a;
 }
@@ -60,8 +60,8 @@ export function union(a: FieldSet, b: FieldSet): FieldSet {
 function unionNode(a: FieldSet, b: FieldSet): FieldSet {
   if (a === b || (isEmptySet(a) && isEmptySet(b))) return a;
   const before = expandLeaf(a);
-  const both = union(before, expandLeaf(b));
-  return both === before ? a : both;
+  const combined = union(before, expandLeaf(b));
+  return combined === before ? a : combined;
 }
 
 /** The members of `a` that are not in `b`. With `deep`, descendants of `b`'s members are also removed. */
@@ -69,11 +69,11 @@ export function difference(a: FieldSet, b: FieldSet, deep = false): FieldSet {
   if (isEmptySet(a) || isEmptySet(b)) return a;
   let result: Record<string, FieldSet> | undefined;
   for (const step in a) {
-    const theirs = childAt(b, step);
-    if (theirs === undefined) continue;
-    const mine = a[step] ?? member;
-    const rest = step === "." ? undefined : differenceNode(mine, theirs, deep);
-    if (rest === mine) continue;
+    const childOfB = childAt(b, step);
+    if (childOfB === undefined) continue;
+    const childOfA = a[step] ?? member;
+    const rest = step === "." ? undefined : differenceNode(childOfA, childOfB, deep);
+    if (rest === childOfA) continue;
     result ??= { ...a };
     if (rest === undefined) delete result[step];
     else result[step] = rest;
@@ -92,10 +92,10 @@ function differenceNode(a: FieldSet, b: FieldSet, deep: boolean): FieldSet | und
 export function intersection(a: FieldSet, b: FieldSet): FieldSet {
   const result: Record<string, FieldSet> = {};
   for (const step in a) {
-    const theirs = childAt(b, step);
-    if (theirs === undefined) continue;
-    const both = step === "." ? selfOnly : intersection(expandLeaf(a[step] ?? member), expandLeaf(theirs));
-    if (!isEmptySet(both)) result[step] = step === "." ? member : collapseLeaf(both);
+    const childOfB = childAt(b, step);
+    if (childOfB === undefined) continue;
+    const combined = step === "." ? selfOnly : intersection(expandLeaf(a[step] ?? member), expandLeaf(childOfB));
+    if (!isEmptySet(combined)) result[step] = step === "." ? member : collapseLeaf(combined);
   }
   return result;
 }
@@ -106,8 +106,8 @@ export function pathsOf(set: FieldSet, prefix = ""): string[] {
     .filter((step) => step !== ".")
     .sort();
   const members = steps.filter((step) => isMember(set[step] ?? member)).map((step) => prefix + stepText(step));
-  const deeper = steps.flatMap((step) => pathsOf(set[step] ?? member, prefix + stepText(step)));
-  return [...members, ...deeper];
+  const nested = steps.flatMap((step) => pathsOf(set[step] ?? member, prefix + stepText(step)));
+  return [...members, ...nested];
 }
 
 function stepText(step: string): string {
@@ -122,7 +122,7 @@ function stepText(step: string): string {
 
 /** A set of one member: `setOf("f:spec", "f:replicas")`. */
 export function setOf(...path: readonly string[]): FieldSet {
-  return path.reduceRight<FieldSet>((deeper, step) => ({ [step]: deeper }), member);
+  return path.reduceRight<FieldSet>((nested, step) => ({ [step]: nested }), member);
 }
 
 /**
@@ -139,7 +139,7 @@ export function sortedSet(set: FieldSet): FieldSet {
   if (!isSorted) steps.sort(compareSteps);
   const entries = steps.map((step) => [step, sortedSet(set[step] ?? member)] as const);
   const result =
-    isSorted && entries.every(([step, deeper]) => deeper === set[step]) ? set : Object.fromEntries(entries);
+    isSorted && entries.every(([step, nested]) => nested === set[step]) ? set : Object.fromEntries(entries);
   sortedSets.add(result);
   return result;
 }

@@ -21,7 +21,7 @@ export interface Manager {
 }
 
 /** A parsed managedFields entry: a field manager and the fields that it owns. */
-export interface Owned extends Manager {
+export interface ManagerEntry extends Manager {
   readonly set: FieldSet;
   readonly time: string | undefined;
 }
@@ -70,8 +70,8 @@ export function withoutIdentity(set: FieldSet): FieldSet {
 const validated = new WeakSet<object>();
 
 /** Parses metadata.managedFields. Returns undefined if any entry is invalid. */
-export function readEntries(entries: readonly ManagedFieldsEntry[] | undefined): Owned[] | undefined {
-  const parsedEntries: Owned[] = [];
+export function readEntries(entries: readonly ManagedFieldsEntry[] | undefined): ManagerEntry[] | undefined {
+  const parsedEntries: ManagerEntry[] = [];
   for (const { manager = "", operation, apiVersion = "", subresource, fieldsType, fieldsV1, time } of entries ?? []) {
     if ((operation !== "Apply" && operation !== "Update") || apiVersion === "" || fieldsType !== "FieldsV1")
       return undefined;
@@ -104,7 +104,7 @@ function isJson(text: string): boolean {
 }
 
 /** Builds metadata.managedFields, sorted as in Kubernetes: Apply before Update, then oldest first. */
-export function writeEntries(owned: readonly Owned[]): ManagedFieldsEntry[] | undefined {
+export function writeEntries(owned: readonly ManagerEntry[]): ManagedFieldsEntry[] | undefined {
   if (owned.length === 0) return undefined;
   const sorted = [...owned].sort(
     (a, b) =>
@@ -158,7 +158,7 @@ export async function changesByVersion(
   before: Readonly<Fields>,
   after: Readonly<Fields>,
   requestChanges: readonly [string, Changes],
-  owned: readonly Owned[],
+  owned: readonly ManagerEntry[],
 ): Promise<ChangesByVersion> {
   const changes = new Map<string, Changes>([requestChanges]);
   for (const { apiVersion } of owned) {
@@ -180,14 +180,14 @@ export function ownable({ changed, removed }: Changes): Changes {
  * removed fields are dropped from all entries.
  */
 export function afterUpdate(
-  owned: readonly Owned[],
+  owned: readonly ManagerEntry[],
   changes: ChangesByVersion,
   updater: Manager,
   time: string,
-): Owned[] {
+): ManagerEntry[] {
   const { changed, removed } = changes.get(updater.apiVersion) ?? { changed: emptySet, removed: emptySet };
-  const result: Owned[] = [];
-  let updaterEntry: Owned | undefined;
+  const result: ManagerEntry[] = [];
+  let updaterEntry: ManagerEntry | undefined;
   for (const entry of owned) {
     const versionChanges = changes.get(entry.apiVersion);
     if (versionChanges === undefined) continue;
@@ -206,12 +206,12 @@ export function afterUpdate(
 }
 
 /** Merges the oldest Update entries into one per apiVersion, until the limit is met. */
-function limitUpdateEntries(owned: Owned[]): Owned[] {
+function limitUpdateEntries(owned: ManagerEntry[]): ManagerEntry[] {
   const updates = owned.filter(({ operation }) => operation === "Update");
   if (updates.length <= maxUpdateManagers) return owned;
   updates.sort((a, b) => compareText(a.time ?? "", b.time ?? "") || compareText(a.manager, b.manager));
-  const merged = new Map<string, Owned>();
-  const mergedAway = new Set<Owned>();
+  const merged = new Map<string, ManagerEntry>();
+  const mergedAway = new Set<ManagerEntry>();
   for (const entry of updates) {
     if (updates.length - mergedAway.size + merged.size <= maxUpdateManagers) break;
     const { apiVersion, time } = entry;

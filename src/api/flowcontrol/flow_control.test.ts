@@ -11,7 +11,7 @@ const request = (name: string, ...groups: string[]): Attributes => ({
   namespace: "default",
 });
 
-function control(options = {}) {
+function createFlowControl(options = {}) {
   const clock = new VirtualClock();
   const flows = new FlowControl({ clock, flowSchemas: () => [], priorityLevels: () => [], seats: 49, ...options });
   return { clock, flows };
@@ -40,7 +40,7 @@ function client(clock: VirtualClock, flows: FlowControl, name: string, concurren
 }
 
 test("a client with many requests does not starve a client with few", async () => {
-  const { clock, flows } = control();
+  const { clock, flows } = createFlowControl();
   const greedy = client(clock, flows, "greedy", 2000);
   await clock.advance(1000);
   const modest = client(clock, flows, "modest", 1);
@@ -53,14 +53,14 @@ test("a client with many requests does not starve a client with few", async () =
 });
 
 test("a client with requests that never finish cannot take all concurrency slots", async () => {
-  const { flows } = control();
+  const { flows } = createFlowControl();
   const admissions = Array.from({ length: 100 }, () => flows.admit(request("slow"), false));
   expect(admissions.filter((result) => !(result instanceof Promise)).length).toBeLessThan(40);
   expect(flows.admit(request("modest"), false)).not.toBeInstanceOf(Promise);
 });
 
 test("administrators and nodes are served while other users wait", async () => {
-  const { clock, flows } = control();
+  const { clock, flows } = createFlowControl();
   for (const name of ["greedy", "greedier"]) client(clock, flows, name, 2000);
   await clock.advance(1000);
   expect(flows.admit(request("admin", "system:masters"), false)).not.toBeInstanceOf(Promise);
@@ -69,7 +69,7 @@ test("administrators and nodes are served while other users wait", async () => {
 });
 
 test("streams do not count against the concurrency limit, but are limited per client", async () => {
-  const { flows } = control({ streamsPerFlow: 2 });
+  const { flows } = createFlowControl({ streamsPerFlow: 2 });
   const streams = [await flows.admit(request("ann"), true), await flows.admit(request("ann"), true)];
   expect(() => flows.admit(request("ann"), true)).toThrow(/too many requests/);
   await flows.admit(request("bob"), true);
@@ -90,7 +90,7 @@ test("a custom FlowSchema assigns a client's requests to another priority level"
       resourceRules: [{ verbs: ["list"], apiGroups: ["*"], resources: ["*"], namespaces: ["*"] }],
     },
   ];
-  const { flows } = control({
+  const { flows } = createFlowControl({
     priorityLevels: () => [
       level("exempt", "Exempt"),
       level("narrow", "Limited", { limited: { nominalConcurrencyShares: 1, limitResponse: { type: "Reject" } } }),

@@ -86,7 +86,7 @@ const oddValues = fc.constantFrom<unknown>(
 );
 
 /** Returns a copy of the object with some fields replaced, removed, duplicated or renamed. */
-function changed(
+function withEdits(
   object: unknown,
   edits: readonly { readonly at: number; readonly how: number; readonly value: unknown }[],
 ) {
@@ -118,8 +118,8 @@ const edits = fc.array(fc.record({ at: fc.nat(), how: fc.nat(8), value: oddValue
  * Generates the valid value most of the time, because a request that fails an early check never reaches the later
  * checks.
  */
-const mostly = <T>(right: T, other: fc.Arbitrary<T>) =>
-  fc.oneof({ weight: 6, arbitrary: fc.constant(right) }, { weight: 1, arbitrary: other });
+const mostly = <T>(valid: T, other: fc.Arbitrary<T>) =>
+  fc.oneof({ weight: 6, arbitrary: fc.constant(valid) }, { weight: 1, arbitrary: other });
 const segments = fc.constantFrom(
   ..."namespaces default watch status scale log exec proxy eviction binding token approval finalize ephemeralcontainers pods nodes x .. %2F %00 %zz a:b:c v1 apps".split(
     " ",
@@ -198,29 +198,32 @@ const jsonPatchOf = (object: unknown, value: unknown) => [
 test("no request causes an internal error", async () => {
   const statuses = new Set<number>();
   await fc.assert(
-    fc.asyncProperty(request, async ({ example, named, tail, method, type, newName, cut, ...rest }) => {
-      const path = [example.path, ...(named ? [example.name] : []), ...tail].join("/");
-      const search = new URLSearchParams(rest.query.map(([name, value]) => [name, value]));
-      // Keep the objects for later requests.
-      if (method === "DELETE") search.set("dryRun", "All");
-      const original = structuredClone(example.object);
-      if (method === "POST" && isRecord(original.metadata)) original.metadata.name = newName;
-      const object = changed(original, rest.edits);
-      const body = JSON.stringify(
-        type.includes("json-patch") ? jsonPatchOf(object, rest.edits[0]?.value ?? {}) : object,
-      );
-      const headers = { "content-type": type, accept: rest.accept };
-      const options = { method, headers, body: method === "DELETE" ? "{}" : body.slice(cut) };
-      const response = await server.fetch(`${path}?${search}`, method === "GET" ? { headers } : options);
-      statuses.add(response.status);
-      if (response.status < 500) return void (await response.body?.cancel());
-      const text = await response.text();
-      // Expected: there are no proxy targets or nodes here, and a future resourceVersion times out.
-      if (response.status !== 500 && /ServiceUnavailable|Timeout/.test(text)) return;
-      // Kubernetes also returns this 500 if an apply configuration does not match the schema.
-      if (text.includes("failed to create typed patch object")) return;
-      expect(`${method} ${path}?${search} ${type}\n${body}\n${response.status} ${text}`).toBe("");
-    }),
+    fc.asyncProperty(
+      request,
+      async ({ example, named, tail, method, type, newName, cut: truncatedPrefixLength, ...rest }) => {
+        const path = [example.path, ...(named ? [example.name] : []), ...tail].join("/");
+        const search = new URLSearchParams(rest.query.map(([name, value]) => [name, value]));
+        // Keep the objects for later requests.
+        if (method === "DELETE") search.set("dryRun", "All");
+        const original = structuredClone(example.object);
+        if (method === "POST" && isRecord(original.metadata)) original.metadata.name = newName;
+        const object = withEdits(original, rest.edits);
+        const body = JSON.stringify(
+          type.includes("json-patch") ? jsonPatchOf(object, rest.edits[0]?.value ?? {}) : object,
+        );
+        const headers = { "content-type": type, accept: rest.accept };
+        const options = { method, headers, body: method === "DELETE" ? "{}" : body.slice(truncatedPrefixLength) };
+        const response = await server.fetch(`${path}?${search}`, method === "GET" ? { headers } : options);
+        statuses.add(response.status);
+        if (response.status < 500) return void (await response.body?.cancel());
+        const text = await response.text();
+        // Expected: there are no proxy targets or nodes here, and a future resourceVersion times out.
+        if (response.status !== 500 && /ServiceUnavailable|Timeout/.test(text)) return;
+        // Kubernetes also returns this 500 if an apply configuration does not match the schema.
+        if (text.includes("failed to create typed patch object")) return;
+        expect(`${method} ${path}?${search} ${type}\n${body}\n${response.status} ${text}`).toBe("");
+      },
+    ),
     { numRuns: 400 },
   );
   for (const status of [200, 201, 400, 404, 422]) expect(statuses).toContain(status);

@@ -97,7 +97,7 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
    * Registers a GET route that first reloads the kinds from the stored CRDs, so that a client that has seen an
    * established CRD can discover its resource.
    */
-  const getServed = (path: string, handle: AuthenticatedRoute) =>
+  const getWithFreshKinds = (path: string, handle: AuthenticatedRoute) =>
     get(path, async (context, identity) => {
       await refreshKinds(options);
       return handle(context, identity);
@@ -135,27 +135,29 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
         ? withEtag(context.req.raw, resolved)
         : pretty(context, resolved),
     );
-  getServed("/api", (context) => discoveryResponse(context, discovery.core(accept(context), context.env.url.host)));
+  getWithFreshKinds("/api", (context) =>
+    discoveryResponse(context, discovery.core(accept(context), context.env.url.host)),
+  );
   const { aggregator } = options;
-  getServed("/apis", (context) => {
+  getWithFreshKinds("/apis", (context) => {
     const local = discovery.groups(accept(context));
     return discoveryResponse(context, aggregator?.withGroups(local) ?? local);
   });
-  getServed("/apis/:group", (context) => {
+  getWithFreshKinds("/apis/:group", (context) => {
     const name = context.req.param("group") ?? "";
     const local = discovery.group(name);
     return pretty(context, aggregator?.withVersions(name, local) ?? local);
   });
   get("/api/:version", (context) => pretty(context, discovery.resources("", context.req.param("version") ?? "")));
-  getServed("/apis/:group/:version", async (context, identity) => {
+  getWithFreshKinds("/apis/:group/:version", async (context, identity) => {
     const [group = "", version = ""] = [context.req.param("group"), context.req.param("version")];
     const extension = aggregator?.find(group, version);
     if (!extension || discovery.kindsOf(group, version)) return pretty(context, discovery.resources(group, version));
     return expectResponse(await aggregator?.proxy(extension, context.req.raw, identity, context.env.peer));
   });
-  getServed("/openapi/v2", async (context) => openApi.v2(context.req.raw, await aggregator?.definitions()));
-  getServed("/openapi/v3", () => aggregator?.withOpenApi(openApi.index()) ?? openApi.index());
-  getServed("/openapi/v3/*", async (context, identity) => {
+  getWithFreshKinds("/openapi/v2", async (context) => openApi.v2(context.req.raw, await aggregator?.definitions()));
+  getWithFreshKinds("/openapi/v3", () => aggregator?.withOpenApi(openApi.index()) ?? openApi.index());
+  getWithFreshKinds("/openapi/v3/*", async (context, identity) => {
     const path = context.env.url.pathname.slice("/openapi/v3/".length);
     const local = await openApi.document(path, context.req.raw);
     const extension = local.status === 404 ? aggregator?.findDocument(path) : undefined;

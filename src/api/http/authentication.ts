@@ -12,7 +12,7 @@ export const anonymous: Identity = { name: "system:anonymous", groups: ["system:
 export type Authenticator = (request: Request, peer: Peer) => Identity | undefined | Promise<Identity>;
 
 /** Browsers cannot set headers on a WebSocket, so Kubernetes accepts the token as a subprotocol with this prefix. */
-export const webSocketToken = "base64url.bearer.authorization.k8s.io.";
+export const webSocketTokenPrefix = "base64url.bearer.authorization.k8s.io.";
 
 /**
  * Creates an authenticator that uses the client certificate if there is one, and otherwise the bearer token. The TLS
@@ -49,7 +49,7 @@ function bearerToken(request: Request): string | undefined {
     return match[1];
   }
   const offered = (request.headers.get("sec-websocket-protocol") ?? "").split(",").map((offer) => offer.trim());
-  const encoded = offered.find((offer) => offer.startsWith(webSocketToken))?.slice(webSocketToken.length);
+  const encoded = offered.find((offer) => offer.startsWith(webSocketTokenPrefix))?.slice(webSocketTokenPrefix.length);
   if (encoded === undefined) return undefined;
   try {
     return atob(encoded.replaceAll("-", "+").replaceAll("_", "/"));

@@ -8,7 +8,7 @@ import { jsonResponse, pathNotFound } from "./respond.ts";
 type Aggregated = "v2" | "v2beta1";
 
 /** The client's preferred discovery format. Plain JSON selects legacy discovery. */
-function aggregatedForm(accept: string | null): Aggregated | "legacy" {
+function negotiateFormat(accept: string | null): Aggregated | "legacy" {
   for (const { type, parameters } of parseAccept(accept)) {
     if (type !== "application/json" && type !== "*/*" && type !== "application/*") continue;
     const { as, g, v } = parameters;
@@ -39,8 +39,8 @@ export class Discovery {
 
   /** GET /api. `serverAddress` is the host that the client used. */
   core(accept: string | null, serverAddress: string): Response {
-    const form = aggregatedForm(accept);
-    if (form !== "legacy") return this.#aggregated(form, (group) => group.name === "");
+    const format = negotiateFormat(accept);
+    if (format !== "legacy") return this.#aggregated(format, (group) => group.name === "");
     const versions = this.#groups.find((group) => group.name === "")?.versions.map(({ version }) => version) ?? [];
     return jsonResponse(200, {
       kind: "APIVersions",
@@ -51,8 +51,8 @@ export class Discovery {
 
   /** GET /apis. */
   groups(accept: string | null): Response {
-    const form = aggregatedForm(accept);
-    if (form !== "legacy") return this.#aggregated(form, (group) => group.name !== "");
+    const format = negotiateFormat(accept);
+    if (format !== "legacy") return this.#aggregated(format, (group) => group.name !== "");
     const groups = this.#groups.filter(({ name }) => name !== "").map(apiGroup);
     return jsonResponse(200, { kind: "APIGroupList", apiVersion: "v1", groups });
   }
@@ -88,8 +88,8 @@ export class Discovery {
     return this.#groups.flatMap(({ name, versions }) => versions.map((version) => ({ group: name, ...version })));
   }
 
-  #aggregated(form: Aggregated, wanted: (group: ApiGroup) => boolean): Response {
-    const items = this.#groups.filter(wanted).map(({ name, versions }) => ({
+  #aggregated(format: Aggregated, isIncluded: (group: ApiGroup) => boolean): Response {
+    const items = this.#groups.filter(isIncluded).map(({ name, versions }) => ({
       metadata: name === "" ? { creationTimestamp: null } : { name, creationTimestamp: null },
       versions: versions.map(({ version, kinds }) => ({
         version,
@@ -99,8 +99,8 @@ export class Discovery {
     }));
     return jsonResponse(
       200,
-      { kind: "APIGroupDiscoveryList", apiVersion: `apidiscovery.k8s.io/${form}`, metadata: {}, items },
-      `application/json;g=apidiscovery.k8s.io;v=${form};as=APIGroupDiscoveryList`,
+      { kind: "APIGroupDiscoveryList", apiVersion: `apidiscovery.k8s.io/${format}`, metadata: {}, items },
+      `application/json;g=apidiscovery.k8s.io;v=${format};as=APIGroupDiscoveryList`,
     );
   }
 }

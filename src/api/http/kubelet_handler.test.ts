@@ -16,9 +16,11 @@ const handler = createKubeletHandler({
     return name === undefined ? undefined : ({ name, groups: [] } satisfies Identity);
   },
   authorizer: {
-    decide: (of) => ({
+    decide: (attributes) => ({
       allowed:
-        "resource" in of && of.name === "boat" && of.identity.name === `${of.verb}-${of.resource}/${of.subresource}`,
+        "resource" in attributes &&
+        attributes.name === "boat" &&
+        attributes.identity.name === `${attributes.verb}-${attributes.resource}/${attributes.subresource}`,
     }),
     rulesOf: () => ({ rules: [], problems: [] }),
   } satisfies Authorizer,

@@ -82,7 +82,7 @@ test("a slow request is logged with the duration of each step", async () => {
   ]);
 });
 
-function audited(policy: object, object: unknown, options: Parameters<typeof testServer>[0] = {}) {
+function auditedServer(policy: object, object: unknown, options: Parameters<typeof testServer>[0] = {}) {
   const lines: string[] = [];
   const clock = new VirtualClock();
   const core = new FakeCore();
@@ -97,7 +97,7 @@ function audited(policy: object, object: unknown, options: Parameters<typeof tes
 
 test("the audit log contains only what its policy specifies", async () => {
   const metadata = { name: "web", managedFields: [{ manager: "x" }] };
-  const server = audited(
+  const server = auditedServer(
     {
       omitStages: ["RequestReceived"],
       omitManagedFields: true,
@@ -149,7 +149,7 @@ test("the audit log contains only what its policy specifies", async () => {
 
 test("a forbidden impersonation is audited under the real user's name", async () => {
   const authorizer = { decide: () => ({ allowed: false }), rulesOf: () => ({ rules: [], problems: [] }) };
-  const { fetch, events } = audited(
+  const { fetch, events } = auditedServer(
     { omitStages: ["RequestReceived"], rules: [{ level: "Metadata" }] },
     {},
     { authorizer },
@@ -159,7 +159,7 @@ test("a forbidden impersonation is audited under the real user's name", async ()
 });
 
 test("Secrets and tokens are never written to the audit log, whatever the policy", async () => {
-  const { fetch, events } = audited({ rules: [{ level: "RequestResponse" }] }, { word: "c2VzYW1l" });
+  const { fetch, events } = auditedServer({ rules: [{ level: "RequestResponse" }] }, { word: "c2VzYW1l" });
   const body = JSON.stringify({ word: "c2VzYW1l" });
   for (const path of [
     "/api/v1/namespaces/default/secrets",

@@ -59,9 +59,11 @@ export class RequestControl {
   metricsText(): string {
     const levels = this.#options.flowControl?.metrics() ?? [];
     const { user, system } = process.cpuUsage();
-    const gauge = (name: string, read: (of: PriorityLevelMetrics) => number) => [
+    const gauge = (name: string, read: (levelMetrics: PriorityLevelMetrics) => number) => [
       `# TYPE apiserver_flowcontrol_${name} gauge`,
-      ...levels.map((of) => `apiserver_flowcontrol_${name}{priority_level="${of.level}"} ${read(of)}`),
+      ...levels.map(
+        (levelMetrics) => `apiserver_flowcontrol_${name}{priority_level="${levelMetrics.level}"} ${read(levelMetrics)}`,
+      ),
     ];
     const lines = [
       ...gauge("nominal_limit_seats", ({ seats }) => seats),
@@ -218,14 +220,14 @@ export class RequestControl {
       id: ctx.id,
       user: ctx.identity?.name,
       tookMs: Math.round(tookMs),
-      ...stepsOf(ctx, receivedMs + tookMs),
+      ...stepDurations(ctx, receivedMs + tookMs),
     });
     return response;
   }
 }
 
 /** The duration of each step, in milliseconds. */
-function stepsOf(
+function stepDurations(
   { receivedMs, authenticatedMs, admittedMs }: RequestContext,
   respondedMs: number,
 ): Record<string, number> {

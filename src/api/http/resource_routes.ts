@@ -85,14 +85,17 @@ export async function serveResource(options: HttpContext, resource: ResourceRequ
   });
   if (isJson && options.jsonBytes) {
     const { object, rest } = result;
-    const form = { includesKinds: kind.custom !== undefined };
+    const listOptions = { includesKinds: kind.custom !== undefined };
     if (isLongList(object, rest !== undefined))
       return compressed(
         request,
-        await prettyPrinted(url, streamResponse(listStream(object, options.jsonBytes, form, rest), result.warnings)),
+        await prettyPrinted(
+          url,
+          streamResponse(listStream(object, options.jsonBytes, listOptions, rest), result.warnings),
+        ),
       );
     const bytes = isItemList(object)
-      ? encodeList(object, options.jsonBytes, form)
+      ? encodeList(object, options.jsonBytes, listOptions)
       : concatBytes([options.jsonBytes(object), lineEnd]);
     const response = buildResponse({
       code: result.code,

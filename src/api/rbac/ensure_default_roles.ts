@@ -35,16 +35,16 @@ export async function ensureDefaultRoles(api: ApiCore): Promise<void> {
   ]);
 }
 
-async function ensureAll(api: ApiCore, plural: string, wanted: readonly RbacObject[]): Promise<void> {
+async function ensureAll(api: ApiCore, plural: string, desired: readonly RbacObject[]): Promise<void> {
   const resource = { group: rbacGroup, version: "v1", plural };
   const { object: list } = await api.call({ identity, verb: "list", resource, query: {} });
-  const present = new Map<string, RbacObject>();
+  const existing = new Map<string, RbacObject>();
   for (const item of isRecord(list) && Array.isArray(list.items) ? list.items : []) {
     const object = parseRbacObject(item);
-    present.set(keyOf(object), object);
+    existing.set(keyOf(object), object);
   }
   // Write concurrently, so that the store can batch the writes.
-  await Promise.all(wanted.map((object) => ensure(api, resource, object, present.get(keyOf(object)))));
+  await Promise.all(desired.map((object) => ensure(api, resource, object, existing.get(keyOf(object)))));
 }
 
 const keyOf = ({ metadata }: KubeObject) => `${metadata?.namespace ?? ""}/${metadata?.name}`;
@@ -58,22 +58,22 @@ function parseRbacObject(item: unknown): RbacObject {
 async function ensure(
   api: ApiCore,
   resource: CoreRequest["resource"],
-  wanted: RbacObject,
-  present: RbacObject | undefined,
+  desired: RbacObject,
+  existing: RbacObject | undefined,
 ): Promise<void> {
-  const { namespace, name } = wanted.metadata ?? {};
+  const { namespace, name } = desired.metadata ?? {};
   const call = (verb: "create" | "update" | "delete", body?: unknown) =>
     api.call({ identity, verb, resource, namespace, query: {}, ...(verb === "create" ? {} : { name }), body });
   try {
-    if (present === undefined) await call("create", wanted);
-    else if (present.metadata?.annotations?.[autoupdate] === "false") return;
-    else if (wanted.roleRef !== undefined && !equalJson(wanted.roleRef, present.roleRef)) {
+    if (existing === undefined) await call("create", desired);
+    else if (existing.metadata?.annotations?.[autoupdate] === "false") return;
+    else if (desired.roleRef !== undefined && !equalJson(desired.roleRef, existing.roleRef)) {
       // Delete and re-create the binding, because its roleRef cannot be changed.
       await call("delete");
-      await call("create", { ...wanted, subjects: union(present.subjects, wanted.subjects) });
+      await call("create", { ...desired, subjects: union(existing.subjects, desired.subjects) });
     } else {
-      const merged = withMissing(present, wanted);
-      if (!equalJson(merged, present)) await call("update", copyJson(merged));
+      const merged = withMissing(existing, desired);
+      if (!equalJson(merged, existing)) await call("update", copyJson(merged));
     }
   } catch (error) {
     // Ignore these errors, which mean that another server is reconciling the same object.
@@ -81,36 +81,36 @@ async function ensure(
   }
 }
 
-/** Adds the missing parts of `wanted` to `present`. Existing labels and annotations take precedence. */
-export function withMissing(present: RbacObject, wanted: RbacObject): RbacObject {
+/** Adds the missing parts of `desired` to `existing`. Existing labels and annotations take precedence. */
+export function withMissing(existing: RbacObject, desired: RbacObject): RbacObject {
   const merged: RbacObject = {
-    ...present,
+    ...existing,
     metadata: {
-      ...present.metadata,
-      labels: { ...wanted.metadata?.labels, ...present.metadata?.labels },
-      annotations: { ...wanted.metadata?.annotations, ...present.metadata?.annotations },
+      ...existing.metadata,
+      labels: { ...desired.metadata?.labels, ...existing.metadata?.labels },
+      annotations: { ...desired.metadata?.annotations, ...existing.metadata?.annotations },
     },
   };
-  if (wanted.roleRef !== undefined) {
-    const subjects = union(present.subjects, wanted.subjects);
+  if (desired.roleRef !== undefined) {
+    const subjects = union(existing.subjects, desired.subjects);
     if (subjects.length > 0) merged.subjects = subjects;
     return merged;
   }
-  if (wanted.aggregationRule !== undefined) {
+  if (desired.aggregationRule !== undefined) {
     // The aggregation controller sets the rules.
-    const selectors = wanted.aggregationRule.clusterRoleSelectors;
+    const selectors = desired.aggregationRule.clusterRoleSelectors;
     merged.aggregationRule = {
-      clusterRoleSelectors: union(present.aggregationRule?.clusterRoleSelectors, selectors),
+      clusterRoleSelectors: union(existing.aggregationRule?.clusterRoleSelectors, selectors),
     };
     return merged;
   }
   // Skip the rule comparison in the common case that the rules are unchanged.
-  if (equalJson(present.rules, wanted.rules)) return merged;
-  const missing = rulesOfGrants(missingGrants(present.rules ?? [], wanted.rules ?? []));
-  if (missing.length > 0) merged.rules = [...(present.rules ?? []), ...copyJson(missing as PolicyRule[])];
+  if (equalJson(existing.rules, desired.rules)) return merged;
+  const missing = rulesOfGrants(missingGrants(existing.rules ?? [], desired.rules ?? []));
+  if (missing.length > 0) merged.rules = [...(existing.rules ?? []), ...copyJson(missing as PolicyRule[])];
   return merged;
 }
 
-function union<T>(present: readonly T[] = [], wanted: readonly T[] = []): T[] {
-  return [...present, ...wanted.filter((item) => !present.some((own) => equalJson(own, item)))];
+function union<T>(existing: readonly T[] = [], desired: readonly T[] = []): T[] {
+  return [...existing, ...desired.filter((item) => !existing.some((own) => equalJson(own, item)))];
 }

@@ -8,7 +8,7 @@ const asNode = { identity: boat };
 
 describe("a node", () => {
   let cluster: TestCluster;
-  const code = async (work: Promise<unknown>) => (await rejectionOf(work)).code;
+  const rejectionCode = async (work: Promise<unknown>) => (await rejectionOf(work)).code;
 
   beforeAll(async () => {
     cluster = await TestCluster.started();
@@ -36,10 +36,10 @@ describe("a node", () => {
     await cluster.get("configmaps", "mine", asNode);
     expect(await cluster.list("secrets", { fieldSelector: "metadata.name=mine" }, asNode)).toHaveLength(1);
     for (const name of ["theirs", "unused", "absent"]) {
-      expect(await code(cluster.get("secrets", name, asNode))).toBe(403);
-      expect(await code(cluster.get("configmaps", name, asNode))).toBe(403);
+      expect(await rejectionCode(cluster.get("secrets", name, asNode))).toBe(403);
+      expect(await rejectionCode(cluster.get("configmaps", name, asNode))).toBe(403);
     }
-    expect(await code(cluster.list("secrets", {}, asNode))).toBe(403);
+    expect(await rejectionCode(cluster.list("secrets", {}, asNode))).toBe(403);
     expect((await rejectionOf(cluster.get("secrets", "theirs", asNode))).message).toEndWith(
       ": no relationship found between node 'boat' and this object",
     );
@@ -50,10 +50,10 @@ describe("a node", () => {
     expect(
       await cluster.list("pods", { fieldSelector: "spec.nodeName=boat" }, { ...asNode, ...clusterScope }),
     ).toHaveLength(1);
-    expect(await code(cluster.list("pods", {}, asNode))).toBe(403);
-    expect(await code(cluster.list("pods", { fieldSelector: "spec.nodeName!=ship" }, asNode))).toBe(403);
-    expect(await code(cluster.get("pods", "theirs", asNode))).toBe(403);
-    expect(await code(cluster.get("nodes", "ship", { ...asNode, ...clusterScope }))).toBe(403);
+    expect(await rejectionCode(cluster.list("pods", {}, asNode))).toBe(403);
+    expect(await rejectionCode(cluster.list("pods", { fieldSelector: "spec.nodeName!=ship" }, asNode))).toBe(403);
+    expect(await rejectionCode(cluster.get("pods", "theirs", asNode))).toBe(403);
+    expect(await rejectionCode(cluster.get("nodes", "ship", { ...asNode, ...clusterScope }))).toBe(403);
   });
 
   test("can request only tokens that are bound to its own pods", async () => {
@@ -68,18 +68,20 @@ describe("a node", () => {
     expect((await rejectionOf(token("mine", "mine", ["bank"]))).message).toEndWith(
       'audience "bank" not found in pod spec volume, system:node:boat is not authorized to request tokens for this audience',
     );
-    expect(await code(token("mine", "mine", ["vault", "bank"]))).toBe(403);
+    expect(await rejectionCode(token("mine", "mine", ["vault", "bank"]))).toBe(403);
     expect((await rejectionOf(token("mine"))).message).toContain("node requested token not bound to a pod");
-    expect(await code(token("theirs", "theirs"))).toBe(403);
-    expect(await code(token("mine", "theirs"))).toBe(403);
+    expect(await rejectionCode(token("theirs", "theirs"))).toBe(403);
+    expect(await rejectionCode(token("mine", "theirs"))).toBe(403);
   });
 
   test("can write its own Node and Lease, but not taints, ownerReferences or restricted labels", async () => {
     const where = { ...asNode, ...clusterScope };
     const labels = { "kubernetes.io/hostname": "boat", tier: "a" };
-    expect(await code(cluster.create("nodes", { metadata: { name: "ship" } }, where))).toBe(403);
+    expect(await rejectionCode(cluster.create("nodes", { metadata: { name: "ship" } }, where))).toBe(403);
     const restricted = { ...labels, "node-restriction.kubernetes.io/vault": "1" };
-    expect(await code(cluster.create("nodes", { metadata: { name: "boat", labels: restricted } }, where))).toBe(403);
+    expect(
+      await rejectionCode(cluster.create("nodes", { metadata: { name: "boat", labels: restricted } }, where)),
+    ).toBe(403);
     const node = await cluster.create("nodes", { metadata: { name: "boat", labels } }, where);
     const tainted = { ...node, spec: { taints: [{ key: "a", effect: "NoSchedule" }] } };
     expect((await rejectionOf(cluster.update("nodes", "boat", tainted, where))).message).toContain(
@@ -91,22 +93,24 @@ describe("a node", () => {
       (await rejectionOf(cluster.patch("nodes", "boat", "application/merge-patch+json", owned, where))).message,
     ).toContain("not allowed to modify ownerReferences");
     const relabelled = { metadata: { labels: { "node-role.kubernetes.io/control-plane": "" } } };
-    expect(await code(cluster.patch("nodes", "boat", "application/merge-patch+json", relabelled, where))).toBe(403);
+    expect(await rejectionCode(cluster.patch("nodes", "boat", "application/merge-patch+json", relabelled, where))).toBe(
+      403,
+    );
 
     const lease = (name: string, namespace: string) =>
       cluster.create("leases", { metadata: { name }, spec: { holderIdentity: "boat" } }, { ...asNode, namespace });
     await lease("boat", "kube-node-lease");
-    expect(await code(lease("ship", "kube-node-lease"))).toBe(403);
-    expect(await code(lease("boat", "default"))).toBe(403);
+    expect(await rejectionCode(lease("ship", "kube-node-lease"))).toBe(403);
+    expect(await rejectionCode(lease("boat", "default"))).toBe(403);
   });
 
   test("can update and delete its own pods, and can create only mirror pods", async () => {
     const status = { status: { phase: "Running" } };
-    const report = (name: string) =>
+    const patchStatus = (name: string) =>
       cluster.patch("pods", name, "application/merge-patch+json", status, { ...asNode, subresource: "status" });
-    await report("mine");
-    expect(await code(report("theirs"))).toBe(403);
-    expect(await code(cluster.delete("pods", "theirs", undefined, asNode))).toBe(403);
+    await patchStatus("mine");
+    expect(await rejectionCode(patchStatus("theirs"))).toBe(403);
+    expect(await rejectionCode(cluster.delete("pods", "theirs", undefined, asNode))).toBe(403);
     const pod = { metadata: { name: "new" }, spec: { nodeName: "boat", containers: [{ name: "a", image: "x" }] } };
     expect((await rejectionOf(cluster.create("pods", pod, asNode))).message).toContain("can only create mirror pods");
     // A mirror pod gets no token volume, which would let the node read more.
@@ -121,7 +125,7 @@ describe("a node", () => {
     ).toContain("can not create pods that reference secrets");
     await cluster.delete("pods", "mine", { gracePeriodSeconds: 0 }, asNode);
     // Deleting the pod revokes access to its Secret.
-    expect(await code(cluster.get("secrets", "mine", asNode))).toBe(403);
+    expect(await rejectionCode(cluster.get("secrets", "mine", asNode))).toBe(403);
   });
 
   test("can request certificates only for its own name", async () => {
@@ -160,9 +164,10 @@ test("a node can read the Secrets and request the tokens that its pods' CSI volu
     const pod = { nodeName, containers: [{ name: "a", image: "x" }], volumes };
     uids.set(name, valueAt(await cluster.create("pods", { metadata: { name }, spec: pod }), "metadata.uid"));
   }
-  const code = async (work: Promise<unknown>) => (await rejectionOf(work)).code;
+  const rejectionCode = async (work: Promise<unknown>) => (await rejectionOf(work)).code;
   await cluster.get("secrets", "mine", asNode);
-  for (const name of ["theirs", "mine-controller"]) expect(await code(cluster.get("secrets", name, asNode))).toBe(403);
+  for (const name of ["theirs", "mine-controller"])
+    expect(await rejectionCode(cluster.get("secrets", name, asNode))).toBe(403);
 
   const token = (pod: string, audience: string) => {
     const boundObjectRef = { apiVersion: "v1", kind: "Pod", name: pod, uid: uids.get(pod) };
@@ -170,8 +175,8 @@ test("a node can read the Secrets and request the tokens that its pods' CSI volu
     return cluster.send("create", "serviceaccounts", where, { spec: { boundObjectRef, audiences: [audience] } });
   };
   await token("mine", "harbour");
-  expect(await code(token("mine", "bank"))).toBe(403);
-  expect(await code(token("theirs", "harbour"))).toBe(403);
+  expect(await rejectionCode(token("mine", "bank"))).toBe(403);
+  expect(await rejectionCode(token("theirs", "harbour"))).toBe(403);
 });
 
 /** Base64-encoded DER certificate requests for O=system:nodes, CN=system:node:NAME. */

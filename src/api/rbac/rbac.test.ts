@@ -8,17 +8,17 @@ import { keyBytes } from "../registry/storage/keys.ts";
 import { ensureDefaultRoles } from "./ensure_default_roles.ts";
 import { ruleAllows, ruleText } from "./rules.ts";
 
-const everywhere = { namespace: undefined };
+const clusterScope = { namespace: undefined };
 const jane: Identity = { name: "jane", groups: ["clerks", "system:authenticated"] };
 const account: Identity = {
   name: "system:serviceaccount:shop:till",
   groups: ["system:serviceaccounts", "system:serviceaccounts:shop", "system:authenticated"],
 };
 
-async function started(): Promise<TestCluster> {
+async function startCluster(): Promise<TestCluster> {
   const cluster = await TestCluster.started();
   for (const name of ["shop", "kube-system", "kube-public"])
-    await cluster.create("namespaces", { metadata: { name } }, everywhere);
+    await cluster.create("namespaces", { metadata: { name } }, clusterScope);
   await ensureDefaultRoles(cluster.core);
   return cluster;
 }
@@ -44,20 +44,20 @@ const readPods = { verbs: ["get", "list"], apiGroups: [""], resources: ["pods"] 
 
 describe("a permission", () => {
   test("applies only in its binding's namespace, and only while the binding exists", async () => {
-    const cluster = await started();
+    const cluster = await startCluster();
     const list = (where: object) => cluster.list("pods", {}, { identity: jane, ...where });
     await cluster.create("roles", role("reader", readPods), { namespace: "shop" });
     expect((await rejection(list({ namespace: "shop" }))).code).toBe(403);
     await cluster.create("rolebindings", binding("jane", "Role", "reader", user("jane")), { namespace: "shop" });
     expect(await list({ namespace: "shop" })).toEqual([]);
     expect((await rejection(list({ namespace: "default" }))).code).toBe(403);
-    expect((await rejection(list(everywhere))).code).toBe(403);
+    expect((await rejection(list(clusterScope))).code).toBe(403);
     await cluster.delete("rolebindings", "jane", undefined, { namespace: "shop" });
     expect((await rejection(list({ namespace: "shop" }))).code).toBe(403);
   });
 
   test("to patch does not allow creating an object through server-side apply", async () => {
-    const cluster = await started();
+    const cluster = await startCluster();
     const where = { namespace: "shop" };
     const grant = (...verbs: string[]) =>
       cluster.create("roles", role(verbs.join("-"), { verbs, apiGroups: [""], resources: ["configmaps"] }), where);
@@ -75,7 +75,7 @@ describe("a permission", () => {
   });
 
   test("still applies after a restart if another stored role or pod is unreadable", async () => {
-    const cluster = await started();
+    const cluster = await startCluster();
     await cluster.create("roles", role("reader", readPods), { namespace: "shop" });
     await cluster.create("rolebindings", binding("jane", "Role", "reader", user("jane")), { namespace: "shop" });
     const put = (key: string, text: string) => {
@@ -96,7 +96,7 @@ describe("a permission", () => {
   });
 
   test("can be granted to a group or a ServiceAccount", async () => {
-    const cluster = await started();
+    const cluster = await startCluster();
     const subjects = [
       { kind: "Group", name: "clerks" },
       { kind: "ServiceAccount", name: "till" },
@@ -111,7 +111,7 @@ describe("a permission", () => {
   });
 
   test("with resourceNames allows a list that selects that name by field selector", async () => {
-    const cluster = await started();
+    const cluster = await startCluster();
     const rule = { verbs: ["get", "list", "watch"], apiGroups: [""], resources: ["configmaps"], resourceNames: ["a"] };
     await cluster.create("roles", role("one", rule));
     await cluster.create("rolebindings", binding("one", "Role", "one", user("jane")));
@@ -123,15 +123,15 @@ describe("a permission", () => {
   });
 
   test("is denied if the bound role is missing, and the error names that role", async () => {
-    const cluster = await started();
-    await cluster.create("clusterrolebindings", binding("lost", "ClusterRole", "lost", user("jane")), everywhere);
+    const cluster = await startCluster();
+    await cluster.create("clusterrolebindings", binding("lost", "ClusterRole", "lost", user("jane")), clusterScope);
     expect((await rejection(cluster.get("pods", "web", { identity: jane }))).message).toBe(
       'pods "web" is forbidden: User "jane" cannot get resource "pods" in API group "" in the namespace "default": RBAC: clusterrole.rbac.authorization.k8s.io "lost" not found',
     );
   });
 
   test("is checked before the response reveals whether a resource or subresource exists", async () => {
-    const cluster = await started();
+    const cluster = await startCluster();
     const request = cluster.request("get", "pods", { name: "x", identity: jane });
     const pots = { ...request, resource: { group: "", version: "v1", plural: "pots" } };
     expect((await rejection(cluster.core.call(pots))).code).toBe(403);
@@ -144,7 +144,7 @@ describe("a user who grants permissions", () => {
   const clerk: Identity = { name: "clerk", groups: ["system:authenticated"] };
   const asClerk = { identity: clerk, namespace: "shop" };
   beforeAll(async () => {
-    cluster = await started();
+    cluster = await startCluster();
     const manage = { verbs: ["*"], apiGroups: ["rbac.authorization.k8s.io"], resources: ["roles", "rolebindings"] };
     await cluster.create("roles", role("chief", { ...manage, verbs: ["create", "update", "patch"] }, readPods), {
       namespace: "shop",
@@ -188,35 +188,35 @@ describe("a user who grants permissions", () => {
 
 describe("the default roles", () => {
   test("are written once, and again only if something is missing", async () => {
-    const cluster = await started();
+    const cluster = await startCluster();
     const writes = cluster.store.writes;
     await ensureDefaultRoles(cluster.core);
     expect(cluster.store.writes).toBe(writes);
 
-    const view = await cluster.get("clusterroles", "system:aggregate-to-view", everywhere);
+    const view = await cluster.get("clusterroles", "system:aggregate-to-view", clusterScope);
     const rules = [{ verbs: ["get"], apiGroups: ["example.com"], resources: ["boats"] }];
-    await cluster.update("clusterroles", "system:aggregate-to-view", { ...view, rules }, everywhere);
+    await cluster.update("clusterroles", "system:aggregate-to-view", { ...view, rules }, clusterScope);
     const metadata = {
       name: "system:discovery",
       annotations: { "rbac.authorization.kubernetes.io/autoupdate": "false" },
     };
     const ref = { roleRef: { kind: "ClusterRole", name: "system:discovery" } };
-    await cluster.update("clusterrolebindings", "system:discovery", { metadata, ...ref }, everywhere);
-    await cluster.delete("clusterroles", "edit", undefined, everywhere);
+    await cluster.update("clusterrolebindings", "system:discovery", { metadata, ...ref }, clusterScope);
+    await cluster.delete("clusterroles", "edit", undefined, clusterScope);
     await ensureDefaultRoles(cluster.core);
 
-    const reconciled = await cluster.get("clusterroles", "system:aggregate-to-view", everywhere);
+    const reconciled = await cluster.get("clusterroles", "system:aggregate-to-view", clusterScope);
     const reconciledRules = Array.isArray(reconciled.rules) ? reconciled.rules : [];
     expect(reconciledRules[0]).toEqual(rules[0]);
     expect(
       reconciledRules.some((rule) => ruleAllows(rule, { identity: jane, verb: "get", group: "", resource: "pods" })),
     ).toBeTrue();
-    expect((await cluster.get("clusterrolebindings", "system:discovery", everywhere)).subjects).toBeUndefined();
-    expect((await cluster.get("clusterroles", "edit", everywhere)).aggregationRule).toBeDefined();
+    expect((await cluster.get("clusterrolebindings", "system:discovery", clusterScope)).subjects).toBeUndefined();
+    expect((await cluster.get("clusterroles", "edit", clusterScope)).aggregationRule).toBeDefined();
   });
 
   test("let authenticated users use discovery, and administrators do everything", async () => {
-    const { core } = await started();
+    const { core } = await startCluster();
     await core.authorizer.loading;
     const may = (identity: Identity, path: string) => core.authorizer.decide({ identity, verb: "get", path }).allowed;
     expect([may(jane, "/apis/apps/v1"), may(jane, "/openapi/v3"), may(jane, "/metrics")]).toEqual([true, true, false]);

@@ -51,7 +51,7 @@ export class RoleIndex implements Authorizer {
     const grants = subjects.map((subject) => ({ roleRef, namespace, binding: name, subject }));
     this.#bindings.set(`${namespace}/${name}`, grants);
     for (const grant of grants) {
-      const [index, key] = this.#slotOf(grant);
+      const [index, key] = this.#indexAndKeyOf(grant);
       const byNamespace = index.get(key) ?? new Map<string, Grant[]>();
       index.set(key, byNamespace);
       const present = byNamespace.get(namespace);
@@ -68,7 +68,7 @@ export class RoleIndex implements Authorizer {
       // Deduplicate first, because a binding may list the same subject thousands of times.
       const subjects = new Set<string>();
       for (const grant of bindingGrants) {
-        const [grantIndex, subject] = this.#slotOf(grant);
+        const [grantIndex, subject] = this.#indexAndKeyOf(grant);
         if (grantIndex === index) subjects.add(subject);
       }
       for (const subject of subjects) {
@@ -82,7 +82,7 @@ export class RoleIndex implements Authorizer {
     this.#bindings.delete(key);
   }
 
-  #slotOf({ subject, namespace }: Grant): [Grants, string] {
+  #indexAndKeyOf({ subject, namespace }: Grant): [Grants, string] {
     const { kind, name } = subject;
     if (kind === "Group") return [this.#groups, name];
     if (kind === "User") return [this.#users, name];

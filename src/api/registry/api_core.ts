@@ -39,7 +39,7 @@ import { ServiceResolver } from "../service_resolver.ts";
 import { WebhookClient } from "../webhook_client.ts";
 import { Definitions, type DefinitionsOptions } from "./custom_resources/definitions.ts";
 import { QuotaLedger } from "./quota_ledger.ts";
-import type { Claims, Registry } from "./registry.ts";
+import type { Registry, ValueAllocator } from "./registry.ts";
 import { ServiceAllocator } from "./services/allocator.ts";
 import { IpAddressGuard } from "./services/ip_address_guard.ts";
 import type { ValueCipher } from "./storage/encryption.ts";
@@ -140,7 +140,7 @@ export function createApiCore(options: ApiCoreOptions): RunningApiCore {
     expiry: new TtlLeases(store, clock),
     renewals: new LeaseRenewals(clock, (nodeName) => options.isServerReachable?.(nodeName) === true),
     quotas: new QuotaLedger(storage, new WatchedObjects(storage, hub, resourceQuotaKind), clock),
-    claims: new Map<string, Claims>([
+    claims: new Map<string, ValueAllocator>([
       ["services.", new ServiceAllocator(store, storage, clock, random, options.serviceCidr, options.nodePortRange)],
       ["ipaddresses.networking.k8s.io", new IpAddressGuard(storage)],
     ]),

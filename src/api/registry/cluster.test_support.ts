@@ -100,7 +100,7 @@ export class TestCluster {
     return cluster;
   }
 
-  request(verb: CoreRequest["verb"], plural: string, where: RequestOptions = {}, body?: unknown): CoreRequest {
+  request(verb: CoreRequest["verb"], plural: string, options: RequestOptions = {}, body?: unknown): CoreRequest {
     const kind = this.kinds.kinds.find((each) => each.plural === plural);
     if (kind === undefined) throw new Error(`no kind has the plural ${plural}`);
     const { group, version } = kind;
@@ -109,7 +109,7 @@ export class TestCluster {
       identity: admin,
       query: {},
       ...(kind.namespaced ? { namespace: "default" } : {}),
-      ...where,
+      ...options,
       resource: { group, version, plural },
       body: structuredClone(body),
     };
@@ -118,28 +118,28 @@ export class TestCluster {
   async send(
     verb: CoreRequest["verb"],
     plural: string,
-    where: RequestOptions = {},
+    options: RequestOptions = {},
     body?: unknown,
   ): Promise<TestResponse> {
-    const response = await this.core.call(this.request(verb, plural, where, body));
+    const response = await this.core.call(this.request(verb, plural, options, body));
     if (!isRecord(response.object)) throw new Error("the response is not an object");
     return { ...response, object: response.object };
   }
 
-  async create(plural: string, body: unknown, where: RequestOptions = {}): Promise<Fields> {
-    return (await this.send("create", plural, where, body)).object;
+  async create(plural: string, body: unknown, options: RequestOptions = {}): Promise<Fields> {
+    return (await this.send("create", plural, options, body)).object;
   }
-  async get(plural: string, name: string, where: RequestOptions = {}): Promise<Fields> {
-    return (await this.send("get", plural, { name, ...where })).object;
+  async get(plural: string, name: string, options: RequestOptions = {}): Promise<Fields> {
+    return (await this.send("get", plural, { name, ...options })).object;
   }
-  async update(plural: string, name: string, body: unknown, where: RequestOptions = {}): Promise<Fields> {
-    return (await this.send("update", plural, { name, ...where }, body)).object;
+  async update(plural: string, name: string, body: unknown, options: RequestOptions = {}): Promise<Fields> {
+    return (await this.send("update", plural, { name, ...options }, body)).object;
   }
-  async delete(plural: string, name: string, body?: unknown, where: RequestOptions = {}): Promise<Fields> {
-    return (await this.send("delete", plural, { name, ...where }, body)).object;
+  async delete(plural: string, name: string, body?: unknown, options: RequestOptions = {}): Promise<Fields> {
+    return (await this.send("delete", plural, { name, ...options }, body)).object;
   }
-  async list(plural: string, query: Record<string, string> = {}, where: RequestOptions = {}): Promise<Fields[]> {
-    const { object } = await this.send("list", plural, { ...where, query });
+  async list(plural: string, query: Record<string, string> = {}, options: RequestOptions = {}): Promise<Fields[]> {
+    const { object } = await this.send("list", plural, { ...options, query });
     if (!Array.isArray(object.items)) throw new Error("the response is not a list");
     return object.items;
   }
@@ -148,18 +148,18 @@ export class TestCluster {
     name: string,
     patchType: string,
     body: unknown,
-    where: RequestOptions = {},
+    options: RequestOptions = {},
   ): Promise<Fields> {
-    return (await this.send("patch", plural, { name, patchType, ...where }, body)).object;
+    return (await this.send("patch", plural, { name, patchType, ...options }, body)).object;
   }
 
   watch(
     plural: string,
     query: Record<string, string> = {},
-    { dropped, ...where }: RequestOptions & Pick<CoreWatchRequest, "dropped"> = {},
+    { dropped, ...options }: RequestOptions & Pick<CoreWatchRequest, "dropped"> = {},
   ): WatchedEvents {
     const abort = new AbortController();
-    const { resource, namespace, identity } = this.request("list", plural, where);
+    const { resource, namespace, identity } = this.request("list", plural, options);
     return new WatchedEvents(
       this.core.watch({ resource, namespace, identity, query, ...(dropped && { dropped }) }, abort.signal),
       abort,

@@ -58,8 +58,8 @@ describe("a node's lease", () => {
     expect(valueAt(await cluster.get("leases", "n1", nodeLeases), "spec.renewTime")).toBe(
       "2026-01-02T03:04:02.000000Z",
     );
-    const later = new TestCluster({ store: cluster.store });
-    await later.update("leases", "n1", lease(3, "n2"), nodeLeases);
+    const restartedServer = new TestCluster({ store: cluster.store });
+    await restartedServer.update("leases", "n1", lease(3, "n2"), nodeLeases);
     expect(cluster.store.writes).toBe(writes + 2);
   });
 

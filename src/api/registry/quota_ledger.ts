@@ -57,9 +57,9 @@ export class QuotaLedger {
     if (namespace === undefined || !isCounted(kind, charge)) return commit(charge);
     const loading = this.#quotas.ready();
     if (loading) await loading;
-    const known = [...this.#quotas.in(namespace).values()];
-    const work = () => this.#commit(kind, namespace, known, charge, commit);
-    return known.length === 0 ? work() : this.#withLock(namespace, work);
+    const cachedQuotas = [...this.#quotas.in(namespace).values()];
+    const work = () => this.#commit(kind, namespace, cachedQuotas, charge, commit);
+    return cachedQuotas.length === 0 ? work() : this.#withLock(namespace, work);
   }
 
   /** Checks the quotas for a dry run. Throws Forbidden if a quota does not allow the write. */
@@ -71,14 +71,14 @@ export class QuotaLedger {
   async #commit(
     kind: AnyKind,
     namespace: string,
-    known: Quotas,
+    cachedQuotas: Quotas,
     charge: Charge,
     commit: (change: ObjectChange) => Promise<Outcome>,
   ): Promise<Outcome> {
     // If the cache has no quota for the namespace, skip the read, because the transaction's comparison detects a newly
     // created quota. Otherwise read the quotas from the store, so that a write is never rejected because of stale
     // usage.
-    let quotas = known.length === 0 ? known : await this.#read(namespace);
+    let quotas = cachedQuotas.length === 0 ? cachedQuotas : await this.#read(namespace);
     for (let attempt = 1; ; attempt++) {
       const puts = this.#plan(kind, quotas, charge);
       const outcome = await commit({
@@ -113,7 +113,7 @@ export class QuotaLedger {
       const quotaKey = objectKey(resourceQuotaKind, stored.metadata.namespace, stored.metadata.name);
       if (quotaKey === key) continue;
       const quota = checkObject(resourceQuotaKind, stored).object;
-      const delta = difference(kind, quota, put, old);
+      const delta = usageDelta(kind, quota, put, old);
       const { hard = {}, used = {} } = quota.status ?? {};
       if (put && old === undefined) checkRequiredResources(kind, quota, put);
       if (![...Object.keys(hard), ...Object.keys(quota.spec?.hard ?? {})].some((name) => delta.has(name))) continue;
@@ -186,7 +186,7 @@ function isCounted({ group, plural }: AnyKind, { put, old }: Pick<Charge, "put" 
 }
 
 /** The change in usage that the write causes. Negative values release quota, and zero values are omitted. */
-function difference(
+function usageDelta(
   kind: AnyKind,
   { spec = {} }: ResourceQuota,
   put: ApiObject | undefined,

@@ -40,28 +40,28 @@ export interface Registry {
    * The allocators of exclusive values such as ClusterIPs, keyed by "PLURAL.GROUP" (for example "services." in the core
    * group).
    */
-  readonly claims: ReadonlyMap<string, Claims>;
+  readonly claims: ReadonlyMap<string, ValueAllocator>;
   /** The handlers for requests that store nothing: reviews and ServiceAccount token requests. */
   readonly procedures: Procedures;
   readonly changed: ChangeListener | undefined;
 }
 
 /** Called after each update that is stored. `subject` identifies the user. Must not throw. */
-export type ChangeListener = (subject: Subject, old: StoredObject, now: StoredObject) => void;
+export type ChangeListener = (subject: Subject, old: StoredObject, updated: StoredObject) => void;
 
 /**
  * Allocates values that only one object can hold, such as a ClusterIP. Each allocated value is a separate store key.
  */
-export interface Claims {
+export interface ValueAllocator {
   /**
    * Fills in the values that `object` leaves unset, and returns the comparisons and writes to add to its transaction.
    * `object` is undefined for a deletion. Throws StatusError 422 if a requested value is already allocated.
    */
-  plan(object: ApiObject | undefined, old: StoredObject | undefined): Promise<ClaimPlan>;
+  plan(object: ApiObject | undefined, old: StoredObject | undefined): Promise<AllocationPlan>;
 }
 
 /** The comparisons (`compare`) and writes (`also`) that an allocation adds to an object's transaction. */
-export interface ClaimPlan {
+export interface AllocationPlan {
   readonly compare: readonly Compare[];
   readonly also: readonly Operation[];
 }
@@ -80,6 +80,6 @@ export type Procedure = (registry: Registry, subject: Subject, request: CoreRequ
 /** The handlers for create requests, keyed by "PLURAL.GROUP" or "PLURAL.GROUP/SUBRESOURCE". */
 export type Procedures = ReadonlyMap<string, Procedure>;
 
-export function claimsOf(registry: Registry, kind: AnyKind): Claims | undefined {
+export function allocatorFor(registry: Registry, kind: AnyKind): ValueAllocator | undefined {
   return registry.claims.get(`${kind.plural}.${kind.group}`);
 }

@@ -7,8 +7,8 @@ import { type Infer, message, optional, string } from "../../kinds/schema.ts";
 import { admin, rejectionOf, TestCluster, valueAt } from "./cluster.test_support.ts";
 
 const core = { resource: { group: "", version: "v1", plural: "events" } };
-const newer = { resource: { group: "events.k8s.io", version: "v1", plural: "events" } };
-const reported = {
+const eventsGroup = { resource: { group: "events.k8s.io", version: "v1", plural: "events" } };
+const newEvent = {
   metadata: { name: "web.1" },
   regarding: { kind: "Pod", name: "web", namespace: "default" },
   eventTime: "2026-11-23T21:00:00.000000Z",
@@ -21,7 +21,7 @@ const reported = {
 };
 
 /** A TestCluster whose requests can specify the group and version. */
-class Versioned extends TestCluster {
+class VersionedCluster extends TestCluster {
   override request(...args: Parameters<TestCluster["request"]>): ReturnType<TestCluster["request"]> {
     const request = super.request(...args);
     const resource = args[2]?.resource;
@@ -29,39 +29,41 @@ class Versioned extends TestCluster {
   }
 }
 
-async function versioned(options?: ConstructorParameters<typeof TestCluster>[0]): Promise<Versioned> {
-  const cluster = new Versioned(options);
+async function startVersionedCluster(
+  options?: ConstructorParameters<typeof TestCluster>[0],
+): Promise<VersionedCluster> {
+  const cluster = new VersionedCluster(options);
   await cluster.create("namespaces", { metadata: { name: "default" } }, { namespace: undefined });
   return cluster;
 }
 
 describe("an Event served by two groups", () => {
   test("can be written through one group and read through the other", async () => {
-    const cluster = await versioned();
-    const created = await cluster.create("events", reported, newer);
+    const cluster = await startVersionedCluster();
+    const created = await cluster.create("events", newEvent, eventsGroup);
     expect(created).toMatchObject({ apiVersion: "events.k8s.io/v1", note: "hello" });
     const seen = await cluster.get("events", "web.1", core);
     expect(seen).toMatchObject({ apiVersion: "v1", message: "hello", involvedObject: { name: "web" } });
     expect(seen.metadata).toEqual(created.metadata);
 
     const patch = { series: { count: 2, lastObservedTime: "2026-11-23T21:01:00.000000Z" } };
-    const patched = await cluster.patch("events", "web.1", "application/merge-patch+json", patch, newer);
+    const patched = await cluster.patch("events", "web.1", "application/merge-patch+json", patch, eventsGroup);
     const again = await cluster.get("events", "web.1", core);
     expect(again).toMatchObject(patch);
     expect(valueAt(again, "metadata.resourceVersion")).toBe(valueAt(patched, "metadata.resourceVersion"));
-    expect(await cluster.list("events", { fieldSelector: "regarding.name=web" }, newer)).toHaveLength(1);
+    expect(await cluster.list("events", { fieldSelector: "regarding.name=web" }, eventsGroup)).toHaveLength(1);
     expect(await cluster.list("events", { fieldSelector: "involvedObject.name=web" }, core)).toHaveLength(1);
 
     await cluster.delete("events", "web.1", undefined, core);
-    const gone = await rejectionOf(cluster.get("events", "web.1", newer));
+    const gone = await rejectionOf(cluster.get("events", "web.1", eventsGroup));
     expect(gone.message).toBe('events "web.1" not found');
   });
 
   test("is delivered to watches of both groups, each in its own version", async () => {
-    const cluster = await versioned();
-    const watches = [core, newer].map((where) => cluster.watch("events", {}, where));
+    const cluster = await startVersionedCluster();
+    const watches = [core, eventsGroup].map((where) => cluster.watch("events", {}, where));
     const first = watches.map((watch) => watch.next());
-    await cluster.create("events", reported, newer);
+    await cluster.create("events", newEvent, eventsGroup);
     const [old, recent] = await Promise.all(first);
     expect(old).toMatchObject({ type: "ADDED", object: { apiVersion: "v1", message: "hello" } });
     expect(recent).toMatchObject({ type: "ADDED", object: { apiVersion: "events.k8s.io/v1", note: "hello" } });
@@ -72,11 +74,11 @@ describe("an Event served by two groups", () => {
   });
 
   test("is validated by the rules of the API group that the client uses", async () => {
-    const cluster = await versioned();
+    const cluster = await startVersionedCluster();
     const plain = { metadata: { name: "old" }, involvedObject: { kind: "Pod", namespace: "default" } };
     await cluster.create("events", plain, core);
     const error = await rejectionOf(
-      cluster.create("events", { ...reported, eventTime: undefined, type: "Odd" }, newer),
+      cluster.create("events", { ...newEvent, eventTime: undefined, type: "Odd" }, eventsGroup),
     );
     expect(error.details?.causes?.map(({ field }) => field)).toEqual(["eventTime", "type"]);
   });
@@ -99,7 +101,7 @@ describe("an autoscaler served in two versions", () => {
   };
 
   test("keeps its status and metrics when a v1 client omits the round-trip annotations", async () => {
-    const cluster = await versioned();
+    const cluster = await startVersionedCluster();
     const spec = { scaleTargetRef, maxReplicas: 5, metrics };
     const created = await cluster.create(plural, { metadata: { name: "web" }, spec }, at("v2"));
     await cluster.update(
@@ -138,7 +140,7 @@ describe("an autoscaler served in two versions", () => {
 });
 
 test("an apply through one version conflicts with the same field applied through another version", async () => {
-  const cluster = await versioned();
+  const cluster = await startVersionedCluster();
   const plural = "horizontalpodautoscalers";
   const scaleTargetRef = { apiVersion: "apps/v1", kind: "Deployment", name: "web" };
   const apply = (version: string, fieldManager: string, spec: object, force = "false") =>
@@ -222,7 +224,7 @@ describe("a kind with asynchronous conversion", () => {
     const kinds = boats("example.com/v2", () =>
       slow ? new Promise((resolve) => waiting.push(resolve)) : Promise.resolve(),
     );
-    const cluster = await versioned({ kinds });
+    const cluster = await startVersionedCluster({ kinds });
     const watch = cluster.watch("events", { allowWatchBookmarks: "true" }, at("v1"));
     const first = watch.next();
     await cluster.create("events", { metadata: { name: "a" }, colour: "red" }, at("v1"));
@@ -257,7 +259,7 @@ describe("a kind with asynchronous conversion", () => {
     let fails = false;
     const failure = new StatusError(500, "InternalError", "conversion webhook failed");
     const kinds = boats("example.com/v2", () => (fails ? Promise.reject(failure) : Promise.resolve()));
-    const cluster = await versioned({ kinds });
+    const cluster = await startVersionedCluster({ kinds });
     await cluster.create("events", { metadata: { name: "a" }, colour: "red" }, at("v2"));
     fails = true;
     expect((await rejectionOf(cluster.get("events", "a", at("v1")))).message).toBe("conversion webhook failed");
@@ -266,9 +268,12 @@ describe("a kind with asynchronous conversion", () => {
   });
 
   test("is rewritten in the new storage version by a no-op update", async () => {
-    const before = await versioned({ kinds: boats("example.com/v1", () => Promise.resolve()) });
+    const before = await startVersionedCluster({ kinds: boats("example.com/v1", () => Promise.resolve()) });
     await before.create("events", { metadata: { name: "a" }, colour: "red" }, at("v1"));
-    const after = new Versioned({ store: before.store, kinds: boats("example.com/v2", () => Promise.resolve()) });
+    const after = new VersionedCluster({
+      store: before.store,
+      kinds: boats("example.com/v2", () => Promise.resolve()),
+    });
     const object = await after.get("events", "a", at("v1"));
     const { writes } = before.store;
     await after.update("events", "a", object, at("v1"));

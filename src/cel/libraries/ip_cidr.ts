@@ -111,18 +111,20 @@ function containsCidr(outer: CidrValue, inner: CidrValue | CelError): Value {
 }
 
 const isZero = (octets: Uint8Array) => octets.every((octet) => octet === 0);
-const first = ({ octets }: IpValue) => octets[0] ?? 0;
-const second = ({ octets }: IpValue) => octets[1] ?? 0;
+const firstOctet = ({ octets }: IpValue) => octets[0] ?? 0;
+const secondOctet = ({ octets }: IpValue) => octets[1] ?? 0;
 const isV4 = ({ octets }: IpValue) => octets.length === 4;
 
-const isLoopback = (ip: IpValue) => (isV4(ip) ? first(ip) === 127 : ip.toString() === "::1");
+const isLoopback = (ip: IpValue) => (isV4(ip) ? firstOctet(ip) === 127 : ip.toString() === "::1");
 const isLinkLocalUnicast = (ip: IpValue) =>
-  isV4(ip) ? first(ip) === 169 && second(ip) === 254 : first(ip) === 0xfe && (second(ip) & 0xc0) === 0x80;
+  isV4(ip)
+    ? firstOctet(ip) === 169 && secondOctet(ip) === 254
+    : firstOctet(ip) === 0xfe && (secondOctet(ip) & 0xc0) === 0x80;
 const isLinkLocalMulticast = (ip: IpValue) =>
   isV4(ip)
-    ? first(ip) === 224 && second(ip) === 0 && ip.octets[2] === 0
-    : first(ip) === 0xff && (second(ip) & 0x0f) === 2;
-const isMulticast = (ip: IpValue) => (isV4(ip) ? (first(ip) & 0xf0) === 0xe0 : first(ip) === 0xff);
+    ? firstOctet(ip) === 224 && secondOctet(ip) === 0 && ip.octets[2] === 0
+    : firstOctet(ip) === 0xff && (secondOctet(ip) & 0x0f) === 2;
+const isMulticast = (ip: IpValue) => (isV4(ip) ? (firstOctet(ip) & 0xf0) === 0xe0 : firstOctet(ip) === 0xff);
 const isGlobalUnicast = (ip: IpValue) =>
   !isZero(ip.octets) &&
   ip.toString() !== "255.255.255.255" &&

@@ -48,7 +48,7 @@ function isSorted(list: ListValue, run: Meter): boolean | CelError {
   return true;
 }
 
-const extreme = (name: "min" | "max") => (list: ListValue, run: Meter) => {
+const minOrMax = (name: "min" | "max") => (list: ListValue, run: Meter) => {
   if (list.size === 0) return new CelError(`${name} called on empty list`);
   let best = list.at(0);
   for (let at = 1; at < list.size; at++) {
@@ -92,9 +92,9 @@ function sorted(list: ListValue, keys: ListValue, run: Meter): Value {
 function flatten(list: ListValue, depth: bigint, run: Meter): Value {
   if (depth < 0n) return new CelError("level must be non-negative");
   const flat: Value[] = [];
-  const add = (from: ListValue, left: bigint) => {
+  const add = (from: ListValue, remainingDepth: bigint) => {
     for (const item of itemsOf(from, run)) {
-      if (item instanceof ListValue && left > 0n) add(item, left - 1n);
+      if (item instanceof ListValue && remainingDepth > 0n) add(item, remainingDepth - 1n);
       else flat.push(item);
     }
   };
@@ -168,8 +168,8 @@ const signaturesFor = (types: readonly string[], template: string) =>
 
 export const listLibrary = new Library()
   .add(signaturesFor(comparable, "list(T).isSorted() -> bool"), isSorted, listTraversalCost)
-  .add(signaturesFor(comparable, "list(T).min() -> T"), extreme("min"), listTraversalCost)
-  .add(signaturesFor(comparable, "list(T).max() -> T"), extreme("max"), listTraversalCost)
+  .add(signaturesFor(comparable, "list(T).min() -> T"), minOrMax("min"), listTraversalCost)
+  .add(signaturesFor(comparable, "list(T).max() -> T"), minOrMax("max"), listTraversalCost)
   .add("list(int).sum() -> int", sum(0n), listTraversalCost)
   .add("list(uint).sum() -> uint", sum(new Uint(0n)), listTraversalCost)
   .add("list(double).sum() -> double", sum(0), listTraversalCost)

@@ -39,7 +39,7 @@ function quantityOf(text: string): Value {
   }
 }
 
-const integer = (nanos: bigint) =>
+const toInteger = (nanos: bigint) =>
   nanos % nanosPerUnit === 0n && fitsInt(nanos / nanosPerUnit) ? nanos / nanosPerUnit : undefined;
 const fromInteger = (value: bigint): Quantity => ({ nanos: value * nanosPerUnit, format: "DecimalSI" });
 
@@ -51,11 +51,11 @@ export const quantityLibrary = new Library()
   )
   .add(
     "kubernetes.Quantity.isInteger() -> bool",
-    ({ quantity }: QuantityValue) => integer(quantity.nanos) !== undefined,
+    ({ quantity }: QuantityValue) => toInteger(quantity.nanos) !== undefined,
   )
   .add(
     "kubernetes.Quantity.asInteger() -> int",
-    ({ quantity }: QuantityValue) => integer(quantity.nanos) ?? new CelError("cannot convert value to integer"),
+    ({ quantity }: QuantityValue) => toInteger(quantity.nanos) ?? new CelError("cannot convert value to integer"),
   )
   .add(
     "kubernetes.Quantity.asApproximateFloat() -> double",

@@ -49,9 +49,9 @@ function compareVersions(a: VersionValue, b: VersionValue): number {
     const other = b.pre[at];
     if (other === undefined) return 1;
     if (part === other) continue;
-    const [left, right] = [/^\d+$/.test(part), /^\d+$/.test(other)];
-    if (left && right) return BigInt(part) < BigInt(other) ? -1 : 1;
-    if (left !== right) return left ? -1 : 1;
+    const [isLeftNumeric, isRightNumeric] = [/^\d+$/.test(part), /^\d+$/.test(other)];
+    if (isLeftNumeric && isRightNumeric) return BigInt(part) < BigInt(other) ? -1 : 1;
+    if (isLeftNumeric !== isRightNumeric) return isLeftNumeric ? -1 : 1;
     return part < other ? -1 : 1;
   }
   return a.pre.length < b.pre.length ? -1 : 0;

@@ -16,30 +16,30 @@ function codePoints(text: string, run: Meter): string | readonly string[] {
 const outOfRange = (index: bigint) => new CelError(`index out of range: ${index}`);
 
 function indexOf(text: string, part: string, from: bigint, run: Meter): bigint | CelError {
-  const all = codePoints(text, run);
-  if (from < 0n || from > all.length) return outOfRange(from);
-  if (typeof all === "string") return BigInt(all.indexOf(part, Number(from)));
-  const start = all.slice(0, Number(from)).join("").length;
+  const characters = codePoints(text, run);
+  if (from < 0n || from > characters.length) return outOfRange(from);
+  if (typeof characters === "string") return BigInt(characters.indexOf(part, Number(from)));
+  const start = characters.slice(0, Number(from)).join("").length;
   const found = text.indexOf(part, start);
   return BigInt(found < 0 ? -1 : [...text.slice(0, found)].length);
 }
 
 function lastIndexOf(text: string, part: string, from: bigint | undefined, run: Meter): bigint | CelError {
-  const all = codePoints(text, run);
-  if (from !== undefined && (from < 0n || from > all.length)) return outOfRange(from);
-  if (part === "") return from ?? BigInt(all.length);
-  const start = from === undefined ? text.length : [...all.slice(0, Number(from))].join("").length;
+  const characters = codePoints(text, run);
+  if (from !== undefined && (from < 0n || from > characters.length)) return outOfRange(from);
+  if (part === "") return from ?? BigInt(characters.length);
+  const start = from === undefined ? text.length : [...characters.slice(0, Number(from))].join("").length;
   const found = text.lastIndexOf(part, start);
   return BigInt(found < 0 ? -1 : [...text.slice(0, found)].length);
 }
 
 function substring(text: string, from: bigint, to: bigint | undefined, run: Meter): string | CelError {
-  const all = codePoints(text, run);
-  const end = to ?? BigInt(all.length);
-  if (from < 0n || from > all.length) return outOfRange(from);
-  if (end < 0n || end > all.length) return outOfRange(end);
+  const characters = codePoints(text, run);
+  const end = to ?? BigInt(characters.length);
+  if (from < 0n || from > characters.length) return outOfRange(from);
+  if (end < 0n || end > characters.length) return outOfRange(end);
   if (from > end) return new CelError(`invalid substring range. start: ${from}, end: ${end}`);
-  const part = all.slice(Number(from), Number(end));
+  const part = characters.slice(Number(from), Number(end));
   return typeof part === "string" ? part : part.join("");
 }
 
@@ -92,7 +92,7 @@ function trimmed(text: string): string {
   return text.slice(from, to);
 }
 
-const ascii = (text: string, from: RegExp, convert: (char: string) => string) => text.replace(from, convert);
+const convertAsciiCase = (text: string, from: RegExp, convert: (char: string) => string) => text.replace(from, convert);
 
 /** The cost of a function that traverses a string once and returns a string that is no longer than the input. */
 const kept: CostRule = traversalCost(0, costs.text, ([text = unknownSize]) => text);
@@ -134,8 +134,8 @@ const searchCost: CostRule = traversalCost(0);
 
 export const textLibrary = new Library()
   .add("string.charAt(int) -> string", (text: string, index: bigint, run: Meter) => {
-    const all = codePoints(text, run);
-    return index < 0n || index > all.length ? outOfRange(index) : (all[Number(index)] ?? "");
+    const characters = codePoints(text, run);
+    return index < 0n || index > characters.length ? outOfRange(index) : (characters[Number(index)] ?? "");
   })
   .add(
     "string.indexOf(string) -> int",
@@ -149,8 +149,16 @@ export const textLibrary = new Library()
     searchCost,
   )
   .add("string.lastIndexOf(string, int) -> int", lastIndexOf, searchCost)
-  .add("string.lowerAscii() -> string", (text: string) => ascii(text, /[A-Z]+/g, (part) => part.toLowerCase()), kept)
-  .add("string.upperAscii() -> string", (text: string) => ascii(text, /[a-z]+/g, (part) => part.toUpperCase()), kept)
+  .add(
+    "string.lowerAscii() -> string",
+    (text: string) => convertAsciiCase(text, /[A-Z]+/g, (part) => part.toLowerCase()),
+    kept,
+  )
+  .add(
+    "string.upperAscii() -> string",
+    (text: string) => convertAsciiCase(text, /[a-z]+/g, (part) => part.toUpperCase()),
+    kept,
+  )
   .add("string.trim() -> string", trimmed, kept)
   .add(
     "string.substring(int) -> string",

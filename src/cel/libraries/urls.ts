@@ -43,8 +43,8 @@ export function urlOf(text: string): UrlValue | CelError {
   const [, scheme = "", , host = "", path = "", query = ""] = match ?? [];
   if (match === null || (scheme === "" && !text.startsWith("/"))) return problem("invalid URI for request");
   if (!hostPattern.test(host)) return problem(`invalid character in host name or port`);
-  const stray = /%(?![0-9A-Fa-f]{2})[\s\S]{0,2}/.exec(path);
-  if (stray) return problem(`invalid URL escape ${JSON.stringify(stray[0])}`);
+  const invalidEscape = /%(?![0-9A-Fa-f]{2})[\s\S]{0,2}/.exec(path);
+  if (invalidEscape) return problem(`invalid URL escape ${JSON.stringify(invalidEscape[0])}`);
   if (scheme !== "" && host === "" && !path.startsWith("/")) return problem("invalid URI for request");
   return new UrlValue(text, scheme.toLowerCase(), host, path, query);
 }

@@ -90,7 +90,7 @@ const logIntervalMs = 30_000;
 /** On a terminal, one line shows the current progress. Otherwise, progress is printed every 30 seconds. */
 class ProgressOutput {
   readonly #cli: Cli;
-  #written = Promise.resolve();
+  #pendingWrites = Promise.resolve();
   #loggedAtMs: number;
 
   constructor(cli: Cli) {
@@ -115,14 +115,14 @@ class ProgressOutput {
   }
 
   flush(): Promise<void> {
-    return this.#written;
+    return this.#pendingWrites;
   }
 
   #write(text: string): Promise<void> {
     const { terminal } = this.#cli.env;
     const clear = terminal.outputIsTerminal ? "\r\u001b[K" : "";
     // A closed standard error must not abort the backup.
-    this.#written = this.#written.then(() => terminal.writeError(clear + text)).catch(() => undefined);
-    return this.#written;
+    this.#pendingWrites = this.#pendingWrites.then(() => terminal.writeError(clear + text)).catch(() => undefined);
+    return this.#pendingWrites;
   }
 }

@@ -48,8 +48,10 @@ export async function applyProject(cli: Cli, deployment: Deployment, options: Pr
     // there are such files, fail only for a hazard (a risky change that needs --allow). Also ignore a data-loss hazard
     // if the files define PVCs, which may supply the missing volume.
     const hasClaims = others.some(({ kind }) => kind.kind === "PersistentVolumeClaim");
-    const isCertain = unconfirmedHazards(result.hazards, allow).some(({ kind }) => kind !== "data" || !hasClaims);
-    if (others.length === 0 || isCertain) checkPreview(result, allow);
+    const hasBlockingHazard = unconfirmedHazards(result.hazards, allow).some(
+      ({ kind }) => kind !== "data" || !hasClaims,
+    );
+    if (others.length === 0 || hasBlockingHazard) checkPreview(result, allow);
     return result;
   };
   const checked = isDry || others.length > 0 ? await withHazardHints(check(), 2) : undefined;
@@ -85,17 +87,17 @@ export async function applyProject(cli: Cli, deployment: Deployment, options: Pr
     for (const { container } of await outdatedContainers(hosts, checked)) outdated.add(workloadOf(container));
     await releaseHeldPorts(cli, bundle.manifests.filter(isSelected));
   };
-  const written = new Map<string, Applied>();
+  const appliedByKey = new Map<string, Applied>();
   const write = async (manifest: Manifest) => {
     const applied = await options.write(manifest);
-    written.set(keyOf(refOf(manifest)), applied);
+    appliedByKey.set(keyOf(refOf(manifest)), applied);
     return applied;
   };
   // Print each object when the deployment reports it, not when it is written. The reported action includes later steps,
   // such as resuming a stopped service.
   const report = (event: DeployEvent) => {
     if (event.type !== "object") return context.report(event);
-    const applied = written.get(keyOf(event.object));
+    const applied = appliedByKey.get(keyOf(event.object));
     return applied && event.action !== "deleted" ? options.show({ ...applied, operation: event.action }) : undefined;
   };
   const mustRecreate = (manifest: Manifest) => outdated.has(manifest.name) || isRebuilt(built, manifest);

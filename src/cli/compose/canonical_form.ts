@@ -97,14 +97,14 @@ export async function canonicalForm(
 ): Promise<CanonicalForm> {
   const services: Record<string, Tree> = {};
   for (const name of names.toSorted()) services[name] = await canonicalService(project, files, name);
-  const sections = (["networks", "volumes", "secrets", "configs"] as const).flatMap((part) => {
-    const used = Object.values(services).flatMap(({ [part]: value }) =>
+  const sections = (["networks", "volumes", "secrets", "configs"] as const).flatMap((section) => {
+    const used = Object.values(services).flatMap(({ [section]: value }) =>
       isRecord(value) ? Object.keys(value) : listOf(value).map(({ source }) => source),
     );
-    const declared: Record<string, Tree> = { ...(part === "networks" ? { default: {} } : {}), ...project[part] };
-    const kept = Object.fromEntries(Object.entries(declared).filter(([key]) => used.includes(key)));
-    const named = mapValues(kept, (entry, key) => ({ name: dockerName(project, key, entry), ...entry }));
-    return isEmpty(named) ? [] : [[part, sorted(named)]];
+    const declared: Record<string, Tree> = { ...(section === "networks" ? { default: {} } : {}), ...project[section] };
+    const usedEntries = Object.fromEntries(Object.entries(declared).filter(([key]) => used.includes(key)));
+    const named = mapValues(usedEntries, (entry, key) => ({ name: dockerName(project, key, entry), ...entry }));
+    return isEmpty(named) ? [] : [[section, sorted(named)]];
   });
   return { name: project.name, services, ...Object.fromEntries(sections) };
 }

@@ -13,7 +13,7 @@ import type { Target } from "./target.ts";
 import { containersIn, serviceNamesIn } from "./workload_fields.ts";
 
 /** The data needed to build a project's rows. `published` lists the project's Services. */
-export interface View {
+export interface RowContext {
   readonly target: Target;
   readonly services: Services;
   readonly published: readonly Observed<Service>[];
@@ -44,7 +44,7 @@ function statusOf({ state, exitCode, sinceMs, reason }: Container, health: strin
   return `${state === "exited" ? "Exited" : "Restarting"} (${exitCode ?? reason}) ${age} ago`;
 }
 
-export function publishersOf({ published }: Pick<View, "published">, container: Container) {
+export function publishersOf({ published }: Pick<RowContext, "published">, container: Container) {
   const publisher = (URL: string, TargetPort: number, PublishedPort: number, protocol = "TCP") => ({
     URL,
     TargetPort,
@@ -62,7 +62,7 @@ export function publishersOf({ published }: Pick<View, "published">, container: 
   return container.state === "running" ? [...loadBalancerPorts, ...hostPorts] : [];
 }
 
-export function containerRow(view: View, container: Container) {
+export function containerRow(view: RowContext, container: Container) {
   const { target, services, nowMs, isShortened } = view;
   const { pod, name, id, state } = container;
   const spec = specOf(container);
@@ -94,7 +94,7 @@ export function containerRow(view: View, container: Container) {
 }
 
 /** Returns a row for each service that has no pod, because it is stopped or its pod cannot be created. */
-export function stoppedRows({ target, services, nowMs }: View, containers: readonly Container[]): Row[] {
+export function stoppedRows({ target, services, nowMs }: RowContext, containers: readonly Container[]): Row[] {
   return services.workloads
     .filter(({ name }) => !containers.some((entry) => workloadOf(entry) === name))
     .flatMap((workload) => {

@@ -48,8 +48,8 @@ export function containersOf(pods: readonly Observed<Pod>[]): Container[] {
     .filter(({ metadata }) => metadata.labels?.[oneOffLabel] === undefined)
     .toSorted((a, b) => (ageKey(a) < ageKey(b) ? -1 : 1))
     .flatMap((pod) => {
-      const owner = pod.metadata.labels?.[composeServiceLabel];
-      return serviceNamesIn({ metadata: { name: owner }, spec: { template: pod } }).map((name) => {
+      const serviceName = pod.metadata.labels?.[composeServiceLabel];
+      return serviceNamesIn({ metadata: { name: serviceName }, spec: { template: pod } }).map((name) => {
         const index = (counts.get(name) ?? 0) + 1;
         counts.set(name, index);
         return containerOf(pod, name, index);

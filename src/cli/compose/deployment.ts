@@ -57,8 +57,10 @@ export async function planDeployment(
   services: readonly string[],
   leniency: Leniency = {},
 ): Promise<Deployment> {
-  const hasGuests = inactiveGuests(project).length > 0;
-  const running = hasGuests ? await runningServices((await cli.session()).api, target.name, target.namespace) : [];
+  const hasInactiveSidecars = inactiveGuests(project).length > 0;
+  const running = hasInactiveSidecars
+    ? await runningServices((await cli.session()).api, target.name, target.namespace)
+    : [];
   const composed = await convert(cli, withRunningGuests(project, running), leniency);
   const source = target.definition.paths.join(", ");
   // Leave the bundle's notes empty. Each command prints the notes itself, before it builds images or asks for
@@ -124,8 +126,8 @@ async function checkOwnNamespace(cli: Cli, target: DefinedTarget): Promise<void>
   ) {
     const { labels, annotations } = found.metadata ?? {};
     const owner = namespaceProject({ labels: labels ?? {}, annotations: annotations ?? {} });
-    const isOurs = owner !== undefined && objectName(owner) === objectName(name);
-    if (!isOurs && (owner !== undefined || (await readList(api, podKind, namespace)).length > 0))
+    const belongsToProject = owner !== undefined && objectName(owner) === objectName(name);
+    if (!belongsToProject && (owner !== undefined || (await readList(api, podKind, namespace)).length > 0))
       throw new Error(
         `the namespace ${namespace} is in use, and was not created for the project ${name}, so nothing was changed. Choose another project name with -p, or share the namespace with -n ${namespace}`,
       );

@@ -58,10 +58,10 @@ export async function outdatedContainers(hosts: readonly DockerHost[], container
   const outdated: { readonly container: Container; readonly host: DockerHost; readonly newId: string }[] = [];
   for (const host of hosts) {
     const nodeContainers = containers.filter(({ pod, imageId }) => pod.spec.nodeName === host.name && imageId !== "");
-    for (const [image, users] of Map.groupBy(nodeContainers, (container) => specOf(container)?.image ?? "")) {
+    for (const [image, imageContainers] of Map.groupBy(nodeContainers, (container) => specOf(container)?.image ?? "")) {
       const current = await inspectImage(host, image);
       if (current === undefined) continue;
-      for (const container of users) {
+      for (const container of imageContainers) {
         const id = await localImageId(host, container);
         if (id === undefined || id === current.Id) continue;
         const running = await inspectImage(host, id);

@@ -38,10 +38,10 @@ export async function takeDown(cli: Cli, target: Target, options: DownOptions): 
   const orphans = definition ? workloads.filter(({ name }) => !declared.includes(name)) : [];
   const removed = [...new Set([...selectedWorkloads, ...(removesOrphans ? orphans : [])])];
   for (const { name, object } of wanted.length > 0 ? selectedWorkloads : []) {
-    const others = serviceNamesIn(object).filter((candidate) => !selected.has(candidate));
-    if (others.length > 0)
+    const unselectedServices = serviceNamesIn(object).filter((candidate) => !selected.has(candidate));
+    if (unselectedServices.length > 0)
       throw new Error(
-        `nothing was removed, because ${others.join(", ")} would be removed too, with the pod of ${name}. Name them as well`,
+        `nothing was removed, because ${unselectedServices.join(", ")} would be removed too, with the pod of ${name}. Name them as well`,
       );
   }
   const [problem] = graceProblems(removed, options.graceSeconds);

@@ -109,7 +109,7 @@ export async function findTarget(cli: Cli, flags: ProjectFlags): Promise<Target>
   // The -p flag accepts only normalised names. So also accept a project whose real name is not normalised, such as
   // My.App, if its label value matches.
   const matchesName = (exact: string) => exact === name || exact !== normalisedProjectName(exact);
-  const [found] = await findDeployments(cli, checkedProjectName(name), cli.flags.namespace, matchesName);
+  const [found] = await findProjectLocations(cli, checkedProjectName(name), cli.flags.namespace, matchesName);
   const exact = found?.name ?? name;
   return { name: exact, namespace: await namespaceOf(cli, exact, cli.flags.namespace), definition };
 }
@@ -118,7 +118,7 @@ export async function findTarget(cli: Cli, flags: ProjectFlags): Promise<Target>
  * Finds the namespaces in which the project has workloads, volumes or a deploy record, and returns the project's exact
  * name in each. The exact name can differ from `name`, because my_app and my-app have the same label value.
  */
-async function findDeployments(
+async function findProjectLocations(
   cli: Cli,
   name: string,
   namespace: string | undefined,
@@ -151,9 +151,9 @@ export async function locate(cli: Cli, given: Definition, fallback?: string): Pr
     const namespaceObject = await readNamespace(cli, projectNamespace(name));
     const wasCreatedByUp =
       typeof namespaceObject === "object" && namespaceObject.metadata?.annotations?.[projectNameAnnotation] === name;
-    return wasCreatedByUp ? [] : findDeployments(cli, name, chosenNamespace);
+    return wasCreatedByUp ? [] : findProjectLocations(cli, name, chosenNamespace);
   };
-  let found = await findDeployments(cli, given.name, chosenNamespace);
+  let found = await findProjectLocations(cli, given.name, chosenNamespace);
   if (found.length === 0) found = await findApplied(given.givenName);
   const [other] = found.length === 0 ? await findApplied(given.overriddenName) : [];
   if (other !== undefined)
@@ -184,11 +184,11 @@ export async function readNamespace(cli: Cli, name: string): Promise<AnyObject |
 async function namespaceOf(cli: Cli, name: string, chosenNamespace: string | undefined): Promise<string> {
   const { api } = await cli.session();
   const namespace = chosenNamespace ?? (await findProjectNamespace(api, name));
-  const owner = await projectNameIn(api, namespace, name);
+  const existingProject = await projectNameIn(api, namespace, name);
   // my_app and my-app have the same label value, so a command for either project would also change the other.
-  if (owner !== undefined && normalisedProjectName(owner) !== normalisedProjectName(name))
+  if (existingProject !== undefined && normalisedProjectName(existingProject) !== normalisedProjectName(name))
     throw new Error(
-      `the project ${name} cannot use the namespace ${namespace}, because it belongs to the project ${owner}. If both are the same project, use the name ${owner}. Otherwise choose another name, with -p or COMPOSE_PROJECT_NAME`,
+      `the project ${name} cannot use the namespace ${namespace}, because it belongs to the project ${existingProject}. If both are the same project, use the name ${existingProject}. Otherwise choose another name, with -p or COMPOSE_PROJECT_NAME`,
     );
   return namespace;
 }

@@ -41,7 +41,7 @@ const statusLine = (deletedAt: string | undefined, phase: string | undefined, no
 export async function describeClaim({ api, namespace, name, nowMs }: DescribeTarget): Promise<string[]> {
   const claim = await readObject(api, persistentVolumeClaimKind, namespace, name);
   const { metadata, spec, status } = claim;
-  const users = (await readList(api, podKind, namespace)).filter((pod) =>
+  const consumerPods = (await readList(api, podKind, namespace)).filter((pod) =>
     podReferences(pod.spec, pod.metadata.name).claims.has(name),
   );
   const { dataSource } = spec;
@@ -70,9 +70,9 @@ export async function describeClaim({ api, namespace, name, nowMs }: DescribeTar
           `  Name:\t${dataSource.name}`,
         ]),
     ...(volume === undefined ? [] : await locationLines(api, volume)),
-    ...(users.length === 0
+    ...(consumerPods.length === 0
       ? ["Used By:\t<none>"]
-      : users.map((pod, position) => `${position === 0 ? "Used By:" : ""}\t${pod.metadata.name}`)),
+      : consumerPods.map((pod, position) => `${position === 0 ? "Used By:" : ""}\t${pod.metadata.name}`)),
     ...conditionLines(status.conditions),
     ...(await eventLines(api, { kind: "PersistentVolumeClaim", namespace, name, uids: [metadata.uid] }, nowMs)),
   ];

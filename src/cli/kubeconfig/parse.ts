@@ -15,7 +15,7 @@ const named = <Shape extends z.core.$ZodLooseShape>(shape: Shape) =>
   z
     .array(z.looseObject({ name: z.string(), ...shape }))
     .nullish()
-    .transform((list) => list ?? []);
+    .transform((formatNames) => formatNames ?? []);
 
 /** The kubeconfig schema. Unknown fields are preserved, so that rewriting the file does not lose them. */
 const KubeconfigFile = z.looseObject({
@@ -85,11 +85,11 @@ export async function clusterAccess({ path, content, overrides, readText }: Kube
   const selectedContext = file.contexts.find(({ name }) => name === contextName)?.context;
   if (selectedContext === undefined && contextName === "")
     throw new UsageError(
-      `the kubeconfig ${path} has no current-context; choose one with --context (available: ${list(file.contexts)})`,
+      `the kubeconfig ${path} has no current-context; choose one with --context (available: ${formatNames(file.contexts)})`,
     );
   if (selectedContext === undefined)
     throw new UsageError(
-      `the kubeconfig ${path} has no context "${contextName}"; choose one with --context (available: ${list(file.contexts)})`,
+      `the kubeconfig ${path} has no context "${contextName}"; choose one with --context (available: ${formatNames(file.contexts)})`,
     );
   const wanted = {
     cluster: overrides.cluster ?? selectedContext.cluster,
@@ -98,7 +98,7 @@ export async function clusterAccess({ path, content, overrides, readText }: Kube
   const cluster = file.clusters.find(({ name }) => name === wanted.cluster)?.cluster;
   if (cluster === undefined && overrides.cluster !== undefined)
     throw new UsageError(
-      `the kubeconfig ${path} has no cluster "${overrides.cluster}" (available: ${list(file.clusters)})`,
+      `the kubeconfig ${path} has no cluster "${overrides.cluster}" (available: ${formatNames(file.clusters)})`,
     );
   if (cluster === undefined)
     throw new UsageError(
@@ -106,7 +106,9 @@ export async function clusterAccess({ path, content, overrides, readText }: Kube
     );
   const named = file.users.find(({ name }) => name === wanted.user);
   if (named === undefined && overrides.user !== undefined)
-    throw new UsageError(`the kubeconfig ${path} has no user "${overrides.user}" (available: ${list(file.users)})`);
+    throw new UsageError(
+      `the kubeconfig ${path} has no user "${overrides.user}" (available: ${formatNames(file.users)})`,
+    );
   // --token replaces all of the user's credentials, including a client certificate.
   const user = overrides.token === undefined ? (named?.user ?? undefined) : { token: overrides.token };
   const pem = async (field: string, data: string | undefined, file: string | undefined, pattern: RegExp) => {
@@ -162,6 +164,6 @@ function decodeBase64(text: string): string {
   }
 }
 
-function list(named: readonly { readonly name: string }[]): string {
+function formatNames(named: readonly { readonly name: string }[]): string {
   return named.length === 0 ? "none" : named.map(({ name }) => `"${name}"`).join(", ");
 }

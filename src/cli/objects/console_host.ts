@@ -126,7 +126,7 @@ async function waitUntilServed(cli: Cli, host: string, tls: HostTls, timeoutMs: 
   const { clock } = cli.env;
   const deadlineMs = clock.monotonicMs() + timeoutMs;
   const printed = new Set<string>();
-  for (let round = 0; ; round++) {
+  for (let poll = 0; ; poll++) {
     const { metadata, status } = await readObject(api, ingressKind, namespace, name);
     const addresses = status?.loadBalancer?.ingress?.flatMap(({ ip }) => ip ?? []) ?? [];
     const hasCertificate = (await certificateProblem(api, host, tls, clock.now())) === undefined;
@@ -134,7 +134,7 @@ async function waitUntilServed(cli: Cli, host: string, tls: HostTls, timeoutMs: 
     // Ignore events during the first three polls, because warnings from an earlier attempt would be misleading if this
     // attempt succeeds quickly.
     const hasTimedOut = clock.monotonicMs() >= deadlineMs;
-    if (round >= 3 || hasTimedOut) {
+    if (poll >= 3 || hasTimedOut) {
       const events = await readList(api, eventKind, namespace, { fieldSelector: `involvedObject.uid=${metadata.uid}` });
       const [last] = events.filter(({ type }) => type === "Warning").sort((a, b) => lastSeenMs(b) - lastSeenMs(a));
       if (hasTimedOut) {

@@ -153,15 +153,15 @@ function wrapDescription(text: string): string {
   }
   const lines: string[] = [];
   for (const paragraph of paragraphs) {
-    let rest = paragraph;
-    while (rest.length > width) {
-      const lastSpace = rest.lastIndexOf(" ", width);
-      const cut = lastSpace > 0 ? lastSpace : rest.indexOf(" ", width);
+    let remainingText = paragraph;
+    while (remainingText.length > width) {
+      const lastSpace = remainingText.lastIndexOf(" ", width);
+      const cut = lastSpace > 0 ? lastSpace : remainingText.indexOf(" ", width);
       if (cut < 0) break;
-      lines.push(rest.slice(0, cut).trimEnd());
-      rest = rest.slice(cut).trimStart();
+      lines.push(remainingText.slice(0, cut).trimEnd());
+      remainingText = remainingText.slice(cut).trimStart();
     }
-    lines.push(rest);
+    lines.push(remainingText);
   }
   return lines.map((line) => `    ${line}\n`).join("");
 }

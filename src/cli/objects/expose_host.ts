@@ -53,17 +53,17 @@ export interface HostFlags extends CreateFlags {
 }
 
 /** Chooses the port for an Ingress to route to. Throws UsageError if no port fits or the choice is ambiguous. */
-export function httpPort(owner: string, ports: readonly NamedPort[], wanted: number | undefined): number {
+export function httpPort(objectDescription: string, ports: readonly NamedPort[], wanted: number | undefined): number {
   const tcp = tcpPortsOf(ports);
   const listed = tcp.map(({ port }) => port).join(", ");
-  if (tcp.length === 0) throw new UsageError(`${owner} has no TCP port, so an Ingress cannot route to it`);
+  if (tcp.length === 0) throw new UsageError(`${objectDescription} has no TCP port, so an Ingress cannot route to it`);
   if (wanted !== undefined) {
     if (tcp.some(({ port }) => port === wanted)) return wanted;
-    throw new UsageError(`${owner} has no TCP port ${wanted}: set --port to one of ${listed}`);
+    throw new UsageError(`${objectDescription} has no TCP port ${wanted}: set --port to one of ${listed}`);
   }
   const found = obviousHttpPort(tcp);
   if (found === undefined)
-    throw new UsageError(`${owner} has several ports (${listed}): choose the HTTP port with --port`);
+    throw new UsageError(`${objectDescription} has several ports (${listed}): choose the HTTP port with --port`);
   return found.port;
 }
 

@@ -82,8 +82,8 @@ export async function* objectsToPrune(
       for (const object of (await readAnyList(api, kind, namespace, { labelSelector: selector })).items) {
         const { name = "", uid, annotations } = object.metadata ?? {};
         if (annotations?.[lastAppliedAnnotation] === undefined || appliedUids.has(uid)) continue;
-        const owner = ownerOf(object);
-        let reason = owner && `it belongs to ${owner}`;
+        const manager = managerOf(object);
+        let reason = manager && `it belongs to ${manager}`;
         if (kind === namespaceKind) reason ??= await namespaceProtection(cli, name, applied);
         if (reason === undefined) yield { kind, namespace, name, object };
         else {
@@ -99,7 +99,7 @@ export async function* objectsToPrune(
  * Describes the Compose project, Git source or web console deployment that manages the object, if any. Their objects
  * also have the last-applied annotation, but `apply --prune` must not delete them.
  */
-function ownerOf(object: AnyObject): string | undefined {
+function managerOf(object: AnyObject): string | undefined {
   const { labels, annotations } = object.metadata ?? {};
   if (labels?.[composeProjectLabel] !== undefined) return `the Compose project ${labels[composeProjectLabel]}`;
   if (appliersOf(object).some(isGitManager)) return "a Git source";
@@ -120,8 +120,8 @@ async function namespaceProtection(
   if (applied.some((live) => live.namespace === namespace)) return "it contains objects from these files";
   const { api } = await cli.session();
   for (const kind of (await kindsToPrune(cli)).filter(({ namespaced }) => namespaced)) {
-    const owner = (await readAnyList(api, kind, namespace, {})).items.map(ownerOf).find(Boolean);
-    if (owner !== undefined) return `it contains objects of ${owner}`;
+    const manager = (await readAnyList(api, kind, namespace, {})).items.map(managerOf).find(Boolean);
+    if (manager !== undefined) return `it contains objects of ${manager}`;
   }
   return undefined;
 }

@@ -66,9 +66,9 @@ function parse(template: string): Node[] {
   // A quoted }} does not end an action.
   const actions = /\{\{(-(?=\s))?((?:"(?:[^"\\]|\\.)*"|`[^`]*`|\/\*[\s\S]*?\*\/|(?!\}\})[^"`])*?)((?<=\s)-)?\}\}/g;
   const addText = (text: string, trimEnd: boolean) => {
-    let kept = trimNext ? text.trimStart() : text;
-    if (trimEnd) kept = kept.trimEnd();
-    if (kept !== "") target.push({ type: "text", text: kept });
+    let trimmed = trimNext ? text.trimStart() : text;
+    if (trimEnd) trimmed = trimmed.trimEnd();
+    if (trimmed !== "") target.push({ type: "text", text: trimmed });
   };
   const openBlock = (type: "if" | "with" | "range", action: string, chained: boolean) => {
     const node = { type, binding: parseBinding(action), body: [], otherwise: [] };
@@ -82,14 +82,14 @@ function parse(template: string): Node[] {
     offset = match.index + match[0].length;
     const action = (match[2] ?? "").trim();
     if (action.startsWith("/*")) continue;
-    const [keyword = "", rest = ""] =
+    const [keyword = "", remaining = ""] =
       /^(if|with|range|else|end|break|continue)\b\s*([\s\S]*)$/.exec(action)?.slice(1) ?? [];
-    if (keyword === "if" || keyword === "with" || keyword === "range") openBlock(keyword, rest, false);
+    if (keyword === "if" || keyword === "with" || keyword === "range") openBlock(keyword, remaining, false);
     else if (keyword === "else") {
       const block = open.at(-1);
       if (block === undefined) throw syntaxError(action, "there is no matching if, with or range");
       target = block.node.otherwise;
-      const next = /^(if|with)\b\s*([\s\S]*)$/.exec(rest);
+      const next = /^(if|with)\b\s*([\s\S]*)$/.exec(remaining);
       if (next !== null) openBlock(next[1] === "with" ? "with" : "if", next[2] ?? "", true);
     } else if (keyword === "end") {
       let block = open.pop();
@@ -101,10 +101,10 @@ function parse(template: string): Node[] {
       target.push({ type: keyword });
     } else target.push({ type: "print", binding: parseBinding(action) });
   }
-  const rest = template.slice(offset);
-  if (rest.includes("{{"))
-    throw new UsageError(`the template has an unclosed {{ at "${rest.slice(rest.indexOf("{{"))}"`);
-  addText(rest, false);
+  const remaining = template.slice(offset);
+  if (remaining.includes("{{"))
+    throw new UsageError(`the template has an unclosed {{ at "${remaining.slice(remaining.indexOf("{{"))}"`);
+  addText(remaining, false);
   const unclosed = open[0];
   if (unclosed !== undefined) throw new UsageError(`the template has a {{${unclosed.node.type}}} without {{end}}`);
   return root;
@@ -136,30 +136,30 @@ function parseBinding(action: string): Binding {
   const names = operatorIndex < 0 ? [] : all.slice(0, operatorIndex).filter((token) => token !== " " && token !== ",");
   if (names.length > 2 || names.some((name) => !/^\$\w+$/.test(name)))
     throw syntaxError(action, `expected one or two variables, such as $item, before "${all[operatorIndex]}"`);
-  const rest = all.slice(operatorIndex + 1);
-  const pipeline = readPipeline(rest, action);
-  if (rest.length > 0) throw syntaxError(action, `unexpected "${rest.join("")}"`);
+  const remaining = all.slice(operatorIndex + 1);
+  const pipeline = readPipeline(remaining, action);
+  if (remaining.length > 0) throw syntaxError(action, `unexpected "${remaining.join("")}"`);
   return { names: names.map((name) => name.slice(1)), pipeline, assigns: all[operatorIndex] === "=" };
 }
 
-/** Parses a pipeline. Consumes tokens from the front of `rest`, up to a ")" or the end. */
-function readPipeline(rest: string[], action: string): Pipeline {
+/** Parses a pipeline. Consumes tokens from the front of `remaining`, up to a ")" or the end. */
+function readPipeline(remaining: string[], action: string): Pipeline {
   const commands: Operand[][] = [[]];
-  while (rest.length > 0 && rest[0] !== ")") {
-    const token = rest.shift() ?? "";
+  while (remaining.length > 0 && remaining[0] !== ")") {
+    const token = remaining.shift() ?? "";
     if (token === "|") commands.push([]);
-    else if (token !== " ") commands.at(-1)?.push(operand(token, rest, action));
+    else if (token !== " ") commands.at(-1)?.push(operand(token, remaining, action));
   }
   if (commands.some((command) => command.length === 0)) throw syntaxError(action, "a command is missing");
   return commands;
 }
 
-function operand(token: string, rest: string[], action: string): Operand {
+function operand(token: string, remaining: string[], action: string): Operand {
   const fieldNames = (path: string) => path.split(".").filter((name) => name !== "");
   if (token === "(") {
-    const pipeline = readPipeline(rest, action);
-    if (rest.shift() !== ")") throw syntaxError(action, "a ) is missing");
-    const path = rest[0]?.startsWith(".") === true ? fieldNames(rest.shift() ?? "") : [];
+    const pipeline = readPipeline(remaining, action);
+    if (remaining.shift() !== ")") throw syntaxError(action, "a ) is missing");
+    const path = remaining[0]?.startsWith(".") === true ? fieldNames(remaining.shift() ?? "") : [];
     return { type: "group", pipeline, path };
   }
   if (token.startsWith(".")) return { type: "path", variable: undefined, path: fieldNames(token) };
@@ -241,12 +241,15 @@ function entriesOf(value: unknown): [unknown, unknown][] {
 
 function evaluate(pipeline: Pipeline, scope: Scope): unknown {
   let piped: unknown[] = [];
-  for (const [first, ...others] of pipeline) {
+  for (const [first, ...operands] of pipeline) {
     if (first?.type === "function")
       piped = [
-        callFunction(first.name, [...others.map((other) => () => resolve(other, scope)), ...piped.map((p) => () => p)]),
+        callFunction(first.name, [
+          ...operands.map((other) => () => resolve(other, scope)),
+          ...piped.map((p) => () => p),
+        ]),
       ];
-    else if (first === undefined || others.length > 0 || piped.length > 0)
+    else if (first === undefined || operands.length > 0 || piped.length > 0)
       throw new UsageError("the template passes arguments to a value that is not a function");
     else piped = [resolve(first, scope)];
   }

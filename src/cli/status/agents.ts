@@ -29,9 +29,9 @@ export async function readAgents(api: ApiConnection): Promise<Agent[]> {
 
 /** Summarises the agents, such as "3 of 4 connected; disconnected: a1". */
 export function agentsText(agents: readonly Agent[]): string {
-  const lost = agents.filter(({ servers }) => servers.length === 0).map(({ name }) => name);
-  const connected = `${agents.length - lost.length} of ${agents.length} connected`;
-  return lost.length === 0 ? connected : `${connected}; disconnected: ${lost.join(", ")}`;
+  const disconnected = agents.filter(({ servers }) => servers.length === 0).map(({ name }) => name);
+  const connected = `${agents.length - disconnected.length} of ${agents.length} connected`;
+  return disconnected.length === 0 ? connected : `${connected}; disconnected: ${disconnected.join(", ")}`;
 }
 
 const AgentState = z.object({

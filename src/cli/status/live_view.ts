@@ -34,7 +34,7 @@ export async function watchStatus(cli: Cli, status: (capturingCli: Cli) => Promi
     while (!quit.signal.aborted) {
       const revision = await revisionOf(cli);
       const { columns, rows } = terminal.size() ?? { columns: 80, rows: 24 };
-      await terminal.write(renderScreen(await textOf(cli, status), columns, rows));
+      await terminal.write(renderScreen(await screenText(cli, status), columns, rows));
       const drawnMs = clock.monotonicMs();
       do await sleep(clock, pollMs, quit.signal);
       while (!quit.signal.aborted && clock.monotonicMs() - drawnMs < redrawMs && (await revisionOf(cli)) === revision);
@@ -62,7 +62,7 @@ async function revisionOf(cli: Cli): Promise<string | undefined> {
   );
 }
 
-async function textOf(cli: Cli, status: (capturingCli: Cli) => Promise<unknown>): Promise<string> {
+async function screenText(cli: Cli, status: (capturingCli: Cli) => Promise<unknown>): Promise<string> {
   const text: string[] = [];
   const print = async (line: string) => {
     text.push(line);
@@ -109,12 +109,12 @@ async function problemsText(cli: Cli): Promise<string> {
 
 /** Overwrites the screen line by line to avoid flicker, and truncates what does not fit. */
 export function renderScreen(text: string, columns: number, rows: number): string {
-  const all = text.split("\n");
-  const overflow = all.length - (rows - 1);
+  const allLines = text.split("\n");
+  const overflow = allLines.length - (rows - 1);
   const shown =
     overflow > 0
-      ? [...all.slice(0, rows - 2), `... and ${overflow + 1} more lines: wherry status, wherry get pods -A`]
-      : all;
+      ? [...allLines.slice(0, rows - 2), `... and ${overflow + 1} more lines: wherry status, wherry get pods -A`]
+      : allLines;
   const lines = shown.map((line) => `${[...line].slice(0, columns).join("")}\u001b[K`);
   return `\u001b[H${lines.join("\r\n")}\u001b[J`;
 }

@@ -35,12 +35,12 @@ export function faultToleranceText({ members, tolerates, hasQuorum }: Members): 
   const servers = `${connected} of ${voting.length} voting ${voting.length === 1 ? "member" : "members"} connected`;
   if (!hasQuorum) return `${servers}: no quorum; the API rejects writes until a majority is back`;
   const writable = voting.filter((member) => member.connected && member.fullDisk === undefined).length;
-  const counted = writable === connected ? servers : `${servers}, ${writable} can write`;
-  if (writable <= voting.length / 2) return `${counted}: too few to accept writes; failed pods cannot be replaced`;
+  const countText = writable === connected ? servers : `${servers}, ${writable} can write`;
+  if (writable <= voting.length / 2) return `${countText}: too few to accept writes; failed pods cannot be replaced`;
   if (voting.length === 1) return "single server: no failover";
   return tolerates === 0
-    ? `${counted}: the next failure blocks writes, and freezes any pods whose volumes have automatic failover`
-    : `${counted}: tolerates the loss of ${tolerates} more`;
+    ? `${countText}: the next failure blocks writes, and freezes any pods whose volumes have automatic failover`
+    : `${countText}: tolerates the loss of ${tolerates} more`;
 }
 
 /**
@@ -48,8 +48,8 @@ export function faultToleranceText({ members, tolerates, hasQuorum }: Members): 
  * members that vote but run no pods, and so have no Node object.
  */
 export function unreachableMembersText({ members }: Members, nowMs: number): string {
-  const lost = members.filter(({ connected }) => !connected);
-  return lost
+  const unreachable = members.filter(({ connected }) => !connected);
+  return unreachable
     .map(({ name, role, missingSince, missingSinceStart }) => {
       const label = role === "witness" ? `${name} (the witness)` : name;
       if (missingSince === undefined) return label;

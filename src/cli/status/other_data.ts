@@ -40,8 +40,8 @@ export function otherDataLines({ otherData }: OtherDataReport): string[] {
       : kind !== "host-path" || (result !== "not-requested" && result !== "excluded"),
   );
   return shown.map(({ kind, title, node, backup }, index) => {
-    const isDeclined = backup.result === "unsupported" && (kind === "bind-mount" || kind === "host-path");
-    const text = isDeclined ? "cannot be backed up" : backupText(backup);
+    const cannotBeBackedUp = backup.result === "unsupported" && (kind === "bind-mount" || kind === "host-path");
+    const text = cannotBeBackedUp ? "cannot be backed up" : backupText(backup);
     const line = `${title}: ${node === undefined ? "" : `on ${node}, `}${text}`;
     return `${index === 0 ? "Other data:" : ""}\t${printable(line)}`;
   });

@@ -14,8 +14,9 @@ export interface ForwardedPort {
  * For a Service, the remote port is a Service port, and is mapped to its targetPort.
  */
 export function forwardedPort(text: string, pod: Observed<Pod>, service: Observed<Service> | undefined): ForwardedPort {
-  const [first = "", second = first, ...more] = text.split(":");
-  if (second === "" || more.length > 0) throw new UsageError(`invalid port format '${text}': write LOCAL:REMOTE`);
+  const [first = "", second = first, ...extraFields] = text.split(":");
+  if (second === "" || extraFields.length > 0)
+    throw new UsageError(`invalid port format '${text}': write LOCAL:REMOTE`);
   const remote = portNumber(second);
   if (service === undefined) {
     const target = remote ?? containerPort(pod, second);
@@ -49,8 +50,8 @@ function portNumber(text: string): number | undefined {
 }
 
 function containerPort({ metadata, spec }: Observed<Pod>, name: string): number {
-  const all = [...spec.containers, ...(spec.initContainers ?? [])].flatMap(({ ports = [] }) => ports);
-  const port = all.find((candidate) => candidate.name === name);
+  const containerPorts = [...spec.containers, ...(spec.initContainers ?? [])].flatMap(({ ports = [] }) => ports);
+  const port = containerPorts.find((candidate) => candidate.name === name);
   if (port === undefined) throw new Error(`Pod '${metadata.name}' does not have a named port '${name}'`);
   return port.containerPort;
 }

@@ -67,8 +67,8 @@ export async function verifyArchive(cli: Cli, file: string, expected: string | u
 }
 
 async function listedChecksum({ env }: Cli, path: string): Promise<string> {
-  const nameAt = path.lastIndexOf("/") + 1;
-  const [list, name] = [`${path.slice(0, nameAt)}SHA256SUMS`, path.slice(nameAt)];
+  const nameStart = path.lastIndexOf("/") + 1;
+  const [list, name] = [`${path.slice(0, nameStart)}SHA256SUMS`, path.slice(nameStart)];
   const text = (await env.disk.exists(list)) ? new TextDecoder().decode(await env.disk.readFile(list)) : "";
   const checksum = checksumInList(text, name);
   if (checksum !== undefined) return checksum;
@@ -84,11 +84,16 @@ export async function uploadArchives(cli: Cli, archives: readonly LocalArchive[]
   return node ?? "";
 }
 
-async function upload(cli: Cli, archive: LocalArchive, holder: string | undefined, earlier: readonly LocalArchive[]) {
+async function upload(
+  cli: Cli,
+  archive: LocalArchive,
+  storingNode: string | undefined,
+  uploadedArchives: readonly LocalArchive[],
+) {
   const { api } = await cli.session();
   const { path, sha256, size } = archive;
-  const keep = earlier.map((uploaded) => uploaded.sha256);
-  let node = holder;
+  const keep = uploadedArchives.map((uploaded) => uploaded.sha256);
+  let node = storingNode;
   let offset = 0;
   const send = async (bytes: Uint8Array) => {
     const body = { sha256, size, offset, node, keep, data: Buffer.from(bytes).toString("base64") };

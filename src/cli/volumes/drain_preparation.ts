@@ -32,9 +32,9 @@ import type { Cli } from "../cli.ts";
 import { volumeCluster } from "./volume_cluster.ts";
 
 /** How long to wait for an out-of-date standby copy to catch up. */
-const catchUpMs = 60_000;
+const catchUpTimeoutMs = 60_000;
 /** How long to wait, after the standby has caught up, for the holder to set the volume's state to Protected. */
-const recordMs = 3000;
+const protectedTimeoutMs = 3000;
 const dayMs = 86_400_000;
 
 export interface Preparation {
@@ -58,21 +58,21 @@ export async function prepareVolumesToLeave(
   const [errors, staying]: [string[], string[]] = [[], []];
   try {
     const { items: volumes } = await cluster.client.listAll(persistentVolumeKind);
-    const held = volumes
+    const volumesOnNode = volumes
       .filter((volume) => replicaRecordOf(volume)?.holder === node)
       .map(({ metadata }) => metadata.name);
-    if (held.length === 0) return { errors, staying };
+    if (volumesOnNode.length === 0) return { errors, staying };
     const input = await readInventoryInput(cluster.client);
     const inventory = takeInventory(input);
     const servers = (await cluster.client.list(nodeKind)).items
       .filter((other) => isAvailableServer(other) && other.metadata.name !== node)
       .map(({ metadata }) => metadata.name);
-    const leaving = new Set(pods.map(({ metadata }) => metadata.uid));
-    for (const name of held) {
+    const evictedPodUids = new Set(pods.map(({ metadata }) => metadata.uid));
+    for (const name of volumesOnNode) {
       const group = replicaGroupOf(inventory, name);
       const first = group.members.find(({ record }) => record.holder === node);
       if (first?.name !== name || first.record.standby === undefined) continue;
-      if (!group.workloads.some(({ pod }) => leaving.has(pod?.metadata.uid ?? ""))) continue;
+      if (!group.workloads.some(({ pod }) => evictedPodUids.has(pod?.metadata.uid ?? ""))) continue;
       const onProgress = (line: string) => void cli.print(line);
       const problem = await prepareGroup(cluster, group, first, servers, { remainingMs, onProgress });
       const claims = group.members.map((member) => `${first.volume.spec.claimRef?.namespace}/${titleOf(member)}`);
@@ -139,7 +139,9 @@ async function prepareGroup(
       () => undefined,
       describeError,
     );
-  return (await waitForRound(cluster, names, Math.min(remainingMs(), catchUpMs))) ?? whyNotProtected(cluster, names);
+  return (
+    (await waitForRound(cluster, names, Math.min(remainingMs(), catchUpTimeoutMs))) ?? whyNotProtected(cluster, names)
+  );
 }
 
 /**
@@ -151,7 +153,7 @@ async function whyNotProtected(
   { client, clock }: VolumeCluster,
   names: readonly string[],
 ): Promise<string | undefined> {
-  for (const deadlineMs = clock.monotonicMs() + recordMs; ; await sleep(clock, 100)) {
+  for (const deadlineMs = clock.monotonicMs() + protectedTimeoutMs; ; await sleep(clock, 100)) {
     const volumes = await Promise.all(names.map((name) => client.get(persistentVolumeKind, { name })));
     const lagging = volumes.map(replicaRecordOf).find((record) => record?.state !== "Protected");
     if (lagging === undefined) return undefined;

@@ -40,7 +40,7 @@ export async function waitForVolumesToLeave(
     throw error;
   });
   const wait = async (name: string): Promise<string[]> => {
-    let activeAtMs = clock.monotonicMs();
+    let lastProgressMs = clock.monotonicMs();
     let isAnnounced = false;
     for (;;) {
       const record = await client.get(persistentVolumeKind, { name }).then(replicaRecordOf, (error) => {
@@ -59,16 +59,16 @@ export async function waitForVolumesToLeave(
       isAnnounced = true;
       const { status } = await client.get(nodeKind, { name: record.holder });
       const isReady = status.conditions?.some(({ type, status }) => type === "Ready" && status === "True");
-      if (isReady && movingStates.includes(record.state) && !record.reason) activeAtMs = clock.monotonicMs();
-      if (remainingMs() === 0 || clock.monotonicMs() - activeAtMs > startTimeoutMs)
+      if (isReady && movingStates.includes(record.state) && !record.reason) lastProgressMs = clock.monotonicMs();
+      if (remainingMs() === 0 || clock.monotonicMs() - lastProgressMs > startTimeoutMs)
         return [`volume ${name} has not left ${node}: ${isReady ? whyStuck(record) : `${record.holder} is not ready`}`];
       await sleep(clock, pollMs);
     }
   };
-  const involved = items.filter((volume) => {
+  const volumesToMove = items.filter((volume) => {
     const record = replicaRecordOf(volume);
     if (staying.includes(volume.metadata.name)) return false;
     return record?.holder === node || (record?.state === "Promoting" && record.promotion?.from === node);
   });
-  return (await Promise.all(involved.map(({ metadata }) => wait(metadata.name)))).flat();
+  return (await Promise.all(volumesToMove.map(({ metadata }) => wait(metadata.name)))).flat();
 }

@@ -1,4 +1,4 @@
-import { isOwner } from "../../additions/inventory/volume_items.ts";
+import { isBoundTo } from "../../additions/inventory/volume_items.ts";
 import type { Client } from "../../client/client.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
@@ -15,6 +15,6 @@ export async function namedVolume(cli: Cli, client: Client, argument: string): P
   const claim = await client.get(persistentVolumeClaimKind, { namespace, name });
   const { spec } = claim;
   const volume = spec.volumeName ? await client.get(persistentVolumeKind, { name: spec.volumeName }) : undefined;
-  if (volume !== undefined && isOwner(claim, volume)) return volume;
+  if (volume !== undefined && isBoundTo(claim, volume)) return volume;
   throw new UsageError(`the PVC ${namespace}/${name} is not bound to a volume; see "wherry describe pvc ${name}"`);
 }

@@ -30,8 +30,10 @@ test("the warning depends on whether the removed node has the only copy, the liv
 
 test("suggests promoting only a copy that exists on a node, even if the volume's annotation names another standby", () => {
   expect(warning({ standby: "b", state: "Protected" }, "a")).toContain("has no complete copy");
-  const former = { node: "c", volume: "pv-db", ageMs: 5000 };
-  expect(warning({ standby: "b", state: "Copying" }, "a", [former])).toEndWith("wherry volume promote pv-db --to c");
+  const copyOnFormerStandby = { node: "c", volume: "pv-db", ageMs: 5000 };
+  expect(warning({ standby: "b", state: "Copying" }, "a", [copyOnFormerStandby])).toEndWith(
+    "wherry volume promote pv-db --to c",
+  );
 });
 
 test("warns that the node's host paths are lost", () => {

@@ -41,8 +41,8 @@ export function removalWarnings(items: readonly Item[], node: string, copies: re
 
 function localLine({ kind, namespace, claim, volume, path }: Item): string {
   if (volume === undefined) return `${namespace} (${kind.replace("-", " ")})  unknown size  ${path}`;
-  const owner = claim === undefined ? `${volume.metadata.name} (no claim)` : `${namespace}/${claim.metadata.name}`;
-  return `${owner}  ${volume.spec.capacity?.storage ?? "unknown size"}  ${path}`;
+  const claimName = claim === undefined ? `${volume.metadata.name} (no claim)` : `${namespace}/${claim.metadata.name}`;
+  return `${claimName}  ${volume.spec.capacity?.storage ?? "unknown size"}  ${path}`;
 }
 
 function replicatedLine(
@@ -63,9 +63,9 @@ function replicatedLine(
   if (best === undefined)
     return `${subject} has no complete copy on a reachable node, so the cluster loses it. Copy the data before you run wherry uninstall there.`;
   const command = `wherry volume promote ${name}${best.node === record.standby ? "" : ` --to ${best.node}`}`;
-  const mixed = best.isMixed ? ", and not from one instant with the workload's other volumes" : "";
-  const next = record.armed
+  const mixedNote = best.isMixed ? ", and not from one instant with the workload's other volumes" : "";
+  const nextStep = record.armed
     ? `${freezeNote}, and it fails over only if three votes remain. Otherwise, run`
     : `To use it, stop its pods on ${node} and run`;
-  return `${subject} was on ${node}. Its copy on ${best.node} is ${humanDuration(best.ageMs)} old${mixed}. ${next}: ${command}${best.isMixed ? " --allow-mixed" : ""}`;
+  return `${subject} was on ${node}. Its copy on ${best.node} is ${humanDuration(best.ageMs)} old${mixedNote}. ${nextStep}: ${command}${best.isMixed ? " --allow-mixed" : ""}`;
 }

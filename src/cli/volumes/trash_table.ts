@@ -26,11 +26,11 @@ export async function parseSubject(cli: Cli, first: string, second: string | und
     if (!second?.startsWith("/")) throw new UsageError('give an absolute path, as in "path /srv/shop/pgdata"');
     return { kind: "path", namespace: (await cli.session()).namespace, name: second.replace(/\/+$/, "") } as const;
   }
-  const [type = "", name, ...rest] = [...first.split("/"), ...(second === undefined ? [] : [second])];
+  const [type = "", name, ...extraArgs] = [...first.split("/"), ...(second === undefined ? [] : [second])];
   const isNamespace = /^(ns|namespaces?)$/.test(type);
   if (!isNamespace && !/^(pvcs?|persistentvolumeclaims?)$/.test(type))
     throw new UsageError(`the trash has no objects of type "${type}": use namespace, pvc or path`);
-  if (!name || rest.length > 0) throw new UsageError(`give one name, as in "${type} NAME"`);
+  if (!name || extraArgs.length > 0) throw new UsageError(`give one name, as in "${type} NAME"`);
   if (isNamespace) return { kind: "namespace", namespace: name, name } as const;
   return { kind: "pvc", namespace: (await cli.session()).namespace, name } as const;
 }
@@ -65,9 +65,11 @@ export async function printTrashTable(cli: Cli, deletions: readonly Deletion[]):
   for (const deletion of deletions) {
     const { id, keptBecause, entries } = deletion;
     if (keptBecause === undefined) continue;
-    const part = entries.find(({ volume, hostPath }) => hostPath === undefined && !volume.spec.claimRef?.name);
-    const recovery = part
-      ? `copy it from ${part.path} on node ${part.nodeName}`
+    const unclaimedEntry = entries.find(
+      ({ volume, hostPath }) => hostPath === undefined && !volume.spec.claimRef?.name,
+    );
+    const recovery = unclaimedEntry
+      ? `copy it from ${unclaimedEntry.path} on node ${unclaimedEntry.nodeName}`
       : `${undeleteCommand(deletion)} --replace`;
     await cli.warn(
       `${id} is kept because ${describeKeepReason(keptBecause)}.\n  To get it back: ${recovery}\n  To delete it: wherry volume purge --id ${id}`,

@@ -6,7 +6,7 @@ import { ageOf, humanDuration } from "../../lib/duration.ts";
 import { alignTabs, tableStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";
 
-const none = "-";
+const emptyCell = "-";
 
 function table(rows: readonly (readonly string[])[], withNamespace: boolean): string {
   const lines = rows.map((cells) =>
@@ -25,7 +25,7 @@ function backupText({ lastGoodBackup, lastBackupResult }: VolumeRow, nowMs: numb
 }
 
 function standbyText({ replication }: VolumeRow): string {
-  if (replication?.standby === undefined) return replication === undefined ? none : "none";
+  if (replication?.standby === undefined) return replication === undefined ? emptyCell : "none";
   const { standby, copyAgeSeconds } = replication;
   if (copyAgeSeconds === undefined) return `${standby} (no copy yet)`;
   return `${standby} (${humanDuration(copyAgeSeconds * 1000)} old)`;
@@ -38,13 +38,13 @@ function statusText({ phase, hold, replication }: VolumeRow): string {
 
 export function volumeTable(volumes: readonly VolumeRow[], withNamespace: boolean, nowMs: number): string {
   const rows = volumes.map((row) => [
-    row.namespace ?? none,
+    row.namespace ?? emptyCell,
     row.claim ?? `pv/${row.name}`,
     statusText(row),
-    row.storageClass ?? none,
-    row.node ?? none,
-    row.usedBytes === undefined ? none : formatBytes(row.usedBytes),
-    row.capacity ?? none,
+    row.storageClass ?? emptyCell,
+    row.node ?? emptyCell,
+    row.usedBytes === undefined ? emptyCell : formatBytes(row.usedBytes),
+    row.capacity ?? emptyCell,
     backupText(row, nowMs),
     standbyText(row),
   ]);

@@ -1,4 +1,4 @@
-import type { LastLogLines, Observation, Setting, WorkloadView } from "../../additions/diagnosis/observation.ts";
+import type { ConfigObject, LastLogLines, Observation, WorkloadView } from "../../additions/diagnosis/observation.ts";
 import { isPodFailing, lastTermination, statusesOf } from "../../additions/diagnosis/pod_view.ts";
 import { ingressesTo, servicesOfApp } from "../../additions/diagnosis/routing.ts";
 import { query, resourcePath } from "../../client/rest/api_connection.ts";
@@ -157,8 +157,8 @@ async function anyList({ api, namespace }: Session, kind: AnyKind): Promise<read
 }
 
 function selectsPod(selector: Readonly<Record<string, string>>, { metadata }: Observed<Pod>): boolean {
-  const wanted = Object.entries(selector);
-  return wanted.length > 0 && wanted.every(([key, value]) => metadata.labels?.[key] === value);
+  const requiredLabels = Object.entries(selector);
+  return requiredLabels.length > 0 && requiredLabels.every(([key, value]) => metadata.labels?.[key] === value);
 }
 
 /** Finds the workload that owns the diagnosed pods. */
@@ -174,28 +174,31 @@ async function findWorkload(
     kind === podKind
       ? pods.find(({ metadata }) => metadata.name === object.metadata?.name)
       : pods.find((item) => selectsPod(selectorOf(object) ?? {}, item));
-  const topOwner = (item: Observed<Pod>) => owners.ancestors(item.metadata).at(-1);
+  const topLevelOwnerOf = (item: Observed<Pod>) => owners.ancestors(item.metadata).at(-1);
   // A Service that selects no pods was most likely meant for the workload of the same name.
-  const ownerWithSameName = () => pods.map(topOwner).find((owner) => owner?.name === object.metadata?.name);
-  const top = pod !== undefined ? topOwner(pod) : kind === serviceKind ? ownerWithSameName() : undefined;
-  const topKind = top && cli.kinds.kinds.find((item) => item.kind === top.kind && item.apiVersion === top.apiVersion);
-  if (top === undefined || topKind === undefined) return undefined;
+  const ownerWithSameName = () => pods.map(topLevelOwnerOf).find((owner) => owner?.name === object.metadata?.name);
+  const topLevelOwner =
+    pod !== undefined ? topLevelOwnerOf(pod) : kind === serviceKind ? ownerWithSameName() : undefined;
+  const topKind =
+    topLevelOwner &&
+    cli.kinds.kinds.find((item) => item.kind === topLevelOwner.kind && item.apiVersion === topLevelOwner.apiVersion);
+  if (topLevelOwner === undefined || topKind === undefined) return undefined;
   const { api, namespace } = await cli.session();
-  const owner = await findObject(api, resourcePath(topKind, namespace, top.name)).catch(() => undefined);
+  const owner = await findObject(api, resourcePath(topKind, namespace, topLevelOwner.name)).catch(() => undefined);
   return owner && workloadView(cli, topKind, owner, owners, pods);
 }
 
 const metadataOnly = "application/json;as=PartialObjectMetadata;v=v1;g=meta.k8s.io,application/json";
 
 /** Reads when the pods' ConfigMaps and Secrets were written. Only their metadata is requested. */
-async function configTimesOf({ api, namespace }: Session, pods: readonly Observed<Pod>[]): Promise<Setting[]> {
-  const names = new Map<string, Setting["kind"]>();
+async function configTimesOf({ api, namespace }: Session, pods: readonly Observed<Pod>[]): Promise<ConfigObject[]> {
+  const names = new Map<string, ConfigObject["kind"]>();
   for (const { spec, metadata } of pods) {
     const { secrets, configMaps } = podReferences(spec, metadata.name);
     for (const name of secrets) names.set(`secrets/${name}`, "Secret");
     for (const name of configMaps) if (name !== "kube-root-ca.crt") names.set(`configmaps/${name}`, "ConfigMap");
   }
-  const read = async ([path, kind]: readonly [string, Setting["kind"]]): Promise<Setting[]> => {
+  const read = async ([path, kind]: readonly [string, ConfigObject["kind"]]): Promise<ConfigObject[]> => {
     const name = path.slice(path.indexOf("/") + 1);
     const resource = resourcePath(kind === "Secret" ? secretKind : configMapKind, namespace, name);
     const response = await api.json({ method: "GET", path: resource, accept: metadataOnly }).catch(() => undefined);

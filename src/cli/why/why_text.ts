@@ -4,7 +4,7 @@ import { printable } from "../output/table.ts";
 import { wrapText } from "../output/word_wrap.ts";
 
 /** The maximum number of timeline steps to print. `-o json` includes every step. */
-const stepsShown = 12;
+const maxStepsShown = 12;
 
 /**
  * Formats a diagnosis. The problem comes first and the fix comes last, so that the fix is right above the shell prompt.
@@ -12,16 +12,16 @@ const stepsShown = 12;
 export function whyText(diagnosis: Diagnosis, nowMs: number, width: number): string {
   const inNamespace = diagnosis.namespace === undefined ? "" : ` in ${diagnosis.namespace}`;
   const text = [`${diagnosis.subject}${inNamespace}: ${diagnosis.state}`];
-  const [first, ...others] = diagnosis.causes;
-  if (first === undefined) text.push("", "No problems found.");
+  const [mainCause, ...otherCauses] = diagnosis.causes;
+  if (mainCause === undefined) text.push("", "No problems found.");
   else {
-    text.push("", ...wrapText(`Why: ${capitalize(first.summary)}`, width, "     "));
-    if (first.evidence !== undefined && first.evidence !== "")
-      text.push(...wrapText(printable(first.evidence.replaceAll("\n", " ")), width, "     ", "     "));
-    for (const { summary } of others) text.push(...wrapText(`Also: ${capitalize(summary)}`, width, "     "));
+    text.push("", ...wrapText(`Why: ${capitalize(mainCause.summary)}`, width, "     "));
+    if (mainCause.evidence !== undefined && mainCause.evidence !== "")
+      text.push(...wrapText(printable(mainCause.evidence.replaceAll("\n", " ")), width, "     ", "     "));
+    for (const { summary } of otherCauses) text.push(...wrapText(`Also: ${capitalize(summary)}`, width, "     "));
   }
   if (diagnosis.timeline.length > 0) {
-    const shown = diagnosis.timeline.slice(-stepsShown);
+    const shown = diagnosis.timeline.slice(-maxStepsShown);
     const omitted = diagnosis.timeline.length - shown.length;
     text.push("", `What happened${omitted === 0 ? "" : ` (${omitted} earlier steps are in -o json)`}`);
     const age = (step: Step) => `${humanDuration(Math.max(0, nowMs - step.atMs))} ago`;

@@ -50,9 +50,9 @@ export async function workloadView(
   pods: readonly Observed<Pod>[],
 ): Promise<WorkloadView | undefined> {
   const spec = isRecord(object.spec) ? object.spec : {};
-  const inner = isRecord(spec.jobTemplate) && isRecord(spec.jobTemplate.spec) ? spec.jobTemplate.spec : spec;
+  const specWithTemplate = isRecord(spec.jobTemplate) && isRecord(spec.jobTemplate.spec) ? spec.jobTemplate.spec : spec;
   // Safe cast: the server has validated the workload's pod template.
-  const template = inner.template as DeepReadonly<PodTemplateSpec> | undefined;
+  const template = specWithTemplate.template as DeepReadonly<PodTemplateSpec> | undefined;
   if (template?.spec === undefined) return undefined;
   const session = await cli.session();
   const uid = object.metadata?.uid ?? "";
@@ -64,13 +64,18 @@ export async function workloadView(
       : undefined;
   const history = rolloutWorkload === undefined ? [] : await rolloutHistory(session, rolloutWorkload).catch(() => []);
   const revisions: Revision[] = [];
-  for (const { number, createdAt, isReused, template: old } of history) {
-    if (old.spec === undefined) continue;
+  for (const { number, createdAt, isReused, template: revisionTemplate } of history) {
+    if (revisionTemplate.spec === undefined) continue;
     const [createdMs, previousMs] = [timeMs(createdAt) ?? 0, revisions.at(-1)?.atMs ?? 0];
     const isRollback = isReused === true || createdMs < previousMs;
     const rolledBackMs = isRollback && number === history.at(-1)?.number ? templateWrittenMs(object) : undefined;
     const atMs = Math.max(createdMs, previousMs, rolledBackMs ?? 0);
-    revisions.push({ number, atMs, isTimeUnknown: isRollback && rolledBackMs === undefined, template: old.spec });
+    revisions.push({
+      number,
+      atMs,
+      isTimeUnknown: isRollback && rolledBackMs === undefined,
+      template: revisionTemplate.spec,
+    });
   }
   const nodes = isRecord(object.status) ? object.status.desiredNumberScheduled : undefined;
   const replicas = type === "CronJob" ? 0 : (spec.replicas ?? nodes);

@@ -49,11 +49,11 @@ export interface ApiRequest {
 export function resourcePath(
   kind: Pick<AnyKind, "apiVersion" | "plural" | "namespaced">,
   namespace: string | undefined,
-  ...rest: readonly string[]
+  ...segments: readonly string[]
 ): string {
   const root = kind.apiVersion.includes("/") ? `/apis/${kind.apiVersion}` : `/api/${kind.apiVersion}`;
   const scope = kind.namespaced && namespace !== undefined ? `/namespaces/${encodeURIComponent(namespace)}` : "";
-  return [root + scope, kind.plural, ...rest.map(encodeURIComponent)].join("/");
+  return [root + scope, kind.plural, ...segments.map(encodeURIComponent)].join("/");
 }
 
 /** Builds a query, omitting undefined and empty values. */

@@ -12,13 +12,13 @@ export interface WatchedEvent {
 /** Yields the lines of a stream without their line endings, including an unterminated last line. */
 export async function* readLines(stream: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
   const decoder = new TextDecoder();
-  let rest = "";
+  let partialLine = "";
   for await (const chunk of stream) {
-    const parts = (rest + decoder.decode(chunk, { stream: true })).split("\n");
-    rest = parts.pop() ?? "";
+    const parts = (partialLine + decoder.decode(chunk, { stream: true })).split("\n");
+    partialLine = parts.pop() ?? "";
     yield* parts;
   }
-  if (rest !== "") yield rest;
+  if (partialLine !== "") yield partialLine;
 }
 
 /**

@@ -29,13 +29,13 @@ test("a token Secret is populated once, and is deleted with its ServiceAccount",
     await client.create(secretKind, { metadata: { ...metadata, name: "old" }, type });
     await client.create(secretKind, { metadata: { ...metadata, name: "other" }, type: "Opaque" });
     await clock.advance(1000);
-    const { data = {}, metadata: filled } = await client.get(secretKind, { namespace: "shop", name: "old" });
+    const { data = {}, metadata: secretMetadata } = await client.get(secretKind, { namespace: "shop", name: "old" });
     expect([decodeBase64(data.token), decodeBase64(data["ca.crt"]), decodeBase64(data.namespace)]).toEqual([
       `1 shop/till ${account.metadata.uid} old`,
       "the authority",
       "shop",
     ]);
-    expect(filled.annotations).toMatchObject({ "kubernetes.io/service-account.uid": account.metadata.uid });
+    expect(secretMetadata.annotations).toMatchObject({ "kubernetes.io/service-account.uid": account.metadata.uid });
 
     await client.delete(serviceAccountKind, accountRef);
     await clock.advance(1000);

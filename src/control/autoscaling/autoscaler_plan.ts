@@ -18,7 +18,7 @@ export interface AutoscalerView {
   /** The target's current desired replica count. */
   readonly current: number;
   /**
-   * The replica count that each metric proposes, in the order of the spec. Ignored if `decidedByBounds` returns a
+   * The replica count that each metric proposes, in the order of the spec. Ignored if `replicasWithoutMetrics` returns a
    * result.
    */
   readonly proposals: readonly Proposal[];
@@ -57,7 +57,7 @@ export interface AutoscalerPlan {
  * Returns the new replica count if the target is at zero or outside the min and max bounds, because no metrics are
  * needed in those cases. Otherwise returns undefined.
  */
-export function decidedByBounds(
+export function replicasWithoutMetrics(
   { spec, status }: Observed<HorizontalPodAutoscaler>,
   current: number,
 ): { readonly replicas: number; readonly reason: string } | undefined {
@@ -94,7 +94,7 @@ export function planAutoscaler(view: AutoscalerView): AutoscalerPlan {
   const events: AutoscalerEvent[] = [];
   const plan = { conditions, events, proposal: undefined, metrics: undefined };
 
-  const bounds = decidedByBounds(autoscaler, current);
+  const bounds = replicasWithoutMetrics(autoscaler, current);
   if (bounds !== undefined) {
     const message = "scaling is disabled since the replica count of the target is zero";
     if (current === 0 && bounds.replicas === 0)

@@ -38,8 +38,8 @@ async function withAutoscaler(
       runAutoscalerController({ ...context, kinds, readExtension }, signal),
     );
     await client.create(deploymentKind, deploymentOf("web", { replicas: size }));
-    const full = { minReplicas: 1, maxReplicas: 8, scaleTargetRef, metrics: [cpu], ...spec };
-    await client.create(horizontalPodAutoscalerKind, { metadata: { ...name, generation: 1 }, spec: full });
+    const fullSpec = { minReplicas: 1, maxReplicas: 8, scaleTargetRef, metrics: [cpu], ...spec };
+    await client.create(horizontalPodAutoscalerKind, { metadata: { ...name, generation: 1 }, spec: fullSpec });
     await check(cluster, () => api.stored(deploymentKind)[0]?.spec.replicas);
   });
 }

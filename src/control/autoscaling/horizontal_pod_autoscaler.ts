@@ -16,9 +16,9 @@ import type { ObservedPod } from "../pod_state.ts";
 import { same } from "../same.ts";
 import {
   type AutoscalerProblem,
-  decidedByBounds,
   isScaledToZero,
   planAutoscaler,
+  replicasWithoutMetrics,
   setCondition,
   setScaledToZero,
   toleranceOf,
@@ -90,7 +90,7 @@ export function runAutoscalerController(
     selectors.set(key, selector);
     const nowMs = clock.now();
     const history = histories.get(key) ?? { proposals: [{ atMs: nowMs, replicas: current }], changes: [] };
-    const isDecided = decidedByBounds(autoscaler, current) !== undefined;
+    const isDecided = replicasWithoutMetrics(autoscaler, current) !== undefined;
     const { found, problem } = isDecided ? { found: [] } : findPods(metadata.namespace ?? "", selector);
     const proposals = isDecided || problem ? [] : await propose(autoscaler, scale, found);
     const plan = planAutoscaler({ autoscaler, current, proposals, problem, history, nowMs });

@@ -13,7 +13,7 @@ export interface BudgetPlan {
   /** Pods that were due to be evicted but still exist. They count as healthy again. */
   readonly spared: readonly ObservedPod[];
   /** Milliseconds until the next entry of `disruptedPods` expires. */
-  readonly againAfterMs: number | undefined;
+  readonly requeueAfterMs: number | undefined;
 }
 
 /** How long a pod stays in `disruptedPods` if its eviction was allowed but the pod is not deleted. */
@@ -76,7 +76,7 @@ export function planBudget(
       rfc3339(nowMs),
     ),
     spared,
-    againAfterMs,
+    requeueAfterMs: againAfterMs,
   };
 }
 

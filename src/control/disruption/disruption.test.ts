@@ -58,15 +58,15 @@ test("absolute and percentage budgets are computed from the desired replicas, ro
     }))
       await testbed.client.create(podDisruptionBudgetKind, budgetOf(name, spec));
     await sim.clock.advance(5000);
-    const numbers = async (name: string) => {
+    const podCounts = async (name: string) => {
       const { expectedPods, currentHealthy, desiredHealthy, disruptionsAllowed } = await statusOf(testbed, name);
       return [expectedPods, currentHealthy, desiredHealthy, disruptionsAllowed];
     };
-    expect(await numbers("min-2")).toEqual([5, 5, 2, 3]);
-    expect(await numbers("min-50")).toEqual([5, 5, 3, 2]);
-    expect(await numbers("max-1")).toEqual([5, 5, 4, 1]);
-    expect(await numbers("max-30")).toEqual([5, 5, 3, 2]);
-    expect(await numbers("max-0")).toEqual([5, 5, 5, 0]);
+    expect(await podCounts("min-2")).toEqual([5, 5, 2, 3]);
+    expect(await podCounts("min-50")).toEqual([5, 5, 3, 2]);
+    expect(await podCounts("max-1")).toEqual([5, 5, 4, 1]);
+    expect(await podCounts("max-30")).toEqual([5, 5, 3, 2]);
+    expect(await podCounts("max-0")).toEqual([5, 5, 5, 0]);
     expect((await statusOf(testbed, "max-1")).conditions).toMatchObject([
       { type: "DisruptionAllowed", status: "True", reason: "SufficientPods", observedGeneration: 1 },
     ]);

@@ -73,7 +73,7 @@ export function runDisruptionController(
     if (countsByWorkload(budget)) {
       try {
         const size = await workloadSize(client, kinds, protectedPods);
-        desiredReplicas = size.wanted;
+        desiredReplicas = size.desiredReplicas;
         if (size.unmanaged.length > 0) events.report(budget, "Warning", "UnmanagedPods", unmanagedText(budget));
       } catch (error) {
         const why = describeError(error);
@@ -99,7 +99,7 @@ export function runDisruptionController(
         `Pod was expected by PDB ${namespace}/${name} to be deleted but it wasn't`,
       );
     await write(budget, plan.status);
-    return { requeueAfterMs: plan.againAfterMs };
+    return { requeueAfterMs: plan.requeueAfterMs };
   };
 
   const write = async (budget: Budget, status: Budget["status"]) => {

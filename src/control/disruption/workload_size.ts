@@ -10,7 +10,7 @@ import type { ObservedPod } from "../pod_state.ts";
 
 export interface WorkloadSize {
   /** The total desired replica count of the workloads. */
-  readonly wanted: number;
+  readonly desiredReplicas: number;
   /** The names of the pods that have no controller, and therefore no desired replica count. */
   readonly unmanaged: readonly string[];
 }
@@ -39,7 +39,7 @@ export async function workloadSize(
     if (size === undefined) throw new Error(`found no controllers for pod ${JSON.stringify(name)}`);
     sizes.set(scaled.uid, size);
   }
-  return { wanted: [...sizes.values()].reduce((sum, size) => sum + size, 0), unmanaged };
+  return { desiredReplicas: [...sizes.values()].reduce((sum, size) => sum + size, 0), unmanaged };
 }
 
 type Owner = DeepReadonly<OwnerReference>;

@@ -77,7 +77,12 @@ export function runStorageMigrations(context: Context, signal: AbortSignal): Pro
     const names = new Set(active.map(({ spec }) => groupResourceText(spec.resource)));
     for (const definition of definitions.list())
       if (isConditionTrue(definition, migratingCondition) && !names.has(definition.metadata.name))
-        await markDefinition(context, definition, "Failed", "the migration was deleted before it finished");
+        await setDefinitionMigrationState(
+          context,
+          definition,
+          "Failed",
+          "the migration was deleted before it finished",
+        );
   };
 
   const reconcile: ControllerOptions["reconcile"] = async (name) => {
@@ -92,9 +97,10 @@ export function runStorageMigrations(context: Context, signal: AbortSignal): Pro
       if (isCancelled()) return;
       const sinceMs = failingSinceMs.get(uid) ?? clock.monotonicMs();
       failingSinceMs.set(uid, sinceMs);
-      const why = describeError(error);
-      if (!isTemporary(error) || clock.monotonicMs() - sinceMs >= retryTimeoutMs) return fail(context, migration, why);
-      await report(context, migration, "Running", `retrying: ${why}`);
+      const errorText = describeError(error);
+      if (!isTemporary(error) || clock.monotonicMs() - sinceMs >= retryTimeoutMs)
+        return fail(context, migration, errorText);
+      await setMigrationState(context, migration, "Running", `retrying: ${errorText}`);
     }
     return { requeueAfterMs: retryMs };
   };
@@ -123,9 +129,10 @@ async function migrate(
   if (kind.verbs?.includes("patch") === false)
     throw new StatusError(405, "MethodNotAllowed", `the resource ${resource} is not stored, so it needs no migration`);
   const before = await findDefinition(context, migration);
-  if (!isInState(migration.status, "Running")) await report(context, migration, "Running", `rewriting ${resource}`);
+  if (!isInState(migration.status, "Running"))
+    await setMigrationState(context, migration, "Running", `rewriting ${resource}`);
   if (before !== undefined) {
-    await markDefinition(context, before, "Running", `migration ${migration.metadata.name} is running`);
+    await setDefinitionMigrationState(context, before, "Running", `migration ${migration.metadata.name} is running`);
     await sleep(clock, settleMs, signal);
     if (kindOf(context, migration)?.versions?.storedVersion !== apiVersionOf(kind.group, storageVersionOf(before)))
       return false;
@@ -140,9 +147,14 @@ async function migrate(
     // The storage version may have changed during the pass.
     if (after.metadata.uid !== before.metadata.uid || after.metadata.generation !== before.metadata.generation)
       return false;
-    await markDefinition(context, after, "Succeeded", `all objects are stored as ${storageVersionOf(after)}`);
+    await setDefinitionMigrationState(
+      context,
+      after,
+      "Succeeded",
+      `all objects are stored as ${storageVersionOf(after)}`,
+    );
   }
-  await report(
+  await setMigrationState(
     context,
     migration,
     "Succeeded",
@@ -181,7 +193,7 @@ async function findDefinition(context: Context, migration: Migration): Promise<D
  * Sets the CRD's StorageMigrating condition. On success, also removes the old versions from `storedVersions`, so that
  * the user can remove them from the CRD's spec.
  */
-async function markDefinition(
+async function setDefinitionMigrationState(
   { client, clock }: Context,
   definition: Definition,
   state: MigrationState,
@@ -194,13 +206,13 @@ async function markDefinition(
   if (!same(next.status, definition.status)) await client.updateStatus(customResourceDefinitionKind, next);
 }
 
-async function fail(context: Context, migration: Migration, why: string): Promise<void> {
+async function fail(context: Context, migration: Migration, errorText: string): Promise<void> {
   const definition = await findDefinition(context, migration);
-  if (definition !== undefined) await markDefinition(context, definition, "Failed", why);
-  await report(context, migration, "Failed", `${why}. To try again, create a new migration`);
+  if (definition !== undefined) await setDefinitionMigrationState(context, definition, "Failed", errorText);
+  await setMigrationState(context, migration, "Failed", `${errorText}. To try again, create a new migration`);
 }
 
-async function report(
+async function setMigrationState(
   { client, clock }: Context,
   { metadata }: Migration,
   state: MigrationState,

@@ -89,9 +89,9 @@ export class GatewayPorts {
     if (serviceProblem !== undefined) return serviceProblem;
     if (this.#nodes.length === 0) return pending("no ready node runs the ingress proxy");
     if (nodePort === undefined) return this.#view.hasAddressPool ? undefined : this.#coverageProblem(port);
-    const holder = this.#describeHolder(port, portName({ port: nodePort }));
-    if (holder !== undefined)
-      return unavailable(`port ${nodePort} of the nodes is taken by ${holder}: choose another port`);
+    const portUser = this.#describePortUser(port, portName({ port: nodePort }));
+    if (portUser !== undefined)
+      return unavailable(`port ${nodePort} of the nodes is taken by ${portUser}: choose another port`);
     const problems = this.#nodes.flatMap((node) => {
       const problem = unavailablePorts(node).get(nodePort) ?? this.#hostPortProblem(node, nodePort);
       return problem === undefined ? [] : `on node ${node.metadata.name} ${problem}`;
@@ -143,12 +143,12 @@ export class GatewayPorts {
   }
 
   /** Describes the server or Service that takes the port's traffic before it can reach the ingress proxy, if any. */
-  #describeHolder({ gateway }: GatewayPort, port: string): string | undefined {
+  #describePortUser({ gateway }: GatewayPort, port: string): string | undefined {
     // Ports 80 and 443 are exempt. Agent nodes serve Ingresses there even if the API server uses one of these ports,
     // and server nodes report the conflict themselves.
     if (this.#reservedPorts?.has(port) && port !== "443/TCP" && port !== "80/TCP") return "the Wherry server";
     const entries = [port, ...this.#nodes.flatMap(nodeAddresses).map((address) => frontendName(address, port))];
-    const holder = this.#view.services.find((service) => {
+    const portUser = this.#view.services.find((service) => {
       const { namespace, name } = service.metadata;
       if (isApiService(service) || (namespace === gateway.metadata.namespace && name === gatewayServiceName(gateway)))
         return false;
@@ -156,7 +156,7 @@ export class GatewayPorts {
       if (entries.some((entry) => held?.has(entry))) return true;
       return nodePortsOf(service).includes(port) && !isHeldForHttp(this.#reservedPorts, port, namespace);
     });
-    return holder && `a Service in namespace "${holder.metadata.namespace}"`;
+    return portUser && `a Service in namespace "${portUser.metadata.namespace}"`;
   }
 
   #hostPortProblem(node: Observed<Node>, port: number): string | undefined {

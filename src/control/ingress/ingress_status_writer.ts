@@ -20,8 +20,8 @@ const addressesAnnotation = "wherry.io/addresses";
  */
 function listedAddresses({ metadata, status }: Observed<Ingress>, serving: readonly string[]): readonly string[] {
   if (metadata.annotations?.[addressesAnnotation] !== "one") return serving;
-  const kept = serving.find((address) => status?.loadBalancer?.ingress?.some(({ ip }) => ip === address));
-  return kept === undefined ? serving.slice(0, 1) : [kept];
+  const currentAddress = serving.find((address) => status?.loadBalancer?.ingress?.some(({ ip }) => ip === address));
+  return currentAddress === undefined ? serving.slice(0, 1) : [currentAddress];
 }
 
 function addressesProblem(ingress: Observed<Ingress>): IngressFinding[] {

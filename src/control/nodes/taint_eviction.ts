@@ -54,8 +54,10 @@ export function runTaintEvictionController(context: ControlContext, signal: Abor
     const before = taintFirstSeenMs.get(name);
     const taints = noExecute(node);
     if (taints.length === 0 && before === undefined) return;
-    const now = new Map(taints.map((taint) => [nameOf(taint), before?.get(nameOf(taint)) ?? clock.monotonicMs()]));
-    if (taints.length > 0) taintFirstSeenMs.set(name, now);
+    const firstSeenByTaint = new Map(
+      taints.map((taint) => [nameOf(taint), before?.get(nameOf(taint)) ?? clock.monotonicMs()]),
+    );
+    if (taints.length > 0) taintFirstSeenMs.set(name, firstSeenByTaint);
     else taintFirstSeenMs.delete(name);
     for (const pod of pods.byIndex(byNode, name)) queue.add(keyOf(pod));
   };

@@ -2,7 +2,7 @@ import {
   composeServiceOf,
   imageVolumeOf,
   isClaimed,
-  isLeftBehind,
+  isFromDeletedNamespace,
   isSameService,
 } from "../../additions/wherry_api/storage/image_volumes.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
@@ -29,7 +29,7 @@ export function imageVolumes(host: PluginHost): SchedulerPlugin {
         return undefined;
       const namespace = namespaces.get(undefined, service.namespace);
       const recorded = volumes.list().flatMap((volume) => {
-        if (namespace !== undefined && isLeftBehind(volume, namespace)) return [];
+        if (namespace !== undefined && isFromDeletedNamespace(volume, namespace)) return [];
         const record = imageVolumeOf(volume);
         const belongsToService = record !== undefined && isSameService(record, service) && isClaimed(volume);
         return belongsToService ? [{ ...record, claim: volume.spec.claimRef?.name }] : [];
@@ -38,12 +38,12 @@ export function imageVolumes(host: PluginHost): SchedulerPlugin {
       // running replicas.
       const unused = recorded.filter(({ node }) => {
         const slots = new Set(recorded.filter((other) => other.node === node).map(({ slot }) => slot));
-        const users = nodes
+        const runningReplicas = nodes
           .find((view) => view.node.metadata.name === node)
           ?.pods.filter(
             (other) => !other.metadata.deletionTimestamp && isSameService(composeServiceOf(other), service),
           );
-        return slots.size > (users?.length ?? 0);
+        return slots.size > (runningReplicas?.length ?? 0);
       });
       if (unused.length === 0) return undefined;
       const claimLocations = unused.map(({ claim, node }) => `${claim} on ${node}`).join(", ");

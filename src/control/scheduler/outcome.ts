@@ -18,7 +18,7 @@ export interface Reserved {
 }
 
 /** Returns functions that apply scheduling decisions and report them. None of the functions throws. */
-export function outcomes(context: ControlContext, signal: AbortSignal) {
+export function schedulingActions(context: ControlContext, signal: AbortSignal) {
   const { client, clock } = context;
   const log = context.log.with({ area: "scheduler" });
   const events = eventRecorder(context, schedulerName);

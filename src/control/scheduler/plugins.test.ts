@@ -31,7 +31,7 @@ function aPod(
 }
 
 /** Schedules a pod onto nodes a and b (zone east) and c (zone west), which already run the given pods. */
-function choose(
+function scheduleOrExplain(
   pod: Observed<Pod>,
   existing: Partial<Record<string, Observed<Pod>[]>>,
   specs: Partial<Record<string, Live<Node>["spec"]>> = {},
@@ -72,19 +72,19 @@ const unavailable = (counted: string) => `0/3 nodes are available: ${counted}.`;
 
 test("pods with anti-affinity never share a domain, whichever is scheduled first", () => {
   const antiAffinePod = aPod("new", db, withAntiAffinity(term("host")));
-  expect(choose(antiAffinePod, { a: [aPod("x", db)], b: [aPod("y", db)] })).toBe("c");
-  expect(choose(antiAffinePod, { a: [aPod("x", db)], b: [aPod("y", db)], c: [aPod("z", db)] })).toStartWith(
+  expect(scheduleOrExplain(antiAffinePod, { a: [aPod("x", db)], b: [aPod("y", db)] })).toBe("c");
+  expect(scheduleOrExplain(antiAffinePod, { a: [aPod("x", db)], b: [aPod("y", db)], c: [aPod("z", db)] })).toStartWith(
     unavailable("3 node(s) didn't match pod anti-affinity rules"),
   );
-  expect(choose(aPod("new", db, withAntiAffinity(term("zone"))), { a: [aPod("x", db)] })).toBe("c");
-  const guarded = {
+  expect(scheduleOrExplain(aPod("new", db, withAntiAffinity(term("zone"))), { a: [aPod("x", db)] })).toBe("c");
+  const podsWithAntiAffinity = {
     a: [aPod("x", {}, withAntiAffinity(term("zone")))],
     c: [aPod("y", {}, withAntiAffinity(term("zone")))],
   };
-  expect(choose(aPod("new", db), guarded)).toStartWith(
+  expect(scheduleOrExplain(aPod("new", db), podsWithAntiAffinity)).toStartWith(
     unavailable("3 node(s) didn't satisfy existing pods anti-affinity rules"),
   );
-  expect(choose(aPod("new", { app: "web" }), guarded)).toBe("b");
+  expect(scheduleOrExplain(aPod("new", { app: "web" }), podsWithAntiAffinity)).toBe("b");
 });
 
 test("a term's namespaces and namespaceSelector determine which pods it matches", () => {
@@ -93,17 +93,17 @@ test("a term's namespaces and namespaceSelector determine which pods it matches"
     b: [aPod("y", db, {}, "other")],
     c: [aPod("z", db, {}, "other")],
   };
-  expect(choose(aPod("new", db, withAntiAffinity(term("host"))), elsewhere)).toBe("a");
-  expect(choose(aPod("new", db, withAntiAffinity(term("host", { namespaces: ["other"] }))), elsewhere)).toStartWith(
-    "0/3",
-  );
-  expect(choose(aPod("new", db, withAntiAffinity(term("host", { namespaceSelector: {} }))), elsewhere)).toStartWith(
-    "0/3",
-  );
+  expect(scheduleOrExplain(aPod("new", db, withAntiAffinity(term("host"))), elsewhere)).toBe("a");
+  expect(
+    scheduleOrExplain(aPod("new", db, withAntiAffinity(term("host", { namespaces: ["other"] }))), elsewhere),
+  ).toStartWith("0/3");
+  expect(
+    scheduleOrExplain(aPod("new", db, withAntiAffinity(term("host", { namespaceSelector: {} }))), elsewhere),
+  ).toStartWith("0/3");
   const ofTeam = (team: string) =>
     aPod("new", db, withAntiAffinity(term("host", { namespaceSelector: { matchLabels: { team } } })));
-  expect(choose(ofTeam("other-team"), elsewhere)).toStartWith("0/3");
-  expect(choose(ofTeam("default-team"), elsewhere)).toBe("a");
+  expect(scheduleOrExplain(ofTeam("other-team"), elsewhere)).toStartWith("0/3");
+  expect(scheduleOrExplain(ofTeam("default-team"), elsewhere)).toBe("a");
 });
 
 test("scoring sums the weighted affinity preferences of both the new pod and existing pods", () => {
@@ -117,35 +117,35 @@ test("scoring sums the weighted affinity preferences of both the new pod and exi
     podAntiAffinity: { preferredDuringSchedulingIgnoredDuringExecution: [preference(50, web)] },
   };
   const existing = { a: [aPod("x", web), aPod("y", db)], b: [aPod("z", db)] };
-  expect(choose(aPod("new", {}, { affinity: mixedAffinity }), existing)).toBe("b");
+  expect(scheduleOrExplain(aPod("new", {}, { affinity: mixedAffinity }), existing)).toBe("b");
   const avoidsWeb = {
     podAntiAffinity: { preferredDuringSchedulingIgnoredDuringExecution: [preference(9, web, "zone")] },
   };
-  expect(choose(aPod("new", web), { a: [aPod("x", {}, { affinity: avoidsWeb })] })).toBe("c");
+  expect(scheduleOrExplain(aPod("new", web), { a: [aPod("x", {}, { affinity: avoidsWeb })] })).toBe("c");
 });
 
 test("a pod prefers a node that already has its large image", () => {
   const pod = aPod("new", {}, { containers: [{ name: "m", image: "big" }] });
-  expect(choose(pod, {}, {}, { b: "docker.io/library/big:latest" })).toBe("b");
-  expect(choose(pod, {}, {}, { b: "big:2" })).toBe("a");
+  expect(scheduleOrExplain(pod, {}, {}, { b: "docker.io/library/big:latest" })).toBe("b");
+  expect(scheduleOrExplain(pod, {}, {}, { b: "big:2" })).toBe("a");
 });
 
 test("a pod that is pinned to nodes by name gets no taint reasons for other nodes", () => {
   const terms = [{ matchFields: [{ key: "metadata.name", operator: "In", values: ["b"] }] }];
   const nodeAffinity = { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: terms } };
   const taints = { taints: [{ key: "own", effect: "NoSchedule" }] };
-  expect(choose(aPod("new", {}, { affinity: { nodeAffinity } }), {}, { a: taints })).toBe("b");
-  expect(choose(aPod("new", {}, { affinity: { nodeAffinity } }), {}, { a: taints, b: taints })).toStartWith(
+  expect(scheduleOrExplain(aPod("new", {}, { affinity: { nodeAffinity } }), {}, { a: taints })).toBe("b");
+  expect(scheduleOrExplain(aPod("new", {}, { affinity: { nodeAffinity } }), {}, { a: taints, b: taints })).toStartWith(
     unavailable("1 node(s) had untolerated taint(s), 2 node(s) didn't satisfy plugin(s) [NodeAffinity]"),
   );
 });
 
 test("a pod with affinity joins its peers, unless it is the first of its group", () => {
   const follower = aPod("new", { app: "web" }, withAffinity(term("zone")));
-  expect(choose(follower, { c: [aPod("x", db)] })).toBe("c");
-  expect(choose(follower, {})).toStartWith(unavailable("3 node(s) didn't match pod affinity rules"));
-  expect(choose(aPod("new", db, withAffinity(term("zone"))), {})).toBe("a");
-  expect(choose(aPod("new", db, withAffinity(term("rack"))), {})).toStartWith(
+  expect(scheduleOrExplain(follower, { c: [aPod("x", db)] })).toBe("c");
+  expect(scheduleOrExplain(follower, {})).toStartWith(unavailable("3 node(s) didn't match pod affinity rules"));
+  expect(scheduleOrExplain(aPod("new", db, withAffinity(term("zone"))), {})).toBe("a");
+  expect(scheduleOrExplain(aPod("new", db, withAffinity(term("rack"))), {})).toStartWith(
     unavailable("3 node(s) didn't match pod affinity rules"),
   );
 });
@@ -160,23 +160,23 @@ test("topology spread keeps the difference between domains within maxSkew", () =
   const pod = (overrides: Partial<TopologySpreadConstraint> = {}, spec: Partial<Live<Pod>["spec"]> = {}) =>
     aPod("new", db, { topologySpreadConstraints: [{ ...constraint, ...overrides }], ...spec });
   const east = { a: [aPod("x", db)], b: [aPod("y", db)] };
-  expect(choose(pod(), east)).toBe("c");
-  expect(choose(pod({ maxSkew: 3 }), { a: [aPod("x", db)], c: [aPod("z", db), aPod("u", db)] })).toBe("b");
+  expect(scheduleOrExplain(pod(), east)).toBe("c");
+  expect(scheduleOrExplain(pod({ maxSkew: 3 }), { a: [aPod("x", db)], c: [aPod("z", db), aPod("u", db)] })).toBe("b");
   const softSpreadPod = pod({ whenUnsatisfiable: "ScheduleAnyway" });
-  expect(choose(softSpreadPod, { ...east, c: [aPod("z", {}), aPod("w", {}), aPod("v", {})] })).toBe("c");
-  expect(choose(softSpreadPod, east, { c: { unschedulable: true } })).toBe("a");
+  expect(scheduleOrExplain(softSpreadPod, { ...east, c: [aPod("z", {}), aPod("w", {}), aPod("v", {})] })).toBe("c");
+  expect(scheduleOrExplain(softSpreadPod, east, { c: { unschedulable: true } })).toBe("a");
   // The node selector excludes zone west, so it counts only with nodeAffinityPolicy Ignore.
   const eastSelector = { nodeSelector: { zone: "east" } };
-  expect(choose(pod({}, eastSelector), east)).toBe("a");
-  expect(choose(pod({ nodeAffinityPolicy: "Ignore" }, eastSelector), east)).toStartWith("0/3");
+  expect(scheduleOrExplain(pod({}, eastSelector), east)).toBe("a");
+  expect(scheduleOrExplain(pod({ nodeAffinityPolicy: "Ignore" }, eastSelector), east)).toStartWith("0/3");
   // A taint excludes a domain only with nodeTaintsPolicy Honor.
   const taintedWest = { c: { taints: [{ key: "own", effect: "NoSchedule" }] } };
-  expect(choose(pod(), east, taintedWest)).toStartWith("0/3");
-  expect(choose(pod({ nodeTaintsPolicy: "Honor" }), east, taintedWest)).toBe("a");
-  expect(choose(pod({ topologyKey: "rack" }), {})).toStartWith(
+  expect(scheduleOrExplain(pod(), east, taintedWest)).toStartWith("0/3");
+  expect(scheduleOrExplain(pod({ nodeTaintsPolicy: "Honor" }), east, taintedWest)).toBe("a");
+  expect(scheduleOrExplain(pod({ topologyKey: "rack" }), {})).toStartWith(
     unavailable("3 node(s) didn't match pod topology spread constraints (missing required label)"),
   );
-  expect(choose(pod({ minDomains: 3 }), { ...east, c: [aPod("z", db)] })).toStartWith(
+  expect(scheduleOrExplain(pod({ minDomains: 3 }), { ...east, c: [aPod("z", db)] })).toStartWith(
     unavailable("3 node(s) didn't match pod topology spread constraints"),
   );
 });

@@ -9,7 +9,7 @@ import { type Preemption, planPreemption, unschedulableMessage } from "./preempt
 import { bestNode } from "./score.ts";
 import { topologySpread } from "./topology_spread.ts";
 
-export interface Chosen {
+export interface SchedulingDecision {
   readonly nodeName?: string;
   readonly message?: string;
   readonly preemption?: Preemption;
@@ -23,7 +23,7 @@ export function chooseNode(
   nodes: readonly NodeView[],
   budgets: readonly Observed<PodDisruptionBudget>[] = [],
   labelsOf: NamespaceLabels = () => undefined,
-): Chosen {
+): SchedulingDecision {
   const plugins = [...nodeFilters, topologySpread, podAffinityRule(labelsOf)];
   const { fitting, rejection } = fittingNodes(pod, nodes, plugins);
   if (rejection === undefined) return { nodeName: bestNode(pod, fitting, nodes, labelsOf)?.node.metadata.name ?? "" };

@@ -53,20 +53,20 @@ export function podAffinityRule(labelsOf: NamespaceLabels): SchedulerPlugin {
       const found = domainsOf(affinity.length > 0 ? nodes : noNodes, (other) =>
         affinity.every((term) => matches(term, pod, other)) ? affinity : none,
       );
-      const avoided = domainsOf(antiAffinity.length > 0 ? nodes : noNodes, (other) =>
+      const antiAffinityDomains = domainsOf(antiAffinity.length > 0 ? nodes : noNodes, (other) =>
         antiAffinity.filter((term) => matches(term, pod, other)),
       );
-      const excluded = domainsOf(nodes.some(hasAffinityPods) ? nodes : noNodes, (other) =>
+      const existingAntiAffinityDomains = domainsOf(nodes.some(hasAffinityPods) ? nodes : noNodes, (other) =>
         antiAffinityTerms(other).filter((term) => matches(term, other, pod)),
       );
-      if (affinity.length === 0 && avoided.isEmpty && excluded.isEmpty) return undefined;
+      if (affinity.length === 0 && antiAffinityDomains.isEmpty && existingAntiAffinityDomains.isEmpty) return undefined;
       // The first pod of a group with affinity to itself has no match yet, and may go anywhere.
       const isFirstOfGroup = found.isEmpty && affinity.every((term) => matches(term, pod, pod));
       return (view) => {
         if (affinity.some(({ topologyKey }) => domainOf(view, topologyKey) === undefined)) return affinityFailure;
         if (!isFirstOfGroup && !affinity.every((term) => found.sumAt(view, term) > 0)) return affinityFailure;
-        if (antiAffinity.some((term) => avoided.sumAt(view, term) > 0)) return antiAffinityFailure;
-        return excluded.hasPositiveSum(view) ? existingAntiAffinityFailure : undefined;
+        if (antiAffinity.some((term) => antiAffinityDomains.sumAt(view, term) > 0)) return antiAffinityFailure;
+        return existingAntiAffinityDomains.hasPositiveSum(view) ? existingAntiAffinityFailure : undefined;
       };
     },
     mayHelp(pod, change) {
@@ -173,10 +173,12 @@ function preferencesOf({ spec }: ObservedPod): { readonly term: Term; readonly w
  * `namespaces` or `namespaceSelector`, the term applies to the namespace of `termPod`.
  */
 function termMatcher(labelsOf: NamespaceLabels) {
-  return ({ namespaces = [], namespaceSelector, labelSelector }: Term, owner: ObservedPod, other: ObservedPod) => {
+  return ({ namespaces = [], namespaceSelector, labelSelector }: Term, termPod: ObservedPod, other: ObservedPod) => {
     const { namespace = "", labels } = other.metadata;
-    const usesOwnerNamespace = namespaces.length === 0 && namespaceSelector === undefined;
-    const isInNamespace = usesOwnerNamespace ? namespace === owner.metadata.namespace : namespaces.includes(namespace);
+    const usesTermPodNamespace = namespaces.length === 0 && namespaceSelector === undefined;
+    const isInNamespace = usesTermPodNamespace
+      ? namespace === termPod.metadata.namespace
+      : namespaces.includes(namespace);
     return (isInNamespace || selects(namespaceSelector, labelsOf(namespace))) && selects(labelSelector, labels);
   };
 }

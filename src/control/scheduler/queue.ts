@@ -35,7 +35,7 @@ export class SchedulingQueue {
   readonly #unschedulable = new Map<string, WaitingEntry>();
   readonly #backingOff = new Map<string, WaitingEntry>();
   #inProgress: Entry | undefined;
-  #waiting: ((key: string | undefined) => void) | undefined;
+  #resolveNext: ((key: string | undefined) => void) | undefined;
   #closed = false;
 
   constructor(clock: Clock) {
@@ -67,7 +67,7 @@ export class SchedulingQueue {
     const first = this.#take();
     if (first !== undefined) return Promise.resolve(first);
     return new Promise((resolve) => {
-      this.#waiting = resolve;
+      this.#resolveNext = resolve;
     });
   }
 
@@ -101,8 +101,8 @@ export class SchedulingQueue {
     this.#active.clear();
     this.#unschedulable.clear();
     this.#backingOff.clear();
-    this.#waiting?.(undefined);
-    this.#waiting = undefined;
+    this.#resolveNext?.(undefined);
+    this.#resolveNext = undefined;
   }
 
   #find(key: string): Entry | undefined {
@@ -133,9 +133,9 @@ export class SchedulingQueue {
     const entries = this.#active.get(entry.priority) ?? new Map<string, Entry>();
     entries.set(entry.key, entry);
     this.#active.set(entry.priority, entries);
-    const waiting = this.#waiting;
+    const waiting = this.#resolveNext;
     if (waiting === undefined) return;
-    this.#waiting = undefined;
+    this.#resolveNext = undefined;
     waiting(this.#take());
   }
 

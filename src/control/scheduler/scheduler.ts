@@ -15,7 +15,7 @@ import { same } from "../same.ts";
 import { ClusterState } from "./cluster_state.ts";
 import { fittingNodes, type Unschedulable } from "./filter.ts";
 import { Nominations } from "./nominations.ts";
-import { outcomes, schedulerName } from "./outcome.ts";
+import { schedulerName, schedulingActions } from "./outcome.ts";
 import type { ClusterChange, PluginFactory, SchedulerPlugin } from "./plugin.ts";
 import { plugins as allPlugins } from "./plugins.ts";
 import { planPreemption, unschedulableMessage } from "./preemption.ts";
@@ -55,7 +55,7 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
   const state = new ClusterState();
   const queue = new SchedulingQueue(clock);
   const nominations = new Nominations();
-  const actions = outcomes(context, signal);
+  const actions = schedulingActions(context, signal);
   /** The UIDs of pods that were assigned a node, but whose binding is not in the cache yet. */
   const assumed = new Set<string>();
 

@@ -75,13 +75,13 @@ export function volumeLimits({ informers, retry }: PluginHost): SchedulerPlugin 
             nodeVolumes.set(attachedVolumeName(csi.driver, csi.volumeHandle), csi.driver);
         }
         const countOf = (driver: string, of: Iterable<string>) => [...of].filter((each) => each === driver).length;
-        const isOver = [...limits].some(([driver, limit]) => {
+        const exceedsLimit = [...limits].some(([driver, limit]) => {
           const additional = [...podVolumes].flatMap(([name, of]) =>
             of === driver && !nodeVolumes.has(name) ? [of] : [],
           );
           return additional.length > 0 && additional.length + countOf(driver, nodeVolumes.values()) > limit;
         });
-        return isOver ? { reasons: ["node(s) exceed max volume count"], resolvable: true } : undefined;
+        return exceedsLimit ? { reasons: ["node(s) exceed max volume count"], resolvable: true } : undefined;
       };
     },
   };

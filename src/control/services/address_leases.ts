@@ -145,10 +145,10 @@ export async function runAddressLeases(
       }
       await ignoreStaleCache(lease === undefined ? client.create(leaseKind, copy) : client.update(leaseKind, copy));
       if (before?.holder === assignment.holder) continue;
-      const holders = services
+      const servicesWithAddress = services
         .list()
         .filter((service) => isManagedLoadBalancer(service) && addressesOf(service).includes(assignment.address));
-      for (const service of holders)
+      for (const service of servicesWithAddress)
         events.report(
           service,
           "Normal",

@@ -61,7 +61,7 @@ export function arrangeEndpoints(
   const unusedSlices = new Set(slices);
   for (const group of groups) {
     const missing = new Map(group.endpoints);
-    const kept: { readonly slice: Observed<EndpointSlice>; readonly endpoints: Endpoint[] }[] = [];
+    const reusedSlices: { readonly slice: Observed<EndpointSlice>; readonly endpoints: Endpoint[] }[] = [];
     for (const slice of slices) {
       if (!unusedSlices.has(slice) || slice.addressType !== group.family || !samePorts(slice.ports, group.ports))
         continue;
@@ -71,19 +71,19 @@ export function arrangeEndpoints(
         missing.delete(key);
         return desired === undefined ? [] : [desired];
       });
-      kept.push({ slice, endpoints });
+      reusedSlices.push({ slice, endpoints });
       unusedSlices.delete(slice);
     }
-    for (const { endpoints } of kept) {
+    for (const { endpoints } of reusedSlices) {
       for (const [key, endpoint] of missing) {
         if (endpoints.length >= maxEndpointsPerSlice) break;
         endpoints.push(endpoint);
         missing.delete(key);
       }
     }
-    const hasAny = kept.some(({ endpoints }) => endpoints.length > 0);
+    const hasAny = reusedSlices.some(({ endpoints }) => endpoints.length > 0);
     let mayStayEmpty = !hasAny && group.endpoints.size === 0;
-    for (const { slice, endpoints } of kept) {
+    for (const { slice, endpoints } of reusedSlices) {
       if (endpoints.length === 0 && !mayStayEmpty) {
         unusedSlices.add(slice);
         continue;
@@ -100,7 +100,7 @@ export function arrangeEndpoints(
     const unplaced = [...missing.values()];
     for (let at = 0; at < unplaced.length; at += maxEndpointsPerSlice)
       create.push(sliceOf(group, unplaced.slice(at, at + maxEndpointsPerSlice)));
-    if (kept.length === 0 && group.endpoints.size === 0) create.push(sliceOf(group, []));
+    if (reusedSlices.length === 0 && group.endpoints.size === 0) create.push(sliceOf(group, []));
   }
   return { create, update, remove: [...unusedSlices] };
 }

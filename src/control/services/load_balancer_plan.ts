@@ -207,7 +207,7 @@ function planPool(
   );
   const servicesByAddress = new Map<string, ObservedService[]>();
   /** Why the Service cannot have the address, or undefined if it can. */
-  const obstacle = (service: ObservedService, address: string): string | undefined => {
+  const whyUnavailable = (service: ObservedService, address: string): string | undefined => {
     if (!pool.has(address))
       return `${address} is not in the pool ${pool}: request an address from the pool, or add this one to --load-balancer-pool`;
     const node = nodeNameByAddress.get(address);
@@ -231,7 +231,7 @@ function planPool(
     };
     if (requested === undefined) {
       if (held !== undefined) return keep();
-      const isFree = (address: string) => obstacle(service, address) === undefined;
+      const isFree = (address: string) => whyUnavailable(service, address) === undefined;
       const shared = sharingKeyOf(service) && [...servicesByAddress.keys()].find(isFree);
       const found = shared || pool.find(isFree);
       if (found === undefined)
@@ -239,7 +239,7 @@ function planPool(
       assign(service, found);
       return { service, addresses: [found] };
     }
-    const why = requested.includes(":") ? `${requested} is not an IPv4 address` : obstacle(service, requested);
+    const why = requested.includes(":") ? `${requested} is not an IPv4 address` : whyUnavailable(service, requested);
     if (why !== undefined) return keep({ reason: "AddressRefused", message: why });
     assign(service, requested);
     return { service, addresses: [requested] };
@@ -247,7 +247,7 @@ function planPool(
   // Reserve the current addresses first, so that neither an explicit request nor a new Service takes them.
   const held = new Map<ObservedService, string>();
   for (const service of managedServices) {
-    const kept = addressesOf(service).find((address) => obstacle(service, address) === undefined);
+    const kept = addressesOf(service).find((address) => whyUnavailable(service, address) === undefined);
     if (kept === undefined) continue;
     held.set(service, kept);
     assign(service, kept);

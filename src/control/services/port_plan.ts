@@ -139,7 +139,7 @@ class ExternalIps {
       return [`the external IPs times the ports of a Service may not exceed ${maxExternalPorts}`];
     return addresses.flatMap((address) =>
       ports.flatMap((port) => {
-        const holder = this.#reservation(service, address, port) ?? this.#holder(service, address, port);
+        const holder = this.#reservation(service, address, port) ?? this.#describeHolder(service, address, port);
         if (holder === undefined) this.#owners.hold(service, address, port);
         else this.#owners.release(service, address, port);
         return holder === undefined ? [] : `port ${port} of the external IP ${address} is taken by ${holder}`;
@@ -172,7 +172,7 @@ class ExternalIps {
     return isPodAddress ? "the pod network" : undefined;
   }
 
-  #holder(service: ObservedService, address: string, port: string): string | undefined {
+  #describeHolder(service: ObservedService, address: string, port: string): string | undefined {
     const { nodes, hostPods, httpPorts = [], pool } = this.#view;
     const holder = this.#owners.holderOf(service, address, port);
     // Right after an upgrade, no PortsHeld conditions exist yet. A Service then keeps the ports that the earlier

@@ -84,7 +84,7 @@ function allowedRanges(annotations: Annotations): string[] | undefined {
   const name = spellingOf(annotations, "allowlist-source-range", "whitelist-source-range");
   if (name === undefined) return undefined;
   const { valid, problem } = rangesOf(annotations, name);
-  if (valid.length === 0) annotations.guard(name, problem);
+  if (valid.length === 0) annotations.markUnenforceable(name, problem);
   else if (problem !== undefined) annotations.ignore(name, `${problem}; the other entries apply`);
   return valid.length === 0 ? undefined : valid;
 }
@@ -93,7 +93,7 @@ function deniedRanges(annotations: Annotations): string[] | undefined {
   const name = "denylist-source-range";
   if (!annotations.has(name)) return undefined;
   const { valid, problem } = rangesOf(annotations, name);
-  if (problem !== undefined) annotations.guard(name, problem);
+  if (problem !== undefined) annotations.markUnenforceable(name, problem);
   return valid.length === 0 ? undefined : valid;
 }
 
@@ -118,7 +118,8 @@ function limitOf(annotations: Annotations, name: string): number | undefined {
   const text = annotations.take(name);
   if (text === undefined) return undefined;
   const limit = parseCount(text);
-  if (limit === undefined) annotations.guard(name, `${JSON.stringify(text)} is not a whole number from 0 to 999999999`);
+  if (limit === undefined)
+    annotations.markUnenforceable(name, `${JSON.stringify(text)} is not a whole number from 0 to 999999999`);
   return limit || undefined;
 }
 

@@ -2,7 +2,7 @@ import { hashesByUser, hashScheme, htpasswdLines } from "../htpasswd_file.ts";
 import type { BasicAuth } from "../http_access.ts";
 import type { AnnotationContext } from "./context.ts";
 import type { Annotations } from "./reader.ts";
-import { decodeBase64Text, foreignProblem, parseReference, type Reference } from "./references.ts";
+import { decodeBase64Text, foreignProblem, type ObjectReference, parseReference } from "./references.ts";
 
 const maxReportedUsers = 10;
 
@@ -15,7 +15,7 @@ export function basicAuthOf(annotations: Annotations, context: AnnotationContext
   const secret = annotations.take("auth-secret");
   const secretType = annotations.take("auth-secret-type") ?? "auth-file";
   const realm = annotations.take("auth-realm") ?? "";
-  const blockIngress = (name: string, reason: string) => void annotations.guard(name, reason);
+  const blockIngress = (name: string, reason: string) => void annotations.markUnenforceable(name, reason);
   if (type === undefined) {
     if (secret !== undefined) annotations.ignore("auth-secret", 'no password is required unless auth-type is "basic"');
     return undefined;
@@ -54,7 +54,7 @@ function mapAsFile(data: Readonly<Record<string, string>>): string {
     .join("\n");
 }
 
-function reportUsers(lines: readonly string[], reference: Reference, { report }: AnnotationContext): void {
+function reportUsers(lines: readonly string[], reference: ObjectReference, { report }: AnnotationContext): void {
   const { namespace, name, isForeign } = reference;
   const hashes = hashesByUser(lines);
   const unusable = [...hashes].flatMap(([user, hash]) => {

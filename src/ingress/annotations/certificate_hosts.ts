@@ -64,7 +64,7 @@ type RequirementsOf = (namespace: string | undefined, host: string) => Requireme
 
 function filterOf(ingress: Observed<Ingress>, objects: AnnotationContext["objects"]): HttpFilter | undefined {
   const annotations = new Annotations(ingress.metadata.annotations ?? {});
-  const problems = () => annotations.rest().missingGuards.filter((entry) => /^\S*\/auth-tls-/.test(entry));
+  const problems = () => annotations.unhonoured().unenforceable.filter((entry) => /^\S*\/auth-tls-/.test(entry));
   const filter = clientCertificateFilter(annotations, { ingress, objects, report() {} });
   if (annotations.has("auth-tls-secret") && problems().length > 0) return closed;
   return filter?.type === "clientCertificate" ? filter : undefined;

@@ -44,9 +44,10 @@ export function clientCertificateFilter(annotations: Annotations, context: Annot
   const secret = annotations.take("auth-tls-secret");
   if (mode === "off" || mode === "false" || !annotations.has("auth-tls-secret")) {
     const isOff = mode === "off" || mode === "false";
-    if (mode !== undefined && !isOff) annotations.guard("auth-tls-verify-client", "auth-tls-secret is missing");
+    if (mode !== undefined && !isOff)
+      annotations.markUnenforceable("auth-tls-verify-client", "auth-tls-secret is missing");
     if (annotations.take("auth-tls-match-cn") !== undefined)
-      annotations.guard("auth-tls-match-cn", "client certificates are not verified");
+      annotations.markUnenforceable("auth-tls-match-cn", "client certificates are not verified");
     for (const name of options) annotations.take(name);
     return isOff && secret !== undefined ? withoutCertificate : undefined;
   }
@@ -65,7 +66,7 @@ export function clientCertificateFilter(annotations: Annotations, context: Annot
   } satisfies Partial<ClientCertificate>;
   const trust = trustOf(secret ?? "", context);
   if (!("problem" in trust)) return { type: "clientCertificate", ...trust, ...settings };
-  annotations.guard("auth-tls-secret", trust.problem);
+  annotations.markUnenforceable("auth-tls-secret", trust.problem);
   return undefined;
 }
 
@@ -109,7 +110,7 @@ function subjectPatternOf(annotations: Annotations): string | undefined {
   if (pattern === undefined) return undefined;
   const plan = pattern.startsWith("CN=") ? planRegex(pattern, "anywhere") : { problem: 'it must start with "CN="' };
   if (!("problem" in plan)) return pattern;
-  annotations.guard("auth-tls-match-cn", `${JSON.stringify(pattern)}: ${plan.problem}`);
+  annotations.markUnenforceable("auth-tls-match-cn", `${JSON.stringify(pattern)}: ${plan.problem}`);
   return undefined;
 }
 

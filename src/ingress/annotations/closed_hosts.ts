@@ -26,7 +26,7 @@ export function closedHosts(
   const closures = new Map<string, { readonly names: Set<string>; readonly affected: Set<Observed<Ingress>> }>();
   let byHost: ReadonlyMap<string, readonly { readonly ingress: Observed<Ingress> }[]> | undefined;
   for (const cause of served) {
-    const keys = hostWideGuards(cause);
+    const keys = hostWideRestrictions(cause);
     if (keys.length === 0) continue;
     const { namespace = "" } = cause.metadata;
     const closure = closures.get(namespace) ?? { names: new Set(), affected: new Set() };
@@ -90,18 +90,18 @@ function closeTables(
 }
 
 /** Returns the keys of the access-control annotations that cannot be enforced and that affect the whole host. */
-function hostWideGuards({ metadata: { annotations = {} } }: Observed<Ingress>): string[] {
-  const guards = new Annotations(annotations)
+function hostWideRestrictions({ metadata: { annotations = {} } }: Observed<Ingress>): string[] {
+  const restrictions = new Annotations(annotations)
     .omissions()
     .filter(({ key, restricts }) => restricts && !isWaived(key, annotations[waiverAnnotation]));
   // In F5's NGINX Ingress Controller, "minion" Ingresses inherit the annotations of their host's "master" Ingress.
   const isMaster = annotations["nginx.org/mergeable-ingress-type"]?.trim() === "master";
-  return guards.flatMap(({ key }) => {
+  return restrictions.flatMap(({ key }) => {
     const { scope, implemented } = classify(key) ?? {};
     // If an unsupported annotation changes path matching, the paths that another access-control annotation protects are
     // unknown, and any route of the host might serve them.
-    const hidesGuardedPaths = scope === "paths" && guards.length > 1;
-    return scope === "host" || hidesGuardedPaths || (isMaster && !implemented) ? [key] : [];
+    const hidesRestrictedPaths = scope === "paths" && restrictions.length > 1;
+    return scope === "host" || hidesRestrictedPaths || (isMaster && !implemented) ? [key] : [];
   });
 }
 

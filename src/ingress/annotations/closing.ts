@@ -27,7 +27,7 @@ export function mustClose(
   serviceName?: string,
 ): boolean {
   const waiver = ingress.metadata.annotations?.[waiverAnnotation] ?? "";
-  const { ignored, missingGuards, waived } = annotations.rest(waiver);
+  const { ignored, unenforceable: missingGuards, waived } = annotations.unhonoured(waiver);
   const where = serviceName === undefined ? "" : ` on Service "${serviceName}"`;
   if (ignored.length > 0) report("AnnotationIgnored", `annotations${where} that have no effect: ${ignored.join(", ")}`);
   if (waived.length > 0)

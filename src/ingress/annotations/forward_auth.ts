@@ -36,8 +36,9 @@ export function authServiceOf(annotations: Annotations, context: AnnotationConte
     // Without auth-url, the next two annotations would rely on global-auth-url in ingress-nginx's ConfigMap, which
     // Wherry does not have.
     const reason = "there is no global authentication service; set auth-url";
-    if (global !== undefined && !/^(false|f|0|off)$/i.test(global)) annotations.guard("enable-global-auth", reason);
-    if (annotations.take("auth-signin") !== undefined) annotations.guard("auth-signin", reason);
+    if (global !== undefined && !/^(false|f|0|off)$/i.test(global))
+      annotations.markUnenforceable("enable-global-auth", reason);
+    if (annotations.take("auth-signin") !== undefined) annotations.markUnenforceable("auth-signin", reason);
     for (const name of authUrlOptions)
       if (annotations.take(name) !== undefined) annotations.ignore(name, "auth-url is not set");
     return undefined;
@@ -47,7 +48,7 @@ export function authServiceOf(annotations: Annotations, context: AnnotationConte
   const subrequest = subrequestOf(annotations, "problem" in url ? "/" : url.target, context);
   const service = "problem" in url ? url : resolveAuthService(url, subrequest, context);
   if (!("problem" in service)) return service;
-  annotations.guard("auth-url", service.problem);
+  annotations.markUnenforceable("auth-url", service.problem);
   return undefined;
 }
 
@@ -118,7 +119,7 @@ function resolveAuthService(
 function subrequestOf(annotations: Annotations, target: string, context: AnnotationContext): AuthSubrequest {
   const method = annotations.take("auth-method") ?? "GET";
   if (!methods.includes(method))
-    annotations.guard("auth-method", `${JSON.stringify(method)} is not one of ${methods.join(", ")}`);
+    annotations.markUnenforceable("auth-method", `${JSON.stringify(method)} is not one of ${methods.join(", ")}`);
   const redirect = harmlessTemplate(annotations, "auth-request-redirect", context);
   return {
     method: methods.includes(method) ? method : "GET",
@@ -149,7 +150,10 @@ function responseHeadersOf(annotations: Annotations): string[] {
   const isValid = (name: string) => headerName.test(name) && !framingHeader.test(name) && name !== "host";
   const invalid = names.find((name) => !isValid(name));
   if (invalid !== undefined)
-    annotations.guard("auth-response-headers", `${JSON.stringify(invalid)} is not a header that can be copied`);
+    annotations.markUnenforceable(
+      "auth-response-headers",
+      `${JSON.stringify(invalid)} is not a header that can be copied`,
+    );
   return names.filter(isValid);
 }
 
@@ -166,7 +170,7 @@ function checkedHeaders(
   const text = annotations.take(annotation);
   const found = text === undefined ? [] : read(text);
   if ("problem" in found) {
-    annotations.guard(annotation, found.problem);
+    annotations.markUnenforceable(annotation, found.problem);
     return [];
   }
   const headers = found.map(({ name, value }) => ({
@@ -178,7 +182,7 @@ function checkedHeaders(
     // The value may be a credential, so the event does not show it.
     const problem = isSettable ? templateProblem(value)?.replace(/^".*"/s, "its value") : "it cannot be set";
     if (problem === undefined) continue;
-    annotations.guard(annotation, `header ${JSON.stringify(name)}: ${problem}`);
+    annotations.markUnenforceable(annotation, `header ${JSON.stringify(name)}: ${problem}`);
     return [];
   }
   return headers;

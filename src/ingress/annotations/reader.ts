@@ -15,8 +15,8 @@ export interface UnusedAnnotations {
   /** Annotations that have no effect. */
   readonly ignored: readonly string[];
   /** Annotations that restrict access and cannot be enforced. */
-  readonly missingGuards: readonly string[];
-  /** Like `missingGuards`, but listed in the waiver. */
+  readonly unenforceable: readonly string[];
+  /** Like `unenforceable`, but listed in the waiver. */
   readonly waived: readonly string[];
 }
 
@@ -38,7 +38,7 @@ export function isWaived(key: string, waiver = ""): boolean {
 /**
  * Reads one object's annotations, and tracks which of them the parsers have consumed with `take`. The methods accept a
  * full key or a short name. A name without a dot is short: it refers to the ingress-nginx annotation of that name, or
- * to another controller's equivalent. `rest` groups the annotations that were not honoured.
+ * to another controller's equivalent. `unhonoured` groups the annotations that were not honoured.
  */
 export class Annotations {
   readonly #values: Readonly<Record<string, string>>;
@@ -80,7 +80,7 @@ export class Annotations {
 
   /**
    * Returns the value and marks the annotation as honoured. If another spelling has a different value, it stays
-   * unconsumed, and `rest` reports it.
+   * unconsumed, and `unhonoured` reports it.
    */
   take(name: string): string | undefined {
     const value = this.peek(name);
@@ -113,7 +113,7 @@ export class Annotations {
   }
 
   /** Records that the annotation restricts access and cannot be enforced, so the Ingress is not served. */
-  guard(name: string, reason?: string): void {
+  markUnenforceable(name: string, reason?: string): void {
     this.take(name);
     this.#omissions.push({ key: this.#keyOf(name), restricts: true, reason });
   }
@@ -125,13 +125,13 @@ export class Annotations {
   }
 
   /** Groups the annotations that were not honoured by their consequence. */
-  rest(waiver = this.#values[waiverAnnotation]): UnusedAnnotations {
+  unhonoured(waiver = this.#values[waiverAnnotation]): UnusedAnnotations {
     const omissions = this.omissions();
-    const guards = omissions.filter(({ restricts }) => restricts);
+    const restrictions = omissions.filter(({ restricts }) => restricts);
     return {
       ignored: omissions.filter(({ restricts }) => !restricts).map(describeOmission),
-      missingGuards: guards.filter(({ key }) => !isWaived(key, waiver)).map(describeOmission),
-      waived: guards.filter(({ key }) => isWaived(key, waiver)).map(describeOmission),
+      unenforceable: restrictions.filter(({ key }) => !isWaived(key, waiver)).map(describeOmission),
+      waived: restrictions.filter(({ key }) => isWaived(key, waiver)).map(describeOmission),
     };
   }
 

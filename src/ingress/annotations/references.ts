@@ -1,7 +1,7 @@
 import { dnsLabelProblems, dnsSubdomainProblems } from "../../kinds/machinery/names.ts";
 import type { AnnotationContext } from "./context.ts";
 
-export interface Reference {
+export interface ObjectReference {
   readonly namespace: string;
   readonly name: string;
   /** Whether the object is in a different namespace from the Ingress. */
@@ -9,7 +9,7 @@ export interface Reference {
 }
 
 /** Parses an annotation that refers to a Secret or a ConfigMap as "name" or "namespace/name". */
-export function parseReference(text: string, { ingress }: AnnotationContext): Reference | { problem: string } {
+export function parseReference(text: string, { ingress }: AnnotationContext): ObjectReference | { problem: string } {
   const { namespace: ingressNamespace = "" } = ingress.metadata;
   const [, prefix, name = ""] = /^(?:([^/]*)\/)?(.*)$/s.exec(text) ?? [];
   const namespace = prefix || ingressNamespace;
@@ -18,7 +18,7 @@ export function parseReference(text: string, { ingress }: AnnotationContext): Re
   return { namespace, name, isForeign: namespace !== ingressNamespace };
 }
 
-export const foreignProblem = (kind: string, { namespace, name }: Reference): string =>
+export const foreignProblem = (kind: string, { namespace, name }: ObjectReference): string =>
   `${kind} ${namespace}/${name} is in another namespace; copy it into the namespace of the Ingress`;
 
 export const decodeBase64Text = (base64: string): string => Buffer.from(base64, "base64").toString();

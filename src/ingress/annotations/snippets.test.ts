@@ -54,12 +54,20 @@ test.each([...restricting, 'add_header X "open;', "if ($a) { expires 1h;", "expi
 );
 
 test("a restricting directive is found wherever it is among harmless ones", () => {
-  const others = fc.array(fc.constantFrom(...harmless)).map((lines) => lines.join("\n"));
+  const harmlessLines = fc.array(fc.constantFrom(...harmless)).map((lines) => lines.join("\n"));
   fc.assert(
-    fc.property(others, fc.constantFrom(...restricting), others, fc.boolean(), (before, guard, after, isNested) => {
-      expect(snippetRisk(`${before}\n${after}`)).toBeUndefined();
-      expect(snippetRisk(`${before}\n${isNested ? `if ($a) { ${guard} }` : guard}\n${after}`)).toBeString();
-    }),
+    fc.property(
+      harmlessLines,
+      fc.constantFrom(...restricting),
+      harmlessLines,
+      fc.boolean(),
+      (before, restrictingLine, after, isNested) => {
+        expect(snippetRisk(`${before}\n${after}`)).toBeUndefined();
+        expect(
+          snippetRisk(`${before}\n${isNested ? `if ($a) { ${restrictingLine} }` : restrictingLine}\n${after}`),
+        ).toBeString();
+      },
+    ),
     { seed: 21 },
   );
 });

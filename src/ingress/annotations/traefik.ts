@@ -40,14 +40,21 @@ export function servedSchemes(annotations: Annotations): Schemes {
       schemes = { http, https };
       if (unknownEntryPoints !== "") annotations.ignore(name, `there is no entry point ${unknownEntryPoints}`);
     } else if (unknownEntryPoints !== "")
-      annotations.guard(name, `the entry point ${unknownEntryPoints} may be private; only web and websecure exist`);
-    else annotations.guard(name, `the entry point ${listed.join(", ")} contradicts the Ingress's other annotations`);
+      annotations.markUnenforceable(
+        name,
+        `the entry point ${unknownEntryPoints} may be private; only web and websecure exist`,
+      );
+    else
+      annotations.markUnenforceable(
+        name,
+        `the entry point ${listed.join(", ")} contradicts the Ingress's other annotations`,
+      );
   }
   for (const name of redirectNames) {
     const target = annotations.take(name);
     if (target === undefined) continue;
     if (httpsEntryPoints.includes(target)) schemes = { http: false, https: true };
-    else annotations.guard(name, `cannot redirect to the entry point ${target}`);
+    else annotations.markUnenforceable(name, `cannot redirect to the entry point ${target}`);
   }
   return schemes;
 }

@@ -73,7 +73,7 @@ function trustedCa(annotations: Annotations, { ingress, objects }: AnnotationCon
   const verify = annotations.take("proxy-ssl-verify") ?? "off";
   const reference = annotations.take("proxy-ssl-secret");
   if (verify !== "on" && verify !== "off")
-    annotations.guard("proxy-ssl-verify", `${JSON.stringify(verify)} is not on or off`);
+    annotations.markUnenforceable("proxy-ssl-verify", `${JSON.stringify(verify)} is not on or off`);
   if (reference === undefined) {
     if (verify === "on") annotations.ignore("proxy-ssl-verify", '"on" applies only with proxy-ssl-secret');
     return undefined;
@@ -86,7 +86,7 @@ function trustedCa(annotations: Annotations, { ingress, objects }: AnnotationCon
   const ca = Buffer.from(data?.["ca.crt"] ?? "", "base64").toString();
   if (ca.includes("-----BEGIN CERTIFICATE-----")) return verify === "on" ? ca : undefined;
   const problem = `"${reference}" must be a Secret in namespace "${namespace}" with a PEM certificate in ca.crt`;
-  if (verify === "on") annotations.guard("proxy-ssl-secret", problem);
+  if (verify === "on") annotations.markUnenforceable("proxy-ssl-secret", problem);
   else annotations.ignore("proxy-ssl-secret", problem);
   return undefined;
 }

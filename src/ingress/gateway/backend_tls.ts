@@ -32,7 +32,7 @@ export interface PolicyReport {
   }[];
 }
 
-interface Resolved {
+interface ResolvedPolicy {
   /** Undefined if the policy is invalid. */
   readonly tls: HttpBackend["tls"];
   readonly accepted: GatewayCondition;
@@ -50,7 +50,7 @@ export class BackendTlsPolicies {
     string,
     readonly { readonly policy: Policy; readonly sectionName: string | undefined }[]
   >;
-  readonly #resolved = new Map<Policy, Resolved>();
+  readonly #resolved = new Map<Policy, ResolvedPolicy>();
   /** For each policy and Gateway, the `isApplied` values that were passed to `noteUse`. */
   readonly #uses = new Map<Policy, Map<Observed<Gateway>, Set<boolean>>>();
 
@@ -129,7 +129,7 @@ export class BackendTlsPolicies {
     return undefined;
   }
 
-  #resolve(policy: Policy): Resolved {
+  #resolve(policy: Policy): ResolvedPolicy {
     const resolved = this.#resolved.get(policy) ?? resolvePolicy(policy, this.#objects);
     this.#resolved.set(policy, resolved);
     return resolved;
@@ -139,7 +139,7 @@ export class BackendTlsPolicies {
 const isService = ({ group, kind }: { readonly group: string; readonly kind: string }) =>
   group === "" && kind === "Service";
 
-function resolvePolicy({ metadata: { namespace = "" }, spec }: Policy, objects: GatewayObjects): Resolved {
+function resolvePolicy({ metadata: { namespace = "" }, spec }: Policy, objects: GatewayObjects): ResolvedPolicy {
   const { hostname, caCertificateRefs = [], wellKnownCACertificates, subjectAltNames = [] } = spec.validation;
   const { ca, problem } = resolveCas(
     { kind: "BackendTLSPolicy", namespace },

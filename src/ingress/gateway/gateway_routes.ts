@@ -97,8 +97,8 @@ function portProblem(listener: LiveListener, objects: GatewayObjects): PortProbl
   const { clientValidation, parent, gateway, spec } = listener;
   const unverified = clientValidation && outdatedNodesMessage(objects, "does not verify client certificates");
   if (unverified !== undefined) return { state: "pending", message: unverified };
-  const isNew = parent !== gateway || !spec.protocol.startsWith("HTTP");
-  const unserved = isNew ? outdatedNodesMessage(objects, "does not serve this listener") : undefined;
+  const needsNewerRelease = parent !== gateway || !spec.protocol.startsWith("HTTP");
+  const unserved = needsNewerRelease ? outdatedNodesMessage(objects, "does not serve this listener") : undefined;
   if (unserved === undefined) return problem;
   return { state: "partial", message: problem === undefined ? unserved : `${problem.message}; ${unserved}` };
 }

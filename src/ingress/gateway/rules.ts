@@ -20,7 +20,7 @@ export interface ParsedRules {
   readonly problems: readonly GatewayCondition[];
 }
 
-type Matched = Pick<HttpRoute, "path" | "method" | "headers" | "query">;
+type RequestMatch = Pick<HttpRoute, "path" | "method" | "headers" | "query">;
 type Rule = DeepReadonly<Pick<HttpRouteRule, "filters" | "backendRefs" | "timeouts" | "retry" | "sessionPersistence">>;
 type TlsFor = ReferringRoute["tlsFor"];
 
@@ -83,7 +83,7 @@ function readRules(
   { namespace = "", name }: { readonly namespace?: string | undefined; readonly name: string },
   kind: string,
   protocol: ReferringRoute["protocol"],
-  rules: readonly { readonly rule: Rule; readonly matches: readonly Matched[] }[],
+  rules: readonly { readonly rule: Rule; readonly matches: readonly RequestMatch[] }[],
   tlsFor: TlsFor,
   objects: GatewayObjects,
 ): ParsedRules {
@@ -121,7 +121,7 @@ function retryPolicyOf({ attempts = 1, codes = [], backoff }: NonNullable<Rule["
 }
 
 /** Returns a condition for each regular expression that cannot be used. Such an expression matches no request. */
-function regexProblems({ path, headers = [], query = [] }: Matched): GatewayCondition[] {
+function regexProblems({ path, headers = [], query = [] }: RequestMatch): GatewayCondition[] {
   return [path, ...headers, ...query].flatMap((match) => {
     if (match.type !== "regex") return [];
     const plan = planRegex(match.value, match === path ? "start" : "whole");
@@ -136,7 +136,7 @@ function regexProblems({ path, headers = [], query = [] }: Matched): GatewayCond
   });
 }
 
-function httpMatch({ path = {}, method, headers, queryParams }: DeepReadonly<HttpRouteMatch>): Matched {
+function httpMatch({ path = {}, method, headers, queryParams }: DeepReadonly<HttpRouteMatch>): RequestMatch {
   return {
     path: pathMatch(path.type, path.value || "/"),
     ...(method === undefined ? {} : { method }),
@@ -152,7 +152,7 @@ function pathMatch(type = "PathPrefix", value: string): HttpPathMatch {
 }
 
 /** Converts a gRPC match to an HTTP match. A gRPC call is a POST to /package.Service/Method. */
-function grpcMatch({ method: methodMatch = {}, headers }: DeepReadonly<GrpcRouteMatch>): Matched {
+function grpcMatch({ method: methodMatch = {}, headers }: DeepReadonly<GrpcRouteMatch>): RequestMatch {
   const { type, service, method } = methodMatch;
   const path = (): HttpPathMatch => {
     if (service === undefined && method === undefined) return { type: "prefix", value: "/" };
@@ -169,8 +169,8 @@ function grpcMatch({ method: methodMatch = {}, headers }: DeepReadonly<GrpcRoute
 /** Converts header or query matches. If several have the same name, only the first applies. */
 function valueMatches(matches: readonly DeepReadonly<ValueMatch>[], inLowerCase: boolean): HttpValueMatch[] {
   const found = new Map<string, HttpValueMatch>();
-  for (const { name: written, type, value } of matches) {
-    const name = inLowerCase ? written.toLowerCase() : written;
+  for (const { name: declaredName, type, value } of matches) {
+    const name = inLowerCase ? declaredName.toLowerCase() : declaredName;
     if (!found.has(name)) found.set(name, { name, type: type === "RegularExpression" ? "regex" : "exact", value });
   }
   return [...found.values()];

@@ -7,7 +7,7 @@ interface Cost {
   readonly ways: number;
 }
 
-const single: Cost = { steps: 1, ways: 1 };
+const singleStep: Cost = { steps: 1, ways: 1 };
 
 /** An upper bound for the steps of a backtracking engine on any input of `length` bytes. */
 export function backtrackingSteps(root: RegexNode, length: number): number {
@@ -30,7 +30,7 @@ function costOf(node: RegexNode, length: number): Cost {
   switch (node.kind) {
     case "bytes":
     case "assertion":
-      return single;
+      return singleStep;
     case "backreference":
       return { steps: length, ways: 1 };
     case "group":
@@ -40,7 +40,7 @@ function costOf(node: RegexNode, length: number): Cost {
     case "sequence":
       return node.items
         .map((item) => costOf(item, length))
-        .reduce((a, b) => ({ steps: a.steps + a.ways * b.steps, ways: a.ways * b.ways }), single);
+        .reduce((a, b) => ({ steps: a.steps + a.ways * b.steps, ways: a.ways * b.ways }), singleStep);
     case "choice":
       return node.items
         .map((item) => costOf(item, length))
@@ -48,7 +48,7 @@ function costOf(node: RegexNode, length: number): Cost {
     case "repeat": {
       const body = costOf(node.body, length);
       const count = Math.max(node.min, Math.min(node.max, length));
-      if (count === 0) return single;
+      if (count === 0) return singleStep;
       if (body.ways === 1) return { steps: count * body.steps, ways: count - node.min + 1 };
       const ways = 2 * body.ways ** count;
       return { steps: ways * body.steps, ways };

@@ -145,16 +145,16 @@ class ListenerTable {
     for (const { parsed, rule } of this.#directories) {
       const redirects = isForNginx(parsed.ingress);
       if (rule.type === "Exact" && !redirects) continue;
-      const bare = { host: rule.host, path: withoutTrailingSlash(rule.path) };
-      if (this.#claims.has(locationKey({ ...bare, type: "Prefix" }))) continue;
-      if (this.#claim(locationKey({ ...bare, type: "Exact" }), { parsed, rule }) !== undefined) continue;
+      const withoutSlash = { host: rule.host, path: withoutTrailingSlash(rule.path) };
+      if (this.#claims.has(locationKey({ ...withoutSlash, type: "Prefix" }))) continue;
+      if (this.#claim(locationKey({ ...withoutSlash, type: "Exact" }), { parsed, rule }) !== undefined) continue;
       const action = redirects
         ? {
             ...redirectAction(parsed, [slashRedirect(parsed.settings.redirects.isRelative)], this.#listener),
             ...parsed.settings.upstream.limits,
           }
         : ruleAction(parsed, rule, this.#listener);
-      this.#add(rule, { type: "exact", value: bare.path }, action);
+      this.#add(rule, { type: "exact", value: withoutSlash.path }, action);
     }
   }
 

@@ -1,6 +1,6 @@
 import { validateClientConfig } from "../admissionregistration/webhook_validation.ts";
 import type { SchemaCompiler } from "../custom/compiler.ts";
-import { own } from "../custom/json_value.ts";
+import { getOwn } from "../custom/json_value.ts";
 import { itemsOf } from "../custom/prune.ts";
 import { schemaProblems } from "../custom/schema_validation.ts";
 import type { Observed } from "../kind.ts";
@@ -247,7 +247,7 @@ function schemaAt(schema: JsonSchema | undefined, jsonPath: string): JsonSchema 
   if (!/^(\.[A-Za-z_][\w-]*)+$/.test(jsonPath)) return "expected a path of field names, such as .spec.color";
   let found = schema;
   for (const name of jsonPath.slice(1).split(".")) {
-    const next = found && itemsOf(found) === undefined ? own(found.properties, name) : undefined;
+    const next = found && itemsOf(found) === undefined ? getOwn(found.properties, name) : undefined;
     if (next === undefined) return `does not refer to a valid field: no field ${JSON.stringify(name)}`;
     found = next;
   }

@@ -206,6 +206,6 @@ export const daemonSetKind = defineKind<typeof DaemonSet>({
     ...statusCountFields.flatMap((field) => checkNotNegative(status?.[field], `status.${field}`)),
     ...checkCollisionCount(status?.collisionCount, old?.status.collisionCount),
   ],
-  warnsOfNewGenerationsOnly: true,
+  warnsOnlyOnGenerationChange: true,
   warnings: ({ spec }) => templateWarnings(spec?.template, "spec.template"),
 });

@@ -201,7 +201,7 @@ export const deploymentKind = defineKind<typeof Deployment>({
       ? errors
       : [...errors, ...checkImmutable(spec?.selector, old.spec.selector, "spec.selector")];
   },
-  warnsOfNewGenerationsOnly: true,
+  warnsOnlyOnGenerationChange: true,
   warnings: ({ metadata, spec }, old) => [
     ...hostNameWarnings({ metadata }, old),
     ...templateWarnings(spec?.template, "spec.template"),

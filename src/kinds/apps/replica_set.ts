@@ -120,7 +120,7 @@ export const replicaSetKind = defineKind<typeof ReplicaSet>({
       ? errors
       : [...errors, ...checkImmutable(spec?.selector, old.spec.selector, "spec.selector")];
   },
-  warnsOfNewGenerationsOnly: true,
+  warnsOnlyOnGenerationChange: true,
   warnings: ({ metadata, spec }, old) => [
     ...hostNameWarnings({ metadata }, old),
     ...templateWarnings(spec?.template, "spec.template"),

@@ -238,7 +238,7 @@ export const statefulSetKind = defineKind<typeof StatefulSet>({
   },
   validateStatus: ({ status }, { old }) =>
     validateStatefulSetStatus(status ?? { replicas: 0 }, old?.status ?? { replicas: 0 }),
-  warnsOfNewGenerationsOnly: true,
+  warnsOnlyOnGenerationChange: true,
   warnings({ spec }) {
     const warnings = templateWarnings(spec?.template, "spec.template");
     for (const [index, claim] of (spec?.volumeClaimTemplates ?? []).entries())

@@ -41,7 +41,7 @@ describe("an autoscaler", () => {
   });
 
   test("round-trips through v1, including the fields that v1 lacks", () => {
-    const rich = stored(
+    const v2Autoscaler = stored(
       horizontalPodAutoscalerKind,
       autoscaler({
         metrics: [
@@ -68,11 +68,11 @@ describe("an autoscaler", () => {
       ],
       conditions: [{ type: "AbleToScale", status: "True" }],
     };
-    const full = { ...rich, status };
-    const old = autoscalerConversion.fromStored(full);
-    expect(old.spec).toMatchObject({ targetCPUUtilizationPercentage: 70 });
-    expect(old.status).toMatchObject({ currentCPUUtilizationPercentage: 90 });
-    const annotations = old.metadata?.annotations ?? {};
+    const full = { ...v2Autoscaler, status };
+    const v1Autoscaler = autoscalerConversion.fromStored(full);
+    expect(v1Autoscaler.spec).toMatchObject({ targetCPUUtilizationPercentage: 70 });
+    expect(v1Autoscaler.status).toMatchObject({ currentCPUUtilizationPercentage: 90 });
+    const annotations = v1Autoscaler.metadata?.annotations ?? {};
     expect(Object.keys(annotations).sort()).toEqual(
       ["behavior", "conditions", "current-metrics", "metrics"].map((name) => `${prefix}/${name}`),
     );
@@ -83,7 +83,7 @@ describe("an autoscaler", () => {
     expect(JSON.parse(annotations[`${prefix}/behavior`] ?? "")).toMatchObject({
       ScaleDown: { StabilizationWindowSeconds: 60 },
     });
-    expect(autoscalerConversion.toStored(old)).toEqual(full);
+    expect(autoscalerConversion.toStored(v1Autoscaler)).toEqual(full);
   });
 
   test("ignores malformed conversion annotations", () => {

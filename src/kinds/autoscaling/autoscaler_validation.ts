@@ -11,7 +11,7 @@ import type {
   MetricTarget,
 } from "./autoscaler.ts";
 
-interface Reference {
+interface CrossVersionReference {
   readonly apiVersion?: string | undefined;
   readonly kind: string;
   readonly name: string;
@@ -21,7 +21,7 @@ function checkPathName(name: string, path: string, detail = ""): Errors {
   return name === "" ? [requiredValue(path, detail)] : checkName(pathSegmentProblems, name, path);
 }
 
-function validateReference({ apiVersion = "", kind, name }: Reference, path: string): Errors {
+function validateReference({ apiVersion = "", kind, name }: CrossVersionReference, path: string): Errors {
   const errors = [...checkPathName(kind, `${path}.kind`), ...checkPathName(name, `${path}.name`)];
   if (apiVersion.split("/").length > 2)
     errors.push(invalidValue(`${path}.apiVersion`, apiVersion, `unexpected GroupVersion string: ${apiVersion}`));
@@ -32,7 +32,7 @@ function validateReference({ apiVersion = "", kind, name }: Reference, path: str
  * Whether the scale target is missing a required API group. The group is not required for a ReplicationController, or
  * if the stored target already had no group.
  */
-function lacksGroup({ apiVersion = "", kind }: Reference, old: Reference | undefined): boolean {
+function lacksGroup({ apiVersion = "", kind }: CrossVersionReference, old: CrossVersionReference | undefined): boolean {
   return !apiVersion.includes("/") && kind !== "ReplicationController" && (old?.apiVersion ?? "/").includes("/");
 }
 
@@ -62,8 +62,8 @@ export function validateAutoscaler(
     errors.push(invalidValue("spec.maxReplicas", maxReplicas, "must be greater than or equal to `minReplicas`"));
   errors.push(...validateReference(scaleTargetRef, "spec.scaleTargetRef"));
   if (lacksGroup(scaleTargetRef, old?.scaleTargetRef)) {
-    const given = scaleTargetRef.apiVersion ?? "";
-    errors.push(invalidValue("spec.scaleTargetRef.apiVersion", given, "apiVersion must specify API group"));
+    const targetApiVersion = scaleTargetRef.apiVersion ?? "";
+    errors.push(invalidValue("spec.scaleTargetRef.apiVersion", targetApiVersion, "apiVersion must specify API group"));
   }
   for (const [index, metric] of metrics.entries()) errors.push(...validateMetric(metric, `spec.metrics[${index}]`));
   for (const direction of ["scaleUp", "scaleDown"] as const)
@@ -95,7 +95,7 @@ function validateRules(rules: DeepReadonly<HPAScalingRules>, path: string): Erro
 }
 
 /** The field that each metric type requires. */
-const sources = {
+const metricSourceFields = {
   ContainerResource: "containerResource",
   External: "external",
   Object: "object",
@@ -103,15 +103,15 @@ const sources = {
   Resource: "resource",
 } as const;
 
-function isSource(type: string): type is keyof typeof sources {
-  return Object.hasOwn(sources, type);
+function isMetricSourceType(type: string): type is keyof typeof metricSourceFields {
+  return Object.hasOwn(metricSourceFields, type);
 }
 
 function validateMetric(metric: DeepReadonly<MetricSpec>, path: string): Errors {
   const { type, object, external, pods, resource, containerResource } = metric;
   const errors: Errors = [];
   if (type === "") errors.push(requiredValue(`${path}.type`, "must specify a metric source type"));
-  if (!isSource(type)) errors.push(notSupportedValue(`${path}.type`, type, Object.keys(sources)));
+  if (!isMetricSourceType(type)) errors.push(notSupportedValue(`${path}.type`, type, Object.keys(metricSourceFields)));
   if (object !== undefined) {
     errors.push(...validateReference(object.describedObject, `${path}.object.describedObject`));
     errors.push(...validateNamedMetric(object, "must set either a target value or averageValue", `${path}.object`));
@@ -142,10 +142,10 @@ function validateMetric(metric: DeepReadonly<MetricSpec>, path: string): Errors 
         : checkDnsLabel(containerResource.container, `${at}.container`)),
     );
   }
-  const expected = isSource(type) ? sources[type] : undefined;
+  const expected = isMetricSourceType(type) ? metricSourceFields[type] : undefined;
   if (expected !== undefined && metric[expected] === undefined)
     errors.push(requiredValue(`${path}.${expected}`, "must populate information for the given metric source"));
-  for (const field of Object.values(sources))
+  for (const field of Object.values(metricSourceFields))
     if (field !== expected && metric[field] !== undefined)
       errors.push(forbiddenValue(`${path}.${field}`, "must populate the given metric source only"));
   return errors;

@@ -67,7 +67,7 @@ const annotationKeys = {
   conditions: "autoscaling.alpha.kubernetes.io/conditions",
 } as const;
 
-const cpu = (averageUtilization: number): MetricSpec => ({
+const cpuUtilizationMetric = (averageUtilization: number): MetricSpec => ({
   type: "Resource",
   resource: { name: "cpu", target: { type: "Utilization", averageUtilization } },
 });
@@ -110,7 +110,7 @@ export const autoscalerConversion: Conversion<HorizontalPodAutoscalerV1, Horizon
     }));
     const allMetrics = [
       ...(annotatedSpec?.metrics ?? []),
-      ...(targetCPUUtilizationPercentage === undefined ? [] : [cpu(targetCPUUtilizationPercentage)]),
+      ...(targetCPUUtilizationPercentage === undefined ? [] : [cpuUtilizationMetric(targetCPUUtilizationPercentage)]),
     ];
     const currentCpuMetrics: MetricStatus[] =
       current === undefined
@@ -123,7 +123,7 @@ export const autoscalerConversion: Conversion<HorizontalPodAutoscalerV1, Horizon
       metadata: { ...metadata, annotations: Object.keys(annotations).length === 0 ? undefined : annotations },
       spec: {
         ...commonSpec,
-        metrics: allMetrics.length === 0 ? [cpu(defaultCpuUtilization)] : allMetrics,
+        metrics: allMetrics.length === 0 ? [cpuUtilizationMetric(defaultCpuUtilization)] : allMetrics,
         ...(annotatedBehavior === undefined ? {} : { behavior: annotatedBehavior }),
       },
       status: {

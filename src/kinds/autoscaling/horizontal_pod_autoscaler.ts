@@ -89,7 +89,7 @@ function defaultAutoscaler({ spec }: HorizontalPodAutoscaler): void {
   });
 }
 
-const names = {
+const commonKindOptions = {
   group: "autoscaling",
   kind: "HorizontalPodAutoscaler",
   plural: "horizontalpodautoscalers",
@@ -127,7 +127,7 @@ function bumpGeneration(
 }
 
 export const horizontalPodAutoscalerKind = defineKind<typeof HorizontalPodAutoscaler>({
-  ...names,
+  ...commonKindOptions,
   version: "v2",
   schema: HorizontalPodAutoscaler,
   columns: [
@@ -176,7 +176,7 @@ export const horizontalPodAutoscalerKind = defineKind<typeof HorizontalPodAutosc
 
 /** autoscaling/v1, which has fields only for CPU utilization. It is validated with the rules of v2. */
 export const horizontalPodAutoscalerV1Kind = defineKind<typeof HorizontalPodAutoscalerV1>({
-  ...names,
+  ...commonKindOptions,
   version: "v1",
   schema: HorizontalPodAutoscalerV1,
   columns: columnsThrough(autoscalerConversion, horizontalPodAutoscalerKind.columns),

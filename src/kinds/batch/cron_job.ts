@@ -176,7 +176,7 @@ export const cronJobKind = defineKind<typeof CronJob>({
       errors.push(invalidValue("metadata.name", name, `must be no more than ${maxNameLength} characters`));
     return errors;
   },
-  warnsOfNewGenerationsOnly: true,
+  warnsOnlyOnGenerationChange: true,
   warnings: ({ metadata, spec }, old) => [
     ...hostNameWarnings({ metadata }, old),
     ...(spec?.jobTemplate.spec === undefined ? [] : jobSpecWarnings(spec.jobTemplate.spec, "spec.jobTemplate.spec")),

@@ -12,7 +12,7 @@ import { invalidValue, requiredValue } from "../meta/status_error.ts";
 import { type DeepReadonly, type Infer, message, optional, string } from "../schema.ts";
 import { controllerUidLabel, defaultFailurePolicy, generatedLabels, JobSpec, jobSpecWarnings } from "./job_spec.ts";
 import { type JobCondition, JobStatus, validateJobStatus } from "./job_status.ts";
-import { validateGenerated, validateJobTemplate, validateJobUpdate } from "./job_validation.ts";
+import { validateGeneratedSelector, validateJobTemplate, validateJobUpdate } from "./job_validation.ts";
 
 export const Job = message("io.k8s.api.batch.v1.Job", {
   apiVersion: optional([], string),
@@ -111,7 +111,7 @@ export const jobKind = defineKind<typeof Job>({
   schema: Job,
   status: true,
   generation: true,
-  leavesDependents:
+  orphanByDefaultWarning:
     "child pods are preserved by default when jobs are deleted; set propagationPolicy=Background to remove them or set propagationPolicy=Orphan to suppress this warning",
   columns: [
     nameColumn,
@@ -157,7 +157,7 @@ export const jobKind = defineKind<typeof Job>({
   validate({ metadata, spec }, { old }) {
     if (spec === undefined) return [];
     const errors = [
-      ...(old === undefined ? validateGenerated({ metadata }, spec) : []),
+      ...(old === undefined ? validateGeneratedSelector({ metadata }, spec) : []),
       ...validateJobTemplate(spec, "spec"),
     ];
     const problems = spec.selector === undefined ? [] : validateLabelSelector(spec.selector, "spec.selector");
@@ -174,7 +174,7 @@ export const jobKind = defineKind<typeof Job>({
     const before = old ?? { spec: spec ?? { template: {} }, status: {} };
     return validateJobStatus({ spec: before.spec, status: status ?? {} }, before);
   },
-  warnsOfNewGenerationsOnly: true,
+  warnsOnlyOnGenerationChange: true,
   warnings: ({ metadata, spec }, old) => [
     ...hostNameWarnings({ metadata }, old),
     ...(spec === undefined ? [] : jobSpecWarnings(spec, "spec")),

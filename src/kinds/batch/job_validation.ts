@@ -50,7 +50,7 @@ export function validateJobTemplate(spec: DeepReadonly<JobSpec>, path: string): 
   ).flatMap((field) => checkNotNegative(spec[field], `${path}.${field}`));
   if (spec.maxFailedIndexes !== undefined && spec.backoffLimitPerIndex === undefined)
     errors.push(requiredValue(`${path}.backoffLimitPerIndex`, "when maxFailedIndexes is specified"));
-  if (spec.managedBy !== undefined) errors.push(...checkManager(spec.managedBy, `${path}.managedBy`));
+  if (spec.managedBy !== undefined) errors.push(...checkManagedBy(spec.managedBy, `${path}.managedBy`));
   errors.push(...checkOneOf(spec.completionMode, ["Indexed", "NonIndexed"], `${path}.completionMode`, "optional"));
   errors.push(...(spec.completionMode === "Indexed" ? validateIndexed(spec, path) : validateUnindexed(spec, path)));
   for (const [index, rule] of (spec.podFailurePolicy?.rules ?? []).entries())
@@ -72,7 +72,7 @@ export function validateJobTemplate(spec: DeepReadonly<JobSpec>, path: string): 
   return errors;
 }
 
-function checkManager(manager: string, path: string): Errors {
+function checkManagedBy(manager: string, path: string): Errors {
   const [domain = "", ...pathSegments] = manager.split("/");
   const errors: Errors = [];
   if (pathSegments.length === 0 || domain === "" || pathSegments.join("/") === "")
@@ -224,7 +224,7 @@ function validateExitCodes(
 }
 
 /** Validates the generated selector and labels, unless `manualSelector` is set. */
-export function validateGenerated(
+export function validateGeneratedSelector(
   job: { readonly metadata?: DeepReadonly<ObjectMeta> | undefined },
   spec: DeepReadonly<JobSpec>,
 ): Errors {

@@ -25,7 +25,7 @@ export type ClusterTrustBundle = Infer<typeof ClusterTrustBundle>;
 
 const maxBundleBytes = 1024 * 1024;
 
-function validateAnchors(text: string): Errors {
+function validateTrustAnchors(text: string): Errors {
   const path = "spec.trustBundle";
   if (byteLength(text) > maxBundleBytes) return [tooLongValue(path, maxBundleBytes)];
   const problem = (detail: string) => invalidValue(path, "<value omitted>", detail);
@@ -68,7 +68,7 @@ export const clusterTrustBundleKind = defineKind<typeof ClusterTrustBundle>({
   validate({ metadata, spec: { signerName = "", trustBundle } }, { old }) {
     const errors = checkName((name) => bundleNameProblems(name, signerName), metadata?.name ?? "", "metadata.name");
     if (signerName !== "") errors.push(...checkSignerName(signerName, "spec.signerName"));
-    if (trustBundle !== old?.spec.trustBundle) errors.push(...validateAnchors(trustBundle));
+    if (trustBundle !== old?.spec.trustBundle) errors.push(...validateTrustAnchors(trustBundle));
     if (old !== undefined) errors.push(...checkImmutable(signerName, old.spec.signerName ?? "", "spec.signerName"));
     return errors;
   },

@@ -45,6 +45,6 @@ export const podTemplateKind = defineKind<typeof PodTemplate>({
     defaultPodTemplate(object.template);
   },
   validate: ({ template }) => validatePodTemplate(template ?? {}, "template"),
-  warnsOfNewGenerationsOnly: true,
+  warnsOnlyOnGenerationChange: true,
   warnings: ({ template }) => podTemplateWarnings(template ?? {}, "template."),
 });

@@ -114,7 +114,7 @@ export const replicationControllerKind = defineKind<typeof ReplicationController
   status: true,
   generation: true,
   // By default, a DELETE orphans the pods, and returns no warning about it.
-  leavesDependents: "",
+  orphanByDefaultWarning: "",
   scale: {
     replicas: (object) => object.spec.replicas ?? 1,
     statusReplicas: (object) => object.status.replicas ?? 0,
@@ -159,6 +159,6 @@ export const replicationControllerKind = defineKind<typeof ReplicationController
   },
   validate: ({ spec }) => validateReplicationController(spec ?? {}),
   validateStatus: ({ status }) => validateReplicationControllerStatus(status ?? { replicas: 0 }),
-  warnsOfNewGenerationsOnly: true,
+  warnsOnlyOnGenerationChange: true,
   warnings: ({ spec }) => podTemplateWarnings(spec?.template ?? {}, "spec.template."),
 });

@@ -1,6 +1,6 @@
 import { isRecord } from "../../lib/record.ts";
 import type { JsonSchema } from "../apiextensions/json_schema.ts";
-import { type JsonObject, own, put } from "./json_value.ts";
+import { getOwn, type JsonObject, setOwn } from "./json_value.ts";
 import { itemsOf, valuesOf } from "./prune.ts";
 
 /**
@@ -28,20 +28,20 @@ export function setDefaults(schema: JsonSchema | undefined, value: unknown): boo
   const values = schema.additionalProperties === true ? undefined : valuesOf(schema);
   if (values === undefined) return changed;
   for (const name of Object.keys(value)) {
-    if (own(schema.properties, name) !== undefined) continue;
+    if (getOwn(schema.properties, name) !== undefined) continue;
     changed = (value[name] === null ? defaultField(value, name, values) : setDefaults(values, value[name])) || changed;
   }
   return changed;
 }
 
 function defaultField(object: JsonObject, name: string, schema: JsonSchema): boolean {
-  const current = own(object, name);
+  const current = getOwn(object, name);
   const missing = current === undefined || (current === null && mayNotBeNull(schema));
   const usesDefault = missing && schema.default !== undefined;
-  if (usesDefault) put(object, name, structuredClone(schema.default));
+  if (usesDefault) setOwn(object, name, structuredClone(schema.default));
   else if (missing) delete object[name];
   const hasNestedChange = Object.hasOwn(object, name) && setDefaults(schema, object[name]);
-  return usesDefault || (current === null) !== (own(object, name) === null) || hasNestedChange;
+  return usesDefault || (current === null) !== (getOwn(object, name) === null) || hasNestedChange;
 }
 
 function mayNotBeNull(schema: JsonSchema): boolean {

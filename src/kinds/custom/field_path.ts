@@ -1,10 +1,10 @@
 import { isRecord } from "../../lib/record.ts";
-import { own, put } from "./json_value.ts";
+import { getOwn, setOwn } from "./json_value.ts";
 
 /** Returns the value at a simple path such as ".spec.replicas", or undefined if it is absent. */
 export function fieldAt(object: unknown, path: string): unknown {
   let value = object;
-  for (const name of stepsOf(path)) value = isRecord(value) ? own(value, name) : undefined;
+  for (const name of stepsOf(path)) value = isRecord(value) ? getOwn(value, name) : undefined;
   return value;
 }
 
@@ -15,10 +15,10 @@ export function setFieldAt(object: object, path: string, value: unknown): void {
   let target: unknown = object;
   for (const name of steps) {
     if (!isRecord(target)) return;
-    if (!isRecord(own(target, name))) put(target, name, {});
-    target = own(target, name);
+    if (!isRecord(getOwn(target, name))) setOwn(target, name, {});
+    target = getOwn(target, name);
   }
-  if (isRecord(target) && last !== undefined) put(target, last, value);
+  if (isRecord(target) && last !== undefined) setOwn(target, last, value);
 }
 
 function stepsOf(path: string): string[] {

@@ -6,7 +6,7 @@ import { ObjectMeta } from "../meta/meta.ts";
 import { validateMetadata } from "../meta/metadata_validation.ts";
 import { type FieldError, fieldErrors, invalidValue, requiredValue } from "../meta/status_error.ts";
 import type { ObjectRules, SchemaCompiler } from "./compiler.ts";
-import { type JsonObject, own } from "./json_value.ts";
+import { getOwn, type JsonObject } from "./json_value.ts";
 import { itemsOf, valuesOf } from "./prune.ts";
 import { validateListTypes, validateValue } from "./value_validation.ts";
 
@@ -37,7 +37,7 @@ export function validateObject(check: ObjectCheck, object: unknown, old?: unknow
 
 /** Validates a write to /status. The schema is applied only to `status`. */
 export function validateStatusPart(check: ObjectCheck, object: JsonObject, old: JsonObject): FieldError[] {
-  const schema = own(check.schema.properties, "status");
+  const schema = getOwn(check.schema.properties, "status");
   if (schema === undefined || object.status === undefined) return withRules(check, object, old, []);
   const errors = validateValue(schema, object.status, { old: old.status, compiler: check.compiler });
   return withRules(check, object, old, [
@@ -76,7 +76,7 @@ export function validateEmbedded(schema: JsonSchema | undefined, value: unknown,
   const errors = schema["x-kubernetes-embedded-resource"] === true ? embeddedErrors(value, path) : [];
   const values = valuesOf(schema);
   for (const [name, member] of Object.entries(value)) {
-    const property = own(schema.properties, name);
+    const property = getOwn(schema.properties, name);
     if (property !== undefined)
       errors.push(...validateEmbedded(property, member, path === "" ? name : `${path}.${name}`));
     else errors.push(...validateEmbedded(values, member, `${path}[${name}]`));

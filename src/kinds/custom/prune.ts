@@ -3,7 +3,7 @@ import type { JsonSchema } from "../apiextensions/json_schema.ts";
 import type { Checked, CheckOptions } from "../kind.ts";
 import { checkMessage } from "../machinery/check.ts";
 import { ObjectMeta } from "../meta/meta.ts";
-import { type JsonObject, own, put } from "./json_value.ts";
+import { getOwn, type JsonObject, setOwn } from "./json_value.ts";
 
 const problemLimit = 100;
 /** Fields that every object has, regardless of its schema. */
@@ -20,8 +20,8 @@ export function prune(
   options: CheckOptions = {},
   isResource = true,
 ): Checked<unknown> {
-  const run = new Pruner(options);
-  return { object: run.value(value, schema, isResource), problems: run.problems };
+  const pruner = new Pruner(options);
+  return { object: pruner.value(value, schema, isResource), problems: pruner.problems };
 }
 
 class Pruner {
@@ -62,7 +62,7 @@ class Pruner {
       let after: unknown = before;
       if (resource && name === "metadata") after = this.#metadata(before);
       else {
-        const inner = own(schema?.properties, name) ?? valuesOf(schema);
+        const inner = getOwn(schema?.properties, name) ?? valuesOf(schema);
         if (inner !== undefined)
           after = this.#withPathStep(name, () =>
             this.value(before, inner, inner["x-kubernetes-embedded-resource"] === true),
@@ -72,7 +72,7 @@ class Pruner {
       if (after === before) continue;
       copy ??= { ...object };
       if (after === undefined) delete copy[name];
-      else put(copy, name, after);
+      else setOwn(copy, name, after);
     }
     return copy ?? object;
   }

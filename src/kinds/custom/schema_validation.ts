@@ -9,7 +9,7 @@ import {
   requiredValue,
 } from "../meta/status_error.ts";
 import type { SchemaCompiler } from "./compiler.ts";
-import { own } from "./json_value.ts";
+import { getOwn } from "./json_value.ts";
 import { validateEmbedded } from "./object_validation.ts";
 import { itemsOf, prune, valuesOf } from "./prune.ts";
 import { structuralProblems } from "./structural.ts";
@@ -201,7 +201,7 @@ function keyProblems(keys: readonly string[], items: JsonSchema | undefined, pat
       ),
     ];
   for (const [index, key] of keys.entries()) {
-    const property = own(items.properties, key);
+    const property = getOwn(items.properties, key);
     const where = `${path}.items.properties[${key}]`;
     if (keys.indexOf(key) < index) errors.push(invalidValue(at, keys, "must not contain duplicate entries"));
     if (property === undefined) {

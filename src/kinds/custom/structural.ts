@@ -1,7 +1,7 @@
 import type { JsonSchema } from "../apiextensions/json_schema.ts";
 import { sameValue } from "../machinery/equality.ts";
 import { type FieldError, forbiddenValue, invalidValue, requiredValue } from "../meta/status_error.ts";
-import { own } from "./json_value.ts";
+import { getOwn } from "./json_value.ts";
 import { itemsOf } from "./prune.ts";
 
 type Level = "root" | "item" | "field";
@@ -57,7 +57,7 @@ function invariantErrors(schema: JsonSchema, level: Level, path: string): FieldE
         "must not be empty if x-kubernetes-embedded-resource is true without x-kubernetes-preserve-unknown-fields",
       ),
     );
-  errors.push(...junctorErrors(schema, level, path));
+  errors.push(...logicalKeywordErrors(schema, level, path));
   return errors;
 }
 
@@ -92,11 +92,11 @@ function resourceErrors(properties: Readonly<Record<string, JsonSchema>>, level:
     ["apiVersion", "string"],
     ["metadata", "object"],
   ] as const) {
-    const property = own(properties, name);
+    const property = getOwn(properties, name);
     if (property !== undefined && property.type !== type)
       errors.push(invalidValue(`${path}.properties[${name}].type`, property.type ?? "", `must be ${type}`));
   }
-  const metadata = own(properties, "metadata");
+  const metadata = getOwn(properties, "metadata");
   if (level !== "root" || metadata === undefined) return errors;
   const { type: _, default: _default, properties: fields = {}, ...rest } = metadata;
   if (Object.keys(rest).length > 0 || Object.keys(fields).some((name) => !metadataFields.includes(name)))
@@ -113,7 +113,7 @@ function resourceErrors(properties: Readonly<Record<string, JsonSchema>>, level:
  * Checks that allOf, anyOf, oneOf and not contain only value validations, except for the standard int-or-string
  * pattern.
  */
-function junctorErrors(schema: JsonSchema, level: Level, path: string): FieldError[] {
+function logicalKeywordErrors(schema: JsonSchema, level: Level, path: string): FieldError[] {
   const { allOf = [], anyOf = [], oneOf = [], not } = schema;
   const isIntOrStringPattern = sameValue(anyOf, intOrString);
   return [
@@ -148,7 +148,7 @@ const forbidden: readonly [keyof JsonSchema, string][] = [
 ];
 
 function nestedValidationErrors(schema: JsonSchema, level: Level, path: string): FieldError[] {
-  const errors = junctorErrors(schema, level, path);
+  const errors = logicalKeywordErrors(schema, level, path);
   const items = itemsOf(schema);
   if (items !== undefined) errors.push(...nestedValidationErrors(items, level, `${path}.items`));
   for (const [name, property] of Object.entries(schema.properties ?? {}))
@@ -159,7 +159,7 @@ function nestedValidationErrors(schema: JsonSchema, level: Level, path: string):
       value === undefined || value === "" || value === false || (Array.isArray(value) && value.length === 0);
     if (!empty) errors.push(forbiddenValue(`${path}.${keyword}`, detail));
   }
-  if (own(schema.properties, "metadata") !== undefined)
+  if (getOwn(schema.properties, "metadata") !== undefined)
     errors.push(forbiddenValue(`${path}.properties[metadata]`, "must not be specified in a nested context"));
   return errors;
 }
@@ -198,7 +198,7 @@ function undeclaredFieldErrors(
   for (const [name, property] of Object.entries(nested.properties ?? {})) {
     const step = `properties[${name}]`;
     errors.push(
-      ...undeclaredFieldErrors(property, own(schema.properties, name), `${at}.${step}`, `${nestedPath}.${step}`),
+      ...undeclaredFieldErrors(property, getOwn(schema.properties, name), `${at}.${step}`, `${nestedPath}.${step}`),
     );
   }
   return errors;

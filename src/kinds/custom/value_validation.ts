@@ -7,7 +7,7 @@ import type { FieldError } from "../meta/status_error.ts";
 import { duplicateValue, invalidValue, requiredValue, tooLongValue, withoutCounting } from "../meta/status_error.ts";
 import type { Pattern, SchemaCompiler } from "./compiler.ts";
 import { formatOf } from "./formats.ts";
-import { type JsonObject, own } from "./json_value.ts";
+import { getOwn, type JsonObject } from "./json_value.ts";
 import { itemsOf, valuesOf } from "./prune.ts";
 
 const errorLimit = 100;
@@ -37,16 +37,16 @@ export function validateValue(
   value: unknown,
   { old, compiler, workLimit = defaultWorkLimit }: ValueCheck = {},
 ): FieldError[] {
-  const run = new ValueRun(compiler, workLimit);
-  withoutCounting(() => run.value(schema, value, old, ""));
-  return run.errors;
+  const validator = new ValueValidator(compiler, workLimit);
+  withoutCounting(() => validator.value(schema, value, old, ""));
+  return validator.errors;
 }
 
 class WorkLimitExceeded extends Error {
   override readonly name = "WorkLimitExceeded";
 }
 
-class ValueRun {
+class ValueValidator {
   errors: FieldError[] = [];
   readonly #compiler: SchemaCompiler | undefined;
   #workLeft: number;
@@ -181,13 +181,13 @@ class ValueRun {
     if (maxProperties !== undefined && names.length > maxProperties)
       this.#add(tooMany(path, names.length, maxProperties));
     for (const name of required)
-      if (own(value, name) === undefined) this.#add(requiredValue(path === "" ? name : `${path}.${name}`));
+      if (getOwn(value, name) === undefined) this.#add(requiredValue(path === "" ? name : `${path}.${name}`));
     const before = isRecord(old) ? old : undefined;
     const values = valuesOf(schema);
     for (const name of names) {
-      const inner = own(properties, name) ?? values;
+      const inner = getOwn(properties, name) ?? values;
       if (inner !== undefined)
-        this.#value(inner, value[name], own(before, name), path === "" ? name : `${path}.${name}`);
+        this.#value(inner, value[name], getOwn(before, name), path === "" ? name : `${path}.${name}`);
     }
   }
 
@@ -271,7 +271,7 @@ function isMultiple(value: number, factor: number): boolean {
 }
 
 function keyOf(item: unknown, keys: readonly string[]): string {
-  return stringifyJson(keys.map((key) => (isRecord(item) ? own(item, key) : undefined) ?? null));
+  return stringifyJson(keys.map((key) => (isRecord(item) ? getOwn(item, key) : undefined) ?? null));
 }
 
 /** Returns the index of the second occurrence of each duplicated value. Later occurrences are not reported. */
@@ -297,7 +297,7 @@ export function validateListTypes(schema: JsonSchema | undefined, value: unknown
   if (!isRecord(value)) return [];
   const values = valuesOf(schema);
   return Object.entries(value).flatMap(([name, member]) => {
-    const property = own(schema.properties, name);
+    const property = getOwn(schema.properties, name);
     if (property !== undefined) return validateListTypes(property, member, path === "" ? name : `${path}.${name}`);
     return values === undefined ? [] : validateListTypes(values, member, `${path}[${name}]`);
   });
@@ -313,7 +313,7 @@ function listErrors(schema: JsonSchema, value: readonly unknown[], path: string)
     return [invalidValue(`${path}[${nonObject}]`, value[nonObject], "must be an object for an array of list-type map")];
   const keysOf = value.map((item) =>
     Object.fromEntries(
-      keys.flatMap((key) => (isRecord(item) && own(item, key) !== undefined ? [[key, own(item, key)]] : [])),
+      keys.flatMap((key) => (isRecord(item) && getOwn(item, key) !== undefined ? [[key, getOwn(item, key)]] : [])),
     ),
   );
   return duplicateIndexes(keysOf).map((at) => duplicateValue(`${path}[${at}]`, keysOf[at]));

@@ -32,12 +32,12 @@ export class TypeMismatch extends Error {
  * Throws TypeMismatch.
  */
 export function checkMessage<M extends Message>(schema: M, value: unknown, options?: CheckOptions): Checked<Infer<M>> {
-  const run = new CheckState(options?.fillRequired ?? true, options?.onlyCanonicalQuantities ?? false);
-  run.keepDisabled = options?.keepDisabled ?? false;
-  const object = planOf(schema).check(value, run, goType(schema));
+  const state = new CheckState(options?.fillRequired ?? true, options?.onlyCanonicalQuantities ?? false);
+  state.keepDisabled = options?.keepDisabled ?? false;
+  const object = planOf(schema).check(value, state, goType(schema));
   // Safe cast: each field was checked against the descriptor from which Infer derives the type, and absent required
   // fields were filled in. With `fillRequired: false`, the caller accepts a partial object.
-  return { object: object as Infer<M>, problems: run.problems, ...(run.dropped && { dropped: run.dropped }) };
+  return { object: object as Infer<M>, problems: state.problems, ...(state.dropped && { dropped: state.dropped }) };
 }
 
 /**
@@ -144,7 +144,7 @@ function jsonTypeOf(value: unknown): string {
 }
 
 /** Checks a value, and returns it or a normalized copy. `goType` names the expected type in errors. */
-type Check = (value: unknown, run: CheckState, goType: string) => unknown;
+type Check = (value: unknown, state: CheckState, goType: string) => unknown;
 
 interface FieldPlan {
   readonly check: Check;
@@ -165,7 +165,7 @@ function planOf(message: Message): Plan {
   const fields = new Map<string, FieldPlan>();
   const required: { readonly name: string; readonly zero: () => unknown; readonly plan: FieldPlan }[] = [];
   const struct = shortName(message);
-  const plan: Plan = { check: (value, run, goType) => checkFields(value, run, goType, struct, fields, required) };
+  const plan: Plan = { check: (value, state, goType) => checkFields(value, state, goType, struct, fields, required) };
   // Cache the plan before building its fields, because a message may be recursive.
   plans.set(message, plan);
   for (const [name, field] of Object.entries(message.fields)) {
@@ -185,33 +185,33 @@ function planOf(message: Message): Plan {
 
 function checkFields(
   value: unknown,
-  run: CheckState,
+  state: CheckState,
   goType: string,
   struct: string,
   fields: ReadonlyMap<string, FieldPlan>,
   required: readonly { readonly name: string; readonly zero: () => unknown; readonly plan: FieldPlan }[],
 ): unknown {
-  if (!isRecord(value)) throw run.mismatch(value, goType);
-  const outer = run.struct;
-  run.struct = struct;
+  if (!isRecord(value)) throw state.mismatch(value, goType);
+  const outer = state.struct;
+  state.struct = struct;
   let copy: Record<string, unknown> | undefined;
   for (const name of Object.keys(value)) {
     const before = value[name];
     const field = fields.get(name);
     if (field === undefined || before === null || before === undefined) {
-      if (field === undefined && before !== undefined) run.unknownField(name);
+      if (field === undefined && before !== undefined) state.unknownField(name);
       copy ??= { ...value };
       delete copy[name];
       continue;
     }
-    run.path.push(name);
-    const after = field.check(before, run, field.goType);
-    run.path.pop();
-    if (field.disabledGate !== undefined && !run.keepDisabled) {
-      if (!(field.omitsZero && isZero(after))) run.disabledField(name, field.disabledGate);
+    state.path.push(name);
+    const after = field.check(before, state, field.goType);
+    state.path.pop();
+    if (field.disabledGate !== undefined && !state.keepDisabled) {
+      if (!(field.omitsZero && isZero(after))) state.disabledField(name, field.disabledGate);
       copy ??= { ...value };
       delete copy[name];
-    } else if (field.omitsZero && run.fillRequired && isZero(after)) {
+    } else if (field.omitsZero && state.fillRequired && isZero(after)) {
       copy ??= { ...value };
       delete copy[name];
     } else if (after !== before) {
@@ -219,14 +219,14 @@ function checkFields(
       copy[name] = after;
     }
   }
-  if (run.fillRequired) {
+  if (state.fillRequired) {
     for (const { name, zero, plan } of required) {
       if (Object.hasOwn(value, name) && value[name] !== null && value[name] !== undefined) continue;
       copy ??= { ...value };
-      copy[name] = plan.check(zero(), run, plan.goType);
+      copy[name] = plan.check(zero(), state, plan.goType);
     }
   }
-  run.struct = outer;
+  state.struct = outer;
   return copy ?? value;
 }
 
@@ -268,15 +268,15 @@ function zeroOf(type: Type): unknown {
 
 function checkList(item: Type): Check {
   const check = checkOf(item);
-  return (value, run, goType) => {
-    if (!Array.isArray(value)) throw run.mismatch(value, goType);
+  return (value, state, goType) => {
+    if (!Array.isArray(value)) throw state.mismatch(value, goType);
     const itemType = goType.startsWith("[]") ? goType.slice(2) : goType;
     let copy: unknown[] | undefined;
     for (let index = 0; index < value.length; index++) {
       const before: unknown = value[index];
-      run.path.push(index);
-      const after = check(before === null || before === undefined ? zeroOf(item) : before, run, itemType);
-      run.path.pop();
+      state.path.push(index);
+      const after = check(before === null || before === undefined ? zeroOf(item) : before, state, itemType);
+      state.path.pop();
       if (after !== before) {
         copy ??= [...value];
         copy[index] = after;
@@ -288,8 +288,8 @@ function checkList(item: Type): Check {
 
 function checkMap(valueType: Type): Check {
   const check = checkOf(valueType);
-  return (value, run, goType) => {
-    if (!isRecord(value)) throw run.mismatch(value, goType);
+  return (value, state, goType) => {
+    if (!isRecord(value)) throw state.mismatch(value, goType);
     const itemType = goType.startsWith("map[string]")
       ? goType.slice("map[string]".length)
       : goType.endsWith("ResourceList")
@@ -304,9 +304,9 @@ function checkMap(valueType: Type): Check {
         Reflect.deleteProperty(copy, key);
         continue;
       }
-      run.path.push({ key });
-      const after = check(before === null || before === undefined ? zeroOf(valueType) : before, run, itemType);
-      run.path.pop();
+      state.path.push({ key });
+      const after = check(before === null || before === undefined ? zeroOf(valueType) : before, state, itemType);
+      state.path.pop();
       if (after !== before) {
         copy ??= { ...value };
         // A plain assignment would not work for the key "__proto__".
@@ -320,11 +320,11 @@ function checkMap(valueType: Type): Check {
 const numberOf = (value: unknown) => (typeof value === "bigint" ? Number(value) : value);
 
 function checkInteger(minimum: number, maximum: number): Check {
-  return (found, run, goType) => {
+  return (found, state, goType) => {
     const value = numberOf(found);
-    if (typeof value !== "number") throw run.mismatch(value, goType);
+    if (typeof value !== "number") throw state.mismatch(value, goType);
     if (!Number.isInteger(value) || value < minimum || value > maximum)
-      throw run.mismatch(value, goType, `number ${JSON.stringify(value)}`);
+      throw state.mismatch(value, goType, `number ${JSON.stringify(value)}`);
     return value;
   };
 }
@@ -335,16 +335,16 @@ const checkInt32 = checkInteger(-(2 ** 31), 2 ** 31 - 1);
  * are parsed as bigints instead.
  */
 const checkExactInt64 = checkInteger(-(2 ** 63), 2 ** 63 - 2 ** 10);
-const checkInt64: Check = (value, run, goType) =>
-  typeof value === "bigint" ? value : checkExactInt64(value, run, goType);
+const checkInt64: Check = (value, state, goType) =>
+  typeof value === "bigint" ? value : checkExactInt64(value, state, goType);
 
 /**
  * Creates a check that requires a string and canonicalizes it. If `canonical` throws a TimeError or QuantityError, that
  * message is reported unchanged, as in Kubernetes.
  */
 function checkText(canonical: (text: string) => string): Check {
-  return (value, run, goType) => {
-    if (typeof value !== "string") throw run.mismatch(value, goType);
+  return (value, state, goType) => {
+    if (typeof value !== "string") throw state.mismatch(value, goType);
     try {
       return canonical(value);
     } catch (error) {
@@ -358,42 +358,44 @@ const checkQuantityText = checkText((text) => canonicalQuantity(text.trim()));
 const checkOnlyCanonical = checkText((text) => formatQuantity(parseQuantity(text.trim())));
 
 const scalarChecks: Readonly<Record<Exclude<Type["type"], "message" | "list" | "map">, Check>> = {
-  string(value, run, goType) {
-    if (typeof value !== "string") throw run.mismatch(value, goType);
+  string(value, state, goType) {
+    if (typeof value !== "string") throw state.mismatch(value, goType);
     return value;
   },
-  boolean(value, run, goType) {
-    if (typeof value !== "boolean") throw run.mismatch(value, goType);
+  boolean(value, state, goType) {
+    if (typeof value !== "boolean") throw state.mismatch(value, goType);
     return value;
   },
   int32: checkInt32,
   int64: checkInt64,
-  double(found, run, goType) {
+  double(found, state, goType) {
     const value = numberOf(found);
-    if (typeof value !== "number") throw run.mismatch(value, goType);
+    if (typeof value !== "number") throw state.mismatch(value, goType);
     return value;
   },
-  bytes(value, run, goType) {
-    if (typeof value !== "string") throw run.mismatch(value, goType);
+  bytes(value, state, goType) {
+    if (typeof value !== "string") throw state.mismatch(value, goType);
     return canonicalBase64(value);
   },
-  quantity(value, run, goType) {
+  quantity(value, state, goType) {
     // Go's decoder parses the raw JSON text, whatever its type.
     const text = typeof value === "string" ? value : stringifyJson(value);
-    return run.onlyCanonicalQuantities ? checkOnlyCanonical(text, run, goType) : checkQuantityText(text, run, goType);
+    return state.onlyCanonicalQuantities
+      ? checkOnlyCanonical(text, state, goType)
+      : checkQuantityText(text, state, goType);
   },
-  intOrString(value, run) {
-    return typeof value === "string" ? value : checkInt32(value, run, "int32");
+  intOrString(value, state) {
+    return typeof value === "string" ? value : checkInt32(value, state, "int32");
   },
   time: checkText(canonicalTime),
   microTime: checkText(canonicalMicroTime),
-  duration(value, run, goType) {
-    if (typeof value !== "string") throw run.mismatch(value, goType);
+  duration(value, state, goType) {
+    if (typeof value !== "string") throw state.mismatch(value, goType);
     if (durationMs(value) === undefined) throw new TypeMismatch(`time: invalid duration ${JSON.stringify(value)}`);
     return value;
   },
-  fieldsV1(value, run, goType) {
-    if (!isRecord(value)) throw run.mismatch(value, goType);
+  fieldsV1(value, state, goType) {
+    if (!isRecord(value)) throw state.mismatch(value, goType);
     return value;
   },
   any: (value) => value,

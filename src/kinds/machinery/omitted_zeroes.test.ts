@@ -12,19 +12,19 @@ const zeroes = { string: "", bytes: "", boolean: false, int32: 0, int64: 0, doub
 
 /** Recursively sets each absent `omitempty` field to its zero value. Returns the number of fields set. */
 function addZeroValues(schema: Message, object: Record<string, unknown>): number {
-  let written = 0;
+  let addedCount = 0;
   for (const [name, field] of Object.entries(schema.fields)) {
     const type = fieldType(field);
     const value = object[name];
     if (value === undefined && !field.required && type.type in zeroes && omitsZero(schema.name, name, type.type)) {
       object[name] = zeroes[type.type as keyof typeof zeroes];
-      written++;
+      addedCount++;
     }
     const inner = type.type === "list" ? type.item : type;
     if (inner.type !== "message" || typeof value !== "object" || value === null) continue;
-    for (const item of Array.isArray(value) ? value : [value]) written += addZeroValues(inner, item);
+    for (const item of Array.isArray(value) ? value : [value]) addedCount += addZeroValues(inner, item);
   }
-  return written;
+  return addedCount;
 }
 
 const directory = join(import.meta.dirname, "../examples");

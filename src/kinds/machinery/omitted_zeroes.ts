@@ -89,7 +89,7 @@ const nonPointerScalars: Readonly<Record<string, string>> = {
 };
 
 /** Optional strings that are pointers, or that are always serialized. */
-const pointers: Readonly<Record<string, string>> = {
+const keptStrings: Readonly<Record<string, string>> = {
   "io.k8s.api.admissionregistration.v1.MatchResources": "matchPolicy",
   "io.k8s.api.admissionregistration.v1.MutatingAdmissionPolicySpec": "failurePolicy",
   "io.k8s.api.admissionregistration.v1.MutatingWebhook": "failurePolicy matchPolicy reinvocationPolicy",
@@ -221,7 +221,7 @@ export function omitsZero(message: string, field: string, type: string): boolean
   const isListedIn = (table: Readonly<Record<string, string>>) => table[message]?.split(" ").includes(field) === true;
   switch (type) {
     case "string":
-      return !isListedIn(pointers);
+      return !isListedIn(keptStrings);
     case "list":
     case "map":
       return !isListedIn(keptLists);

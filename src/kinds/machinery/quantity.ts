@@ -64,16 +64,16 @@ function powerOfTen(exponent: number, format: QuantityFormat): Scale {
 }
 
 /** A cache of parsed quantities, because a cluster uses the same few repeatedly. It is cleared when full. */
-const parsed = new Map<string, Quantity>();
-const parsedLimit = 2048;
+const parseCache = new Map<string, Quantity>();
+const parseCacheLimit = 2048;
 
 /** Parses a quantity such as "100m" or "1Gi". Throws QuantityError if it is invalid. */
 export function parseQuantity(text: string): Quantity {
-  const cached = parsed.get(text);
+  const cached = parseCache.get(text);
   if (cached !== undefined) return cached;
   const quantity = parseUncached(text);
-  if (parsed.size >= parsedLimit) parsed.clear();
-  parsed.set(text, quantity);
+  if (parseCache.size >= parseCacheLimit) parseCache.clear();
+  parseCache.set(text, quantity);
   return quantity;
 }
 

@@ -13,9 +13,10 @@ export interface Conversion<T extends KubeObject, Stored extends KubeObject> {
  */
 export function versionsOf(
   resource: Pick<Versions, "group" | "plural" | "storedVersion">,
-  others: Readonly<Record<string, Conversion<KubeObject, KubeObject>>>,
+  conversions: Readonly<Record<string, Conversion<KubeObject, KubeObject>>>,
 ): Versions {
-  const conversionFor = (apiVersion: string) => (Object.hasOwn(others, apiVersion) ? others[apiVersion] : undefined);
+  const conversionFor = (apiVersion: string) =>
+    Object.hasOwn(conversions, apiVersion) ? conversions[apiVersion] : undefined;
   return {
     ...resource,
     convert: (objects, apiVersion): Converted =>

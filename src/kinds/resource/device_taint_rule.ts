@@ -93,5 +93,5 @@ export const deviceTaintRuleKind = defineKind<typeof DeviceTaintRule>({
     "this rule has no effect, because Wherry does not implement dynamic resource allocation: no pod is evicted, and " +
       "devices from device plugins are still allocated. To keep pods off a device, taint or drain its node",
   ],
-  warnsOfNewGenerationsOnly: true,
+  warnsOnlyOnGenerationChange: true,
 });

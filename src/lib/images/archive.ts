@@ -258,12 +258,12 @@ export async function* verifiedArchive(
   const images = archivedImages(contents, architecture);
   const manifest = architecture === undefined ? undefined : replacementManifest(contents, images);
   if (manifest !== undefined) contents.documents.set("manifest.json", manifest);
-  const last = entryPoints.flatMap((path) => {
+  const trailingEntries = entryPoints.flatMap((path) => {
     const bytes = contents.documents.get(path);
     if (bytes === undefined) return [];
     return [tarHeader({ path, type: "file", mode: 0o644, size: bytes.length }), bytes, tarPadding(bytes.length)];
   });
-  yield Buffer.concat([...last, tarEnd]);
+  yield Buffer.concat([...trailingEntries, tarEnd]);
 }
 
 /** Returns the repositories that the images were pulled from, as recorded in the archive by the containerd store. */

@@ -7,7 +7,7 @@ test.each(["\n", "\r\n", "\r"])("lines may end in %j", async (end) => {
   expect(await yamlDocuments(["kind: ConfigMap", "data:", "  a: b", ""].join(end))).toEqual([{ value: object }]);
 });
 
-const causes: readonly [string, string, string][] = [
+const pasteMistakes: readonly [string, string, string][] = [
   ["a Markdown fence", "```yaml\nkind: ConfigMap\n```\n", "line 1 is a Markdown fence (```), not YAML"],
   [
     "a no-break space after a key",
@@ -16,7 +16,7 @@ const causes: readonly [string, string, string][] = [
   ],
   ["one after the first key", "kind:\u00a0ConfigMap\ndata: {}\n", 'line 1: "kind:" is followed by a no-break space'],
 ];
-test.each(causes)("%s is reported as the cause", async (_, text, cause) => {
+test.each(pasteMistakes)("%s is reported as the cause", async (_, text, cause) => {
   expect(await yamlDocuments(text)).toEqual([{ problem: expect.stringContaining(cause) }]);
 });
 

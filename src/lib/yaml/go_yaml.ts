@@ -97,8 +97,8 @@ class Writer {
   }
 
   #string(text: string, indent: number, isKey: boolean): void {
-    const traits = allowedStylesOf(text);
-    const style = isKey && text.includes("\n") ? "double" : styleOf(text, traits, isKey);
+    const allowedStyles = allowedStylesOf(text);
+    const style = isKey && text.includes("\n") ? "double" : styleOf(text, allowedStyles, isKey);
     if (style === "literal") this.#literal(text, indent);
     else if (style === "double") this.#double([...text], indent, !isKey);
     else this.#plainOrSingleQuoted([...text], indent, !isKey, style === "single" ? "'" : "");
@@ -175,11 +175,15 @@ function allowedStylesOf(text: string): AllowedStyles {
   };
 }
 
-function styleOf(text: string, traits: AllowedStyles, isKey: boolean): "plain" | "single" | "double" | "literal" {
-  if (text.includes("\n")) return traits.literal && !isKey ? "literal" : "double";
-  if (isOtherType(text)) return "double";
-  if (traits.plain && text !== "") return "plain";
-  return traits.single ? "single" : "double";
+function styleOf(
+  text: string,
+  allowedStyles: AllowedStyles,
+  isKey: boolean,
+): "plain" | "single" | "double" | "literal" {
+  if (text.includes("\n")) return allowedStyles.literal && !isKey ? "literal" : "double";
+  if (readsAsNonString(text)) return "double";
+  if (allowedStyles.plain && text !== "") return "plain";
+  return allowedStyles.single ? "single" : "double";
 }
 
 /** Whether the text needs no escapes. As in go-yaml, characters outside the Basic Multilingual Plane do need them. */
@@ -220,7 +224,7 @@ const time =
   /^\d{4}-(\d{1,2})-(\d{1,2})(?:[Tt]\d{1,2}:\d{1,2}:\d{1,2}(?:\.\d+)?(?:Z|[-+]\d\d:\d\d)| \d{1,2}:\d{1,2}:\d{1,2}(?:\.\d+)?)?$/;
 
 /** Whether the unquoted text would be read as a number, a timestamp, a boolean or null. */
-function isOtherType(text: string): boolean {
+function readsAsNonString(text: string): boolean {
   if (text === "" || text === "~") return true;
   if (keywords.test(text) && [text.toLowerCase(), text.toUpperCase()].includes(text)) return true;
   if (keywords.test(text) && text === text[0]?.toUpperCase() + text.slice(1).toLowerCase()) return true;

@@ -6,14 +6,14 @@ import { narrowInteger } from "../json/text.ts";
  * and number tags are replaced, because Kubernetes reads dates, times, `1:30`, `.` and `e5` as strings.
  */
 export function kubernetesTags(tags: Tags): Tags {
-  const kept = tags.filter((tag) => typeof tag === "string" || !replaced.has(tag.tag) || isInfinite(tag));
+  const kept = tags.filter((tag) => typeof tag === "string" || !replacedTags.has(tag.tag) || isInfinityTag(tag));
   return [...kept, numberTag("int"), numberTag("float")];
 }
 
-const replaced = new Set(["int", "float", "timestamp"].map((name) => `tag:yaml.org,2002:${name}`));
+const replacedTags = new Set(["int", "float", "timestamp"].map((name) => `tag:yaml.org,2002:${name}`));
 
 /** Whether this is the yaml package's tag for `.inf` and `.nan`, which is not replaced. */
-function isInfinite(tag: object): boolean {
+function isInfinityTag(tag: object): boolean {
   return "test" in tag && tag.test instanceof RegExp && tag.test.test(".inf");
 }
 

@@ -78,12 +78,12 @@ export function sandboxConfig(
       (spec.securityContext?.sysctls ?? []).map(({ name, value }) => [dottedSysctl(name), value]),
     ),
     ...podLimits(spec),
-    ...(spec.volumes?.some(isStorage) ? { hasStorage: true } : {}),
+    ...(spec.volumes?.some(isPersistentStorage) ? { hasStorage: true } : {}),
     labels: {},
   };
 }
 
-const quotaOf = (cpuLimit: string) => Math.max(1000, milliValue(parseQuantity(cpuLimit)) * 100);
+const cpuQuotaMicrosOf = (cpuLimit: string) => Math.max(1000, milliValue(parseQuantity(cpuLimit)) * 100);
 
 /** Pod-level resource limits (KEP-2837). */
 function podLimits(spec: Observed<Pod>["spec"]): Pick<SandboxConfig, "limits"> {
@@ -94,7 +94,7 @@ function podLimits(spec: Observed<Pod>["spec"]): Pick<SandboxConfig, "limits"> {
   return {
     limits: {
       ...(hugePages.length === 0 ? {} : { hugePages }),
-      ...(cpu === undefined ? {} : { cpuQuotaMicros: quotaOf(cpu) }),
+      ...(cpu === undefined ? {} : { cpuQuotaMicros: cpuQuotaMicrosOf(cpu) }),
       ...(memory === undefined ? {} : { memoryBytes: integerValue(parseQuantity(memory)) }),
     },
   };
@@ -108,7 +108,7 @@ export function resourcesOf(container: AnyContainer, pod: Observed<Pod>, nodeMem
   const memoryLimit = limits?.memory;
   const cpuRequest = requests?.cpu ?? cpuLimit;
   const millis = cpuRequest === undefined ? 0 : milliValue(parseQuantity(cpuRequest));
-  const quota = cpuLimit === undefined ? undefined : quotaOf(cpuLimit);
+  const quota = cpuLimit === undefined ? undefined : cpuQuotaMicrosOf(cpuLimit);
   return {
     cpuShares: Math.min(262_144, Math.max(2, Math.floor((millis * 1024) / 1000))),
     ...(quota === undefined ? {} : { cpuQuotaMicros: quota }),
@@ -267,6 +267,6 @@ function nonRootUser(pod: Observed<Pod>, container: AnyContainer, imageUser: str
   return { runAsUser: Number(userName) };
 }
 
-function isStorage(volume: NonNullable<Observed<Pod>["spec"]["volumes"]>[number]): boolean {
+function isPersistentStorage(volume: NonNullable<Observed<Pod>["spec"]["volumes"]>[number]): boolean {
   return Boolean(volume.persistentVolumeClaim ?? volume.ephemeral ?? volume.csi ?? volume.nfs ?? volume.hostPath);
 }

@@ -14,7 +14,7 @@ import {
 } from "./runtime.ts";
 
 /** Commands for the runtime under test: shell commands for Docker, and scripted commands for the simulated runtime. */
-export interface Programs {
+export interface TestCommands {
   readonly image: string;
   /** Runs until it receives SIGTERM. */
   readonly forever: readonly string[];
@@ -32,7 +32,7 @@ export interface RuntimeUnderTest {
   readonly runtime: ContainerRuntime;
   /** A runtime for a different cluster on the same Docker daemon. */
   readonly otherCluster: ContainerRuntime;
-  readonly programs: Programs;
+  readonly programs: TestCommands;
   /** Returns a pod UID that is unique in this test run. */
   newUid(): string;
 }
@@ -46,7 +46,7 @@ async function collect<T>(source: AsyncIterable<T>): Promise<T[]> {
   return all;
 }
 
-async function codeOf(promise: Promise<unknown>): Promise<RuntimeErrorCode | "no error"> {
+async function errorCodeOf(promise: Promise<unknown>): Promise<RuntimeErrorCode | "no error"> {
   try {
     await promise;
     return "no error";
@@ -255,10 +255,10 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
         });
       await resize(id, 64 * 2 ** 20);
       await resize(id, 32 * 2 ** 20);
-      expect(await codeOf(resize(id, 1))).toBe("InvalidArgument");
+      expect(await errorCodeOf(resize(id, 1))).toBe("InvalidArgument");
       expect((await subject.runtime.list()).containers).toEqual(before ? [before] : []);
       await subject.runtime.removeContainer(id);
-      expect(await codeOf(resize(id, 64 * 2 ** 20))).toBe("NotFound");
+      expect(await errorCodeOf(resize(id, 64 * 2 ** 20))).toBe("NotFound");
     });
 
     test("stopping a sandbox kills its containers, and removal is idempotent", async () => {
@@ -273,7 +273,7 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
       await subject.runtime.removePodSandbox(sandboxId);
       await subject.runtime.removePodSandbox(sandboxId);
       expect(await subject.runtime.list()).toEqual({ sandboxes: [], containers: [] });
-      expect(await codeOf(subject.runtime.startContainer(id))).toBe("NotFound");
+      expect(await errorCodeOf(subject.runtime.startContainer(id))).toBe("NotFound");
     });
 
     test("stopping a sandbox that never ran leaves it in the created state", async () => {
@@ -288,14 +288,14 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
       const sandboxId = await subject.runtime.createPodSandbox(sandboxConfig());
       await subject.runtime.startPodSandbox(sandboxId);
       const noImage = containerConfig({ image: "registry.invalid/absent:1" });
-      expect(await codeOf(subject.runtime.createContainer(sandboxId, noImage))).toBe("ImageNotFound");
+      expect(await errorCodeOf(subject.runtime.createContainer(sandboxId, noImage))).toBe("ImageNotFound");
       expect(await subject.runtime.imageStatus("registry.invalid/absent:1")).toBeUndefined();
       expect((await subject.runtime.imageStatus(subject.programs.image))?.id).toMatch(/^sha256:/);
       const id = await subject.runtime.createContainer(
         sandboxId,
         containerConfig({ command: subject.programs.absent }),
       );
-      expect(await codeOf(subject.runtime.startContainer(id))).toBe("StartFailed");
+      expect(await errorCodeOf(subject.runtime.startContainer(id))).toBe("StartFailed");
       const { containers } = await subject.runtime.list();
       expect(containers[0]).toMatchObject({ id, state: "exited" });
       expect(containers[0]?.error).not.toBe("");
@@ -334,7 +334,7 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
         tty: false,
         timeoutMs: 200,
       });
-      const outcome = codeOf(timedOut.exitCode);
+      const outcome = errorCodeOf(timedOut.exitCode);
       await collect(timedOut.output);
       expect(await outcome).toBe("Timeout");
     });
@@ -360,7 +360,7 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
     test("attach rejects an exited container, because its stream would never end", async () => {
       const { id } = await startPod({ command: subject.programs.printAndExit("here", "there", 0) });
       await waitForContainer(id, (container) => container.state === "exited");
-      expect(await codeOf(subject.runtime.attach(id, { stdin: true, tty: false }))).toBe("InvalidArgument");
+      expect(await errorCodeOf(subject.runtime.attach(id, { stdin: true, tty: false }))).toBe("InvalidArgument");
     });
 
     test("another cluster on the same Docker daemon does not list this cluster's containers", async () => {

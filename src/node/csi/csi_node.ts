@@ -83,12 +83,14 @@ export class CsiNodeRecord {
       const before = found.spec.drivers ?? [];
       const after = change(before);
       // A driver's entry is immutable, so changing an entry takes two updates: a removal and then an addition.
-      const kept = after.filter((driver) => before.includes(driver));
-      if (kept.length < before.length)
-        await this.#client.update(csiNodeKind, { ...found, spec: { drivers: [...kept] } }).then((written) => {
-          found.metadata = editable(written).metadata;
-        });
-      if (kept.length < after.length)
+      const unchangedDrivers = after.filter((driver) => before.includes(driver));
+      if (unchangedDrivers.length < before.length)
+        await this.#client
+          .update(csiNodeKind, { ...found, spec: { drivers: [...unchangedDrivers] } })
+          .then((written) => {
+            found.metadata = editable(written).metadata;
+          });
+      if (unchangedDrivers.length < after.length)
         await this.#client.update(csiNodeKind, { ...found, spec: { drivers: [...after] } });
     });
   }

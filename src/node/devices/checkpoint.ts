@@ -21,7 +21,11 @@ const Assignment = z.object({
 });
 export type Assignment = z.infer<typeof Assignment>;
 
-const Stored = z.object({ version: z.literal(1), resources: z.array(z.string()), assignments: z.array(Assignment) });
+const CheckpointFile = z.object({
+  version: z.literal(1),
+  resources: z.array(z.string()),
+  assignments: z.array(Assignment),
+});
 
 export interface DeviceState {
   readonly resources: readonly string[];
@@ -52,7 +56,7 @@ export class Checkpoint {
     try {
       if ((await this.#files.kindOf(this.#path)) === undefined) return;
       const bytes = await this.#files.readFile(this.#path, maxBytes);
-      this.#state = Stored.parse(JSON.parse(new TextDecoder().decode(bytes)));
+      this.#state = CheckpointFile.parse(JSON.parse(new TextDecoder().decode(bytes)));
     } catch (error) {
       this.#log.warn("cannot read the device assignments; delete the pods that use devices, so that none is shared", {
         path: this.#path,

@@ -137,22 +137,22 @@ export class Eviction {
   /** Measures the image file system. Reports a warning if that fails while containers are running. Never throws. */
   async #imageFileSystem(): Promise<FileSystemStats | undefined> {
     const { runtime, disks, observed } = this.#options;
-    let why = "its directory is not visible to Wherry";
+    let failureReason = "its directory is not visible to Wherry";
     try {
       const path = await runtime.imageDirectory();
       const stats = path === undefined ? undefined : await disks.fileSystem(path);
       if (stats !== undefined) return stats;
-      if (path !== undefined) why = `cannot read ${path}`;
+      if (path !== undefined) failureReason = `cannot read ${path}`;
     } catch (error) {
-      why = describeError(error);
+      failureReason = describeError(error);
     }
     if (observed.containers().some(({ state }) => state === "running"))
-      this.#reportUnmeasured("the file system of Docker's images", why);
+      this.#reportUnmeasured("the file system of Docker's images", failureReason);
     return undefined;
   }
 
-  #reportUnmeasured(target: string, why: string): void {
-    const message = `Cannot measure ${target}, so the node does not notice if it fills up: ${why}`;
+  #reportUnmeasured(target: string, failureReason: string): void {
+    const message = `Cannot measure ${target}, so the node does not notice if it fills up: ${failureReason}`;
     this.#warn(this.#node, "InvalidDiskCapacity", message);
   }
 

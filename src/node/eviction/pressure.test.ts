@@ -7,14 +7,14 @@ import { storageExcess } from "./storage_limits.ts";
 import { type Observations, parseThresholds } from "./thresholds.ts";
 
 const mebibyte = 2 ** 20;
-const none = { hard: "", soft: "", softGracePeriod: "", minimumReclaim: "" };
+const emptyFlags = { hard: "", soft: "", softGracePeriod: "", minimumReclaim: "" };
 const memory = (available: number): Observations => ({
   "memory.available": { available: available * mebibyte, capacity: 1000 * mebibyte },
 });
 
 describe("node pressure", () => {
   test("a hard threshold triggers eviction immediately, and its condition lasts for the transition period", () => {
-    const thresholds = parseThresholds({ ...none, hard: "memory.available<100Mi" });
+    const thresholds = parseThresholds({ ...emptyFlags, hard: "memory.available<100Mi" });
     const belowThreshold = assess(thresholds, memory(99), noPressure, 0, 300_000);
     expect(belowThreshold.conditions).toEqual(["MemoryPressure"]);
     expect(belowThreshold.starved?.threshold.signal).toBe("memory.available");
@@ -26,7 +26,7 @@ describe("node pressure", () => {
 
   test("a soft threshold triggers eviction after its grace period, until the minimum reclaim is free", () => {
     const soft = { soft: "memory.available<20%", softGracePeriod: "memory.available=1m30s" };
-    const thresholds = parseThresholds({ ...none, ...soft, minimumReclaim: "memory.available=100Mi" });
+    const thresholds = parseThresholds({ ...emptyFlags, ...soft, minimumReclaim: "memory.available=100Mi" });
     const first = assess(thresholds, memory(150), noPressure, 0, 0);
     expect(first.starved).toBeUndefined();
     expect(first.conditions).toEqual(["MemoryPressure"]);
@@ -40,7 +40,7 @@ describe("node pressure", () => {
   });
 
   test("memory pressure is handled before disk pressure", () => {
-    const thresholds = parseThresholds({ ...none, hard: "nodefs.available<10%,memory.available<100Mi" });
+    const thresholds = parseThresholds({ ...emptyFlags, hard: "nodefs.available<10%,memory.available<100Mi" });
     const both = { ...memory(1), "nodefs.available": { available: 0, capacity: 100 } };
     const { conditions, starved } = assess(thresholds, both, noPressure, 0, 0);
     expect(conditions.toSorted()).toEqual(["DiskPressure", "MemoryPressure"]);
@@ -48,7 +48,7 @@ describe("node pressure", () => {
   });
 
   test("thresholds with invalid syntax are rejected with the kubelet's messages", () => {
-    const parseWith = (flags: Partial<typeof none>) => () => parseThresholds({ ...none, ...flags });
+    const parseWith = (flags: Partial<typeof emptyFlags>) => () => parseThresholds({ ...emptyFlags, ...flags });
     expect(parseWith({ hard: "memory<1Gi" })).toThrow("unsupported eviction signal memory");
     expect(parseWith({ hard: "memory.available<-1" })).toThrow("must be positive");
     expect(parseWith({ soft: "memory.available<1Gi" })).toThrow(
@@ -92,7 +92,7 @@ test("pods are ranked by whether they exceed their request, then by priority, th
 });
 
 test("the eviction message names the resource, and the containers that exceeded their request", () => {
-  const [threshold] = parseThresholds({ ...none, hard: "memory.available<10%" });
+  const [threshold] = parseThresholds({ ...emptyFlags, hard: "memory.available<10%" });
   if (threshold === undefined) throw new Error("no threshold was parsed");
   const observation = { available: 50 * mebibyte, capacity: 1000 * mebibyte };
   expect(evictionMessage(candidate("greedy", 300, "100Mi"), threshold, observation)).toBe(

@@ -10,7 +10,7 @@ import {
   imageVolumeKey,
   imageVolumeOf,
   isClaimed,
-  isLeftBehind,
+  isFromDeletedNamespace,
   isSameService,
   lastPodAnnotation,
   lastUsedAnnotation,
@@ -57,7 +57,7 @@ export async function recordsOf(client: Client, service: ComposeService, node: s
     // A restore creates both the volume and its claim, and they may not be bound yet.
     const hasClaim = uid
       ? claims.items.some(({ metadata }) => metadata.uid === uid && !metadata.deletionTimestamp)
-      : !isLeftBehind(volume, namespace) ||
+      : !isFromDeletedNamespace(volume, namespace) ||
         claims.items.some(({ metadata }) => metadata.name === volume.spec.claimRef?.name);
     const lastPod = volume.metadata.annotations?.[lastPodAnnotation];
     const lastUsedMs = Number(volume.metadata.annotations?.[lastUsedAnnotation]) || 0;

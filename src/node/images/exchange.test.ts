@@ -15,7 +15,7 @@ type Change = (offer: PeerOffer) => PeerOffer;
 /**
  * Creates a simulated node with an image puller. It fetches images from `others`, and `change` can modify their offers.
  */
-function node(
+function createNode(
   name: string,
   others: readonly { offers(image: string): Promise<PeerOffer[]> }[] = [],
   change?: Change,
@@ -64,12 +64,12 @@ function node(
 }
 
 test("a locally built or public image is fetched from another node, once for all pods", async () => {
-  const first = node("n1");
+  const first = createNode("n1");
   first.docker.addImage("built:1");
   first.docker.addRegistryImage("open:1");
   await first.has("open:1");
   first.restart();
-  const second = node("n2", [first]);
+  const second = createNode("n2", [first]);
   const all = ["built:1", "built:1", "open:1"].map((image) => second.ensure(image));
   for (const outcome of await clock.complete(Promise.all(all), 600_000)) expect(outcome).toHaveProperty("image");
   expect(first.served.sort()).toEqual(["built:1", "open:1"]);
@@ -82,19 +82,19 @@ test("a locally built or public image is fetched from another node, once for all
 });
 
 test("an image that needed credentials or was pulled manually is not served", async () => {
-  const first = node("n1");
+  const first = createNode("n1");
   first.docker.addRegistryImage("private:1");
   expect(await first.has("private:1", "IfNotPresent", [credentials])).toBe(true);
   first.docker.addImage("by-hand:1", true);
-  const second = node("n2", [first]);
+  const second = createNode("n2", [first]);
   expect([await second.has("private:1"), await second.has("by-hand:1"), first.served]).toEqual([false, false, []]);
 });
 
 test("the pull policies Always and Never do not fetch from other nodes", async () => {
-  const first = node("n1");
+  const first = createNode("n1");
   first.docker.addRegistryImage("open:1");
   await first.has("open:1");
-  const second = node("n2", [first]);
+  const second = createNode("n2", [first]);
   // The second node's registry does not have the image.
   expect([await second.has("open:1", "Always"), await second.has("open:1", "Never")]).toEqual([false, false]);
   expect(await second.has("open:1")).toBe(true);
@@ -103,9 +103,9 @@ test("the pull policies Always and Never do not fetch from other nodes", async (
 });
 
 test("an image is fetched even if its ID differs between the nodes' image stores", async () => {
-  const others = [node("n1"), node("n2")];
+  const others = [createNode("n1"), createNode("n2")];
   for (const { docker } of others) docker.addImage("shop:1");
-  const third = node("n3", others, (offer) => ({ ...offer, id: offer.node, content: "same" }));
+  const third = createNode("n3", others, (offer) => ({ ...offer, id: offer.node, content: "same" }));
   expect(await third.has("shop:1")).toBe(true);
 });
 
@@ -120,9 +120,9 @@ const brokenOffers: Readonly<Record<string, Change>> = {
 };
 for (const [reason, change] of Object.entries(brokenOffers))
   test(`falls back to the registry: ${reason}`, async () => {
-    const others = [node("n1"), node("n2")];
+    const others = [createNode("n1"), createNode("n2")];
     for (const { docker } of others) docker.addImage("shop:1");
-    const third = node("n3", others, change);
+    const third = createNode("n3", others, change);
     third.docker.addRegistryImage("shop:1");
     expect(await third.has("shop:1")).toBe(true);
     expect(third.docker.image("shop:1")?.sources).toEqual(["shop"]);
@@ -140,9 +140,9 @@ test.each([
 ])(
   "offering an image for %p to an %s node results in a transfer: %p",
   async (architecture, nodeArchitecture, isSent) => {
-    const first = node("n1");
+    const first = createNode("n1");
     first.docker.addImage("built:1");
-    const second = node("n2", [first], (offer) => ({ ...offer, architecture }), nodeArchitecture);
+    const second = createNode("n2", [first], (offer) => ({ ...offer, architecture }), nodeArchitecture);
     expect(await second.has("built:1")).toBe(isSent);
     expect(first.served).toEqual(isSent ? ["built:1"] : []);
     expect(second.events.some((event) => event.includes(`Build it with --platform linux/${nodeArchitecture}`))).toBe(
@@ -152,10 +152,10 @@ test.each([
 );
 
 test("in a mixed cluster, an image is fetched only from a node with the same architecture", async () => {
-  const [amd64, arm64] = [node("n1"), node("n2", [], undefined, "arm64")];
+  const [amd64, arm64] = [createNode("n1"), createNode("n2", [], undefined, "arm64")];
   for (const { docker } of [amd64, arm64]) docker.addImage("built:1");
   arm64.docker.moveTag("built:1");
-  const third = node("n3", [amd64, arm64], undefined, "arm64");
+  const third = createNode("n3", [amd64, arm64], undefined, "arm64");
   for (const { docker } of [amd64, third]) docker.addRegistryImage("open:1");
   await amd64.has("open:1");
   expect([await third.has("built:1"), await third.has("open:1")]).toEqual([true, true]);

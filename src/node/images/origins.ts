@@ -8,18 +8,26 @@ import type { PodFiles } from "../host.ts";
 import { type ImagePolicy, imagePolicy, isSameImage, type PolicyImage, type Pull } from "./image_policy.ts";
 import { normalizedName } from "./reference.ts";
 
-const optional = z.string().optional();
+const optionalString = z.string().optional();
 /** The format of pulled-images.json. Earlier releases read and write only `version` and `images`. */
-const Stored = z.object({
+const PulledImagesFile = z.object({
   version: z.literal(1),
   /** The IDs of the images that a pull added to the node. Garbage collection considers only these images. */
   images: z.array(z.string()),
   pulls: z
-    .array(z.object({ id: z.string(), content: optional, name: optional, digest: optional, isPublic: z.boolean() }))
+    .array(
+      z.object({
+        id: z.string(),
+        content: optionalString,
+        name: optionalString,
+        digest: optionalString,
+        isPublic: z.boolean(),
+      }),
+    )
     .optional(),
 });
 /** The format of public-images.json, in which earlier releases mapped the name of each public image to its ID. */
-const EarlierPublic = z.object({ version: z.literal(1), images: z.record(z.string(), z.string()) });
+const LegacyPublicImagesFile = z.object({ version: z.literal(1), images: z.record(z.string(), z.string()) });
 
 /** The maximum number of recorded pulls. It keeps the file below 1 MiB, the most that earlier releases can read. */
 const maxPulls = 1500;
@@ -142,10 +150,10 @@ export class ImageOrigins {
   }
 
   async #read(): Promise<State> {
-    const stored = await this.#parse("pulled-images.json", Stored);
+    const stored = await this.#parse("pulled-images.json", PulledImagesFile);
     const added = new Set(stored?.images);
     if (stored?.pulls !== undefined) return { pulls: stored.pulls, added };
-    const earlier = await this.#parse("public-images.json", EarlierPublic);
+    const earlier = await this.#parse("public-images.json", LegacyPublicImagesFile);
     const named = Object.entries(earlier?.images ?? {}).map(([name, id]): Pull => ({ id, name, isPublic: true }));
     const unnamed = [...added].filter((id) => !named.some((pull) => pull.id === id));
     return { pulls: [...unnamed.map((id) => ({ id, isPublic: false })), ...named], added };

@@ -67,10 +67,10 @@ export class ImagePuller {
       return { waiting: { reason: "InvalidImageName", message } };
     }
     const policy = container.imagePullPolicy ?? "IfNotPresent";
-    const present = await this.#runtime.imageStatus(image);
-    if (present && (policy !== "Always" || !(await this.#origins.fullPolicy(present, image)).followsRegistry)) {
+    const localImage = await this.#runtime.imageStatus(image);
+    if (localImage && (policy !== "Always" || !(await this.#origins.fullPolicy(localImage, image)).followsRegistry)) {
       event("Normal", "Pulled", `Container image "${image}" already present on machine and can be accessed by the pod`);
-      return { image: present };
+      return { image: localImage };
     }
     if (policy === "Never") {
       const message = `Container image "${image}" is not present with pull policy of Never`;
@@ -90,7 +90,7 @@ export class ImagePuller {
     }
     event("Normal", "Pulling", `Pulling image "${image}"`);
     const fetched = policy === "Always" ? undefined : await this.#fetchFromPeer(key, image, event, signal);
-    return fetched ?? this.#pull(key, image, present, event, signal, credentials);
+    return fetched ?? this.#pull(key, image, localImage, event, signal, credentials);
   }
 
   /**
@@ -137,7 +137,7 @@ export class ImagePuller {
   async #pull(
     key: string,
     image: string,
-    present: ObservedImage | undefined,
+    localImage: ObservedImage | undefined,
     event: ImageEvent,
     signal: AbortSignal,
     credentials: (image: string) => Promise<readonly RegistryCredentials[]>,
@@ -153,7 +153,7 @@ export class ImagePuller {
       const digests = digestsIn(image, pulled);
       // Pick the digest that this pull added. The classic image store also lists digests from earlier pulls of the same
       // content.
-      const isNew = (digest: string) => present?.id !== pulled.id || !digestsIn(image, present).includes(digest);
+      const isNew = (digest: string) => localImage?.id !== pulled.id || !digestsIn(image, localImage).includes(digest);
       const digest = image.includes("@") ? normalizedName(image) : digests.find(isNew);
       const isAdded = !before.some(({ id }) => id === pulled.id);
       // Ignore a failure to record the pull, so that a full disk does not fail the pull. An unrecorded image is simply
@@ -168,13 +168,13 @@ export class ImagePuller {
           ? `Error response from daemon: ${error.message.replace(/^Cannot pull the image "[^"]*": /, "")}`
           : describeError(error);
       event("Warning", "Failed", `Failed to pull image "${image}": ${reason}`);
-      if (present && code === "RegistryUnavailable") {
+      if (localImage && code === "RegistryUnavailable") {
         event(
           "Normal",
           "Pulled",
           `The registry is unreachable, so the container image "${image}" already present on machine is used`,
         );
-        return { image: present };
+        return { image: localImage };
       }
       event("Warning", "Failed", "Error: ErrImagePull");
       const nowMs = this.#clock.monotonicMs();

@@ -16,26 +16,26 @@ import {
 } from "./host_stats.ts";
 import type { MetricsSources } from "./metrics_sources.ts";
 
-type Samples = (stats: ContainerStats) => readonly (readonly [extra: Labels, value: number])[];
-type Row = readonly [name: string, type: Family["type"], help: string, samples: Samples];
+type SamplesOf = (stats: ContainerStats) => readonly (readonly [extra: Labels, value: number])[];
+type MetricRow = readonly [name: string, type: Family["type"], help: string, samples: SamplesOf];
 
 const unlabelled =
-  (value: (stats: ContainerStats) => number): Samples =>
+  (value: (stats: ContainerStats) => number): SamplesOf =>
   (stats) => [[{}, value(stats)]];
 const cpuTotal =
-  (value: (stats: ContainerStats) => number): Samples =>
+  (value: (stats: ContainerStats) => number): SamplesOf =>
   (stats) => [[{ cpu: "total" }, value(stats)]];
 /** Like `unlabelled`, but omits the sample for a container without a CPU limit, which has no CFS periods. */
 const ifCpuLimited =
-  (value: (stats: ContainerStats) => number): Samples =>
+  (value: (stats: ContainerStats) => number): SamplesOf =>
   (stats) =>
     stats.periods === 0 ? [] : [[{}, value(stats)]];
 const eachDisk =
-  (value: (stats: ContainerStats["disks"][number]) => number): Samples =>
+  (value: (stats: ContainerStats["disks"][number]) => number): SamplesOf =>
   ({ disks }) =>
     disks.map((disk) => [{ device: disk.device }, value(disk)]);
 
-const metricTable: readonly Row[] = [
+const metricTable: readonly MetricRow[] = [
   [
     "container_cpu_usage_seconds_total",
     "counter",

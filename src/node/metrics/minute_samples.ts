@@ -3,7 +3,7 @@
 /** The number of minutes to retain: 24 hours. */
 export const maxMinutes = 1440;
 /** The CPU value that marks a minute without a sample. */
-const absent = 0xffff;
+const noSample = 0xffff;
 
 export interface MinuteSample {
   /** Millicores, capped at about 65 cores. */
@@ -21,7 +21,7 @@ export class MinuteSamples {
   /** `minute` is the index of the minute in which the first sample is taken. */
   constructor(minute: number) {
     this.#end = minute;
-    this.#cpu.fill(absent);
+    this.#cpu.fill(noSample);
   }
 
   get end(): number {
@@ -31,22 +31,22 @@ export class MinuteSamples {
   /** Records a sample. `minute` must not be earlier than the last recorded one. */
   record(minute: number, { cpuMillis, memoryBytes }: MinuteSample): void {
     // Mark the minutes without a sample.
-    for (; this.#end < minute; this.#end++) this.#put(this.#end, absent, 0);
-    this.#put(minute, Math.min(Math.round(cpuMillis), absent - 1), Math.round(memoryBytes / 1024));
+    for (; this.#end < minute; this.#end++) this.#put(this.#end, noSample, 0);
+    this.#put(minute, Math.min(Math.round(cpuMillis), noSample - 1), Math.round(memoryBytes / 1024));
     this.#end = minute + 1;
   }
 
   at(minute: number): MinuteSample | undefined {
     const size = this.#cpu.length;
     if (minute >= this.#end || minute < this.#end - size) return undefined;
-    const cpuMillis = this.#cpu[minute % size] ?? absent;
-    if (cpuMillis === absent) return undefined;
+    const cpuMillis = this.#cpu[minute % size] ?? noSample;
+    if (cpuMillis === noSample) return undefined;
     return { cpuMillis, memoryBytes: (this.#kibibytes[minute % size] ?? 0) * 1024 };
   }
 
   #put(minute: number, cpuMillis: number, kibibytes: number): void {
     const index = minute % this.#cpu.length;
-    if (this.#cpu.length < maxMinutes && this.#cpu[index] !== absent) {
+    if (this.#cpu.length < maxMinutes && this.#cpu[index] !== noSample) {
       this.#grow();
       this.#put(minute, cpuMillis, kibibytes);
       return;
@@ -58,10 +58,10 @@ export class MinuteSamples {
   #grow(): void {
     const [cpu, kibibytes] = [this.#cpu, this.#kibibytes];
     const size = Math.min(cpu.length * 2, maxMinutes);
-    this.#cpu = new Uint16Array(size).fill(absent);
+    this.#cpu = new Uint16Array(size).fill(noSample);
     this.#kibibytes = new Uint32Array(size);
     for (let minute = Math.max(0, this.#end - cpu.length); minute < this.#end; minute++) {
-      this.#cpu[minute % size] = cpu[minute % cpu.length] ?? absent;
+      this.#cpu[minute % size] = cpu[minute % cpu.length] ?? noSample;
       this.#kibibytes[minute % size] = kibibytes[minute % cpu.length] ?? 0;
     }
   }

@@ -22,7 +22,7 @@ export interface UsageTrackerOptions {
   containers(): readonly ObservedContainer[];
 }
 
-interface Point {
+interface CpuSample {
   readonly atMs: number;
   readonly cpuMicros: number;
 }
@@ -47,10 +47,10 @@ export class UsageTracker {
   readonly cgroups: Cgroups;
   readonly #options: UsageTrackerOptions;
   /** CPU samples by container ID, oldest first. */
-  readonly #points = new Map<string, Point[]>();
+  readonly #cpuSamples = new Map<string, CpuSample[]>();
   readonly #history = new UsageHistory();
   /** The CPU samples from the start of the current minute. */
-  #minuteStartSamples = new Map<string, Point>();
+  #minuteStartSamples = new Map<string, CpuSample>();
   #last: { readonly atMs: number; readonly report: UsageReport } | undefined;
 
   constructor(options: UsageTrackerOptions) {
@@ -153,7 +153,7 @@ export class UsageTracker {
     const running = this.#running();
     const ids = new Set(running.map(({ id }) => id));
     this.cgroups.retain(ids);
-    for (const id of this.#points.keys()) if (id !== hostKey && !ids.has(id)) this.#points.delete(id);
+    for (const id of this.#cpuSamples.keys()) if (id !== hostKey && !ids.has(id)) this.#cpuSamples.delete(id);
     for (const { id } of running) this.#addSample(id, this.cgroups.cpuUsageMicros(id));
     this.#addSample(hostKey, hostCpuMicros(this.#options.files));
   }
@@ -161,12 +161,12 @@ export class UsageTracker {
   #addSample(id: string, cpuMicros: number | undefined): void {
     if (cpuMicros === undefined) return;
     const atMs = this.#options.clock.monotonicMs();
-    const points = this.#points.get(id) ?? [];
+    const points = this.#cpuSamples.get(id) ?? [];
     const latest = points.at(-1);
     if (latest !== undefined && atMs - latest.atMs < minSampleGapMs) return;
     // Of the samples that are older than the window, only the newest is needed.
     const from = points.findLastIndex((point) => atMs - point.atMs >= preferredWindowMs);
-    this.#points.set(id, [...points.slice(Math.max(0, from)), { atMs, cpuMicros }]);
+    this.#cpuSamples.set(id, [...points.slice(Math.max(0, from)), { atMs, cpuMicros }]);
   }
 
   /**
@@ -176,7 +176,7 @@ export class UsageTracker {
   #rate(id: string, cpuMicros: number, startedAtMs?: number): Rate | undefined {
     const { clock } = this.#options;
     const atMs = clock.monotonicMs();
-    const points = this.#points.get(id) ?? [];
+    const points = this.#cpuSamples.get(id) ?? [];
     const ageMs = startedAtMs === undefined ? Number.POSITIVE_INFINITY : clock.now() - startedAtMs;
     const start = ageMs < 2 * sampleIntervalMs ? [{ atMs: atMs - ageMs, cpuMicros: 0 }] : [];
     const samples = [...start, ...points];

@@ -54,18 +54,19 @@ export function firewallChains(listed: string): FirewallChain[] {
  * Matches connections from inside the cluster that the proxy forwarded to an endpoint. The proxy sets mark 0x8000 on
  * them (see proxy/dataplane/nftables/chains.ts).
  */
-const proxied = `ct mark & 0x${(0x8000 | Number(outsiderMark)).toString(16)} == 0x8000`;
+const proxiedMatch = `ct mark & 0x${(0x8000 | Number(outsiderMark)).toString(16)} == 0x8000`;
 /** Matches connections without the "outsider" mark, which identifies clients outside the cluster. */
 const notOutsider = `ct mark & ${outsiderMark} == 0x0`;
 
 function wantedMatches({ family, hook }: FirewallChain, foreignRules: string, names: FirewallNames): string[] {
   if (!/policy drop|\b(drop|reject|jump|goto|queue)\b/.test(foreignRules)) return [];
-  if (hook === "forward") return [`iifname "${names.bridge}"`, `oifname "${names.bridge}" ${notOutsider}`, proxied];
+  if (hook === "forward")
+    return [`iifname "${names.bridge}"`, `oifname "${names.bridge}" ${notOutsider}`, proxiedMatch];
   // If the chain already accepts DNATed connections, as firewalld does, only IPv6 needs a rule. IPv6 connections to the
   // proxy are marked but not DNATed.
   if (family === "ip6" || /^\s*ct status dnat accept/m.test(foreignRules))
-    return family !== "ip" && names.ipv6Ports.length > 0 ? [proxied] : [];
-  return [`ip daddr ${names.proxyAddress} ct status dnat ${notOutsider}`, proxied];
+    return family !== "ip" && names.ipv6Ports.length > 0 ? [proxiedMatch] : [];
+  return [`ip daddr ${names.proxyAddress} ct status dnat ${notOutsider}`, proxiedMatch];
 }
 
 export interface ChainChange {

@@ -23,14 +23,14 @@ import type { PodAllocation } from "./resource_allocations.ts";
 export type Resources = DeepReadonly<ResourceRequirements>;
 
 /** A container label that holds the resources that the container was created with. */
-const label = "io.wherry.resources";
+const resourcesLabelKey = "io.wherry.resources";
 
 export function resourcesLabel({ resources = {} }: AnyContainer): Readonly<Record<string, string>> {
-  return { [label]: JSON.stringify(resources) };
+  return { [resourcesLabelKey]: JSON.stringify(resources) };
 }
 
 export function resourcesAtCreation({ labels }: ObservedContainer): Resources {
-  return checkMessage(ResourceRequirements, JSON.parse(labels[label] ?? "{}")).object;
+  return checkMessage(ResourceRequirements, JSON.parse(labels[resourcesLabelKey] ?? "{}")).object;
 }
 
 /** Whether a changed resource has the resize policy RestartContainer. */

@@ -6,7 +6,7 @@ import { declaredMetadata } from "./declared_metadata.ts";
 
 const flagTaint: DeclaredTaint = { key: "dedicated", value: "db", effect: "NoSchedule" };
 const adminTaint: DeclaredTaint = { key: "quarantine", effect: "NoSchedule" };
-const none = { labels: {}, taints: [] };
+const noFlags = { labels: {}, taints: [] };
 const nodeWithAdminMetadata: Node = { metadata: { labels: { rack: "1" } }, spec: { taints: [adminTaint] } };
 
 function applyDeclared(...args: Parameters<typeof declaredMetadata>): Node {
@@ -15,9 +15,11 @@ function applyDeclared(...args: Parameters<typeof declaredMetadata>): Node {
 }
 
 test("only a server gets the control-plane label, and an existing value is kept", () => {
-  expect(declaredMetadata({}, none, true).labels).toEqual({ [controlPlaneLabel]: "" });
-  expect(declaredMetadata({}, none, false).patch).toBeUndefined();
-  expect(declaredMetadata({ metadata: { labels: { [controlPlaneLabel]: "true" } } }, none, true).patch).toBeUndefined();
+  expect(declaredMetadata({}, noFlags, true).labels).toEqual({ [controlPlaneLabel]: "" });
+  expect(declaredMetadata({}, noFlags, false).patch).toBeUndefined();
+  expect(
+    declaredMetadata({ metadata: { labels: { [controlPlaneLabel]: "true" } } }, noFlags, true).patch,
+  ).toBeUndefined();
 });
 
 test("labels and taints follow the flags, without affecting those that an administrator set", () => {
@@ -25,7 +27,7 @@ test("labels and taints follow the flags, without affecting those that an admini
   const node = applyDeclared(nodeWithAdminMetadata, flags, false);
   expect([node.metadata?.labels, node.spec?.taints]).toEqual([{ rack: "1", disk: "ssd" }, [adminTaint, flagTaint]]);
   expect(declaredMetadata(node, flags, false).patch).toBeUndefined();
-  expect(declaredMetadata(node, none, false).patch).toMatchObject({
+  expect(declaredMetadata(node, noFlags, false).patch).toMatchObject({
     metadata: { labels: { disk: null } },
     spec: { taints: [adminTaint] },
   });
@@ -39,7 +41,7 @@ test("reports the labels and taints that are removed because their flags were dr
   const flags = { labels: { disk: "ssd" }, taints: [flagTaint] };
   const node = applyDeclared(nodeWithAdminMetadata, flags, false);
   expect(declaredMetadata(node, flags, false).removed).toEqual({ labels: [], taints: [] });
-  expect(declaredMetadata(node, none, false).removed).toEqual({
+  expect(declaredMetadata(node, noFlags, false).removed).toEqual({
     labels: ["disk"],
     taints: ["dedicated=db:NoSchedule"],
   });

@@ -74,9 +74,9 @@ export class NodeRegistration {
   #wake: () => void = () => undefined;
   #dirty = false;
   /** The UID of the Node to which this process has applied its labels and taints. */
-  #declaredFor: string | undefined;
+  #declaredMetadataNodeUid: string | undefined;
   /** The last message about a change of Docker's image store that was reported as an event. */
-  #reportedSwitch: string | undefined;
+  #reportedStoreSwitch: string | undefined;
   /** Whether the node was cordoned at the last check. */
   #cordoned: boolean | undefined;
 
@@ -153,9 +153,9 @@ export class NodeRegistration {
     if (problem !== undefined && problem !== (before && networkProblemOf(before)))
       this.#options.events.report(node, "Warning", networkProblem, problem);
     const storeSwitch = this.#version?.storeSwitch;
-    if (storeSwitch !== undefined && storeSwitch !== this.#reportedSwitch) {
+    if (storeSwitch !== undefined && storeSwitch !== this.#reportedStoreSwitch) {
       this.#options.events.report(node, "Warning", "ImageStoreChanged", storeSwitch);
-      this.#reportedSwitch = storeSwitch;
+      this.#reportedStoreSwitch = storeSwitch;
     }
     const cordoned = node.spec.unschedulable ?? false;
     if (cordoned !== (this.#cordoned ?? cordoned)) report(cordoned ? "NodeNotSchedulable" : "NodeSchedulable");
@@ -215,7 +215,7 @@ export class NodeRegistration {
         spec: { podCIDR: podCidr, podCIDRs: [podCidr], taints: declared.taints },
         status,
       });
-      this.#declaredFor = created.metadata.uid;
+      this.#declaredMetadataNodeUid = created.metadata.uid;
       return { node: created, before: undefined, wrote: true };
     }
     if (!force && !differs(node.status, status)) return { node, before: node, wrote: false };
@@ -240,7 +240,7 @@ export class NodeRegistration {
       if (isNotFound(error)) return undefined;
       throw error;
     }
-    if (this.#declaredFor !== node.metadata.uid) node = await this.#applyDeclaredMetadata(node);
+    if (this.#declaredMetadataNodeUid !== node.metadata.uid) node = await this.#applyDeclaredMetadata(node);
     const missing = Object.entries(labels).filter(([key, value]) => node.metadata.labels?.[key] !== value);
     if (missing.length === 0) return node;
     const body = { metadata: { labels: Object.fromEntries(missing) } };
@@ -264,7 +264,7 @@ export class NodeRegistration {
       log.warn("--node-taint is not applied, because the Node has this taint with another value; remove that first", {
         taint,
       });
-    this.#declaredFor = node.metadata.uid;
+    this.#declaredMetadataNodeUid = node.metadata.uid;
     return written ?? node;
   }
 

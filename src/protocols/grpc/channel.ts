@@ -55,7 +55,7 @@ export function openChannel(options: OpenChannelOptions): GrpcChannel {
 /** A call waiting to be sent. The channel either starts it on a connection or fails it. */
 interface Call {
   readonly isOver: boolean;
-  begin(link: Link): void;
+  begin(link: ClientConnection): void;
   fail(error: GrpcCallError): void;
 }
 
@@ -66,9 +66,9 @@ class Channel implements GrpcChannel {
   readonly maxResponseBytes: number;
   readonly #endpoints: readonly Endpoint[];
   /** The connection for new calls. */
-  #link: Link | undefined;
+  #link: ClientConnection | undefined;
   /** All open connections, including those that are draining. */
-  readonly #links = new Set<Link>();
+  readonly #links = new Set<ClientConnection>();
   #waiting: Call[] = [];
   /** The index of the next endpoint to try. */
   #next = 0;
@@ -129,7 +129,7 @@ class Channel implements GrpcChannel {
   }
 
   /** Returns the connection for new calls. Returns undefined if there is none, or if it no longer accepts streams. */
-  #usableLink(): Link | undefined {
+  #usableLink(): ClientConnection | undefined {
     if (this.#link?.http2.acceptsStreams === false) {
       // The server sent GOAWAY, or the stream IDs are exhausted.
       this.#link.http2.leave("no more streams");
@@ -141,7 +141,7 @@ class Channel implements GrpcChannel {
   // Events from connections
 
   /** Called when a connection may have free streams, or has stopped accepting streams. */
-  changed(link: Link): void {
+  changed(link: ClientConnection): void {
     if (this.#link === link && this.#waiting.length === 0 && link.http2.acceptsStreams) return;
     const current = this.#usableLink();
     if (this.#waiting.length === 0) return;
@@ -158,7 +158,7 @@ class Channel implements GrpcChannel {
     this.#waiting.splice(0, begun);
   }
 
-  ended(link: Link): void {
+  ended(link: ClientConnection): void {
     this.#links.delete(link);
     if (this.#link === link) this.#link = undefined;
     if (this.#waiting.length > 0) this.#connect();
@@ -205,7 +205,7 @@ class Channel implements GrpcChannel {
       connectTimeoutMs,
       clock,
       (bytes) => {
-        const link = new Link(this, bytes, endpoint, {
+        const link = new ClientConnection(this, bytes, endpoint, {
           greeted: () => {
             settingsTimer?.cancel();
             this.#stopAttempt = undefined;
@@ -240,7 +240,7 @@ function unavailable(description: string, reason: string | undefined): GrpcCallE
 }
 
 /** An HTTP/2 connection to one endpoint, with the header caches and keepalive timer that its calls share. */
-class Link implements Http2ConnectionOwner {
+class ClientConnection implements Http2ConnectionOwner {
   readonly http2: Http2Connection;
   readonly channel: Channel;
   /**
@@ -370,7 +370,7 @@ abstract class ResponseReader implements Call, StreamOwner {
   isOver = false;
   protected readonly channel: Channel;
   protected readonly path: string;
-  protected link: Link | undefined;
+  protected link: ClientConnection | undefined;
   protected stream: Http2Stream | undefined;
   #hasHeaders = false;
   #reader: MessageReader | undefined;
@@ -380,7 +380,7 @@ abstract class ResponseReader implements Call, StreamOwner {
     this.path = path;
   }
 
-  abstract begin(link: Link): void;
+  abstract begin(link: ClientConnection): void;
   protected abstract message(message: Uint8Array): void;
   /** Called once when the call ends, after `settle`. */
   protected abstract onEnd(error: GrpcError | undefined): void;
@@ -548,7 +548,7 @@ class UnaryCall extends ResponseReader implements Expiring {
     if (timeoutMs !== undefined) channel.deadlines.watch(this);
   }
 
-  override begin(link: Link): void {
+  override begin(link: ClientConnection): void {
     this.link = link;
     this.stream = link.http2.request(this, link.block(this.path, this.#timeoutMs), this.#request);
     link.keepAlive();
@@ -586,7 +586,7 @@ class StreamCall extends ResponseReader implements ClientStream {
     this.#receiver = receiver;
   }
 
-  override begin(link: Link): void {
+  override begin(link: ClientConnection): void {
     this.link = link;
     this.stream = link.http2.open(this, link.block(this.path, undefined, this.channel.options.streamHeaders));
     link.keepAlive();

@@ -145,11 +145,11 @@ export class Listener {
 
   #beginHandshake(socket: Socket): void {
     const from = handshakeKey(socket);
-    const limit = this.#options.clock.schedule(handshakeTimeoutMs, () => socket.destroy());
-    this.#handshakes.set(from, { socket, limit });
+    const timeoutTimer = this.#options.clock.schedule(handshakeTimeoutMs, () => socket.destroy());
+    this.#handshakes.set(from, { socket, limit: timeoutTimer });
     socket.on("error", () => socket.destroy());
     socket.once("close", () => {
-      limit.cancel();
+      timeoutTimer.cancel();
       if (this.#handshakes.get(from)?.socket === socket) this.#handshakes.delete(from);
     });
     const [oldest] = this.#handshakes;
@@ -311,7 +311,7 @@ export function connectSocket(
 ): () => void {
   const socket = connect(endpoint, tls);
   const settle = () => {
-    limit.cancel();
+    timeoutTimer.cancel();
     socket.off("secureConnect", ready).off("connect", ready).off("error", onError).off("close", closed);
   };
   const giveUp = () => {
@@ -326,7 +326,7 @@ export function connectSocket(
   };
   const onError = (error: Error) => fail(error.message);
   const closed = () => fail("connection closed during the handshake");
-  const limit = clock.schedule(timeoutMs, () => fail(`no response within ${timeoutMs} ms`));
+  const timeoutTimer = clock.schedule(timeoutMs, () => fail(`no response within ${timeoutMs} ms`));
   const ready = () => {
     if (socket instanceof TLSSocket && socket.alpnProtocol !== "h2") {
       fail("the server does not support HTTP/2");

@@ -19,7 +19,7 @@ const seed = 21;
 const { data, headers, continuation, rstStream, windowUpdate, settings, ping, priority } = frameType;
 
 describe("HPACK", () => {
-  function integer(flags: number, prefix: number, value: number): number[] {
+  function encodeInteger(flags: number, prefix: number, value: number): number[] {
     if (value < prefix) return [flags | value];
     const bytes = [flags | prefix];
     let rest = value - prefix;
@@ -27,12 +27,12 @@ describe("HPACK", () => {
     return [...bytes, rest];
   }
 
-  function string(text: string, isHuffman: boolean): number[] {
+  function encodeString(text: string, isHuffman: boolean): number[] {
     const plain = [...Buffer.from(text, "latin1")];
-    if (!isHuffman) return [...integer(0, 127, plain.length), ...plain];
+    if (!isHuffman) return [...encodeInteger(0, 127, plain.length), ...plain];
     const bits = plain.map((byte) => huffmanCodes[byte]?.code.toString(2).padStart(huffmanCodes[byte].bits, "0"));
     const bytes = (bits.join("").match(/.{1,8}/g) ?? []).map((byte) => Number.parseInt(byte.padEnd(8, "1"), 2));
-    return [...integer(128, 127, bytes.length), ...bytes];
+    return [...encodeInteger(128, 127, bytes.length), ...bytes];
   }
 
   const text = fc.uint8Array({ maxLength: 200, size: "medium" }).map((bytes) => Buffer.from(bytes).toString("latin1"));
@@ -55,20 +55,24 @@ describe("HPACK", () => {
           while (table.flat().join("").length + 32 * table.length > limit) table.pop();
         };
         for (const { resize, fields } of blocks) {
-          const bytes = resize === null ? [] : integer(32, 31, resize);
+          const bytes = resize === null ? [] : encodeInteger(32, 31, resize);
           limit = resize ?? limit;
           evict();
           const expected = fields.flatMap(({ kind, entry, isHuffman, ...literal }) => {
             const at = entry === null ? -1 : entry % table.length;
             const tableEntry = table[at];
             if (kind === "indexed" && tableEntry !== undefined) {
-              bytes.push(...integer(128, 127, 62 + at));
+              bytes.push(...encodeInteger(128, 127, 62 + at));
               return tableEntry;
             }
             const pair: [string, string] = [tableEntry?.[0] ?? literal.name, literal.value];
             const index = tableEntry === undefined ? 0 : 62 + at;
-            bytes.push(...(kind === "insert" ? integer(64, 63, index) : integer(kind === "never" ? 16 : 0, 15, index)));
-            bytes.push(...(index === 0 ? string(pair[0], isHuffman) : []), ...string(pair[1], isHuffman));
+            bytes.push(
+              ...(kind === "insert"
+                ? encodeInteger(64, 63, index)
+                : encodeInteger(kind === "never" ? 16 : 0, 15, index)),
+            );
+            bytes.push(...(index === 0 ? encodeString(pair[0], isHuffman) : []), ...encodeString(pair[1], isHuffman));
             if (kind === "insert") table.unshift(pair);
             evict();
             return pair;
@@ -78,7 +82,7 @@ describe("HPACK", () => {
           // Bytes around the block must not be read.
           decoder.decode(Uint8Array.of(255, ...bytes, 255), 1, bytes.length + 1, sink);
           expect(actual).toEqual(expected);
-          const indexPastEnd = Uint8Array.from(integer(128, 127, 62 + table.length));
+          const indexPastEnd = Uint8Array.from(encodeInteger(128, 127, 62 + table.length));
           expect(() => decoder.decode(indexPastEnd, 0, indexPastEnd.length, sink)).toThrow(HpackError);
         }
       }),

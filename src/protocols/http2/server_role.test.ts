@@ -21,18 +21,18 @@ const dependsOn = (id: number) => Buffer.concat([uint32(id), Uint8Array.of(16)])
 
 /** Creates a server that sends a response only when the test calls `respond`. */
 function server(options: Partial<Http2Options> = {}, ...peerSettings: [number, number][]) {
-  const greeted = connectedServer(options, ...peerSettings);
-  greeted.owner.isEcho = false;
+  const connected = connectedServer(options, ...peerSettings);
+  connected.owner.isEcho = false;
   const latest = (): Http2Stream => {
-    const stream = greeted.owner.streams.at(-1);
+    const stream = connected.owner.streams.at(-1);
     if (stream === undefined) throw new Error("no stream was opened");
     return stream;
   };
   const respond = () => {
-    greeted.connection.respond(latest(), encodeHeaderList([":status", "413"]), Buffer.from("too large"));
-    greeted.ticks.run();
+    connected.connection.respond(latest(), encodeHeaderList([":status", "413"]), Buffer.from("too large"));
+    connected.ticks.run();
   };
-  return { ...greeted, latest, respond };
+  return { ...connected, latest, respond };
 }
 
 test.each<[string, number, Uint8Array[]]>([

@@ -36,10 +36,10 @@ export class SocketDuplex implements ByteDuplex {
     socket.on("close", () => receiver.lost("closed"));
   }
 
-  write(bytes: Uint8Array, taken?: () => void): void {
+  write(bytes: Uint8Array, onReleased?: () => void): void {
     if (this.#socket.destroyed) return;
     // Do not release the buffer after a failed write, because it may still be in use.
-    if (taken) this.#socket.write(bytes, (error) => error ?? taken());
+    if (onReleased) this.#socket.write(bytes, (error) => error ?? onReleased());
     else this.#socket.write(bytes);
   }
 
@@ -47,8 +47,8 @@ export class SocketDuplex implements ByteDuplex {
     const socket = this.#socket;
     if (socket.destroyed) return;
     socket.end();
-    const limit = this.#clock.schedule(lingerMs, () => socket.destroy());
-    socket.once("close", () => limit.cancel());
+    const lingerTimer = this.#clock.schedule(lingerMs, () => socket.destroy());
+    socket.once("close", () => lingerTimer.cancel());
     socket.resume();
   }
 

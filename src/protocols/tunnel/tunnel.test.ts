@@ -32,24 +32,24 @@ const echo: TunnelOptions["serve"] = async (header, stream) => {
 };
 
 test("streams opened by either side deliver more than one window of data in order", async () => {
-  const { dialer, acceptor, now } = connect(echo);
+  const { dialer, acceptor, now: runToCompletion } = connect(echo);
   const sent = Buffer.from(Array.from({ length: 3_000_000 }, (_, at) => at % 251));
   for (const tunnel of [dialer, acceptor]) {
     const stream = tunnel.open({ hello: 1 });
     void stream.write(sent).then(() => stream.end());
-    expect(await now(stream.replied)).toEqual({ hello: 1 });
-    expect((await now(readAll(stream))).equals(sent)).toBe(true);
+    expect(await runToCompletion(stream.replied)).toEqual({ hello: 1 });
+    expect((await runToCompletion(readAll(stream))).equals(sent)).toBe(true);
   }
 });
 
 test("writeLast uses a single write only if the message is short", async () => {
-  const { dialer, raw, now } = connect(echo);
+  const { dialer, raw, now: runToCompletion } = connect(echo);
   const writes = spyOn(raw, "write");
   for (const length of [0, 100, 3_000_000]) {
     writes.mockClear();
     const sent = Buffer.alloc(length, 7);
     const stream = dialer.open("request");
-    const [, received] = await now(Promise.all([stream.writeLast(sent), readAll(stream)]));
+    const [, received] = await runToCompletion(Promise.all([stream.writeLast(sent), readAll(stream)]));
     expect(received.equals(sent)).toBe(true);
     expect(writes.mock.calls.length === 1).toBe(length <= 100);
   }
@@ -57,28 +57,32 @@ test("writeLast uses a single write only if the message is short", async () => {
 
 test("an unread stream blocks its writer but no other stream", async () => {
   let written = 0;
-  const { dialer, clock, now } = connect(async (header, stream) => {
+  const {
+    dialer,
+    clock,
+    now: runToCompletion,
+  } = connect(async (header, stream) => {
     if (header !== "flood") return echo(header, stream);
     for (; ; written += 65_536) await stream.write(new Uint8Array(65_536));
   });
   dialer.open("flood");
   await clock.advance(5000);
   expect(written).toBe(512 * 1024);
-  expect(await now(dialer.open("other").replied)).toBe("other");
+  expect(await runToCompletion(dialer.open("other").replied)).toBe("other");
 });
 
 test("a reader receives the data sent before a failure, and then the error", async () => {
-  const { dialer, now } = connect(async (_header, stream) => {
+  const { dialer, now: runToCompletion } = connect(async (_header, stream) => {
     await stream.write(Buffer.from("half"));
     throw new Error("the disk failed");
   });
   const chunks = dialer.open(null).chunks();
-  expect(String((await now(chunks.next())).value?.bytes)).toBe("half");
-  expect(await now(chunks.next().catch(String))).toBe("Error: the disk failed");
+  expect(String((await runToCompletion(chunks.next())).value?.bytes)).toBe("half");
+  expect(await runToCompletion(chunks.next().catch(String))).toBe("Error: the disk failed");
 });
 
 test("an idle tunnel stays open, and a silent peer is detected within 13 seconds", async () => {
-  const { dialer, acceptor, clock, link, now } = connect(echo);
+  const { dialer, acceptor, clock, link, now: runToCompletion } = connect(echo);
   const stream = dialer.open(null);
   await clock.advance(600_000);
   expect(stream.signal.aborted).toBe(false);
@@ -86,11 +90,11 @@ test("an idle tunnel stays open, and a silent peer is detected within 13 seconds
   const reasons = await clock.complete(Promise.all([dialer.closed, acceptor.closed]), 13_000);
   expect(reasons).toEqual(["no response for 10 s", "no response for 10 s"]);
   expect(stream.signal.aborted).toBe(true);
-  expect(await now(dialer.open(null).replied.catch(String))).toBe("Error: no response for 10 s");
+  expect(await runToCompletion(dialer.open(null).replied.catch(String))).toBe("Error: no response for 10 s");
 });
 
 test("invalid frames close the tunnel", async () => {
-  const { acceptor, raw, now } = connect(echo);
+  const { acceptor, raw, now: runToCompletion } = connect(echo);
   await raw.write(Buffer.from("GET / HTTP/1.1\r\n\r\n"));
-  expect(await now(acceptor.closed)).toStartWith("the peer sent a frame of");
+  expect(await runToCompletion(acceptor.closed)).toStartWith("the peer sent a frame of");
 });

@@ -119,7 +119,7 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
       thread = await ThreadRelays.start({ entry: options.entry ?? entry, clock: realClock, budget, failed });
       return thread;
     };
-    const subject = new Dataplane({
+    const proxy = new Dataplane({
       startThread: mode === "without a worker thread" ? undefined : startThread,
       tcp: bunTcp,
       udp: bunUdp,
@@ -147,11 +147,11 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
       maxFlows: 100,
     });
     cleanUps.push(async () => {
-      await subject.stop({ removeRules: false });
-      await subject.abort();
+      await proxy.stop({ removeRules: false });
+      await proxy.abort();
       await thread?.end();
     });
-    return { subject, network };
+    return { subject: proxy, network };
   }
 
   let generation = 0;
@@ -164,48 +164,48 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
   });
 
   test("forwards a Service through a private socket of the userspace proxy", async () => {
-    const { subject, network } = dataplane();
-    await subject.apply(stateOf(service(1, [await backend("a")])));
+    const { subject: proxy, network } = dataplane();
+    await proxy.apply(stateOf(service(1, [await backend("a")])));
     expect(await roundTrip(await connect(network.port("10.43.0.1 . tcp . 80")), "x")).toBe("a x");
-    expect(subject.status).toMatchObject({ listeners: 1, connections: 1 });
+    expect(proxy.status).toMatchObject({ listeners: 1, connections: 1 });
   });
 
   test("a removed endpoint gets no new connections even if updating nftables fails", async () => {
-    const { subject, network } = dataplane();
+    const { subject: proxy, network } = dataplane();
     const [a, b] = [await backend("a"), await backend("b")];
-    await subject.apply(stateOf(service(1, [a, b])));
+    await proxy.apply(stateOf(service(1, [a, b])));
     network.failure = new Error("nft: no space");
-    await expect(subject.apply(stateOf(service(1, [b]), service(2, [a])))).rejects.toThrow(
+    await expect(proxy.apply(stateOf(service(1, [b]), service(2, [a])))).rejects.toThrow(
       "Cannot apply part of the state: kernel rules: nft: no space",
     );
     const port = network.port("10.43.0.1 . tcp . 80");
     for (let n = 0; n < 4; n++) expect(await roundTrip(await connect(port), "x")).toBe("b x");
     network.failure = undefined;
-    await subject.apply(stateOf(service(1, [b]), service(2, [a])));
+    await proxy.apply(stateOf(service(1, [b]), service(2, [a])));
     expect(await roundTrip(await connect(network.port("10.43.0.2 . tcp . 80")), "x")).toBe("a x");
   });
 
   test("loads the ingress proxy when the first HTTP port is added", async () => {
     const warnings: string[] = [];
-    const { subject } = dataplane({ warnings });
-    await subject.apply({ ...stateOf(), http: { listeners: [], certificates: [] } });
-    expect([warnings, subject.status.http]).toEqual([[], undefined]);
+    const { subject: proxy } = dataplane({ warnings });
+    await proxy.apply({ ...stateOf(), http: { listeners: [], certificates: [] } });
+    expect([warnings, proxy.status.http]).toEqual([[], undefined]);
     const port = await freePort();
     const route = { key: "it", path: { type: "prefix", value: "/" }, backends: [] } as const;
     const hosts = [{ name: "", routes: [route] }];
-    await subject.apply({
+    await proxy.apply({
       ...stateOf(),
       http: { listeners: [{ port, address, tls: false, hosts }], certificates: [] },
     });
-    expect([warnings, subject.status.http]).toEqual([["HTTP loaded"], { listeners: [{ port, address }] }]);
+    expect([warnings, proxy.status.http]).toEqual([["HTTP loaded"], { listeners: [{ port, address }] }]);
     expect((await fetch(`http://${address}:${port}/`)).status).toBe(500);
-    expect(subject.status.connections).toBe(1);
-    expect(subject.httpMetrics.it?.requests).toBe(1);
+    expect(proxy.status.connections).toBe(1);
+    expect(proxy.httpMetrics.it?.requests).toBe(1);
   });
 
   test("an HTTP port has a DNAT rule only while the proxy listens on it", async () => {
     const clock = new VirtualClock();
-    const { subject, network } = dataplane({ clock });
+    const { subject: proxy, network } = dataplane({ clock });
     const portOccupant = net.createServer();
     await new Promise<void>((resolve) => portOccupant.listen(0, resolve));
     const taken = portOccupant.address();
@@ -215,8 +215,8 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
       certificates: [],
     });
     const elements = () => [...(network.views.at(-1)?.parts.values() ?? [])].flat();
-    await subject.apply({ ...stateOf(), http: http({}) });
-    expect(subject.status.http?.listeners[0]?.problem).toContain("cannot listen");
+    await proxy.apply({ ...stateOf(), http: http({}) });
+    expect(proxy.status.http?.listeners[0]?.problem).toContain("cannot listen");
     expect(elements()).toEqual([]);
     await new Promise((resolve) => portOccupant.close(resolve));
     while (elements().length === 0) {
@@ -224,27 +224,27 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
       await new Promise((resolve) => setImmediate(resolve));
     }
     expect(elements()).toEqual([{ setName: "node_relays", key: `tcp . ${port}`, value: String(port) }]);
-    await subject.apply({ ...stateOf(), http: http({ publicPort: 80 }) });
+    await proxy.apply({ ...stateOf(), http: http({ publicPort: 80 }) });
     expect(elements()).toEqual([]);
   });
 
   test("a removed Service refuses new connections, but existing connections stay open", async () => {
-    const { subject, network } = dataplane();
-    await subject.apply(stateOf(service(1, [await backend("a")])));
+    const { subject: proxy, network } = dataplane();
+    await proxy.apply(stateOf(service(1, [await backend("a")])));
     const port = network.port("10.43.0.1 . tcp . 80");
     const existing = await connect(port);
     expect(await roundTrip(existing, "1")).toBe("a 1");
-    await subject.apply(stateOf());
+    await proxy.apply(stateOf());
     expect(network.port("10.43.0.1 . tcp . 80")).toBeUndefined();
     await expect(connect(port)).rejects.toThrow("ECONNREFUSED");
     expect(await roundTrip(existing, "2")).toBe("a 2");
-    expect(subject.status).toMatchObject({ listeners: 0, connections: 1 });
-    subject.abort();
-    await until(() => subject.status.connections === 0);
+    expect(proxy.status).toMatchObject({ listeners: 0, connections: 1 });
+    proxy.abort();
+    await until(() => proxy.status.connections === 0);
   });
 
   test("no request fails during a rolling replacement of endpoints", async () => {
-    const { subject, network } = dataplane();
+    const { subject: proxy, network } = dataplane();
     const startBackend = async (name: string) => {
       const open = new Set<net.Socket>();
       const server = net.createServer((socket) => {
@@ -258,7 +258,7 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
       return { server, address, port: typeof bound === "object" && bound !== null ? bound.port : 0 };
     };
     let current = await startBackend("0");
-    await subject.apply(stateOf(service(1, [current])));
+    await proxy.apply(stateOf(service(1, [current])));
     const port = network.port("10.43.0.1 . tcp . 80");
     const outcomes = new Map<string, number>();
     let isDone = false;
@@ -283,7 +283,7 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
       const succeeded = outcomes.get("succeeded") ?? 0;
       await until(() => (outcomes.get("succeeded") ?? 0) > succeeded + 40 || outcomes.size > 1);
       const next = await startBackend(String(round));
-      await subject.apply(stateOf(service(1, [next])));
+      await proxy.apply(stateOf(service(1, [next])));
       current.server.close();
       current = next;
     }
@@ -295,13 +295,13 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
 
   test("does not acknowledge an endpoint's removal until 100 ms after the endpoint was last picked", async () => {
     const clock = new VirtualClock();
-    const { subject, network } = dataplane({ clock });
+    const { subject: proxy, network } = dataplane({ clock });
     const [a, b] = [await backend("a"), await backend("b")];
-    await subject.apply(stateOf(service(1, [a])));
+    await proxy.apply(stateOf(service(1, [a])));
     await roundTrip(await connect(network.port("10.43.0.1 . tcp . 80")), "x");
     await clock.advance(30);
     let acknowledged = false;
-    const applied = subject.apply(stateOf(service(1, [b]))).then(() => {
+    const applied = proxy.apply(stateOf(service(1, [b]))).then(() => {
       acknowledged = true;
     });
     await clock.advance(69);
@@ -309,7 +309,7 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
     await clock.advance(1);
     expect(acknowledged).toBe(true);
     await applied;
-    await subject.apply(stateOf(service(1, [a])));
+    await proxy.apply(stateOf(service(1, [a])));
   });
 
   test("a frontend reuses its previous private port, even after a restart", async () => {
@@ -328,8 +328,8 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
 
   test("uses a free private port if the previous one is taken", async () => {
     const taken = await backend("stranger");
-    const { subject, network } = dataplane({ ports: new PrivatePorts([["10.43.0.1:80/TCP", taken.port]]) });
-    await subject.apply(stateOf(service(1, [await backend("a")])));
+    const { subject: proxy, network } = dataplane({ ports: new PrivatePorts([["10.43.0.1:80/TCP", taken.port]]) });
+    await proxy.apply(stateOf(service(1, [await backend("a")])));
     const port = network.port("10.43.0.1 . tcp . 80");
     expect(port).not.toBe(taken.port);
     expect(await roundTrip(await connect(port), "x")).toBe("a x");
@@ -342,9 +342,9 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
     });
 
     test("least-connections picks the endpoint with the fewest connections", async () => {
-      const { subject, network } = dataplane();
+      const { subject: proxy, network } = dataplane();
       const [a, b] = [await backend("a"), await backend("b")];
-      await subject.apply(stateOf(relayed([a, b], { balance: "leastConnections" })));
+      await proxy.apply(stateOf(relayed([a, b], { balance: "leastConnections" })));
       const port = network.port("10.43.0.1 . tcp . 80");
       const existing = [];
       for (let n = 0; n < 4; n++) {
@@ -353,17 +353,17 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
       }
       expect(existing.map(({ name }) => name).sort()).toEqual(["a", "a", "b", "b"]);
       for (const { socket } of existing.filter(({ name }) => name === "b")) socket.destroy();
-      await until(() => subject.status.connections === 2);
+      await until(() => proxy.status.connections === 2);
       for (let n = 0; n < 2; n++) expect(await roundTrip(await connect(port), "x")).toBe("b x");
     });
 
     test("enabling the PROXY protocol takes effect on an existing socket", async () => {
-      const { subject, network } = dataplane();
+      const { subject: proxy, network } = dataplane();
       const a = await backend("a");
-      await subject.apply(stateOf(relayed([a], {})));
+      await proxy.apply(stateOf(relayed([a], {})));
       const port = network.port("10.43.0.1 . tcp . 80");
       expect(await roundTrip(await connect(port), "x")).toBe("a x");
-      await subject.apply(stateOf(relayed([a], { proxyProtocol: 1 })));
+      await proxy.apply(stateOf(relayed([a], { proxyProtocol: 1 })));
       const direct = await connect(port);
       const received = await roundTrip(direct, "x");
       expect(received).toStartWith(`a PROXY TCP4 127.0.0.1 10.43.0.1 ${direct.localPort} 80\r\n`);
@@ -371,92 +371,92 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
 
     test("after a switch to in-kernel forwarding, the socket stays open briefly", async () => {
       const clock = new VirtualClock();
-      const { subject, network } = dataplane({ clock });
+      const { subject: proxy, network } = dataplane({ clock });
       const podEndpoint = { address: "10.42.0.5", port: 8080 };
-      await subject.apply(stateOf(relayed([podEndpoint], {})));
+      await proxy.apply(stateOf(relayed([podEndpoint], {})));
       const port = network.port("10.43.0.1 . tcp . 80");
-      await subject.apply(stateOf(relayed([podEndpoint], undefined)));
+      await proxy.apply(stateOf(relayed([podEndpoint], undefined)));
       expect(network.port("10.43.0.1 . tcp . 80")).toBeUndefined();
       (await connect(port)).destroy();
       await clock.advance(101);
       // The thread executes commands in order, so this also waits for the socket to close.
-      await subject.abort();
+      await proxy.abort();
       await expect(connect(port)).rejects.toThrow("ECONNREFUSED");
     });
 
     test("existing connections survive when a NodePort switches to the userspace proxy", async () => {
-      const { subject, network } = dataplane();
+      const { subject: proxy, network } = dataplane();
       const frontend = { type: "nodePort", port: 30080 } as const;
       const endpoints = [await backend("a")];
       const port = () => network.port("tcp . 30080");
-      await subject.apply(stateOf({ ...relayed(endpoints, undefined), frontend }));
+      await proxy.apply(stateOf({ ...relayed(endpoints, undefined), frontend }));
       const [before, existing] = [port(), await connect(port())];
       expect(await roundTrip(existing, "1")).toBe("a 1");
-      await subject.apply(stateOf({ ...relayed(endpoints, {}), frontend }));
+      await proxy.apply(stateOf({ ...relayed(endpoints, {}), frontend }));
       expect(port()).not.toBe(before);
       expect([await roundTrip(await connect(port()), "2"), await roundTrip(existing, "3")]).toEqual(["a 2", "a 3"]);
-      expect(subject.status.connections).toBe(2);
+      expect(proxy.status.connections).toBe(2);
     });
 
     test("acknowledges the removal of a recently picked endpoint after 100 ms", async () => {
-      const { subject, network } = dataplane();
+      const { subject: proxy, network } = dataplane();
       const [a, b] = [await backend("a"), await backend("b")];
-      await subject.apply(stateOf(relayed([a], {})));
+      await proxy.apply(stateOf(relayed([a], {})));
       const beforeMs = realClock.monotonicMs();
       await roundTrip(await connect(network.port("10.43.0.1 . tcp . 80")), "x");
-      await subject.apply(stateOf(relayed([b], {})));
+      await proxy.apply(stateOf(relayed([b], {})));
       expect(realClock.monotonicMs() - beforeMs).toBeGreaterThan(95);
       expect(await roundTrip(await connect(network.port("10.43.0.1 . tcp . 80")), "x")).toBe("b x");
     });
 
     test("abort resets all connections, including those of a removed Service", async () => {
-      const { subject, network } = dataplane();
-      await subject.apply(stateOf(relayed([await backend("a")], {})));
+      const { subject: proxy, network } = dataplane();
+      await proxy.apply(stateOf(relayed([await backend("a")], {})));
       const existing = await connect(network.port("10.43.0.1 . tcp . 80"));
       await roundTrip(existing, "x");
-      await subject.apply(stateOf());
+      await proxy.apply(stateOf());
       const reset = new Promise((resolve) => existing.on("error", resolve));
-      await subject.abort();
+      await proxy.abort();
       expect(await reset).toMatchObject({ code: "ECONNRESET" });
-      expect(subject.status.connections).toBe(0);
+      expect(proxy.status.connections).toBe(0);
     });
 
     if (mode !== "without a worker thread")
       test("forwards on the main thread if the worker thread cannot start", async () => {
         const warnings: string[] = [];
-        const { subject, network } = dataplane({ warnings, entry: "/no/such/file.ts" });
+        const { subject: proxy, network } = dataplane({ warnings, entry: "/no/such/file.ts" });
         const a = await backend("a");
-        await subject.apply(stateOf(relayed([a], {}), { ...service(2, [a]), relay: {} }));
+        await proxy.apply(stateOf(relayed([a], {}), { ...service(2, [a]), relay: {} }));
         expect(await roundTrip(await connect(network.port("10.43.0.2 . tcp . 80")), "x")).toBe("a x");
         expect(warnings).toEqual([expect.stringContaining("cannot start the userspace proxy's thread")]);
       });
 
     test("resets connections beyond maxConnections", async () => {
-      const { subject, network } = dataplane();
-      await subject.apply(stateOf(relayed([await backend("a")], { maxConnections: 1 })));
+      const { subject: proxy, network } = dataplane();
+      await proxy.apply(stateOf(relayed([await backend("a")], { maxConnections: 1 })));
       const port = network.port("10.43.0.1 . tcp . 80");
       const first = await connect(port);
       expect(await roundTrip(first, "x")).toBe("a x");
       await expect(connect(port).then((socket) => roundTrip(socket, "x"))).rejects.toThrow(/ECONNRESET|EPIPE/);
-      expect(subject.status).toMatchObject({ connections: 1, refusedConnections: 1 });
+      expect(proxy.status).toMatchObject({ connections: 1, refusedConnections: 1 });
       first.destroy();
-      await until(() => subject.status.connections === 0);
+      await until(() => proxy.status.connections === 0);
       expect(await roundTrip(await connect(port), "x")).toBe("a x");
     });
   });
 
   test("falls back to the userspace proxy if in-kernel forwarding is not supported", async () => {
     const warnings: string[] = [];
-    const { subject, network } = dataplane({ warnings });
+    const { subject: proxy, network } = dataplane({ warnings });
     network.forwards = false;
-    await subject.apply(stateOf(service(1, [{ address: "10.42.0.5", port: 8080 }])));
+    await proxy.apply(stateOf(service(1, [{ address: "10.42.0.5", port: 8080 }])));
     expect(network.port("10.43.0.1 . tcp . 80")).toBeGreaterThan(0);
     expect(warnings).toHaveLength(1);
     expect(warnings[0]).toContain("nftables 1.0");
   });
 
   test("the health check port reports the number of local endpoints", async () => {
-    const { subject, network } = dataplane();
+    const { subject: proxy, network } = dataplane();
     const check = (localEndpoints: number) => ({ port: 32000, namespace: "shop", name: "web", localEndpoints });
     const portOf = () => {
       const found = [...(network.views.at(-1)?.parts.values() ?? [])].flat().find(({ key }) => key === "tcp . 32000");
@@ -466,7 +466,7 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
       [2, 200],
       [0, 503],
     ] as const) {
-      await subject.apply({ ...stateOf(), healthChecks: [check(count)] });
+      await proxy.apply({ ...stateOf(), healthChecks: [check(count)] });
       const response = await fetch(`http://${address}:${portOf()}/`);
       expect([response.status, response.headers.get("X-Load-Balancing-Endpoint-Weight")]).toEqual([
         status,
@@ -478,25 +478,25 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
         serviceProxyHealthy: true,
       });
     }
-    await subject.apply(stateOf());
+    await proxy.apply(stateOf());
     expect(portOf()).toBeNaN();
   });
 
   test("applies states one at a time, in order", async () => {
-    const { subject, network } = dataplane();
+    const { subject: proxy, network } = dataplane();
     const endpoint = await backend("a");
-    await Promise.all([1, 2, 3, 4].map((n) => subject.apply(stateOf(service(n, [endpoint])))));
+    await Promise.all([1, 2, 3, 4].map((n) => proxy.apply(stateOf(service(n, [endpoint])))));
     const relays = network.views.map(({ parts }) => [...parts.values()].flat().map(({ key }) => key));
     expect(relays).toEqual([1, 2, 3, 4].map((n) => [`10.43.0.${n} . tcp . 80`]));
     expect(network.prepared).toBe(1);
-    expect(subject.status.listeners).toBe(1);
+    expect(proxy.status.listeners).toBe(1);
   });
 
   test("checks the nftables rules every 5 s, even after a failed check", async () => {
     const clock = new VirtualClock();
     const warnings: string[] = [];
-    const { subject, network } = dataplane({ clock, warnings });
-    await subject.apply(stateOf());
+    const { subject: proxy, network } = dataplane({ clock, warnings });
+    await proxy.apply(stateOf());
     await clock.advance(4900);
     expect(network.restored).toBe(0);
     network.failure = new Error("nft went away");
@@ -509,7 +509,7 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
     await clock.advance(5000);
     expect(network.restored).toBe(3);
     expect(warnings[1]).toBe("restored network configuration that another process had removed: route");
-    subject.disown();
+    proxy.disown();
     await clock.advance(15_000);
     expect(network.restored).toBe(3);
     expect(network.removed).toBe(0);

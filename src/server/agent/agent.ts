@@ -145,7 +145,7 @@ function agentAccess(pool: ServerPool, cache: OfflineCache, settings: AgentSetti
     client,
     imagePeers: imagePeers({
       clock: env.clock,
-      others: () => pool.connected().map(({ url }) => url),
+      serverUrls: () => pool.connected().map(({ url }) => url),
       async request(url, signal) {
         const server = pool.connected().find((candidate) => url.startsWith(`${candidate.url}/`));
         if (server === undefined) throw new Error("it is no longer connected");

@@ -8,7 +8,7 @@ import { type ImagePeers, offerTimeoutMs, type PeerOffer } from "../../node/imag
 
 export interface ImagePeersOptions extends Pick<Env, "clock"> {
   /** The API URLs of the connected servers. */
-  readonly others: () => readonly string[];
+  readonly serverUrls: () => readonly string[];
   /** Sends a GET request with this node's credentials. */
   request(url: string, signal: AbortSignal): Promise<Response>;
 }
@@ -21,7 +21,7 @@ const Offer = z.object({
   digest: z.string().optional(),
 });
 
-export function imagePeers({ clock, others, request }: ImagePeersOptions): ImagePeers {
+export function imagePeers({ clock, serverUrls: others, request }: ImagePeersOptions): ImagePeers {
   const get = async (server: string, query: Record<string, string>, signal: AbortSignal) => {
     const url = `${server}${imagePath}?${new URLSearchParams(query)}`;
     const response = await request(url, signal);

@@ -209,7 +209,7 @@ export class OfflineCache implements Transport {
       if (plural === "configmaps") return namespacePods.some(({ configMaps }) => configMaps.has(name));
       if (plural === "persistentvolumeclaims") return namespacePods.some(({ claims }) => claims.has(name));
       if (plural === "persistentvolumes")
-        return entries.some(([, one]) => one.volumeName === name && isNeeded(one.subject));
+        return entries.some(([, entry]) => entry.volumeName === name && isNeeded(entry.subject));
       if (plural === "tokens") return namespacePods.some((pod) => pod.name === name);
       return plural !== "services" || name !== "" || namespacePods.length > 0;
     };

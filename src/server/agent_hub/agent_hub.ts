@@ -43,11 +43,11 @@ export interface AgentHub {
     api: { readonly admin: Client; readonly ca: KeyPair },
     clusterUid: string,
     volumes: VolumeService,
-  ): AgentFront;
+  ): AgentApiWrappers;
 }
 
 /** Adds the agents' routes and member operations to the API port. */
-export interface AgentFront {
+export interface AgentApiWrappers {
   handler(api: HttpHandler): HttpHandler;
   clusterService(members: ClusterService): ClusterService;
 }

@@ -192,7 +192,10 @@ export class AgentRegistry {
       compare: [{ key, target: "mod", result: "=", operand: modRevision }],
       success:
         next === undefined
-          ? [key, keyBytes(cidrsPrefix + record.podCidr)].map((one) => ({ type: "deleteRange", key: one }))
+          ? [key, keyBytes(cidrsPrefix + record.podCidr)].map((deletedKey) => ({
+              type: "deleteRange",
+              key: deletedKey,
+            }))
           : [{ type: "put", key, value: json(next) }],
       failure: [],
     });

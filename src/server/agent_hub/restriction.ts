@@ -37,10 +37,10 @@ import {
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { holdAnnotation } from "../../kinds/storage/volume_hold.ts";
 import { roamingAnnotation } from "../../node/network/node_routes.ts";
-import { type AddressUsers, addressProblem } from "../records/addresses.ts";
+import { type AddressesInUse, addressProblem } from "../records/addresses.ts";
 import type { AgentRegistry } from "./registry.ts";
 
-export interface AgentRestrictionOptions extends Pick<AddressUsers, "serverName" | "clusterCidrs"> {
+export interface AgentRestrictionOptions extends Pick<AddressesInUse, "serverName" | "clusterCidrs"> {
   /** The source addresses of the agent's tunnels to this server. */
   readonly tunnelAddresses: (agent: string) => readonly string[];
   readonly registry: Pick<AgentRegistry, "get">;
@@ -111,13 +111,13 @@ export class AgentRestriction implements AdmissionPlugin {
       case "storage.k8s.io/csistoragecapacities": {
         const ownTopology = { matchLabels: { [hostnameLabel]: agent } };
         const isOwn = objectsOf<CSIStorageCapacity>(request).every(
-          (one) => !one || equalJson(one.nodeTopology, ownTopology),
+          (item) => !item || equalJson(item.nodeTopology, ownTopology),
         );
         return isOwn && request.name.endsWith(`-${agent}`) ? undefined : "can only report its own storage capacity";
       }
       case "apps/deployments": {
         const [updated, old] = objectsOf<Deployment>(request).map(
-          (one) => one && [writableMetadata(one), { ...one.spec, strategy: null }],
+          (item) => item && [writableMetadata(item), { ...item.spec, strategy: null }],
         );
         return equalJson(updated, old) ? undefined : "can only change the strategy of a Deployment";
       }
@@ -152,12 +152,12 @@ export class AgentRestriction implements AdmissionPlugin {
    */
   async #addressesProblem(agent: string, node: Observed<Node> | undefined, old: Observed<Node> | undefined) {
     const before = old?.status?.addresses ?? [];
-    const added = (node?.status?.addresses ?? []).filter((one) => !before.some((known) => equalJson(known, one)));
+    const added = (node?.status?.addresses ?? []).filter((item) => !before.some((known) => equalJson(known, item)));
     if (added.length === 0) return undefined;
     const { client, registry, tunnelAddresses, serverName, clusterCidrs } = this.#options;
     const [nodes, services] = await Promise.all([client().list(nodeKind), client().list(serviceKind)]);
     const connected = tunnelAddresses(agent);
-    const users: AddressUsers = {
+    const users: AddressesInUse = {
       serverName,
       clusterCidrs,
       observed: connected.length > 0 ? connected : [registry.get(agent)?.host?.address ?? ""],
@@ -282,9 +282,9 @@ function volumeProblem(agent: string, volume: Volume | undefined, old: Volume): 
     node === undefined || node === before?.holder || node === before?.standby;
   if (!isHolderOrStandby(after?.holder) || !isHolderOrStandby(after?.standby))
     return "cannot choose the nodes of a replicated volume";
-  const metadataOf = (one: Volume) => ({
-    ...writableMetadata(one),
-    annotations: { ...one.metadata.annotations, [replicaAnnotation]: "" },
+  const metadataOf = (item: Volume) => ({
+    ...writableMetadata(item),
+    annotations: { ...item.metadata.annotations, [replicaAnnotation]: "" },
   });
   if (!isStoredOn(agent, old) && !equalJson([metadataOf(volume), volume.spec], [metadataOf(old), old.spec]))
     return "can only report a conflict on another node's volume";

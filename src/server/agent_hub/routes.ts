@@ -124,8 +124,8 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
           clock,
           isDialer: false,
           serve: async (header, stream) =>
-            serveHttpStream(HttpStreamHeader.parse(header), stream, origin, (one) =>
-              serve(one, peer).catch(toErrorResponse),
+            serveHttpStream(HttpStreamHeader.parse(header), stream, origin, (tunneledRequest) =>
+              serve(tunneledRequest, peer).catch(toErrorResponse),
             ),
         });
         const unsubscribe = onRevoked(agent, () => tunnel.close("its rights were revoked"));

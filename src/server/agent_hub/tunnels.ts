@@ -49,9 +49,9 @@ export class AgentTunnels {
     log.info("an agent connected", { agent, address });
     this.#wake();
     const reason = await tunnel.closed;
-    const rest = this.held(agent).filter((other) => other.tunnel !== tunnel);
-    if (rest.length === 0) this.#tunnels.delete(agent);
-    else this.#tunnels.set(agent, rest);
+    const remaining = this.held(agent).filter((other) => other.tunnel !== tunnel);
+    if (remaining.length === 0) this.#tunnels.delete(agent);
+    else this.#tunnels.set(agent, remaining);
     log.info("an agent disconnected", { agent, address, reason });
     this.#wake();
   }

@@ -75,7 +75,7 @@ class AlertHarness {
   }
 
   requestsTo(host: string): string[] {
-    return this.requests.filter((one) => one.startsWith(host));
+    return this.requests.filter((request) => request.startsWith(host));
   }
 
   async problem(): Promise<string | undefined> {

@@ -1,6 +1,6 @@
 /** The alert loop, which runs on the leader and executes the decisions of alerts/plan.ts. */
 import { type DeliveryContext, sendHeartbeat } from "../../additions/alerts/deliver.ts";
-import { observed, withTargets } from "../../additions/alerts/plan.ts";
+import { mergeFindings, withTargets } from "../../additions/alerts/plan.ts";
 import { type AlertReport, readReport, reportData, testAlertAnnotation } from "../../additions/alerts/report.ts";
 import {
   type AlertSettings,
@@ -87,7 +87,7 @@ class AlertLoop {
     if (signal.aborted) return;
     this.#evaluatedMs = clock.monotonicMs();
     const targets = settings.to.map((target) => this.#notifier.idOf(target));
-    const state = observed(withTargets(this.#report.state ?? noAlerts, targets), findings, settings, clock.now());
+    const state = mergeFindings(withTargets(this.#report.state ?? noAlerts, targets), findings, settings, clock.now());
     this.#report = { ...this.#report, state };
     await this.#waitBriefly(this.#notifier.start(state, settings));
     await this.#record(secret, settings);

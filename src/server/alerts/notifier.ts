@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { type AlertPayload, type DeliveryContext, DeliveryRejected, deliver } from "../../additions/alerts/deliver.ts";
 import { messageText } from "../../additions/alerts/message_text.ts";
-import { delivered, isWithin, type Message, messageFor } from "../../additions/alerts/plan.ts";
+import { isWithinQuietHours, type Message, messageFor, recordDelivery } from "../../additions/alerts/plan.ts";
 import { type AlertSettings, addressOf, nameOf, type Target } from "../../additions/alerts/settings.ts";
 import type { AlertState } from "../../additions/alerts/state.ts";
 import { rfc3339 } from "../../env/clock.ts";
@@ -60,7 +60,7 @@ export class Notifier {
     const timeZone = clock.timeZone ?? "UTC";
     const ms = clock.now();
     const time = new Intl.DateTimeFormat("en-GB", { timeZone, hour: "2-digit", minute: "2-digit", hourCycle: "h23" });
-    const now = { ms, isQuiet: isWithin(settings.quiet, time.format(ms)) };
+    const now = { ms, isQuiet: isWithinQuietHours(settings.quiet, time.format(ms)) };
     const ids = new Set(settings.to.map((target) => this.idOf(target)));
     for (const id of this.#failures.keys()) if (!ids.has(id)) this.#failures.delete(id);
     const busy = new Set(this.#deliveries.keys());
@@ -87,7 +87,7 @@ export class Notifier {
   ): { readonly state: AlertState; readonly problem: string | undefined } {
     let state = before;
     for (const [id, { message, startedMs, status }] of this.#deliveries) {
-      if (status === "delivered") state = delivered(state, id, message, startedMs);
+      if (status === "delivered") state = recordDelivery(state, id, message, startedMs);
       if (status !== "pending") this.#deliveries.delete(id);
     }
     const problems = settings.to.flatMap((target) => {

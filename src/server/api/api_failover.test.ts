@@ -22,9 +22,9 @@ async function withFullDisk(sim: Simulation) {
   const [first, second, third] = await fleet(sim);
   if (!first || !second || !third) throw new Error("expected three servers");
   const run = <T>(work: Promise<T>) => clock.complete(work, 20_000);
-  const until = async (what: string, condition: () => Promise<boolean>, limitMs = 10_000) => {
+  const until = async (description: string, condition: () => Promise<boolean>, limitMs = 10_000) => {
     for (const endMs = clock.monotonicMs() + limitMs; !(await condition()); await clock.advance(250))
-      if (clock.monotonicMs() > endMs) throw new Error(`not within ${limitMs} ms: ${what}`);
+      if (clock.monotonicMs() > endMs) throw new Error(`not within ${limitMs} ms: ${description}`);
   };
   const { client } = third;
   const statusOf = async (name: string) => (await run(client.get(podKind, inDefaultNamespace(name)))).status;

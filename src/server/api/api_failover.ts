@@ -24,7 +24,7 @@ export interface ApiFailoverOptions extends Pick<Env, "clock" | "log"> {
  */
 const requestTimeoutMs = 15_000;
 const checkEveryMs = 1000;
-const checkAloneEveryMs = 5000;
+const singleServerCheckEveryMs = 5000;
 
 export class ApiFailover {
   readonly #options: ApiFailoverOptions;
@@ -64,7 +64,7 @@ export class ApiFailover {
         previous = url;
       }
       for (const [watch, source] of this.#watches) if (source !== url) watch.abort();
-      await nextAlignedTick(clock, servers.others().length === 0 ? checkAloneEveryMs : checkEveryMs, signal);
+      await nextAlignedTick(clock, servers.others().length === 0 ? singleServerCheckEveryMs : checkEveryMs, signal);
     }
   }
 

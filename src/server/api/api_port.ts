@@ -30,7 +30,7 @@ import { describeError } from "../../env/log.ts";
 import { abortedWith } from "../../lib/abort.ts";
 import { formatIpv4, ipv4ToNumber } from "../../lib/ipv4.ts";
 import { exposition } from "../../lib/prometheus_text.ts";
-import type { AgentFront } from "../agent_hub/agent_hub.ts";
+import type { AgentApiWrappers } from "../agent_hub/agent_hub.ts";
 import type { Config } from "../config/config.ts";
 import { clusterStats } from "../console/cluster_stats.ts";
 import { readConsoleHost } from "../console/console_host.ts";
@@ -59,7 +59,7 @@ export interface ApiPortOptions {
   readonly api: ApiServer;
   /** The layers in front of the API: aggregation, API Priority and Fairness, and the audit log. */
   readonly front: RequestFilters;
-  readonly agents: AgentFront;
+  readonly agents: AgentApiWrappers;
   readonly datastore: Datastore;
   readonly credentials: CredentialOptions;
   readonly rpc: Rpc;
@@ -133,7 +133,7 @@ export async function serveApi(
       store: datastore.store,
       problem: datastore.problem,
       isLoading: () => core.authorizer.loading !== undefined,
-      isNew: () => isCreatingDefaultRoles,
+      isCreatingDefaultRoles: () => isCreatingDefaultRoles,
       stopSignal: lifecycle.stopSignal,
     }),
     metrics: async () =>

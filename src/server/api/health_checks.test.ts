@@ -12,7 +12,7 @@ test("a server without a leader fails its readiness check, but not its liveness 
     store,
     problem: undefined,
     isLoading: () => false,
-    isNew: () => false,
+    isCreatingDefaultRoles: () => false,
     stopSignal: signal,
   });
   const failingChecks = async () => {

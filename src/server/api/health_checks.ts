@@ -8,13 +8,19 @@ export interface HealthState {
   /** True while the RBAC roles are being loaded. Requests wait until loading has finished. */
   isLoading(): boolean;
   /** True until the default roles have been written. */
-  isNew(): boolean;
+  isCreatingDefaultRoles(): boolean;
   /** Aborted when the server shuts down. */
   readonly stopSignal: AbortSignal;
 }
 
 /** The checks of /readyz and /livez. They have Kubernetes' names, so that `?exclude=` works as usual. */
-export function healthChecks({ store, problem, isLoading, isNew, stopSignal }: HealthState): HealthCheck[] {
+export function healthChecks({
+  store,
+  problem,
+  isLoading,
+  isCreatingDefaultRoles: isNew,
+  stopSignal,
+}: HealthState): HealthCheck[] {
   return [
     problem === undefined
       ? {

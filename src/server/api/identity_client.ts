@@ -56,7 +56,7 @@ export function identityClient(
     server,
     json: async (request, signal) => parseJson(await textOf(await send(request, signal))),
     stream: async (request, requestSignal) => {
-      const signal = AbortSignal.any([lifetime, requestSignal].filter((one) => one !== undefined));
+      const signal = AbortSignal.any([lifetime, requestSignal].filter((candidate) => candidate !== undefined));
       const response = await send(request, signal);
       return (async function* () {
         try {

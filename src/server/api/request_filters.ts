@@ -84,7 +84,7 @@ export async function createRequestFilters(
   flowSchemas.on({ add: changed, update: changed, delete: changed });
   priorityLevels.on({ add: changed, update: changed, delete: changed });
   /** Tells the kind registry which group versions are served by extension servers instead of the built-in API. */
-  const updateReplacedKinds = () => {
+  const syncAggregatedGroupVersions = () => {
     const external = apiServices.list().filter(({ spec }) => spec.service);
     api.kinds.setReplaced(new Set(external.map(({ spec }) => `${spec.group}/${spec.version}`)));
   };
@@ -95,14 +95,14 @@ export async function createRequestFilters(
   const availability = ({ status }: Observed<APIService>) =>
     status.conditions?.find(({ type }) => type === "Available");
   apiServices.on({
-    add: updateReplacedKinds,
+    add: syncAggregatedGroupVersions,
     update: (apiService, before) => {
-      updateReplacedKinds();
+      syncAggregatedGroupVersions();
       const { status, reason = "" } = availability(apiService) ?? {};
       if (status === "False" && availability(before)?.status !== "False")
         unavailableCount.add({ name: apiService.metadata.name, reason });
     },
-    delete: updateReplacedKinds,
+    delete: syncAggregatedGroupVersions,
   });
   informers.start(signal);
 

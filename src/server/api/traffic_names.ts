@@ -19,7 +19,7 @@ export interface TrafficObjects {
 }
 
 type NamedPeer = Extract<TrafficPeer, { readonly name: string }>;
-type Call = NodeTraffic["calls"][number];
+type ConnectionStats = NodeTraffic["calls"][number];
 
 /**
  * Returns the flows, busiest first. Peers in namespaces that are not visible become "hidden", and flows without any
@@ -104,7 +104,7 @@ class WorkloadIndex {
    * Returns the workload that served the connections. If the pod is gone, returns the workload that the Service selects
    * now.
    */
-  targetOf({ to, endpoint }: Call): NamedPeer | undefined {
+  targetOf({ to, endpoint }: ConnectionStats): NamedPeer | undefined {
     const service = this.#services.get(to);
     if (service !== undefined && isDnsService(service)) return undefined;
     const pod = endpoint === undefined ? undefined : this.#pods.get(endpoint);
@@ -122,11 +122,11 @@ class WorkloadIndex {
   #workloadSelectedBy({ metadata, spec }: Observed<Service>): NamedPeer {
     const selector = Object.entries(spec.selector ?? {});
     const pod = this.#objects.pods.find(
-      (one) =>
+      (candidate) =>
         selector.length > 0 &&
-        one.metadata.namespace === metadata.namespace &&
-        !isDone(one) &&
-        selector.every(([key, value]) => one.metadata.labels?.[key] === value),
+        candidate.metadata.namespace === metadata.namespace &&
+        !isDone(candidate) &&
+        selector.every(([key, value]) => candidate.metadata.labels?.[key] === value),
     );
     if (pod !== undefined) return this.#workloadOf(pod);
     return { kind: "Service", namespace: metadata.namespace ?? "default", name: metadata.name };

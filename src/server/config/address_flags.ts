@@ -5,7 +5,7 @@ import { isCertificateName } from "../../additions/wherry_api/cluster/tls_san.ts
 import { cidrsOverlap } from "../../lib/ipv4.ts";
 import type { NetworkSettings } from "./network_flags.ts";
 import { isReachable } from "./reachable_address.ts";
-import { ConfigError, ipv4, listed, type Setting } from "./settings.ts";
+import { ConfigError, ipv4, type Setting, stringList } from "./settings.ts";
 
 export const addressFlags: readonly Setting[] = [
   { name: "tls-san", value: "NAME", help: "Additional DNS name or IP address for the API server's certificate" },
@@ -27,7 +27,7 @@ const certificateName = z
   );
 
 export const addressFlagShapes = {
-  "tls-san": listed.pipe(z.array(certificateName)).default([]),
+  "tls-san": stringList.pipe(z.array(certificateName)).default([]),
   "api-address": ipv4.optional(),
 };
 

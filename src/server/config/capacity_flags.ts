@@ -5,7 +5,7 @@ import { formatCapacity } from "../../lib/byte_size.ts";
 import type { HostInfo } from "../../node/host.ts";
 import { defaultNodeSettings, type NodeSettings, type Reserved } from "../../node/node_settings.ts";
 import { allocatableOf } from "../../node/status/node_status.ts";
-import { ConfigError, listed, type Setting } from "./settings.ts";
+import { ConfigError, type Setting, stringList } from "./settings.ts";
 
 export const capacityFlags: readonly Setting[] = [
   { name: "max-pods", value: "N", help: "Maximum number of pods on this node, up to 253", default: "110" },
@@ -32,8 +32,8 @@ export const capacityFlagShapes = {
     .min(1, podCountError)
     .max(podAddresses, podCountError)
     .default(defaultNodeSettings.maxPods),
-  "system-reserved": listed.default([]),
-  "kube-reserved": listed.default([]),
+  "system-reserved": stringList.default([]),
+  "kube-reserved": stringList.default([]),
 };
 
 const Values = z.object(capacityFlagShapes);

@@ -8,7 +8,7 @@ import type { AddressSettings } from "./address_flags.ts";
 import type { NetworkSettings } from "./network_flags.ts";
 
 /** The components that `--disable` can turn off. */
-export const parts = [
+export const componentNames = [
   "scheduler",
   "controllers",
   "kubelet",
@@ -18,7 +18,7 @@ export const parts = [
   "local-storage",
   "load-balancer",
 ] as const;
-export type Part = (typeof parts)[number];
+export type ComponentName = (typeof componentNames)[number];
 
 export interface DatastoreConfig {
   /** The etcd client URLs, such as "https://192.0.2.7:2379". */
@@ -52,7 +52,7 @@ export interface Config extends AddressSettings, NetworkSettings {
   readonly datastore?: DatastoreConfig | undefined;
   /** A join token or the admin token; see members/token_flag.ts. */
   readonly token: string | undefined;
-  readonly disable: readonly Part[];
+  readonly disable: readonly ComponentName[];
   readonly localStoragePath: string;
   /**
    * How long deleted volumes, PVCs and namespaces stay in the trash, from which they can be restored. 0 disables the

@@ -7,7 +7,7 @@ import { parseCidr } from "../../ingress/cidr.ts";
 import { defaultHttpSettings as defaults, type HttpSettings } from "../../ingress/http_settings.ts";
 import { integerValue, tryParseQuantity } from "../../kinds/machinery/quantity.ts";
 import { durationMs } from "../../kinds/meta/timestamp.ts";
-import { listed, type Setting } from "./settings.ts";
+import { type Setting, stringList } from "./settings.ts";
 
 export const ingressFlags: readonly Setting[] = [
   {
@@ -71,7 +71,7 @@ export const ingressFlags: readonly Setting[] = [
   },
 ];
 
-const cidrs = listed
+const cidrs = stringList
   .transform((parts) => parts.map((part) => part.trim()))
   .refine(
     (parts) => parts.every((part) => parseCidr(part) !== undefined),
@@ -81,8 +81,8 @@ const cidrs = listed
 
 /** A schema that converts its input with `parse`, and reports `error` unless the result is at least `minimum`. */
 function numberSchema(parse: (text: string) => number | undefined, minimum: number, error: string) {
-  return z.union([z.string(), z.number()], error).transform((given, context) => {
-    const parsedValue = parse(String(given));
+  return z.union([z.string(), z.number()], error).transform((input, context) => {
+    const parsedValue = parse(String(input));
     if (parsedValue !== undefined && parsedValue >= minimum) return parsedValue;
     context.addIssue(error);
     return z.NEVER;

@@ -4,7 +4,7 @@ import { type DeclaredTaint, isSystemTaint } from "../../additions/wherry_api/no
 import { isRestrictedLabel } from "../../kinds/core/node_labels.ts";
 import { labelValueProblems, qualifiedNameProblems } from "../../kinds/machinery/names.ts";
 import type { NodeSettings } from "../../node/node_settings.ts";
-import { ConfigError, listed, type Setting } from "./settings.ts";
+import { ConfigError, type Setting, stringList } from "./settings.ts";
 
 export const labelFlags: readonly Setting[] = [
   { name: "node-label", value: "LABELS", help: "Labels of this node, such as disk=ssd; applied at every start" },
@@ -15,7 +15,7 @@ export const labelFlags: readonly Setting[] = [
   },
 ];
 
-export const labelFlagShapes = { "node-label": listed.default([]), "node-taint": listed.default([]) };
+export const labelFlagShapes = { "node-label": stringList.default([]), "node-taint": stringList.default([]) };
 
 const Effect = z.enum(["NoSchedule", "PreferNoSchedule", "NoExecute"]);
 const builtInLabel = /^(beta\.)?kubernetes\.io\/(arch|os|hostname)$/;
@@ -30,7 +30,8 @@ interface Values {
 export function labelSettingsOf(values: Values): Pick<NodeSettings, "labels" | "taints"> {
   const taints = values["node-taint"].map(taintOf);
   const duplicate = taints.find(
-    (one, index) => taints.findIndex((it) => it.key === one.key && it.effect === one.effect) < index,
+    (taint, index) =>
+      taints.findIndex((earlier) => earlier.key === taint.key && earlier.effect === taint.effect) < index,
   );
   if (duplicate !== undefined)
     throw new ConfigError(

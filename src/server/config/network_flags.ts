@@ -8,7 +8,7 @@ import { dnsSubdomainProblems } from "../../kinds/machinery/names.ts";
 import { cidrsOverlap, parseIpv4 } from "../../lib/ipv4.ts";
 import { type PodNetworkMode, podNetworkModes } from "../../node/network/pod_network_mode.ts";
 import { ingressFlagShapes, ingressSettingsOf } from "./ingress_flags.ts";
-import { ConfigError, dnsLabel, ipv4, listed, type Setting } from "./settings.ts";
+import { ConfigError, dnsLabel, ipv4, type Setting, stringList } from "./settings.ts";
 
 export const networkFlags: readonly Setting[] = [
   { name: "cluster-cidr", value: "CIDR", help: "IP range for pods", default: "10.42.0.0/16" },
@@ -56,11 +56,11 @@ function network(bits: { readonly from: number; readonly to: number }) {
 }
 
 const forwardedZone = z.string().transform((text, context) => {
-  const [zone = "", server = "", ...more] = text.split("=").map((part) => part.trim());
+  const [zone = "", server = "", ...extraParts] = text.split("=").map((part) => part.trim());
   const address = parseUpstreamAddress(server);
   if (
     address !== undefined &&
-    more.length === 0 &&
+    extraParts.length === 0 &&
     (zone === "." || dnsSubdomainProblems(zone.toLowerCase()).length === 0)
   )
     return { zone: zone.toLowerCase(), servers: [address] };
@@ -68,7 +68,7 @@ const forwardedZone = z.string().transform((text, context) => {
   return z.NEVER;
 });
 
-const addressPool = listed.transform((parts, context) => {
+const addressPool = stringList.transform((parts, context) => {
   const pool = parts.length === 0 ? undefined : AddressPool.parse(parts);
   if (pool !== undefined) return pool;
   context.addIssue("must be ranges or networks of IPv4 addresses, as in 192.0.2.100-192.0.2.120,192.0.2.128/28");
@@ -88,7 +88,7 @@ export const networkFlagShapes = {
     .refine(({ from, to }) => from >= 1 && to <= 65535 && from < to, "must be an ascending range within 1-65535")
     .default({ from: 30000, to: 32767 }),
   "cluster-dns": ipv4.optional(),
-  "dns-forward": listed.pipe(z.array(forwardedZone)).default([]),
+  "dns-forward": stringList.pipe(z.array(forwardedZone)).default([]),
   "pod-network": z.enum(podNetworkModes, { error: `must be ${podNetworkModes.join(", ")}` }).default("auto"),
   "load-balancer-pool": addressPool.optional(),
   "cluster-domain": dnsLabel.default("cluster.local"),

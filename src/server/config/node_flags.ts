@@ -4,7 +4,7 @@ import type { NodeSettings } from "../../node/node_settings.ts";
 import { capacityFlagShapes, capacityFlags, capacitySettingsOf } from "./capacity_flags.ts";
 import { evictionFlagShapes, evictionSettingsOf, period } from "./eviction_flags.ts";
 import { labelFlagShapes, labelSettingsOf } from "./label_flags.ts";
-import { absolutePath, listed, type Setting } from "./settings.ts";
+import { absolutePath, type Setting, stringList } from "./settings.ts";
 
 export const nodeFlags: readonly Setting[] = [
   ...capacityFlags,
@@ -41,7 +41,7 @@ export const nodeFlags: readonly Setting[] = [
 const sysctlPattern = /^(net|kernel|fs)[./][a-z0-9._/-]+\*?$/;
 
 export const nodeFlagShapes = {
-  "allowed-unsafe-sysctls": listed
+  "allowed-unsafe-sysctls": stringList
     .pipe(z.array(z.string().regex(sysctlPattern, "must be names such as net.core.somaxconn or kernel.msg*")))
     .default([]),
   "seccomp-default": z

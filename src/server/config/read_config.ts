@@ -5,7 +5,7 @@ import { periodMs } from "../../node/eviction/settings.ts";
 import { acmeFlagShapes, acmeSettingsOf } from "./acme_flags.ts";
 import { addressFlagShapes, addressSettingsOf } from "./address_flags.ts";
 import { agentShape, checkAgentSettings } from "./agent_flags.ts";
-import { type Config, type DatastoreConfig, parts } from "./config.ts";
+import { type Config, componentNames, type DatastoreConfig } from "./config.ts";
 import { networkFlagShapes, networkSettingsOf } from "./network_flags.ts";
 import { nodeFlagShapes, nodeSettingsOf } from "./node_flags.ts";
 import { isReachable } from "./reachable_address.ts";
@@ -15,12 +15,12 @@ import {
   ConfigError,
   dnsLabel,
   ipv4,
-  listed,
   memberShapes,
   NoAddressYet,
   port,
   readSettings,
   type SettingSources,
+  stringList,
   validName,
 } from "./settings.ts";
 import { upCommand } from "./up_command.ts";
@@ -58,11 +58,13 @@ const Settings = z.strictObject({
   "write-kubeconfig": absolutePath.optional(),
   "kubelet-port": port.default(10250),
   "etcd-port": port.optional(),
-  "datastore-endpoint": listed.pipe(z.array(endpoint).min(1, "must name at least one URL")).optional(),
+  "datastore-endpoint": stringList.pipe(z.array(endpoint).min(1, "must name at least one URL")).optional(),
   "datastore-cafile": absolutePath.optional(),
   "datastore-certfile": absolutePath.optional(),
   "datastore-keyfile": absolutePath.optional(),
-  disable: listed.pipe(z.array(z.enum(parts, { error: `must be one or more of ${parts.join(", ")}` }))).default([]),
+  disable: stringList
+    .pipe(z.array(z.enum(componentNames, { error: `must be one or more of ${componentNames.join(", ")}` })))
+    .default([]),
   "default-local-storage-path": absolutePath.optional(),
   "volume-pool-path": absolutePath.optional(),
   "trash-retention": z.coerce
@@ -73,7 +75,7 @@ const Settings = z.strictObject({
   recover: z.enum(["snapshot", "majority"], { error: "must be snapshot or majority" }).optional(),
   ...restoreFlagShapes,
   "store-reads": z.enum(["quorum", "lease"], { error: "must be quorum or lease" }).optional(),
-  "encrypt-resources": listed
+  "encrypt-resources": stringList
     .pipe(
       z.array(
         z

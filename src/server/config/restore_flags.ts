@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { restoredSettingsFile } from "../../additions/backup/restored_settings.ts";
 import type { Disk } from "../../env/disk.ts";
-import { absolutePath, ConfigError, listed, type Setting } from "./settings.ts";
+import { absolutePath, ConfigError, type Setting, stringList } from "./settings.ts";
 
 export const restoreFlags: readonly Setting[] = [
   {
@@ -39,7 +39,7 @@ export const restoreFlagShapes = {
   "restore-at": z.string().optional(),
   "restore-passphrase-file": absolutePath.optional(),
   "restore-identity": absolutePath.optional(),
-  "restore-map-node": listed.optional(),
+  "restore-map-node": stringList.optional(),
 };
 
 const Values = z.object(restoreFlagShapes);

@@ -83,7 +83,7 @@ export const logSettings: readonly Setting[] = [
 ];
 
 /** A list, given as a comma-separated string or as a YAML sequence. */
-export const listed = z.union([
+export const stringList = z.union([
   z.string().transform((text) => text.split(",").filter((part) => part !== "")),
   z.array(z.string()),
 ]);
@@ -138,7 +138,7 @@ function fromFlags(command: ServerCommand, argv: readonly string[]): Record<stri
         `unexpected argument "${argument}": wherry ${command.name} takes only flags; see wherry ${command.name} --help`,
       );
     const name = match[1] ?? "";
-    const setting = settingsOf(command).find((one) => one.name === name);
+    const setting = settingsOf(command).find((candidate) => candidate.name === name);
     if (setting === undefined) throw unknownSetting(command, name, `--${name}`);
     const value = match[2] ?? (setting.value === "" ? "true" : argv[++index]);
     if (value === undefined) throw new ConfigError(`--${name} needs a value; see wherry ${command.name} --help`);
@@ -206,7 +206,7 @@ export function readSettings<T>(
   const variables = fromEnvironment(command, sources.environment);
   const inherited = Object.fromEntries(
     Object.entries(sources.inherited?.values ?? {}).filter(([name]) =>
-      settingsOf(command).some((one) => one.name === name),
+      settingsOf(command).some((candidate) => candidate.name === name),
     ),
   );
   const ownPath = flags.config ?? variables.config;

@@ -49,7 +49,7 @@ const NodeTimeSeriesResponse = z.object({
 });
 
 const responseTimeoutMs = 3000;
-const fromMemory = { resourceVersion: "0" };
+const fromCache = { resourceVersion: "0" };
 
 export function clusterStats(options: ClusterStatsOptions): StatsService {
   return {
@@ -57,7 +57,7 @@ export function clusterStats(options: ClusterStatsOptions): StatsService {
       const startMs = options.clock.now();
       const [{ reports, silent }, certificates] = await Promise.all([
         queryNodes(options, legacyForecastPath, NodeForecastResponse),
-        servedCertificates(options, { ...fromMemory, isVisible: maySeeSecrets }),
+        servedCertificates(options, { ...fromCache, isVisible: maySeeSecrets }),
       ]);
       const endMs = options.clock.now();
       /** Returns how far a node's clock is ahead of this server's clock, or 0 if its time falls within the request. */
@@ -79,7 +79,7 @@ export function clusterStats(options: ClusterStatsOptions): StatsService {
 
 /** Sends a GET request to every node. In the result, `silent` lists the nodes that returned no report. */
 async function queryNodes<T>({ client, kubelets, clock }: ClusterStatsOptions, path: string, schema: z.ZodType<T>) {
-  const names = (await client.list(nodeKind, fromMemory)).items.map(({ metadata }) => metadata.name);
+  const names = (await client.list(nodeKind, fromCache)).items.map(({ metadata }) => metadata.name);
   const timeout = abortAfter(clock, responseTimeoutMs);
   // Race each query against the timeout, because the in-process kubelet ignores the abort signal.
   const timedOut = new Promise<[]>((resolve) => timeout.signal.addEventListener("abort", () => resolve([])));
@@ -91,5 +91,5 @@ async function queryNodes<T>({ client, kubelets, clock }: ClusterStatsOptions, p
     await Promise.all(names.map((name) => Promise.race([queryNode(name).catch(() => []), timedOut])))
   ).flat();
   timeout.cancel();
-  return { reports, silent: names.filter((name) => !reports.some((one) => one.name === name)) };
+  return { reports, silent: names.filter((name) => !reports.some((nodeReport) => nodeReport.name === name)) };
 }

@@ -38,8 +38,10 @@ export class DiskGrowth {
 type Point = readonly [minute: number, availableBytes: number];
 
 function growthPerDay(points: readonly Point[]): number {
-  const mean = (of: (point: Point) => number) => points.reduce((sum, point) => sum + of(point), 0) / points.length;
-  const [meanMinute, meanBytes] = [mean(([at]) => at), mean(([, left]) => left)];
-  const slope = mean(([at, left]) => (at - meanMinute) * (meanBytes - left)) / mean(([at]) => (at - meanMinute) ** 2);
+  const mean = (getValue: (point: Point) => number) =>
+    points.reduce((sum, point) => sum + getValue(point), 0) / points.length;
+  const [meanMinute, meanBytes] = [mean(([at]) => at), mean(([, available]) => available)];
+  const slope =
+    mean(([at, available]) => (at - meanMinute) * (meanBytes - available)) / mean(([at]) => (at - meanMinute) ** 2);
   return Math.round(slope * dayMinutes);
 }

@@ -39,10 +39,10 @@ function node() {
   });
   const { signal } = new AbortController();
   void stats.run(signal);
-  const advance = async (minutes: number, each = () => {}) => {
+  const advance = async (minutes: number, everyMinute = () => {}) => {
     for (let minute = 0; minute < minutes; minute++) {
       await clock.advance(minuteMs / 2);
-      each();
+      everyMinute();
       await clock.advance(minuteMs / 2);
     }
   };

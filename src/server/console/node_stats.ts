@@ -45,7 +45,7 @@ export class NodeStatsRecorder {
   readonly #startedMs: number;
   readonly #restarts = new DayCounts();
   readonly #requests = new DayCounts();
-  readonly #written = new DayCounts();
+  readonly #bytesWritten = new DayCounts();
   /** The growth of each file system, keyed by its size in bytes (see `#fileSystems`). */
   readonly #growth = new Map<number, DiskGrowth>();
   #disks: readonly (FileSystemStats & { readonly path: string })[] = [];
@@ -98,8 +98,8 @@ export class NodeStatsRecorder {
         ...disk,
         growthBytesPerDay: this.#growth.get(disk.sizeBytes)?.bytesPerDay(),
       })),
-      ownWrittenBytes: this.#written.sum("own"),
-      machineWrittenBytes: this.#written.sum("machine"),
+      ownWrittenBytes: this.#bytesWritten.sum("own"),
+      machineWrittenBytes: this.#bytesWritten.sum("machine"),
       revision: revision(),
       nowMs: clock.now(),
     };
@@ -147,7 +147,7 @@ export class NodeStatsRecorder {
     const minute = this.#minute();
     const nodePods = pods();
     if (nodePods !== undefined) this.#restarts.record(minute, new Map(nodePods.map(restartsOf)));
-    this.#written.record(minute, writtenBytes(kernelFiles));
+    this.#bytesWritten.record(minute, writtenBytes(kernelFiles));
     const totals = await requests().catch(() => undefined);
     if (totals !== undefined) this.#requests.record(minute, totals);
     this.#disks = await this.#fileSystems().catch(() => []);

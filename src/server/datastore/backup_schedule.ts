@@ -111,7 +111,7 @@ class Scheduler {
    */
   async #reread(schedule: BackupSchedule): Promise<BackupSchedule | undefined> {
     const current = await findSchedule(this.#options.client);
-    const settingsJson = (one: BackupSchedule) => JSON.stringify({ ...one, adopted: undefined });
+    const settingsJson = (candidate: BackupSchedule) => JSON.stringify({ ...candidate, adopted: undefined });
     return current !== undefined && settingsJson(current) === settingsJson(schedule) ? current : undefined;
   }
 

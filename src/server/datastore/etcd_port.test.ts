@@ -54,10 +54,10 @@ const fileOf = (node: string, name: string) => join(directory, node, "pki", "etc
 const read = (node: string, name: string) => readFileSync(fileOf(node, name), "utf8");
 
 test("servers that start at the same time share one CA", async () => {
-  const [one, two] = await Promise.all([load("n1"), load("n2")]);
-  expect(one.clientCa).toBe(two.clientCa);
-  expect(read("n2", "ca.crt")).toBe(one.clientCa);
-  const info = await pki.inspect(one.certificate);
+  const [first, second] = await Promise.all([load("n1"), load("n2")]);
+  expect(first.clientCa).toBe(second.clientCa);
+  expect(read("n2", "ca.crt")).toBe(first.clientCa);
+  const info = await pki.inspect(first.certificate);
   expect(info.dnsNames).toEqual(["localhost", "n1"]);
   expect(info.ipAddresses).toEqual(expect.arrayContaining(["127.0.0.1", "192.0.2.7"]));
   for (const name of ["client.key", "client.crt", "server.key"])

@@ -27,7 +27,7 @@ const clientPrefix = "wherry-etcd-client:";
  * immediately.
  */
 const checkEveryMs = 500;
-const checkAloneEveryMs = 5000;
+const singleServerCheckEveryMs = 5000;
 
 export interface EtcdPort {
   readonly port: number;
@@ -80,7 +80,7 @@ export async function serveEtcd(
   };
   const closeRemovedClients = async () => {
     for (let previousNames = serverNames().join(); !signal.aborted; ) {
-      await nextAlignedTick(clock, store.members().length === 1 ? checkAloneEveryMs : checkEveryMs, signal);
+      await nextAlignedTick(clock, store.members().length === 1 ? singleServerCheckEveryMs : checkEveryMs, signal);
       const currentNames = serverNames().join();
       if (currentNames !== previousNames && !signal.aborted) server.setTls(tls);
       previousNames = currentNames;

@@ -323,10 +323,10 @@ export class EtcdServers implements Servers {
  * by starting with the same endpoint.
  */
 export function externalEtcdClusterService(ca: KeyPair): ClusterService {
-  const rejection = (what: string) =>
-    new StatusError(409, "Conflict", `the store is an external etcd (--datastore-endpoint): ${what}`);
-  const fail = async (what: string): Promise<never> => {
-    throw rejection(what);
+  const rejection = (advice: string) =>
+    new StatusError(409, "Conflict", `the store is an external etcd (--datastore-endpoint): ${advice}`);
+  const fail = async (advice: string): Promise<never> => {
+    throw rejection(advice);
   };
   const join = "to add a server, start it with the same --datastore-endpoint; no token is needed";
   return {

@@ -18,7 +18,7 @@ const unused = () => Promise.reject(new Error("these backups have no volume data
 const caller = { call: unused, stream: unused };
 const dayMs = (day: number) => Date.parse("2026-11-01T03:00:00Z") + day * 86_400_000;
 
-interface Run extends Partial<BackupSchedule> {
+interface BackupOverrides extends Partial<BackupSchedule> {
   /** The seed of the cluster's UID. */
   readonly cluster?: number;
   /** The store's cluster ID, which changes when the cluster is restored. */
@@ -33,7 +33,7 @@ async function setUp(kind: string) {
   const destination = kind === "bucket" ? { to: "s3://harbour", s3: testAccess } : { to: "/backups" };
   const backUp = async (
     day: number,
-    { cluster = 1, incarnation = "first", isChangedMeanwhile, ...settings }: Run = {},
+    { cluster = 1, incarnation = "first", isChangedMeanwhile, ...settings }: BackupOverrides = {},
   ) => {
     const client = new Client(new FakeApi(new VirtualClock(), new SeededRandom(cluster)));
     await client.create(namespaceKind, { metadata: { name: "kube-system" } });
@@ -79,7 +79,7 @@ async function setUp(kind: string) {
   };
   return {
     backUp,
-    nameOf: async (day: number, run?: Run) => (await backUp(day, run)).name,
+    nameOf: async (day: number, run?: BackupOverrides) => (await backUp(day, run)).name,
     files: async () => (kind === "bucket" ? bucket.keys() : disk.list("/backups")),
     put: async (name: string) =>
       kind === "bucket" ? bucket.put(name) : disk.writeFileAtomic(`/backups/${name}`, new Uint8Array(1)),
@@ -92,10 +92,10 @@ describe.each(["directory", "bucket"])("pruning a %s", (kind) => {
     const first = await nameOf(1, { keep: 2 });
     // A scheduled backup's name identifies the schedule that owns it. Manual backups, and the scheduled backups of
     // earlier releases, have no such owner ID.
-    const others = [backupName(dayMs(0)), backupName(dayMs(9)), `${first}.copy`, "notes.txt"];
-    for (const name of others) await put(name);
+    const unrelatedFiles = [backupName(dayMs(0)), backupName(dayMs(9)), `${first}.copy`, "notes.txt"];
+    for (const name of unrelatedFiles) await put(name);
     const kept = [await nameOf(2, { keep: 2 }), await nameOf(3, { keep: 2 })];
-    expect(await files()).toEqual([...others, ...kept].sort());
+    expect(await files()).toEqual([...unrelatedFiles, ...kept].sort());
   });
 
   test("keeps another cluster's backup from the same second", async () => {

@@ -65,6 +65,7 @@ function differences(before: unknown, after: unknown, path: string): string[] {
 
 function childrenByPathSegment(value: unknown): Map<string, unknown> | undefined {
   if (isRecord(value)) return new Map(Object.entries(value).map(([key, part]) => [`.${key}`, part]));
-  if (!Array.isArray(value) || !value.every((one) => isRecord(one) && typeof one.name === "string")) return undefined;
-  return new Map(value.map((one) => [`[${one.name}]`, one]));
+  if (!Array.isArray(value) || !value.every((entry) => isRecord(entry) && typeof entry.name === "string"))
+    return undefined;
+  return new Map(value.map((entry) => [`[${entry.name}]`, entry]));
 }

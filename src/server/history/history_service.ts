@@ -1,6 +1,6 @@
 import type { History } from "../../additions/history/history.ts";
 import {
-  addTo,
+  addOrMergeEvent,
   asEvent,
   belongsTo,
   type HistoryEvent,
@@ -33,18 +33,19 @@ export function historyService(options: HistoryServiceOptions): HistoryService {
   const service: HistoryService = {
     async read(query) {
       const { namespace, sinceMs, withLines, isOwn } = query;
-      const owner = namespace === undefined ? undefined : (await options.namespaces()).get(namespace);
+      const currentNamespace = namespace === undefined ? undefined : (await options.namespaces()).get(namespace);
       const isWanted = (event: HistoryEvent) =>
-        namespace === undefined || (event.namespace === namespace && (owner === undefined || belongsTo(event, owner)));
+        namespace === undefined ||
+        (event.namespace === namespace && (currentNamespace === undefined || belongsTo(event, currentNamespace)));
       const [localEvents, outcomes] = await Promise.all([
         history.read(sinceMs, isWanted),
         // `isOwn` requests only this server's history.
         isOwn ? [] : Array.fromAsync(rpc.callServers(readHistory, { namespace, sinceMs }, peerTimeoutMs)),
       ]);
       const mergedEvents = new Map<string, HistoryEvent>();
-      for (const { namespaceUid: _, ...event } of localEvents) addTo(mergedEvents, event);
-      const others = outcomes.flatMap((outcome) => (outcome.ok ? outcome.result.items.map(historyEventOf) : []));
-      for (const event of others.filter(isWanted)) addTo(mergedEvents, event, mergeReplicas);
+      for (const { namespaceUid: _, ...event } of localEvents) addOrMergeEvent(mergedEvents, event);
+      const peerEvents = outcomes.flatMap((outcome) => (outcome.ok ? outcome.result.items.map(historyEventOf) : []));
+      for (const event of peerEvents.filter(isWanted)) addOrMergeEvent(mergedEvents, event, mergeReplicas);
       const latest = [...mergedEvents.values()].sort((a, b) => a.lastMs - b.lastMs).slice(-maxEvents);
       return latest.map(({ lastLines, ...event }) => asEvent(withLines && lastLines ? { ...event, lastLines } : event));
     },

@@ -3,7 +3,7 @@
  * They are Events, the last log lines of crashed containers, and records of who changed a workload.
  */
 
-import type { Recent } from "../../additions/history/history.ts";
+import type { RecentEvents } from "../../additions/history/history.ts";
 import { HistoryEvent, historyEvent, type NamespaceIdentity } from "../../additions/history/history_event.ts";
 import { objectKey } from "../../api/registry/storage/keys.ts";
 import type { TtlLeases } from "../../api/registry/storage/ttl_leases.ts";
@@ -48,22 +48,23 @@ export async function readNamespaces(client: Client): Promise<ReadonlyMap<string
 async function withNamespaceUids(client: Client, store: Store, records: readonly KeyValue[]): Promise<HistoryEvent[]> {
   if (records.length === 0) return [];
   const namespaces = await readNamespaces(client);
-  const owned: HistoryEvent[] = [];
+  const eventsWithUids: HistoryEvent[] = [];
   for (const { value, createRevision } of records) {
     const event = HistoryEvent.parse(JSON.parse(new TextDecoder().decode(value)));
     const key = keyBytes(objectKey(namespaceKind, undefined, event.namespace));
     const [stored] = (await store.range({ key, serializable: true })).kvs;
-    const owner = stored && stored.createRevision < createRevision ? namespaces.get(event.namespace) : undefined;
-    owned.push({ ...event, namespaceUid: owner?.uid ?? "" });
+    const currentNamespace =
+      stored && stored.createRevision < createRevision ? namespaces.get(event.namespace) : undefined;
+    eventsWithUids.push({ ...event, namespaceUid: currentNamespace?.uid ?? "" });
   }
-  return owned;
+  return eventsWithUids;
 }
 
 /**
  * Returns the records that changed after `afterRevision`. Reads from this server's copy of the store, so it needs no
  * quorum.
  */
-export async function recentEvents(client: Client, store: Store, afterRevision: number): Promise<Recent> {
+export async function recentEvents(client: Client, store: Store, afterRevision: number): Promise<RecentEvents> {
   const first = await client.list(eventKind, { limit: pageSize, resourceVersion: "0" });
   const revision = Number(first.resourceVersion);
   async function* events(): AsyncGenerator<readonly HistoryEvent[]> {
@@ -79,11 +80,11 @@ export async function recentEvents(client: Client, store: Store, afterRevision: 
       const changed = page.items.filter(({ metadata }) => Number(metadata.resourceVersion) > afterRevision);
       if (changed.length > 0) namespaces ??= await readNamespaces(client);
       yield changed.map((event) => {
-        const owner = namespaces?.get(event.metadata.namespace ?? "");
+        const currentNamespace = namespaces?.get(event.metadata.namespace ?? "");
         // The namespace may have been deleted and re-created since the Events were listed, so compare creation times.
         const isInCurrentNamespace =
-          owner !== undefined && Date.parse(event.metadata.creationTimestamp) >= owner.createdMs;
-        return { ...historyEvent(event), namespaceUid: isInCurrentNamespace ? owner.uid : "" };
+          currentNamespace !== undefined && Date.parse(event.metadata.creationTimestamp) >= currentNamespace.createdMs;
+        return { ...historyEvent(event), namespaceUid: isInCurrentNamespace ? currentNamespace.uid : "" };
       });
       if (page.continue === undefined) return;
     }

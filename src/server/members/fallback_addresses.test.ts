@@ -14,13 +14,15 @@ test.each([
   ["its name", "localhost", undefined],
   ["the host in --server", "nobody.invalid", "https://127.0.0.1:6443"],
 ])("a member whose address has changed is found by %s", async (_, name, server) => {
-  const [one, other] = await twoIdentities();
-  const moved = await openNode(other, [one.publicKeySha256]);
-  const dialer = await openNode(one, [other.publicKeySha256]);
+  const [dialerIdentity, movedIdentity] = await twoIdentities();
+  const moved = await openNode(movedIdentity, [dialerIdentity.publicKeySha256]);
+  const dialer = await openNode(dialerIdentity, [movedIdentity.publicKeySha256]);
   const link = linkWithFallbackAddresses({ open: async () => dialer.network }, { peerPort: 2380, server });
-  const network = await link.open({ listen: undefined, identity: one, clusterId: () => 7n }, neverCalled);
+  const network = await link.open({ listen: undefined, identity: dialerIdentity, clusterId: () => 7n }, neverCalled);
   // No process listens on this address.
-  network.setPeers([{ publicKey: other.publicKeySha256, addresses: [`127.0.0.9:${moved.network.port}`], name }]);
+  network.setPeers([
+    { publicKey: movedIdentity.publicKeySha256, addresses: [`127.0.0.9:${moved.network.port}`], name },
+  ]);
   await until(() => dialer.events.includes("connected"), "a connection");
   await Promise.all([network.close(), moved.network.close()]);
 });

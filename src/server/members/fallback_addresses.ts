@@ -34,9 +34,9 @@ export function withFallbackAddresses(peer: PeerTarget, { peerPort, server }: Fa
   // A peer without an address is behind NAT, and opens the connection itself.
   if (addresses.length === 0) return peer;
   const lastPort = addresses[0]?.split(":").at(-1) ?? peerPort;
-  const others = [
+  const fallbackAddresses = [
     ...(name ? [`${name}:${lastPort}`] : []),
     ...(server === undefined ? [] : [`${new URL(server).hostname}:${lastPort}`]),
   ];
-  return { ...peer, addresses: [...new Set([...addresses, ...others])] };
+  return { ...peer, addresses: [...new Set([...addresses, ...fallbackAddresses])] };
 }

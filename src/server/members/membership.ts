@@ -203,12 +203,14 @@ export interface Servers {
 /** Implements `Servers` from the member list of the embedded store. `ownAddress` is this server's IP address. */
 export function memberServers(store: ClusterStore, ownAddress: string): Servers {
   const failoverUrl = () => {
-    const full = store.fullDisks();
-    if (full.size === 0) return undefined;
+    const fullDisks = store.fullDisks();
+    if (fullDisks.size === 0) return undefined;
     const { memberId, leaderId } = store.status();
-    if (!full.has(memberId)) return undefined;
+    if (!fullDisks.has(memberId)) return undefined;
     const connected = new Set(store.connections().flatMap(({ id, connected }) => (connected ? [id] : [])));
-    const writable = store.members().filter(({ id, role }) => role === "voter" && connected.has(id) && !full.has(id));
+    const writable = store
+      .members()
+      .filter(({ id, role }) => role === "voter" && connected.has(id) && !fullDisks.has(id));
     return (writable.find(({ id }) => id === leaderId) ?? writable[0])?.clientUrls[0];
   };
   return {
@@ -224,10 +226,10 @@ export function memberServers(store: ClusterStore, ownAddress: string): Servers 
       if (member === undefined) return undefined;
       const { memberId } = store.status();
       if (member.id === memberId) return true;
-      const full = store.fullDisks();
+      const fullDisks = store.fullDisks();
       // A member with a full disk renews its Lease through the leader, so its health is judged by the Lease. This works
       // only while the leader's disk has space.
-      if (full.has(member.id) && !full.has(memberId)) return undefined;
+      if (fullDisks.has(member.id) && !fullDisks.has(memberId)) return undefined;
       return store.connections().some(({ id, connected }) => id === member.id && connected);
     },
 
@@ -244,10 +246,10 @@ export function memberServers(store: ClusterStore, ownAddress: string): Servers 
     apiAddresses() {
       const { memberId } = store.status();
       const lost = new Set(store.connections().flatMap(({ id, connected }) => (connected ? [] : [id])));
-      const full = store.fullDisks();
+      const fullDisks = store.fullDisks();
       const hosts = store
         .members()
-        .filter(({ id, role }) => role !== "witness" && id !== memberId && !lost.has(id) && !full.has(id))
+        .filter(({ id, role }) => role !== "witness" && id !== memberId && !lost.has(id) && !fullDisks.has(id))
         .flatMap(({ clientUrls }) => clientUrls.map((url) => new URL(url).hostname));
       return [...new Set([...(failoverUrl() === undefined ? [ownAddress] : []), ...hosts])].sort();
     },
@@ -261,17 +263,17 @@ export async function syncApiAddresses(
   write: (addresses: readonly string[]) => Promise<void>,
   signal: AbortSignal,
 ): Promise<void> {
-  let written = "";
+  let lastWrittenAddresses = "";
   while (!signal.aborted) {
     const addresses = servers.apiAddresses();
-    if (addresses.join() !== written)
+    if (addresses.join() !== lastWrittenAddresses)
       try {
         await write(addresses);
-        written = addresses.join();
+        lastWrittenAddresses = addresses.join();
       } catch (error) {
         env.log.debug("cannot update the API server's endpoints; retrying", { error: describeError(error) });
       }
-    const isAlone = written !== "" && servers.others().length === 0;
+    const isAlone = lastWrittenAddresses !== "" && servers.others().length === 0;
     await nextAlignedTick(env.clock, isAlone ? singleServerPollMs : serverPollMs, signal);
   }
 }

@@ -13,7 +13,7 @@ const checkEveryMs = 1000;
  * The check interval in a single-member cluster. The only member cannot be removed, so it checks less often to reduce
  * idle wake-ups.
  */
-const checkAloneEveryMs = 5000;
+const singleMemberCheckEveryMs = 5000;
 /**
  * The number of consecutive checks that confirm a removal. Several are needed, because members that start together can
  * appear removed until their first election.
@@ -35,7 +35,8 @@ export async function untilRemoved(
   while (checks < (member.hasAppliedRemoval() ? requiredChecksOnceApplied : requiredChecks)) {
     // Consecutive checks must be a full second apart, and the aligned tick after a late check could come sooner.
     if (checks > 0) await sleep(clock, checkEveryMs, signal);
-    else await nextAlignedTick(clock, member.connections().length > 0 ? checkEveryMs : checkAloneEveryMs, signal);
+    else
+      await nextAlignedTick(clock, member.connections().length > 0 ? checkEveryMs : singleMemberCheckEveryMs, signal);
     if (signal.aborted) return false;
     checks = member.wasRemoved() ? checks + 1 : 0;
   }

@@ -35,7 +35,7 @@ export function startProxy(
   const { proxyClient: client, localServer } = access;
   const events = new EventRecorder({ client, clock, log, component: "kube-proxy", host: config.nodeName });
   const informers = new Informers({ client, clock, random, log });
-  const gate = startProxyController(
+  const controller = startProxyController(
     {
       informers,
       pods,
@@ -65,7 +65,7 @@ export function startProxy(
     lifecycle.stopSignal,
   );
   informers.start(lifecycle.stopSignal);
-  return gate;
+  return controller;
 }
 
 /**

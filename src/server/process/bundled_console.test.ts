@@ -8,9 +8,9 @@ const kilobytes = (texts: readonly string[]) => texts.reduce((sum, text) => sum 
 test("the gzipped console bundle stays within its size limits", async () => {
   const files = await bundleConsole();
   const isEditor = ([name, text]: readonly [string, string]) => name.endsWith(".js") && text.includes("cm-scroller");
-  const others = Object.entries(files).filter((file) => !isEditor(file));
-  expect(others).toHaveLength(Object.keys(files).length - 1);
-  expect(kilobytes(others.map(([, text]) => text))).toBeLessThan(300);
+  const nonEditorFiles = Object.entries(files).filter((file) => !isEditor(file));
+  expect(nonEditorFiles).toHaveLength(Object.keys(files).length - 1);
+  expect(kilobytes(nonEditorFiles.map(([, text]) => text))).toBeLessThan(300);
   // `parts` lists the chunks that the first page loads.
   const { parts } = await new ServedFiles(async () => files).forPage();
   expect(kilobytes(["app.js", "app.css", ...parts].map((name) => files[name] ?? ""))).toBeLessThan(75);

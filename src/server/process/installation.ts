@@ -12,7 +12,7 @@ import { describeError } from "../../env/log.ts";
 export const isTransient = (name: string) =>
   ["token", "server", "recover"].includes(name) || name.startsWith("restore");
 
-export interface Start extends Pick<InstallationRecord, "role" | "executable" | "version"> {
+export interface StartInfo extends Pick<InstallationRecord, "role" | "executable" | "version"> {
   readonly dataDir: string;
   readonly settings: Settings;
 }
@@ -21,7 +21,7 @@ export interface Start extends Pick<InstallationRecord, "role" | "executable" | 
  * Saves this start in the installation record, and warns about settings that were set at the previous start but are
  * missing now. Never throws, because a node with a full disk must still start.
  */
-export async function recordStart({ dataDir, ...start }: Start, { disk, log }: Pick<Env, "disk" | "log">) {
+export async function recordStart({ dataDir, ...start }: StartInfo, { disk, log }: Pick<Env, "disk" | "log">) {
   // An upgrade's trial run uses a temporary file, which is not the node's executable.
   if (start.executable?.endsWith("/upgrade/next/wherry") === true) return;
   const settings = Object.fromEntries(Object.entries(start.settings).filter(([name]) => !isTransient(name)));

@@ -11,7 +11,7 @@ import { readNodeSetup } from "./node_setup.ts";
 import { releaseService, servicesOf } from "./uninstall_services.ts";
 
 /** `pointer` is the path of the file that records the service's data directory. */
-const { environmentFile: defaults, pointer } = nodeService;
+const { environmentFile, pointer } = nodeService;
 const joining = ["--server", "https://192.0.2.1:6443", "--token", "0123456789abcdef"];
 const inService = { "/proc/self/cgroup": "0::/system.slice/wherry.service\n" };
 
@@ -37,23 +37,23 @@ async function start(disk: Disk, argv: string[], { executable = "/usr/local/bin/
 }
 
 test("only the first start saves its flags for the systemd service", async () => {
-  const disk = await diskWith({ [unitPath]: unit(), [defaults]: "A=b" });
+  const disk = await diskWith({ [unitPath]: unit(), [environmentFile]: "A=b" });
   await start(disk, ["--agent", "--data-dir", "/srv/w", "--pod-network", "wireguard", ...joining]);
-  const saved = await readText(disk, defaults);
+  const saved = await readText(disk, environmentFile);
   expect(saved).toMatch(/^A=b\n#.*\nWHERRY_AGENT=true\nWHERRY_DATA_DIR=\/srv\/w\nWHERRY_POD_NETWORK=wireguard\n$/);
   expect((await start(disk, ["--log-level", "debug"])).config).toMatchObject({ agent: true, dataDir: "/srv/w" });
-  expect(await readText(disk, defaults)).toBe(saved);
+  expect(await readText(disk, environmentFile)).toBe(saved);
 });
 
 test.each(["/var/lib/wherry", "/srv/w"])(
   "the service is still set up after a failed first start in %s",
   async (dataDir) => {
-    const disk = await diskWith({ [unitPath]: unit(), [defaults]: "" });
+    const disk = await diskWith({ [unitPath]: unit(), [environmentFile]: "" });
     await start(disk, ["--data-dir", dataDir, "--log-level", "warn"], { fails: true });
     await disk.makeDirectory(`${dataDir}/store`);
     await start(disk, ["--data-dir", dataDir, "--pod-network", "wireguard"]);
     await start(disk, ["--log-level", "debug"]);
-    const saved = await readText(disk, defaults);
+    const saved = await readText(disk, environmentFile);
     expect(saved).toContain("WHERRY_POD_NETWORK=wireguard");
     expect(saved).not.toContain("LOG_LEVEL");
     expect(await readText(disk, pointer)).toBe(`${dataDir}\n`);
@@ -67,7 +67,7 @@ test.each<[string, Record<string, string>, string?]>([
 ])("another node does not take over a service that %s", async (_, files, executable = "/usr/local/bin/wherry") => {
   const disk = await diskWith({ [unitPath]: unit(), ...files });
   await start(disk, ["--data-dir", "/tmp/other", ...joining], { executable });
-  expect([await readText(disk, defaults), await readText(disk, pointer)]).toEqual([undefined, files[pointer]]);
+  expect([await readText(disk, environmentFile), await readText(disk, pointer)]).toEqual([undefined, files[pointer]]);
 });
 
 test("a recovery from a shell uses the service's directory, but not its join settings", async () => {
@@ -111,10 +111,10 @@ test("logs a setting that was set at the previous start but is missing now", asy
 
 test("uninstall removes the node's role and token, and keeps the host's settings", async () => {
   const text = "HTTPS_PROXY=x\nWHERRY_AGENT=true\nWHERRY_TOKEN=secret\nWHERRY_DATA_DIR=/srv/w\n";
-  const disk = await diskWith({ [unitPath]: unit("up --node-name a"), [defaults]: text, [pointer]: "/srv/w" });
+  const disk = await diskWith({ [unitPath]: unit("up --node-name a"), [environmentFile]: text, [pointer]: "/srv/w" });
   expect(await servicesOf(disk, "/srv/other")).toEqual([]);
   expect(await servicesOf(disk, "/srv/w/")).toEqual([nodeService]);
   expect((await releaseService(disk, nodeService, true)).at(-1)).toContain("still sets node-name.");
-  expect(await readText(disk, defaults)).toBe("HTTPS_PROXY=x\n#WHERRY_AGENT=true\nWHERRY_DATA_DIR=/srv/w\n");
+  expect(await readText(disk, environmentFile)).toBe("HTTPS_PROXY=x\n#WHERRY_AGENT=true\nWHERRY_DATA_DIR=/srv/w\n");
   expect(await disk.exists(pointer)).toBe(false);
 });

@@ -36,7 +36,7 @@ export interface SetupOptions {
   readonly resolve: (path: string) => string;
 }
 
-interface Start {
+interface StartOptions {
   readonly dataDir: string;
   readonly server: string | undefined;
 }
@@ -45,11 +45,13 @@ export interface NodeSetup {
   /** The service's settings, which a start from a shell inherits. */
   readonly inherited: SettingSources["inherited"];
   /** Returns the reason why the node must not start, or undefined if it may. Creates no files. */
-  whyNotStart(start: Start & { readonly agent?: boolean; readonly restore?: unknown }): Promise<string | undefined>;
+  whyNotStart(
+    start: StartOptions & { readonly agent?: boolean; readonly restore?: unknown },
+  ): Promise<string | undefined>;
   /** Call this with the data directory locked, before the node joins or creates a cluster. Never throws. */
-  beforeStart(start: Start, log: Log): Promise<void>;
+  beforeStart(start: StartOptions, log: Log): Promise<void>;
   /** Call this once the node belongs to a cluster. Never throws. */
-  afterStart(start: Start, log: Log): Promise<void>;
+  afterStart(start: StartOptions, log: Log): Promise<void>;
 }
 
 const without = (settings: Settings, isExcluded: (name: string) => boolean): Settings =>

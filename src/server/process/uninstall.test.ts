@@ -41,13 +41,13 @@ test("a volume that is still in use is unmounted first, so that its files are no
   writeFileSync(join(storage, "file"), "kept");
   recordRole(dataDir, "server");
   expect(spawnSync("mount", ["--bind", storage, volume]).status).toBe(0);
-  const user = openSync(join(volume, "file"), "r");
+  const openFile = openSync(join(volume, "file"), "r");
   try {
     await unmountBelow(dataDir);
     expect(readdirSync(volume)).toEqual([]);
     expect(readdirSync(storage)).toEqual(["file"]);
   } finally {
-    closeSync(user);
+    closeSync(openFile);
     spawnSync("umount", [volume]);
     rmSync(dataDir, { recursive: true });
   }

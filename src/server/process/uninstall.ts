@@ -136,20 +136,20 @@ export async function removeNode(
   const storage = join(dataDir, "storage");
   const volumes = existsSync(storage) ? readdirSync(storage).length : undefined;
   if (volumes === 0) await removeEmpty(storage);
-  const others = readdirSync(dataDir).filter((name) => !["storage", poolImageName, keepFile].includes(name));
+  const unrelatedEntries = readdirSync(dataDir).filter((name) => !["storage", poolImageName, keepFile].includes(name));
   if (volumes && readdirSync(storage).some((name) => name !== trashDirectoryName))
     await print(`Volume data was kept in ${storage}. Delete that directory if you no longer need it.`);
   for (const path of customPaths.filter((path) => existsSync(path) && readdirSync(path).length > 0))
     await print(`Volume data was kept in ${path}. Delete it if you no longer need it.`);
-  const kept = (await keptEntriesIn(realDisk, dataDir)).filter((name) => others.includes(name));
-  if (kept.length > 0)
+  const preexistingEntries = (await keptEntriesIn(realDisk, dataDir)).filter((name) => unrelatedEntries.includes(name));
+  if (preexistingEntries.length > 0)
     await print(
-      `These entries existed before the node, and were kept. They may still contain some of its files: ${kept.join(", ")}.`,
+      `These entries existed before the node, and were kept. They may still contain some of its files: ${preexistingEntries.join(", ")}.`,
     );
   else await rm(join(dataDir, keepFile), { force: true });
-  if (others.length > 0)
+  if (unrelatedEntries.length > 0)
     await print(
-      `Removed the node's data; ${dataDir} was kept because it contains files that Wherry did not create: ${others.join(", ")}.`,
+      `Removed the node's data; ${dataDir} was kept because it contains files that Wherry did not create: ${unrelatedEntries.join(", ")}.`,
     );
   else if (readdirSync(dataDir).length > 0) await print("Removed the node's other data.");
   else if (await removeEmpty(dataDir)) await print(`Removed ${dataDir}.`);

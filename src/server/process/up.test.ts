@@ -13,11 +13,11 @@ beforeEach(async () => {
 afterEach(() => rm(directory, { recursive: true, force: true }));
 
 /** Starts a node without a kubelet or a proxy, which changes nothing outside its data directory. */
-function start(port: number, ...more: string[]) {
+function start(port: number, ...extraFlags: string[]) {
   const main = join(import.meta.dir, "../../main.ts");
   const flags = ["--data-dir", directory, "--https-listen-port", String(port), "--bind-address", "127.0.0.1"];
   const node = [process.execPath, main, "up", ...flags, "--node-ip", "192.0.2.7", "--log-level", "debug"];
-  return Bun.spawn([...node, "--disable", "kubelet,proxy", ...more], {
+  return Bun.spawn([...node, "--disable", "kubelet,proxy", ...extraFlags], {
     stdin: "ignore",
     stdout: "pipe",
     stderr: "pipe",

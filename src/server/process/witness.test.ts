@@ -43,15 +43,23 @@ function start(...args: readonly string[]) {
   return child;
 }
 
-function startServer(name: string, number: number, ...more: readonly string[]) {
+function startServer(name: string, number: number, ...extraFlags: readonly string[]) {
   const address = `192.0.2.${number}`;
   const flags = ["--data-dir", join(directory, name), "--node-name", name, "--node-ip", address];
-  return start("up", ...flags, "--bind-address", address, "--disable", "kubelet,proxy,controllers,scheduler", ...more);
+  return start(
+    "up",
+    ...flags,
+    "--bind-address",
+    address,
+    "--disable",
+    "kubelet,proxy,controllers,scheduler",
+    ...extraFlags,
+  );
 }
 
-function startWitness(...more: readonly string[]) {
+function startWitness(...extraFlags: readonly string[]) {
   const flags = ["--data-dir", join(directory, "w"), "--name", "w", "--address", "192.0.2.3"];
-  return start("witness", ...flags, "--bind-address", "192.0.2.3", ...more);
+  return start("witness", ...flags, "--bind-address", "192.0.2.3", ...extraFlags);
 }
 
 async function ready(child: ReturnType<typeof start>): Promise<string> {
@@ -112,8 +120,8 @@ test.skipIf(!hasNamespaces)("two servers and a witness survive the loss of one s
   await waitForMembers("a", /tolerates the loss of 1 more/);
 
   first.kill("SIGKILL");
-  const written = await wherry("b", "create", "configmap", "after", "--from-literal=a=b");
-  expect([written.code, written.out, written.error]).toEqual([0, "configmap/after created\n", ""]);
+  const createResult = await wherry("b", "create", "configmap", "after", "--from-literal=a=b");
+  expect([createResult.code, createResult.out, createResult.error]).toEqual([0, "configmap/after created\n", ""]);
   await waitForMembers("b", /2 of 3 voting members connected: the next failure blocks writes/);
   await ready(startServer("a", 1));
   await waitForMembers("a", /tolerates the loss of 1 more/);

@@ -20,12 +20,12 @@ export async function rejectCopiedKey(
   { name, publicKey }: Pick<Applicant, "name" | "publicKey">,
   clock: Clock,
 ): Promise<void> {
-  const member = cluster.members().find((one) => one.publicKey === publicKey);
+  const member = cluster.members().find((candidate) => candidate.publicKey === publicKey);
   if (member === undefined) return;
-  const conflict = (problem: string, otherwise: string) => {
+  const conflict = (problem: string, alternativeAdvice: string) => {
     const message =
       `this host has the key of the member "${member.name}", ${problem}. If this host is a clone, run ` +
-      `wherry uninstall on it, and join again under another name. Otherwise, ${otherwise}`;
+      `wherry uninstall on it, and join again under another name. Otherwise, ${alternativeAdvice}`;
     return new StatusError(409, "Conflict", message, {});
   };
   // Allow a learner to have another name, because it may be left over from this host's own interrupted join.

@@ -54,23 +54,25 @@ export class PodCidrs {
       const nodes = new Map(items.map(({ metadata, spec }) => [metadata.name, spec.podCIDR]));
       // Ignore stale claims. A Node's CIDR cannot change, so a claim for a different CIDR is left over from an earlier
       // Node.
-      const liveClaims = claims.filter(({ name: owner, podCidr, isAgent }) => {
-        const nodeCidr = nodes.get(owner);
-        return isAgent || (nodeCidr ? nodeCidr === podCidr : nodes.has(owner) || isServer(owner));
+      const liveClaims = claims.filter(({ name: claimant, podCidr, isAgent }) => {
+        const nodeCidr = nodes.get(claimant);
+        return isAgent || (nodeCidr ? nodeCidr === podCidr : nodes.has(claimant) || isServer(claimant));
       });
       const takenCidrs = new Set([
-        ...liveClaims.flatMap((one) => (one.name === name ? [] : [one.podCidr])),
+        ...liveClaims.flatMap((existing) => (existing.name === name ? [] : [existing.podCidr])),
         ...[...nodes].flatMap(([other, podCidr]) => (other === name || !podCidr ? [] : [podCidr])),
       ]);
       const nodeCidr = write === undefined ? nodes.get(name) : undefined;
-      const claimedCidr = liveClaims.find((one) => one.name === name && !takenCidrs.has(one.podCidr))?.podCidr;
+      const claimedCidr = liveClaims.find(
+        (existing) => existing.name === name && !takenCidrs.has(existing.podCidr),
+      )?.podCidr;
       if (claimedCidr !== undefined && write === undefined) return nodeCidr || claimedCidr;
       const podCidr = nodeCidr || freePodCidr(clusterCidr, takenCidrs);
       if (podCidr === undefined) {
         const advice = "remove a node, and delete its Node";
         throw new StatusError(409, "Conflict", `no free pod subnet is left in ${clusterCidr}: ${advice}`, {});
       }
-      const stale = claims.find((one) => one.podCidr === podCidr && !one.isAgent);
+      const stale = claims.find((existing) => existing.podCidr === podCidr && !existing.isAgent);
       if (nodeCidr) {
         // An earlier release assigned this CIDR without writing a claim. Write the claim now, but let the node start
         // even if that fails.

@@ -23,7 +23,7 @@ import { openRpc, type Rpc, type RpcEnv } from "./open_rpc.ts";
 import { serveWitnessCall } from "./witness_link.ts";
 
 export const bytesOf = (text: string) => new TextEncoder().encode(text);
-export const never = new AbortController().signal;
+export const neverAborted = new AbortController().signal;
 const unused = () => Promise.reject(new Error("not used in this test"));
 const agentsByServer: Readonly<Record<string, string>> = { n1: "a1", n2: "a2", old: "a3" };
 const port = 443;
@@ -169,7 +169,7 @@ export class TestNodes {
   #startAgent(name: string): Tunnel {
     const { clock } = this;
     const [agentEnd, serverEnd] = connectionPair(clock);
-    const handlers = new NodeOperations(name, clock, never);
+    const handlers = new NodeOperations(name, clock, neverAborted);
     const tunnel = new Tunnel({
       connection: agentEnd,
       clock,
@@ -190,7 +190,10 @@ export class TestNodes {
       members: () => [member],
       connections: () => [],
       callWitness: (_id: bigint, request: Uint8Array) =>
-        Promise.race([lost.promise, serveWitnessCall({ handle: (one) => this.install(one) }, request)]),
+        Promise.race([
+          lost.promise,
+          serveWitnessCall({ handle: (upgradeRequest) => this.install(upgradeRequest) }, request),
+        ]),
     };
   }
 }

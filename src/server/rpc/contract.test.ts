@@ -4,7 +4,7 @@ import { z } from "zod";
 import type { Download, Operation } from "../../additions/rpc/operation.ts";
 import { upgradeOperation } from "../../additions/upgrade/node_protocol.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import { bytesOf, never, TestNodes } from "./cluster.test_support.ts";
+import { bytesOf, neverAborted, TestNodes } from "./cluster.test_support.ts";
 import { confirmQuorum } from "./server_operations.ts";
 
 type Feature = "operations" | "kubelet" | "remote kubelet" | "processes";
@@ -97,13 +97,13 @@ describe.each([...transports])("$title", ({ node, fails, has }) => {
   testIf("operations", "fails with 501 if the node's release lacks the operation", async () => {
     const { caller, failure } = start();
     expect(await failure(caller.call(node, workOperation, {}))).toMatchObject({ code: 501 });
-    expect(await failure(caller.stream(node, dataDownload, {}, never))).toMatchObject({ code: 501 });
+    expect(await failure(caller.stream(node, dataDownload, {}, neverAborted))).toMatchObject({ code: 501 });
   });
 
   testIf("operations", "denies an administrator an operation that is reserved for servers", async () => {
     const { nodes, failure } = start();
     nodes.handlers(node).handle(workOperation, async () => "done");
-    const request = { nodeName: node, operation: "work", body: {}, access: "admins", signal: never } as const;
+    const request = { nodeName: node, operation: "work", body: {}, access: "admins", signal: neverAborted } as const;
     expect(await failure(nodes.server().route(request))).toMatchObject({ code: 403 });
   });
 
@@ -131,7 +131,7 @@ describe.each([...transports])("$title", ({ node, fails, has }) => {
       if (!ends) await forever();
     }
     nodes.handlers(node).serve(dataDownload, async () => chunks());
-    const read = () => caller.stream(node, dataDownload, {}, never).then(textOf);
+    const read = () => caller.stream(node, dataDownload, {}, neverAborted).then(textOf);
     expect((await run(read())) === text).toBe(true);
     ends = false;
     stopSoon();
@@ -140,18 +140,18 @@ describe.each([...transports])("$title", ({ node, fails, has }) => {
 
   testIf("kubelet", "serves logs and the kubelet's API, and passes on the kubelet's errors", async () => {
     const { kubelet, run, failure } = start();
-    expect(await run(kubelet().logs(log, never).then(textOf))).toBe(node);
-    expect(await failure(kubelet().logs({ ...log, previous: true }, never))).toMatchObject({ code: 400 });
-    const response = await run(kubelet().serve("GET", "/stats?a=b%26c", never));
+    expect(await run(kubelet().logs(log, neverAborted).then(textOf))).toBe(node);
+    expect(await failure(kubelet().logs({ ...log, previous: true }, neverAborted))).toMatchObject({ code: 400 });
+    const response = await run(kubelet().serve("GET", "/stats?a=b%26c", neverAborted));
     expect([response.status, await run(response.text())]).toEqual([202, `${node} GET /stats?a=b%26c`]);
   });
 
   testIf("remote kubelet", "fails a followed log if the node dies", async () => {
     const { kubelet, failure, stopSoon } = start();
     stopSoon();
-    const following = kubelet().logs({ ...log, follow: true }, never);
+    const following = kubelet().logs({ ...log, follow: true }, neverAborted);
     expect(await failure(following.then(textOf))).toBeInstanceOf(Error);
-    expect(await failure(kubelet().logs(log, never))).toMatchObject({ code: 503 });
+    expect(await failure(kubelet().logs(log, neverAborted))).toMatchObject({ code: 503 });
   });
 
   testIf("processes", "relays exec, attach and port-forward without leaking connections", async () => {

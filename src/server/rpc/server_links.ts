@@ -106,18 +106,18 @@ export class ServerLinks {
     return !isCurrent;
   }
 
-  /** Sends a call with `forms.current` or `forms.earlier`, depending on the server's release. */
+  /** Sends a call with `senders.current` or `senders.earlier`, depending on the server's release. */
   async #send<T>(
     server: ServerAddress,
     node: string,
     signal: Signal,
-    forms: { current(): Promise<T>; earlier(): Promise<T> },
+    senders: { current(): Promise<T>; earlier(): Promise<T> },
   ): Promise<T> {
     if (!server.url.startsWith("https://")) throw unreachable(node, `the URL of server "${server.name}" is not HTTPS`);
     for (let isRepeat = false; ; isRepeat = true)
       try {
         const isEarlier = !this.#urlsWithRpcRoute.has(server.url) && (await this.isEarlier(server, signal));
-        return await (isEarlier ? forms.earlier() : forms.current());
+        return await (isEarlier ? senders.earlier() : senders.current());
       } catch (error) {
         if (signal?.aborted) throw error;
         const code = error instanceof StatusError ? error.code : undefined;

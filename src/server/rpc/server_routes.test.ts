@@ -9,7 +9,7 @@ import { bodyChunks } from "../../env/http.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
 import { Tunnel } from "../../protocols/tunnel/tunnel.ts";
 import { tunnelKubelet } from "../tunnel/kubelet_stream.ts";
-import { never, TestNodes } from "./cluster.test_support.ts";
+import { neverAborted, TestNodes } from "./cluster.test_support.ts";
 
 const operation = (allowed: "admins" | "servers"): Operation<object, string> => ({
   name: allowed,
@@ -60,7 +60,7 @@ test("a credential is valid only for one request to one server, and expires", as
   expect(await call("n2")).toBe("n2");
   const { url, init } = lastSent();
   const status = async (to: string, change: RequestInit = {}) =>
-    (await run(nodes.httpClient.fetch(to, { ...init, signal: never, ...change }))).status;
+    (await run(nodes.httpClient.fetch(to, { ...init, signal: neverAborted, ...change }))).status;
   expect(await status(url)).toBe(200);
   const credential = new Headers(init.headers).get("authorization")?.split(" ")[1];
   const rejected = [
@@ -82,7 +82,7 @@ test("a credential is valid only for one request to one server, and expires", as
 
 test("calls and streams work while either server's clock is wrong, and after it is corrected", async () => {
   const { nodes, run, call } = start();
-  const logs = () => run(nodes.server().kubelets("n2")?.logs(log, never) ?? expect.unreachable());
+  const logs = () => run(nodes.server().kubelets("n2")?.logs(log, neverAborted) ?? expect.unreachable());
   for (const server of ["n1", "n2"])
     for (const use of [async () => expect(await call("n2")).toBe("n2"), logs])
       for (const skewMs of [-30 * 86_400_000, validMs * 2, 0]) {
@@ -99,9 +99,9 @@ test("a certificate that is not yet valid is reported with the caller's time", a
 
 test("a credential for logs cannot be used for exec", async () => {
   const { nodes, run, lastSent } = start();
-  await run(nodes.server().kubelets("n2")?.logs(log, never) ?? expect.unreachable());
+  await run(nodes.server().kubelets("n2")?.logs(log, neverAborted) ?? expect.unreachable());
   const { url, init } = lastSent();
-  const request = { url, method: "GET", headers: new Headers(init.headers), body: null, signal: never };
+  const request = { url, method: "GET", headers: new Headers(init.headers), body: null, signal: neverAborted };
   const connection = (await run(nodes.httpRelay.send(request))).switched ?? expect.unreachable();
   const kubelet = tunnelKubelet(
     new Tunnel({ connection, clock: nodes.clock, isDialer: true, serve: async () => {} }),

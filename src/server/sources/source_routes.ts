@@ -22,14 +22,14 @@ import type { Caller } from "../api/caller_routes.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
 import { readSourceChecks } from "../rpc/server_operations.ts";
 
-type Checks = z.infer<typeof readSourceChecks.result>;
+type PollTimes = z.infer<typeof readSourceChecks.result>;
 
 export interface SourceRouteOptions extends Pick<Env, "clock"> {
   readonly context: SourceContext;
   readonly api: Pick<ApiServer, "core">;
   readonly rpc: Pick<Rpc, "callServers">;
   /** Returns when each source was last polled, or undefined if this server does not poll. */
-  ownChecks(): Checks | undefined;
+  ownChecks(): PollTimes | undefined;
 }
 
 /** The route from which servers of earlier releases read the poll times. */
@@ -117,7 +117,7 @@ async function run(
  * Returns when each source was last polled. A follower requests the times from the leader. If no server responds, the
  * result is empty, and clients show when the status last changed instead.
  */
-async function lastChecks({ ownChecks, rpc }: SourceRouteOptions): Promise<Checks> {
+async function lastChecks({ ownChecks, rpc }: SourceRouteOptions): Promise<PollTimes> {
   const localChecks = ownChecks();
   if (localChecks !== undefined) return localChecks;
   for await (const outcome of rpc.callServers(readSourceChecks, {}, 1000)) if (outcome.ok) return outcome.result;

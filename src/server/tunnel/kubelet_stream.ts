@@ -132,7 +132,7 @@ async function* bytesOf(stream: TunnelStream): AsyncGenerator<Uint8Array> {
   for await (const { bytes } of stream.chunks()) yield bytes;
 }
 
-function containerStream(stream: TunnelStream, lost: (error: unknown) => StatusError): ContainerStream {
+function containerStream(stream: TunnelStream, toConnectionError: (error: unknown) => StatusError): ContainerStream {
   const exit = Promise.withResolvers<number | undefined>();
   exit.promise.catch(() => undefined);
   let isClosed = false;
@@ -147,8 +147,8 @@ function containerStream(stream: TunnelStream, lost: (error: unknown) => StatusE
       throw new Error("the stream ended before the process");
     } catch (error) {
       if (isClosed) return;
-      exit.reject(lost(error));
-      throw lost(error);
+      exit.reject(toConnectionError(error));
+      throw toConnectionError(error);
     } finally {
       exit.resolve(undefined);
       stream.close();

@@ -23,11 +23,13 @@ export function startTrash(context: VolumeContext): NodeTrash {
     baseDirectory: config.localStoragePath,
     retentionMs: config.trashRetentionMs,
     thresholds: config.node.eviction.thresholds,
-    listOnNode: (other) => readTrashOf(context, other),
+    listOnNode: (otherNode) => readTrashOf(context, otherNode),
     onPurgedEarly({ volume: { metadata, spec }, reason }, hasOtherCopy) {
-      const what = spec.claimRef?.name ? `claim ${spec.claimRef.namespace}/${spec.claimRef.name}` : metadata.name;
+      const volumeDescription = spec.claimRef?.name
+        ? `claim ${spec.claimRef.namespace}/${spec.claimRef.name}`
+        : metadata.name;
       const outcome = hasOtherCopy ? "Nothing is lost" : "It can no longer be undeleted";
-      const message = `the ${reason} data of ${what} was purged from the trash early, because its disk is short of space. ${outcome}`;
+      const message = `the ${reason} data of ${volumeDescription} was purged from the trash early, because its disk is short of space. ${outcome}`;
       events.report(node, hasOtherCopy ? "Normal" : "Warning", "TrashPurgedEarly", message);
     },
   });

@@ -12,8 +12,8 @@ const magic = "simulated-age";
 const keysOf = new WeakMap<object, string[]>();
 const digest = (content: Uint8Array | string) => createHash("sha256").update(content).digest("hex");
 
-function addKey(holder: object, key: string): void {
-  keysOf.set(holder, [...(keysOf.get(holder) ?? []), digest(key)]);
+function addKey(target: object, key: string): void {
+  keysOf.set(target, [...(keysOf.get(target) ?? []), digest(key)]);
 }
 
 function addNamedKey(prefix: string) {
@@ -73,7 +73,7 @@ class Uncompressed extends TransformStream<Uint8Array, Uint8Array> {
 }
 
 /** Installs the fakes. `replace` must override a property until the simulation ends. */
-export function simulateAge(replace: (holder: object, key: string, value: unknown) => void): void {
+export function simulateAge(replace: (target: object, key: string, value: unknown) => void): void {
   replace(Encrypter.prototype, "setPassphrase", addPassphrase);
   replace(Encrypter.prototype, "addRecipient", addNamedKey("age1"));
   replace(Encrypter.prototype, "encrypt", encrypt);

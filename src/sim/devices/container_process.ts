@@ -35,7 +35,7 @@ export class SimProcess {
   }
 
   /** The number of output chunks so far. */
-  get written(): number {
+  get outputChunkCount(): number {
     return this.#output.length;
   }
 

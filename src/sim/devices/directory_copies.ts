@@ -20,7 +20,8 @@ export function simDirectoryCopies(files: SimPodFiles): DirectoryCopies {
         const currentTree = readTree(files, path);
         return filterTree(
           currentTree,
-          (each) => currentTree[each] === null || (currentTree[each] !== baselineTree[each]) === isChanged,
+          (entryPath) =>
+            currentTree[entryPath] === null || (currentTree[entryPath] !== baselineTree[entryPath]) === isChanged,
         );
       };
       return { unchanged: () => encode(select(false)), changes: () => encode(select(true)) };
@@ -33,9 +34,9 @@ export function simDirectoryCopies(files: SimPodFiles): DirectoryCopies {
     },
     extract: async (path, archive) => writeTree(files, path, await decode(archive)),
     async prune(path, unchanged) {
-      const kept = await decode(unchanged);
-      for (const each of Object.keys(readTree(files, path)))
-        if (kept[each] === undefined) await files.removeTree(`${path}/${each}`);
+      const unchangedTree = await decode(unchanged);
+      for (const entryPath of Object.keys(readTree(files, path)))
+        if (unchangedTree[entryPath] === undefined) await files.removeTree(`${path}/${entryPath}`);
     },
     sync: async () => undefined,
     rename: (from, to) => files.moveDirectory(from, to),

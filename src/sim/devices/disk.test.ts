@@ -22,8 +22,8 @@ async function codeOf(promise: Promise<unknown>): Promise<string> {
 
 function diskContract(name: string, make: () => { disk: Disk; directory: string; dispose: () => void }): void {
   describe(name, () => {
-    const diskTest = (what: string, body: (disk: Disk, directory: string) => Promise<void>) =>
-      test(what, async () => {
+    const diskTest = (title: string, body: (disk: Disk, directory: string) => Promise<void>) =>
+      test(title, async () => {
         const { disk, directory, dispose } = make();
         try {
           await disk.makeDirectory(`${directory}/a/b`);

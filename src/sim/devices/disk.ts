@@ -147,7 +147,7 @@ export class SimulatedDisk implements Disk {
    * The number of unsynced items that a power cut could keep or lose now: directory entry changes, sectors and size
    * changes.
    */
-  get undecided(): number {
+  get unsyncedItemCount(): number {
     let count = this.#nameChanges.length;
     for (const content of this.#contents()) for (const change of content.pending) count += partsOf(change).length;
     return count;

@@ -101,8 +101,8 @@ export class SimDocker implements SimDaemon {
   moveTag(tag: string): void {
     const earlier = this.#images.get(tag);
     if (earlier === undefined) throw new Error(`there is no image ${tag}`);
-    const others = earlier.tags.filter((one) => one !== tag);
-    if (others.length > 0) this.#setTags(earlier, others);
+    const remainingTags = earlier.tags.filter((candidate) => candidate !== tag);
+    if (remainingTags.length > 0) this.#setTags(earlier, remainingTags);
     else this.#images.set(earlier.id, { ...earlier, tags: [] });
     this.#images.set(tag, {
       ...earlier,

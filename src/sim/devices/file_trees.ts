@@ -10,7 +10,7 @@ export function readTree({ files, directories }: SimPodFiles, directory: string)
   for (const path of directories.keys()) if (path.startsWith(prefix)) entries.push([path.slice(prefix.length), null]);
   for (const [path, { content }] of files)
     if (path.startsWith(prefix)) entries.push([path.slice(prefix.length), Buffer.from(content).toString("latin1")]);
-  return Object.fromEntries(entries.sort(([one], [other]) => (one < other ? -1 : 1)));
+  return Object.fromEntries(entries.sort(([a], [b]) => (a < b ? -1 : 1)));
 }
 
 /** Writes the tree into the directory, and keeps the directory's other entries. */

@@ -73,8 +73,8 @@ export class SimPodFiles implements PodFiles {
   async list(path: string): Promise<readonly string[]> {
     const names = new Set<string>();
     for (const map of [this.files, this.directories])
-      for (const known of map.keys())
-        if (isBelow(known, path)) names.add(known.slice(path.length + 1).split("/", 1)[0] ?? "");
+      for (const existingPath of map.keys())
+        if (isBelow(existingPath, path)) names.add(existingPath.slice(path.length + 1).split("/", 1)[0] ?? "");
     return [...names].sort();
   }
 
@@ -143,7 +143,8 @@ export class SimPodFiles implements PodFiles {
 
   async removeTree(path: string): Promise<void> {
     for (const map of [this.files, this.directories])
-      for (const known of map.keys()) if (known === path || isBelow(known, path)) map.delete(known);
+      for (const existingPath of map.keys())
+        if (existingPath === path || isBelow(existingPath, path)) map.delete(existingPath);
   }
 
   /** A file's text, for tests. */

@@ -10,7 +10,7 @@ interface Load {
   readonly memoryBytes: number;
 }
 
-interface Meter {
+interface CpuCounter {
   readonly atMs: number;
   readonly cpuMicros: number;
 }
@@ -21,7 +21,7 @@ export class SimKernelFiles implements KernelFiles {
   readonly #clock: Clock;
   readonly #engine: SimDocker;
   readonly #loads = new Map<string, Load>();
-  readonly #meters = new Map<string, Meter>();
+  readonly #cpuCounters = new Map<string, CpuCounter>();
 
   constructor(clock: Clock, engine: SimDocker) {
     this.#clock = clock;
@@ -33,7 +33,7 @@ export class SimKernelFiles implements KernelFiles {
 
   /** Sets the usage of each of the pod's containers from now on. The default is zero. */
   use(podName: string, load: Load): void {
-    for (const id of this.#engine.containers.keys()) this.#meter(id);
+    for (const id of this.#engine.containers.keys()) this.#updateCpuCounter(id);
     this.#loads.set(podName, load);
   }
 
@@ -43,7 +43,7 @@ export class SimKernelFiles implements KernelFiles {
     if (text !== undefined) return text;
     const [, id = "", file] = cgroup.exec(path) ?? [];
     if (this.#engine.containers.get(id)?.state !== "running") return undefined;
-    if (file === "cpu.stat") return `usage_usec ${Math.round(this.#meter(id).cpuMicros)}\n`;
+    if (file === "cpu.stat") return `usage_usec ${Math.round(this.#updateCpuCounter(id).cpuMicros)}\n`;
     if (file === "memory.current") return `${this.#loadOf(id).memoryBytes}\n`;
     return file === "memory.stat" ? "inactive_file 0\n" : file === "cgroup.procs" ? "1\n" : undefined;
   }
@@ -58,11 +58,11 @@ export class SimKernelFiles implements KernelFiles {
   }
 
   /** Updates and returns the container's CPU counter. */
-  #meter(id: string): Meter {
+  #updateCpuCounter(id: string): CpuCounter {
     const atMs = this.#clock.monotonicMs();
-    const before = this.#meters.get(id) ?? { atMs, cpuMicros: 0 };
+    const before = this.#cpuCounters.get(id) ?? { atMs, cpuMicros: 0 };
     const meter = { atMs, cpuMicros: before.cpuMicros + (atMs - before.atMs) * 1000 * this.#loadOf(id).cores };
-    this.#meters.set(id, meter);
+    this.#cpuCounters.set(id, meter);
     return meter;
   }
 }

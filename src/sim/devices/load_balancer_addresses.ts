@@ -39,8 +39,8 @@ export class SimAddresses implements AddressLink {
     const addresses = this.#replies;
     this.#replies = new Set();
     for (const { address, addresses: other } of this.#others())
-      for (const one of [...targets, ...neighbours])
-        if (one === address || other.held.includes(one)) this.#replies.add(one);
+      for (const target of [...targets, ...neighbours])
+        if (target === address || other.held.includes(target)) this.#replies.add(target);
     return { addresses, probed: new Set(targets) };
   }
 

@@ -49,13 +49,13 @@ export class SimulatedNetwork implements PeerWires {
   }
 
   /** Blocks traffic between the two groups in both directions. Traffic within a group is not affected. */
-  partition(one: readonly string[], other: readonly string[]): void {
-    for (const a of one)
-      for (const b of other) {
+  partition(first: readonly string[], second: readonly string[]): void {
+    for (const a of first)
+      for (const b of second) {
         this.#cuts.add(`${a}>${b}`);
         this.#cuts.add(`${b}>${a}`);
       }
-    this.note(`network: ${one.join(",")} | ${other.join(",")}`);
+    this.note(`network: ${first.join(",")} | ${second.join(",")}`);
     this.#reachabilityChanged();
   }
 
@@ -73,18 +73,19 @@ export class SimulatedNetwork implements PeerWires {
   }
 
   /** Sets the latency between two hosts, in each direction. */
-  slow(one: string, other: string, latencyMs: readonly [number, number]): void {
-    this.#slow.set(`${one}>${other}`, latencyMs);
-    this.#slow.set(`${other}>${one}`, latencyMs);
-    this.note(`network: ${latencyMs.join(" to ")} ms between ${one} and ${other}`);
+  slow(first: string, second: string, latencyMs: readonly [number, number]): void {
+    this.#slow.set(`${first}>${second}`, latencyMs);
+    this.#slow.set(`${second}>${first}`, latencyMs);
+    this.note(`network: ${latencyMs.join(" to ")} ms between ${first} and ${second}`);
   }
 
   /** Removes partitions and added latency: between the two hosts if they are given, otherwise everywhere. */
-  heal(one?: string, other?: string): void {
-    const heals = (pair: string) => one === undefined || pair === `${one}>${other}` || pair === `${other}>${one}`;
+  heal(first?: string, second?: string): void {
+    const heals = (pair: string) =>
+      first === undefined || pair === `${first}>${second}` || pair === `${second}>${first}`;
     for (const pairs of [this.#cuts, this.#slow])
       for (const pair of [...pairs.keys()]) if (heals(pair)) pairs.delete(pair);
-    this.note(one === undefined ? "network: healed" : `network: healed between ${one} and ${other}`);
+    this.note(first === undefined ? "network: healed" : `network: healed between ${first} and ${second}`);
     this.#reachabilityChanged();
   }
 

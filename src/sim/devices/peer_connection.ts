@@ -39,7 +39,7 @@ export interface EndOwner {
   lost(end: PeerEnd, reason: string): void;
 }
 
-interface Arriving {
+interface InFlightFrame {
   /** The frame, or undefined for the end of the stream. */
   readonly frame: Uint8Array | undefined;
   hasArrived: boolean;
@@ -56,7 +56,7 @@ export class PeerEnd {
   #isOpen = true;
   /** True if this end's host lost power, so the other end is not notified. */
   #isSilent = false;
-  #arriving: Arriving[] = [];
+  #arriving: InFlightFrame[] = [];
   #arrivingBytes = 0;
   #lastDueMs = 0;
   #heartbeatTimeout: Timer | undefined;
@@ -103,7 +103,7 @@ export class PeerEnd {
       Math.max(this.#lastDueMs, now + this.#wires.delayMs(this.other.owner.peerHost, this.owner.peerHost)) +
       (frame?.length ?? 0) / bytesPerMs;
     this.#lastDueMs = dueMs;
-    const item: Arriving = { frame, hasArrived: false };
+    const item: InFlightFrame = { frame, hasArrived: false };
     this.#arriving.push(item);
     this.#arrivingBytes += frame?.length ?? 0;
     clock.schedule(dueMs - now, () => {
@@ -161,11 +161,11 @@ export class PeerEnd {
    * Closes this end. With "flush", the other end receives the frames in flight and then EOF. With "reset", it receives
    * only EOF. With "silence", it receives nothing.
    */
-  close(how: "flush" | "reset" | "silence"): void {
+  close(mode: "flush" | "reset" | "silence"): void {
     if (!this.#isOpen) return;
     this.#shut();
-    if (how !== "flush") this.other.#forgetArriving();
-    if (how === "silence") {
+    if (mode !== "flush") this.other.#forgetArriving();
+    if (mode === "silence") {
       this.#isSilent = true;
       this.other.review();
     } else this.other.#arrive(undefined);

@@ -122,12 +122,12 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
   }
 
   /** Shuts the link down, because the process closed it, was killed or lost power. The handler gets no more events. */
-  end(how: "flush" | "reset" | "silence"): void {
+  end(mode: "flush" | "reset" | "silence"): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     for (const dial of this.#dials.values()) dial.timer?.cancel();
     this.#dials.clear();
-    for (const { end } of this.#ends.values()) end.close(how);
+    for (const { end } of this.#ends.values()) end.close(mode);
     this.#ends.clear();
     this.#onEnd();
   }

@@ -19,7 +19,7 @@ export class SimPodNetwork implements PodNetwork {
   /** A fault: the parts of the network that other software has removed. */
   removed: string[] = [];
   /** A fault: if set, `restore` fails with this message. */
-  trouble: string | undefined;
+  restoreError: string | undefined;
 
   readonly #isAlive: (podUid: string) => boolean;
 
@@ -33,7 +33,7 @@ export class SimPodNetwork implements PodNetwork {
   }
 
   /** Returns the addresses of the attached pods whose network namespace still exists. */
-  wired(): ReadonlyMap<string, string> {
+  liveAttachments(): ReadonlyMap<string, string> {
     for (const uid of [...this.attached.keys()]) if (!this.#isAlive(uid)) this.attached.delete(uid);
     return this.attached;
   }
@@ -60,7 +60,7 @@ export class SimPodNetwork implements PodNetwork {
   }
 
   async restore(): Promise<NetworkRepairResult> {
-    if (this.trouble !== undefined) throw new Error(this.trouble);
+    if (this.restoreError !== undefined) throw new Error(this.restoreError);
     return { restored: this.removed.splice(0), problems: [] };
   }
 

@@ -6,10 +6,10 @@ export class SimPolicies implements PolicyLink {
   view: PolicyView | undefined;
   applied = 0;
   /** A fault: if set, `apply` fails with this message. */
-  trouble: string | undefined;
+  applyError: string | undefined;
 
   async apply(view: PolicyView | undefined): Promise<void> {
-    if (this.trouble !== undefined) throw new Error(this.trouble);
+    if (this.applyError !== undefined) throw new Error(this.applyError);
     this.view = view;
     this.applied++;
   }

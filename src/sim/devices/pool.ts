@@ -5,7 +5,7 @@
 import {
   type BudgetInput,
   checkNotNearlyFull,
-  checkStageFits,
+  checkRestoreFits,
   defaultHeadroomBytes,
   noSpaceForCopy,
   planBudget,
@@ -33,7 +33,7 @@ interface Stream {
 
 const encode = (text: string) => new TextEncoder().encode(text);
 const sizeOf = (contents: Contents) => Object.values(contents).reduce((sum, text) => sum + text.length, 0);
-const isEqual = (one: Contents, other: Contents) => JSON.stringify(one) === JSON.stringify(other);
+const isEqual = (first: Contents, other: Contents) => JSON.stringify(first) === JSON.stringify(other);
 
 export class SimPool implements Pool {
   /** If set, the node does not support a pool, and this is the reason. */
@@ -196,9 +196,9 @@ export class SimPool implements Pool {
     this.#find(volume, name);
     const contents = this.read(volume, name) ?? {};
     const names = [undefined, ...this.#list(volume).map((snapshot) => snapshot.name)].filter((each) => each !== name);
-    const others = names.map((each) => this.read(volume, each));
+    const otherVersions = names.map((each) => this.read(volume, each));
     const exclusiveFiles = Object.entries(contents).filter(
-      ([path, text]) => !others.some((other) => other?.[path] === text),
+      ([path, text]) => !otherVersions.some((other) => other?.[path] === text),
     );
     return { totalBytes: sizeOf(contents), exclusiveBytes: sizeOf(Object.fromEntries(exclusiveFiles)) };
   }
@@ -298,7 +298,7 @@ export class SimPool implements Pool {
   async stage(volume: string, bytes: number): Promise<string> {
     const stage = `${this.directoryOf(volume)}/stage`;
     this.#initialize();
-    checkStageFits(volume, bytes, this.#measure());
+    checkRestoreFits(volume, bytes, this.#measure());
     this.#replace(stage, {});
     return stage;
   }
@@ -401,7 +401,7 @@ export class SimPool implements Pool {
     return Object.entries(this.#contents(`${this.directoryOf(volume)}/snapshots`))
       .filter(([path]) => /^[^/]+\/info$/.test(path))
       .map(([, text]): Snapshot & { sequence: number } => JSON.parse(text))
-      .sort((one, other) => one.sequence - other.sequence)
+      .sort((first, other) => first.sequence - other.sequence)
       .map(({ name, id, createdAtMs }) => ({
         name,
         id,

@@ -62,7 +62,7 @@ class Direction {
 
 /** The two ends of a simulated TCP connection. */
 export function connectionPair(clock: Clock, carries: () => boolean = () => true): [RawConnection, RawConnection] {
-  const [there, back] = [new Direction(clock, carries), new Direction(clock, carries)];
+  const [clientToServer, serverToClient] = [new Direction(clock, carries), new Direction(clock, carries)];
   const end = (outgoing: Direction, incoming: Direction): RawConnection => ({
     input: incoming.read(),
     write: async (bytes) => outgoing.send(bytes),
@@ -72,5 +72,5 @@ export function connectionPair(clock: Clock, carries: () => boolean = () => true
       incoming.discard();
     },
   });
-  return [end(there, back), end(back, there)];
+  return [end(clientToServer, serverToClient), end(serverToClient, clientToServer)];
 }

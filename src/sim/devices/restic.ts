@@ -89,7 +89,7 @@ class SimRepository implements ResticRepository {
     return stored
       .filter((snapshot) => tags.every((tag) => snapshot.tags.includes(tag)))
       .map(({ id, time, tags, root }) => ({ id, time, tags, root }))
-      .sort((one, other) => Date.parse(one.time) - Date.parse(other.time));
+      .sort((first, other) => Date.parse(first.time) - Date.parse(other.time));
   }
 
   async restore(snapshot: Snapshot, target: string, { path }: RestoreOptions = {}): Promise<void> {
@@ -166,7 +166,7 @@ class SimRepository implements ResticRepository {
     if (snapshotIds.length === 0) return;
     await this.#begin();
     for (const id of await this.#ids())
-      if (snapshotIds.some((given) => id.startsWith(given))) await this.#disk.remove(this.#snapshotPath(id));
+      if (snapshotIds.some((idPrefix) => id.startsWith(idPrefix))) await this.#disk.remove(this.#snapshotPath(id));
     await this.#disk.syncDirectory(`${this.#location}/snapshots`);
   }
 

@@ -371,7 +371,8 @@ export class SimRuntime implements ContainerRuntime {
     const { process } = this.#container(containerId);
     const wanted = (chunk: LogChunk) => (chunk.stream === "stdout" ? options.stdout : options.stderr);
     const all = process?.read(0, options.follow, signal) ?? noOutput();
-    const skip = options.tailLines === undefined ? 0 : Math.max(0, (process?.written ?? 0) - options.tailLines);
+    const skip =
+      options.tailLines === undefined ? 0 : Math.max(0, (process?.outputChunkCount ?? 0) - options.tailLines);
     return (async function* () {
       let index = 0;
       for await (const chunk of all) if (index++ >= skip && wanted(chunk)) yield chunk;
@@ -408,7 +409,7 @@ export class SimRuntime implements ContainerRuntime {
     if (!process || state !== "running")
       throw new RuntimeError("InvalidArgument", `Cannot attach to the container ${containerId}: it is not running`);
     const detach = new AbortController();
-    const output = process.read(process.written, true, detach.signal);
+    const output = process.read(process.outputChunkCount, true, detach.signal);
     const stream = streamOf(process, output, process.ended, () => detach.abort());
     return config.stdinOnce ? stream : { ...stream, endStdin: () => undefined };
   }

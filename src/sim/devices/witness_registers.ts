@@ -15,7 +15,7 @@ export class SimulatedWitnessRegisters {
   /** The range of the one-way latency. */
   latencyMs: readonly [from: number, to: number] = [1, 20];
   /** The probability that a request or a response is lost. */
-  lost = 0;
+  lossProbability = 0;
   swaps = 0;
 
   constructor(clock: Clock, random: SeededRandom) {
@@ -34,7 +34,7 @@ export class SimulatedWitnessRegisters {
   async #transmit(): Promise<void> {
     const [from, to] = this.latencyMs;
     await sleep(this.#clock, from + this.#random.fraction() * (to - from));
-    if (this.#random.chance(this.lost)) throw new Error("the register is not responding");
+    if (this.#random.chance(this.lossProbability)) throw new Error("the register is not responding");
   }
 
   #registerOf(id: MemberId): WitnessRegister<number> {

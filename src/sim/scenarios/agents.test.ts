@@ -30,9 +30,9 @@ function agentTestHelpers(sim: Simulation, server: SimulatedNode) {
   const { clock } = sim;
   const complete = <T>(work: Promise<T>) => clock.complete(work, 60_000);
   const admin = (via = server): Client => via.server.client;
-  const until = async (what: string, condition: () => boolean | Promise<boolean>, limitMs = 30_000) => {
+  const until = async (description: string, condition: () => boolean | Promise<boolean>, limitMs = 30_000) => {
     for (let waitedMs = 0; !(await condition()); waitedMs += 500) {
-      if (waitedMs > limitMs) throw new Error(`not within ${limitMs} ms: ${what}`);
+      if (waitedMs > limitMs) throw new Error(`not within ${limitMs} ms: ${description}`);
       await clock.advance(500);
     }
   };
@@ -138,7 +138,7 @@ test("agents can join concurrently and run pods", async () => {
 test("an agent reads only what its pods and its proxy need, and writes only its own objects", async () => {
   await simulate(2, async (sim) => {
     const { server, complete, admin, run, join, outcome, asAgent, until } = await oneServer(sim);
-    const [edge, inner] = [await join(1), await join(2, { flags: ["--disable", "ingress"] })];
+    const [ingressAgent, agentWithoutIngress] = [await join(1), await join(2, { flags: ["--disable", "ingress"] })];
     for (const name of ["own", "other", "tls"])
       await complete(admin().create(secretKind, { metadata: { namespace, name }, stringData: { key: name } }));
     await run("own", "a1", { volumes: [{ name: "s", secret: { secretName: "own" } }] });
@@ -157,15 +157,19 @@ test("an agent reads only what its pods and its proxy need, and writes only its 
 
     const read = async (agent: SimulatedNode, name: string, inNamespace = namespace) =>
       (await outcome(agent.server.client.get(secretKind, { namespace: inNamespace, name }))).slice(0, 3);
-    expect([await read(edge, "own"), await read(edge, "tls"), await read(edge, "other")]).toEqual(["ok", "ok", "403"]);
-    expect([await read(inner, "own"), await read(inner, "tls")]).toEqual(["403", "403"]);
-    expect(await read(edge, `bootstrap-token-${joinToken.id}`, "kube-system")).toBe("403");
-    const { client } = edge.server;
+    expect([
+      await read(ingressAgent, "own"),
+      await read(ingressAgent, "tls"),
+      await read(ingressAgent, "other"),
+    ]).toEqual(["ok", "ok", "403"]);
+    expect([await read(agentWithoutIngress, "own"), await read(agentWithoutIngress, "tls")]).toEqual(["403", "403"]);
+    expect(await read(ingressAgent, `bootstrap-token-${joinToken.id}`, "kube-system")).toBe("403");
+    const { client } = ingressAgent.server;
     for (const list of [() => client.list(secretKind), () => client.list(configMapKind), () => client.list(podKind)])
       expect(await outcome(list())).toStartWith("403");
     for (const path of ["/wherry/v1/backup", "/wherry/v1/members", "/wherry/v1/image?name=nginx:2"])
-      expect([path, (await asAgent(edge, path)).status]).toEqual([path, 403]);
-    const pods = await complete((await asAgent(edge, "/wherry/v1/agent/pods")).text());
+      expect([path, (await asAgent(ingressAgent, path)).status]).toEqual([path, 403]);
+    const pods = await complete((await asAgent(ingressAgent, "/wherry/v1/agent/pods")).text());
     expect([pods.includes('"other"'), pods.includes("hunter2")]).toEqual([true, false]);
     // With a NetworkPolicy in place, this pod can start only if the agent is able to watch all pods.
     await run("policed", "a2");
@@ -209,18 +213,18 @@ test("an agent reads only what its pods and its proxy need, and writes only its 
 
     // An agent can give up its right to read the Secrets of Ingresses without a token, but needs a token to regain it.
     const restart = async (flags: readonly string[]) => {
-      edge.kill();
-      Object.assign(edge.config, { token: undefined, disable: flags });
-      await complete(edge.start());
+      ingressAgent.kill();
+      Object.assign(ingressAgent.config, { token: undefined, disable: flags });
+      await complete(ingressAgent.start());
       await sim.clock.advance(3000);
     };
     await restart(["ingress"]);
     await restart([]);
-    expect(await read(edge, "tls")).toBe("403");
-    edge.kill();
-    Object.assign(edge.config, { token: (await agentOf(sim, server, 3)).config.token });
-    await complete(edge.start());
-    await until("the right is back", async () => (await read(edge, "tls")) === "ok");
+    expect(await read(ingressAgent, "tls")).toBe("403");
+    ingressAgent.kill();
+    Object.assign(ingressAgent.config, { token: (await agentOf(sim, server, 3)).config.token });
+    await complete(ingressAgent.start());
+    await until("the right is back", async () => (await read(ingressAgent, "tls")) === "ok");
   });
 });
 
@@ -233,13 +237,13 @@ test("a join is rejected if the token, name or data directory is wrong", async (
       return ["--token", flags[3]?.replace(`.${joinToken.id}.`, `.${id}.`) ?? ""];
     };
     let hosts = 10;
-    const start = (name: string, ...more: string[]) => {
+    const start = (name: string, ...extraFlags: string[]) => {
       const address = `192.0.2.${++hosts}`;
       const node = new SimulatedNode(sim, {
         name: `host${hosts}`,
         address,
         sharedNetwork,
-        flags: [...flags, "--node-name", name, ...more],
+        flags: [...flags, "--node-name", name, ...extraFlags],
       });
       return outcome(node.start());
     };

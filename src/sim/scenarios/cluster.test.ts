@@ -137,14 +137,14 @@ test("a join request without a valid token gets 401 before its body is checked",
 
 /** Whether `plaintext` appears in any file below `directory`, literally or in base64 at any offset. */
 async function isReadable(disk: SimulatedDisk, directory: string, plaintext: string): Promise<boolean> {
-  const forms = [plaintext, ...[0, 1, 2].map((offset) => btoa(" ".repeat(offset) + plaintext).slice(4, -4))];
+  const encodings = [plaintext, ...[0, 1, 2].map((offset) => btoa(" ".repeat(offset) + plaintext).slice(4, -4))];
   for (const name of await disk.list(directory)) {
     const path = `${directory}/${name}`;
     const text = await disk.readFile(path).then(
       (bytes) => Buffer.from(bytes).toString("latin1"),
       () => undefined,
     );
-    if (text === undefined ? await isReadable(disk, path, plaintext) : forms.some((form) => text.includes(form)))
+    if (text === undefined ? await isReadable(disk, path, plaintext) : encodings.some((form) => text.includes(form)))
       return true;
   }
   return false;

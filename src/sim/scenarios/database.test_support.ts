@@ -32,13 +32,13 @@ async function database(sim: Simulation, nodes: SimulatedNode[], parameters: Rec
   const patchNode = ({ name }: SimulatedNode, spec: object) => client.patch(nodeKind, { name }, merge, { spec });
   const volumes = async () => (await client.list(persistentVolumeKind)).items;
   const records = async () => (await volumes()).flatMap((volume) => replicaRecordOf(volume) ?? []);
-  const until = async (what: string, condition: () => unknown) => {
+  const until = async (description: string, condition: () => unknown) => {
     for (const deadlineMs = clock.monotonicMs() + 120_000; !(await condition()); await sleep(clock, 200))
-      if (clock.monotonicMs() > deadlineMs) throw new Error(`not ${what}: ${JSON.stringify(await records())}`);
+      if (clock.monotonicMs() > deadlineMs) throw new Error(`not ${description}: ${JSON.stringify(await records())}`);
   };
-  const untilAll = (what: string, condition: (record: ReplicaRecord) => unknown) =>
-    until(what, async () => (await records().catch(() => [])).filter(condition).length === 2);
-  const writes = ({ engine, freezer }: SimulatedNode) =>
+  const untilAll = (description: string, condition: (record: ReplicaRecord) => unknown) =>
+    until(description, async () => (await records().catch(() => [])).filter(condition).length === 2);
+  const hasWritingPod = ({ engine, freezer }: SimulatedNode) =>
     [...engine.containers.values()].some(
       ({ id, state, config: { pod } }) =>
         pod.namespace === namespace && state === "running" && !engine.frozenPods.has(pod.uid) && !freezer.isPaused(id),
@@ -62,7 +62,7 @@ async function database(sim: Simulation, nodes: SimulatedNode[], parameters: Rec
     metadata: { namespace, name: "db" },
     spec: { selector: { matchLabels: labels }, template: { metadata: { labels }, spec: pod } },
   });
-  await until("running", () => writes(holder));
+  await until("running", () => hasWritingPod(holder));
   await untilAll("given a standby", (record) => record.standby !== undefined);
   for (const node of [standby, third]) await patchNode(node, { unschedulable: false });
   const names = (await volumes()).map(({ metadata }) => metadata.name).sort();
@@ -71,7 +71,7 @@ async function database(sim: Simulation, nodes: SimulatedNode[], parameters: Rec
   const state = { isIdle: false };
   const write = async () => {
     for (; !sim.signal.aborted; await sleep(clock, 300, sim.signal))
-      for (const node of nodes.filter(writes)) {
+      for (const node of nodes.filter(hasWritingPod)) {
         const [first = 0, second] = counters(node);
         expect(second).toBe(first);
         if (!state.isIdle) for (const name of names) node.pool.write(name, "counter", `${first + 1}`, { sync: true });
@@ -83,7 +83,7 @@ async function database(sim: Simulation, nodes: SimulatedNode[], parameters: Rec
     ...{ sim, holder, standby, third, names, state, counters, volumes, records, patchNode },
     ...{ until, untilAll, untilProtected, write },
     wait: (ms: number) => sleep(clock, ms),
-    runsOn: (node: SimulatedNode) => until(`running on ${node.name}`, () => writes(node)),
+    runsOn: (node: SimulatedNode) => until(`running on ${node.name}`, () => hasWritingPod(node)),
     wherry: (...argv: string[]) => runWherry(sim, third, argv),
     /** Lists the snapshots in which a node has kept its old data after that data was replaced. */
     kept: async ({ pool }: SimulatedNode) =>

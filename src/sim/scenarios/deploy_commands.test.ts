@@ -107,16 +107,16 @@ scenario("the console prunes only the objects that the same deploy applied", asy
 
 const afterMigration = { depends_on: { migrate: { condition: "service_completed_successfully" } } };
 const migration = (script: string) => service("migrate", { restart: "no", command: `sim ${script}` });
-const publishedAt = (port: number, more: object = {}) =>
+const publishedAt = (port: number, extraFields: object = {}) =>
   service("web", {
     ports: [`${port}:80`, "9000:90"],
     labels: { "traefik.http.routers.a.rule": `Host(\`p${port}.test\`)` },
-    ...more,
+    ...extraFields,
   });
 const areOpen = async ({ cluster }: Shop, ...ports: number[]) => {
   await cluster.sleep(5000);
   const endpoints = ports.flatMap((port) => [{ address: "node", port } as const, { host: `p${port}.test` }]);
-  return Promise.all(endpoints.map(async (one) => (await cluster.respondent(one)) !== undefined));
+  return Promise.all(endpoints.map(async (endpoint) => (await cluster.respondent(endpoint)) !== undefined));
 };
 
 scenario("a new port or route never sends traffic to the service's previous version", async (shop, cluster) => {

@@ -39,7 +39,7 @@ scenario("a Git source restores its applied-by annotation after the annotation i
 scenario(
   "every deploy method fails if another namespace already uses the hostname or the port",
   async (shop, cluster) => {
-    const owner = 'belongs to namespace "bank"';
+    const ownershipError = 'belongs to namespace "bank"';
     for (const name of ["bank", "blog", "git"]) {
       await shop.must(`create namespace ${name}`);
       await shop.must(`create service clusterip web --tcp 80 -n ${name}`);
@@ -47,13 +47,16 @@ scenario(
     await shop.must("expose web --host a.example.com -n bank");
     expect(await shop.run("expose web --host a.example.com -n blog")).toMatchObject({
       code: 1,
-      stderr: expect.stringContaining(owner),
+      stderr: expect.stringContaining(ownershipError),
     });
 
     const labels = { "traefik.http.routers.web.rule": "Host(`a.example.com`)" };
     await cluster.checkOut(checkout, composeFile(service("web", { expose: ["80"], labels })));
     for (const _ of ["changed", "unchanged"])
-      expect(await shop.run("compose up -d")).toMatchObject({ code: 1, stderr: expect.stringContaining(owner) });
+      expect(await shop.run("compose up -d")).toMatchObject({
+        code: 1,
+        stderr: expect.stringContaining(ownershipError),
+      });
 
     const spec = { rules: [{ host: "a.example.com" }] };
     const text = JSON.stringify({ apiVersion: "networking.k8s.io/v1", kind: "Ingress", metadata: { name: "a" }, spec });
@@ -61,7 +64,7 @@ scenario(
       cluster.post(`${deployPath}/apply`, { name: "a", namespace, files: [{ path: "a.yaml", text }] });
     expect(await deploy(text, "blog")).toMatch(/belongs to namespace.*"isOk":false/s);
     await shop.run(`source add ${await cluster.push("app", { "a.yaml": text })} -n git --interval 24h`);
-    expect((await shop.source("app")).status.error?.message).toContain(owner);
+    expect((await shop.source("app")).status.error?.message).toContain(ownershipError);
 
     const backend = { service: { name: "web", port: { number: 80 } } };
     const rules = [{ http: { paths: [{ path: "/app", pathType: "Prefix", backend }] } }];

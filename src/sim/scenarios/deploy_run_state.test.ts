@@ -7,13 +7,13 @@ const project = { namespace: "shop", project: "shop" };
 const running = async ({ cluster }: Shop) =>
   (await cluster.containers("shop")).map(({ environment }) => environment.SERVICE).sort();
 
-for (const [kind, more] of [
+for (const [kind, extraFields] of [
   ["Deployment", {}],
   ["DaemonSet", { deploy: { mode: "global" } }],
   ["Job", { restart: "no" }],
 ] as const)
   scenario(`a second stop waits for the pod of a ${kind}, and -t shortens the wait`, async (shop, cluster) => {
-    const db = service("db", { command: "sim ignore-sigterm", stop_grace_period: "90s", ...more });
+    const db = service("db", { command: "sim ignore-sigterm", stop_grace_period: "90s", ...extraFields });
     await cluster.checkOut(checkout, composeFile(db));
     const readAnnotations = () => shop.must(`get ${kind.toLowerCase()} db -n shop -o jsonpath={.metadata.annotations}`);
     for (const [stop, isShortened] of [
@@ -120,7 +120,7 @@ scenario(
   async (shop, cluster) => {
     const file = composeFile(service("db", { volumes: ["data:/data"] }))["compose.yaml"];
     await cluster.checkOut(checkout, { "compose.yaml": `${file}\nvolumes: {data: {}}` });
-    const start = (more: object = {}) => cluster.post(`${deployPath}/start`, { ...project, ...more });
+    const start = (extraFields: object = {}) => cluster.post(`${deployPath}/start`, { ...project, ...extraFields });
     for (const command of ["up -d", "stop", "run -d db"]) await shop.must(`compose ${command}`);
     expect(await start()).toContain('"hazards":[{"id":"writer:db:run"');
     const ran = cluster.node.engine.image(image)?.digests?.[0] ?? "";

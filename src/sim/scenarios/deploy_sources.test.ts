@@ -6,9 +6,9 @@ import { deployPath } from "../../additions/deploy/route/protocol.ts";
 import { checkout, composeFile, configMap, image, type Shop, scenario, service } from "./shop.test_support.ts";
 
 const manifests = (...objects: string[]) => ({ "app.yaml": objects.join("\n---\n") });
-const podOf = (container: object, more: object = {}) => ({
+const podOf = (container: object, extraSpec: object = {}) => ({
   metadata: { labels: { app: "app" } },
-  spec: { containers: [{ name: "app", image, ...container }], ...more },
+  spec: { containers: [{ name: "app", image, ...container }], ...extraSpec },
 });
 const deployment = (container: object = {}) =>
   JSON.stringify({
@@ -24,8 +24,8 @@ const deployment = (container: object = {}) =>
  * no applied-by annotations.
  */
 async function asEarlierRelease(shop: Shop, name: string, record: string): Promise<void> {
-  const { deployment: _, objects, ...rest } = (await shop.source(name)).status;
-  const status = { ...rest, objects: objects.map((one) => ({ ...one, uid: undefined })) };
+  const { deployment: _, objects, ...otherFields } = (await shop.source(name)).status;
+  const status = { ...otherFields, objects: objects.map((object) => ({ ...object, uid: undefined })) };
   const data = { status: Buffer.from(JSON.stringify(status)).toString("base64") };
   await shop.must(`patch secret wherry-source-${name} -n kube-system -p ${JSON.stringify({ data })}`);
   await shop.must(`delete configmap wherry-${record} -n shop`);

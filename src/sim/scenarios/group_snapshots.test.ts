@@ -61,9 +61,9 @@ test("a snapshot or rollback of one volume includes the pod's other volume", () 
     expect(await wherry("volume snapshot create wal good")).toContain("already taken with data");
     expect((await attempt("volume snapshot create data good")).stderr).toContain("already exists");
     write("two");
-    const [kept] = /kept-rollback-[\d-]+/.exec(await wherry("volume rollback wal good")) ?? [];
+    const [preRollbackSnapshot] = /kept-rollback-[\d-]+/.exec(await wherry("volume rollback wal good")) ?? [];
     expect(read()).toEqual(["one", "one"]);
-    await wherry(`volume rollback data ${kept}`);
+    await wherry(`volume rollback data ${preRollbackSnapshot}`);
     expect(read()).toEqual(["two", "two"]);
     expect(await wherry("volume snapshot delete data good")).toContain('Claim "wal" still has its part');
     expect((await attempt("volume rollback wal good")).stderr).toContain("also use volume default/data");
@@ -119,9 +119,9 @@ test.each([
     expect([read(), await isHeld()]).toEqual([["one", "two"], true]);
     expect((await attempt("volume snapshot create data mixed")).code).toBe(1);
     broken.mockRestore();
-    const [kept] = /kept-rollback-[\d-]+/.exec(await wherry(`volume rollback wal ${argument}`)) ?? [];
+    const [preRollbackSnapshot] = /kept-rollback-[\d-]+/.exec(await wherry(`volume rollback wal ${argument}`)) ?? [];
     expect([read(), await isHeld()]).toEqual([[result, result], false]);
-    if (kept !== undefined) await wherry(`volume rollback data ${kept}`);
+    if (preRollbackSnapshot !== undefined) await wherry(`volume rollback data ${preRollbackSnapshot}`);
     expect(read()).toEqual(["two", "two"]);
   }),
 );

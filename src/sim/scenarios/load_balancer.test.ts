@@ -33,8 +33,8 @@ test("a load balancer address moves to one other node within two seconds of a no
         const holder = nodes.find(({ name }) => name === holders(nodes)) ?? first;
         if (fault === "stop") await clock.complete(holder.stop(), 10_000, "a clean end");
         else holder[fault]();
-        const others = nodes.filter((node) => node !== holder);
-        await clock.runUntil(() => holders(others) !== "", 2000, `an heir of ${holder.name}`);
+        const otherNodes = nodes.filter((node) => node !== holder);
+        await clock.runUntil(() => holders(otherNodes) !== "", 2000, `an heir of ${holder.name}`);
         const successor = holders(nodes);
         expect(nodes.map(({ name }) => name)).toContain(successor);
         await clock.advance(15_000);
@@ -63,13 +63,13 @@ test("a partitioned node releases the address, and another node takes it over", 
     // Wait until all nodes have seen which node holds the address.
     await clock.advance(1000);
     const partitionedNode = holders(nodes);
-    const others = nodes.filter(({ name }) => name !== partitionedNode);
+    const otherNodes = nodes.filter(({ name }) => name !== partitionedNode);
     first.sharedNetwork.network.partition(
       [partitionedNode],
-      others.map(({ name }) => name),
+      otherNodes.map(({ name }) => name),
     );
     await clock.advance(2000);
-    expect(others.map(({ name }) => name)).toContain(holders(nodes));
+    expect(otherNodes.map(({ name }) => name)).toContain(holders(nodes));
     const successor = holders(nodes);
     await clock.advance(20_000);
     first.sharedNetwork.network.heal();

@@ -42,9 +42,9 @@ async function boot(sim: Simulation, options?: SimulatedNodeOptions) {
     await clock.complete(node.server.ready, 60_000, "the node's readiness");
   };
   /** Polls every 50 virtual milliseconds. */
-  const until = async (what: string, condition: () => Promise<boolean>) => {
+  const until = async (description: string, condition: () => Promise<boolean>) => {
     for (let tries = 0; !(await complete(condition())); tries++) {
-      if (tries > 1200) throw new Error(`Waited in vain for ${what}`);
+      if (tries > 1200) throw new Error(`Waited in vain for ${description}`);
       await clock.advance(50);
     }
   };
@@ -273,14 +273,14 @@ test("volumes stay consistent if the node is killed at a random time", async () 
       for (const name of names) await until("a bound claim", () => isBound(name));
       for (const volume of await complete(volumes()))
         await files.writeFile(`${volume.spec.local?.path}/file`, new Uint8Array([1]), 0o644);
-      const [first, ...others] = claimNames;
+      const [first, ...remainingClaims] = claimNames;
       if (first === undefined) return;
       await complete(client.delete(podKind, first));
       await complete(client.delete(persistentVolumeClaimKind, first));
       for (let times = 0; times < 4; times++) await killAndRestart();
       await until("the end of one volume", async () => (await client.list(persistentVolumeKind)).items.length === 2);
       const paths = (await complete(volumes())).map(({ spec }) => spec.local?.path ?? "");
-      expect(paths.map((path) => path.split("_").at(-1)).sort()).toEqual(others.map(({ name }) => name));
+      expect(paths.map((path) => path.split("_").at(-1)).sort()).toEqual(remainingClaims.map(({ name }) => name));
       expect((await files.list(base)).map((directory) => `${base}/${directory}`)).toEqual(
         [`${base}/.trash`, ...paths].sort(),
       );

@@ -50,8 +50,10 @@ test("another namespace cannot take over a hostname or a port, even during a fai
     const agent = await agentOf(sim, first, 1);
     await clock.complete(agent.start(), 60_000, "the agent");
     const { members } = await membersAt(first, sim);
-    const leader = servers.find(({ name }) => members.some((one) => one.name === name && one.isLeader));
-    const follower = servers.find((one) => one !== leader);
+    const leader = servers.find(({ name }) =>
+      members.some((candidate) => candidate.name === name && candidate.isLeader),
+    );
+    const follower = servers.find((candidate) => candidate !== leader);
     if (leader === undefined || follower === undefined) throw new Error("there is a leader");
     const { client } = follower.server;
     const run = <T>(work: Promise<T>) => clock.complete(work, 20_000);

@@ -20,7 +20,7 @@ interface Scene {
   readonly standby: SimulatedNode;
   /** A test workload that writes to the replicated volume. */
   readonly ledger: Ledger;
-  until(what: string, condition: () => unknown): Promise<void>;
+  until(description: string, condition: () => unknown): Promise<void>;
   wait(ms: number): Promise<void>;
   reported(reason: string): Promise<void>;
 }
@@ -37,9 +37,9 @@ function run(scenario: (scene: Scene) => Promise<void>) {
       last.client.patch(nodeKind, { name }, "application/merge-patch+json", { spec: { unschedulable } });
     const ledger = new Ledger(sim, nodes, last);
     const wait = (ms: number) => sleep(sim.clock, ms);
-    const until = async (what: string, condition: () => unknown) => {
+    const until = async (description: string, condition: () => unknown) => {
       for (let tries = 0; !(await condition()); tries++) {
-        if (tries > 800) throw new Error(`not ${what}: ${JSON.stringify(ledger.record)}`);
+        if (tries > 800) throw new Error(`not ${description}: ${JSON.stringify(ledger.record)}`);
         await wait(250);
       }
     };

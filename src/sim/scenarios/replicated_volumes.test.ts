@@ -45,9 +45,9 @@ async function boot(sim: Simulation) {
       api.stream({ method: "POST", path: nodeOperationPath(nodeName, operation), body }, signal),
     clock,
   );
-  const until = async (what: string, condition: () => Promise<boolean>) => {
+  const until = async (description: string, condition: () => Promise<boolean>) => {
     for (let tries = 0; !(await complete(condition().catch(() => false))); tries++) {
-      if (tries > 300) throw new Error(`Timed out waiting for ${what}`);
+      if (tries > 300) throw new Error(`Timed out waiting for ${description}`);
       await clock.advance(500);
     }
   };

@@ -63,8 +63,10 @@ async function cluster(sim: Simulation, options: SimulatedNodeOptions = {}) {
       .filter(({ state }) => state === "running")
       .map(({ config }) => config.mounts.filter(({ containerPath }) => /^\/(data|wal)$/.test(containerPath)));
   /** For each running container, the contents of `file` in each of its volumes, separated by spaces. */
-  const seen = (file = "f") =>
-    mounts().map((all) => all.map(({ hostPath }) => node.files.text(`${hostPath}/${file}`)).join(" "));
+  const fileContents = (file = "f") =>
+    mounts().map((containerMounts) =>
+      containerMounts.map(({ hostPath }) => node.files.text(`${hostPath}/${file}`)).join(" "),
+    );
   const write = async (text: string, file = "f") => {
     for (const { hostPath } of mounts().flat())
       await node.files.writeFile(`${hostPath}/${file}`, Buffer.from(text), 0o644);
@@ -72,7 +74,7 @@ async function cluster(sim: Simulation, options: SimulatedNodeOptions = {}) {
   /** Waits for the pods to restart, and returns the file contents that they see. */
   const settled = async (file = "f") => {
     await clock.advance(40_000);
-    return seen(file);
+    return fileContents(file);
   };
   const backUp = async (flags = "--volumes") => {
     await clock.advance(1000);
@@ -84,7 +86,7 @@ async function cluster(sim: Simulation, options: SimulatedNodeOptions = {}) {
   };
   await wherry("create namespace shop");
   await clock.advance(1000);
-  return { node, start, remove, wherry, fails, apply, seen, settled, write, backUp };
+  return { node, start, remove, wherry, fails, apply, seen: fileContents, settled, write, backUp };
 }
 
 async function database(sim: Simulation) {
@@ -100,7 +102,7 @@ test.each(["-n shop --in-place", "-n shop --volume wal --in-place", "-n shop"])(
   "killing and rerunning `restore %s` never starts a pod on mixed data",
   (flags) =>
     simulate(1, async (sim) => {
-      const { start, wherry, remove, seen, settled, write } = await database(sim);
+      const { start, wherry, remove, seen: fileContents, settled, write } = await database(sim);
       const command = `restore /mnt/backups ${flags}`;
       const startedMs = sim.clock.now();
       await wherry("restore /mnt/backups -n shop --in-place");
@@ -115,7 +117,7 @@ test.each(["-n shop --in-place", "-n shop --volume wal --in-place", "-n shop"])(
         });
         for (let waitedMs = 0; result === undefined || waitedMs < killAfterMs + 3000; waitedMs += 100) {
           await sim.clock.advance(100);
-          for (const files of seen()) expect(["old old", "new new"]).toContain(files);
+          for (const files of fileContents()) expect(["old old", "new new"]).toContain(files);
         }
         code = result.code;
         await wherry(command);
@@ -187,7 +189,7 @@ test("another cluster's backup replaces existing data only with --from-other-clu
 
 test("excluded files are left in place by a restore", () =>
   simulate(1, async (sim) => {
-    const { wherry, apply, seen, settled, write, backUp } = await cluster(sim);
+    const { wherry, apply, seen: fileContents, settled, write, backUp } = await cluster(sim);
     await apply(claim("data", { "wherry.io/backup-exclude": "*.mp4" }), app("data"));
     await write("old");
     await backUp();
@@ -196,7 +198,7 @@ test("excluded files are left in place by a restore", () =>
     for (const file of files) await write("new", file);
     await wherry("restore /mnt/backups -n shop --in-place");
     await settled();
-    expect(files.flatMap(seen)).toEqual(["old", "new", "new", ""]);
+    expect(files.flatMap(fileContents)).toEqual(["old", "new", "new", ""]);
   }));
 
 test("a restored copy of a namespace starts no workload on the original's storage", () =>
@@ -271,7 +273,7 @@ function failOnce({ storageDirectories }: SimulatedNode, source: RegExp): void {
 test.each([
   ["a claim", claimVolume("wal"), "pvc wal"],
   ["a bind mount", bind("wal"), "path /srv/wal"],
-])("a restore that fails between a bind mount and %s can be undone as a whole", (_, wal, what) =>
+])("a restore that fails between a bind mount and %s can be undone as a whole", (_, wal, undeleteTarget) =>
   simulate(1, async (sim) => {
     const { node, wherry, fails, settled } = await project(sim, bind("data"), wal);
     failOnce(node, /wal$/);
@@ -280,7 +282,7 @@ test.each([
     await sim.clock.advance(5000);
     await wherry("restore /mnt/backups -n shop --in-place");
     expect(await settled()).toEqual(["old old"]);
-    await wherry(`undelete ${what} -n shop --replace`);
+    await wherry(`undelete ${undeleteTarget} -n shop --replace`);
     expect(await settled()).toEqual(["new new"]);
   }),
 );

@@ -21,7 +21,7 @@ const claim = (name: string) => ({
   spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } },
 });
 /** Returns a pod spec whose container ignores SIGTERM, so the pod takes 30 s to stop. */
-const podSpec = (name: string, more = {}) => ({
+const podSpec = (name: string, extraSpec = {}) => ({
   containers: [
     {
       ...{ name, image: "nginx:1", command: ["sim", "ignore-sigterm", "sleep", "99999999"] },
@@ -29,22 +29,22 @@ const podSpec = (name: string, more = {}) => ({
     },
   ],
   volumes: [{ name: "data", persistentVolumeClaim: { claimName: name } }],
-  ...more,
+  ...extraSpec,
 });
-const app = (name: string, more = {}, kind = "StatefulSet") => [
+const app = (name: string, extraSpec = {}, kind = "StatefulSet") => [
   claim(name),
   {
     ...{ apiVersion: "apps/v1", kind, metadata: { name } },
     spec: {
       ...(kind === "StatefulSet" && { updateStrategy: { type: "RollingUpdate" } }),
       selector: { matchLabels: { name } },
-      template: { metadata: { labels: { name } }, spec: podSpec(name, more) },
+      template: { metadata: { labels: { name } }, spec: podSpec(name, extraSpec) },
     },
   },
 ];
-const pod = (name: string, more = {}, annotations = {}) => ({
+const pod = (name: string, extraSpec = {}, annotations = {}) => ({
   ...{ apiVersion: "v1", kind: "Pod", metadata: { name, annotations } },
-  spec: podSpec(name, more),
+  spec: podSpec(name, extraSpec),
 });
 
 const mountsOf = ({ engine }: SimulatedNode) =>

@@ -170,21 +170,23 @@ test("a restored cluster's first scheduled backup waits until the data is restor
     expect(items).toMatchObject([{ lastBackupResult: "good" }, { lastBackupResult: "good" }]);
   }));
 
-test.each(["moved away", "released"])("existing files at a bind mount block the restore until they are %s", (how) =>
-  simulate(1, async (sim) => {
-    const { node, run, wherry, firstSeen, write, start } = await lostShop(sim);
-    await write("found", [`${bind}/file`]);
-    expect(await wherry("restore /mnt/backups")).toContain("this host already has files there");
-    await start();
-    expect(await firstSeen(20_000)).toEqual([]);
-    const { stdout } = await run("why deployment/db");
-    expect(stdout.replace(/\s+/g, " ")).toContain(`already has data for bind mount ${bind} of default, but none for`);
-    const [, command = "", patch = ""] = /run: wherry (patch .*?) '(.*?)'/.exec(stdout.replace(/\s+/g, " ")) ?? [];
-    const refused = await run("restore /mnt/backups -n default");
-    expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining("is held") });
-    await (how === "released" ? wherry([...command.split(" "), patch]) : node.files.removeTree(bind));
-    expect(await firstSeen(180_000)).toEqual([how === "released" ? "found" : "saved", "saved", "saved"]);
-  }),
+test.each(["moved away", "released"])(
+  "existing files at a bind mount block the restore until they are %s",
+  (resolution) =>
+    simulate(1, async (sim) => {
+      const { node, run, wherry, firstSeen, write, start } = await lostShop(sim);
+      await write("found", [`${bind}/file`]);
+      expect(await wherry("restore /mnt/backups")).toContain("this host already has files there");
+      await start();
+      expect(await firstSeen(20_000)).toEqual([]);
+      const { stdout } = await run("why deployment/db");
+      expect(stdout.replace(/\s+/g, " ")).toContain(`already has data for bind mount ${bind} of default, but none for`);
+      const [, command = "", patch = ""] = /run: wherry (patch .*?) '(.*?)'/.exec(stdout.replace(/\s+/g, " ")) ?? [];
+      const refused = await run("restore /mnt/backups -n default");
+      expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining("is held") });
+      await (resolution === "released" ? wherry([...command.split(" "), patch]) : node.files.removeTree(bind));
+      expect(await firstSeen(180_000)).toEqual([resolution === "released" ? "found" : "saved", "saved", "saved"]);
+    }),
 );
 
 test("a bind mount without a backup is not created empty", () =>

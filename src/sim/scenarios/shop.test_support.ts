@@ -15,8 +15,8 @@ import { SimCluster } from "../workloads/deploys/sim_cluster.ts";
 
 export const checkout = { host: "laptop", project: "shop" } as const;
 export const image = imageName("plain:1");
-export const service = (name: string, more: object = {}) => ({
-  [name]: { image, restart: "always", environment: { PROJECT: "shop", SERVICE: name }, ...more },
+export const service = (name: string, extraFields: object = {}) => ({
+  [name]: { image, restart: "always", environment: { PROJECT: "shop", SERVICE: name }, ...extraFields },
 });
 export const composeFile = (...services: object[]) => ({
   "compose.yaml": `name: shop\nservices: ${JSON.stringify(Object.assign({}, ...services))}`,

@@ -66,20 +66,20 @@ function dockerOf({ engine, files }: SimulatedNode): DockerVolumes {
       state,
       volumes: config.namedVolumes ?? [],
     }));
-  const known = new Set<string>();
+  const existingVolumes = new Set<string>();
   return {
     declaredBy: async () => ["/image"],
     newestContainer: async (podUid) => containers().findLast(({ config }) => config.pod.uid === podUid),
     usersOf: async (volume) => containers().filter((one) => one.volumes.some(({ name }) => name === volume)),
-    exists: async (volume) => known.has(volume),
+    exists: async (volume) => existingVolumes.has(volume),
     async ensure(volume) {
-      if (!known.has(volume) && !files.directories.has(dockerPath(volume)))
+      if (!existingVolumes.has(volume) && !files.directories.has(dockerPath(volume)))
         await files.makeDirectory(dockerPath(volume), 0o755);
-      known.add(volume);
+      existingVolumes.add(volume);
       return dockerPath(volume);
     },
     async remove(volume) {
-      known.delete(volume);
+      existingVolumes.delete(volume);
       await files.removeTree(`/var/lib/docker/volumes/${volume}`);
     },
     removeContainerOnly: async () => {},

@@ -34,7 +34,7 @@ import { Ledger, ledgerNamespace } from "../workloads/fleet/ledger.ts";
 setDefaultTimeout(simulationTimeoutMs);
 
 const automatic = { failoverAfter: "30s" };
-const byHand = {};
+const manualFailover = {};
 
 /** Waits until the ledger's volume is replicated, and returns helpers for the scenario. */
 async function protectedLedger(sim: Simulation, nodes: SimulatedNode[], ledger: Ledger, needsGuard: boolean) {
@@ -150,7 +150,7 @@ test.each(["Succeeded", "Failed"])(
 );
 
 test("an idle volume writes nothing, and the age of its copy is known after the holder has died", () =>
-  run(byHand, async ({ ledger, holder, standby, wait, volume, cluster, record, until, sim }) => {
+  run(manualFailover, async ({ ledger, holder, standby, wait, volume, cluster, record, until, sim }) => {
     ledger.isIdle = true;
     await wait(15_000);
     expect(standby.pool.read(ledger.volume, (await standby.pool.snapshots(ledger.volume))[0]?.name)).toEqual({
@@ -205,7 +205,7 @@ for (const [fault, inject] of Object.entries({ "loses power": powerOff, "is cut 
     }));
 
 test("a user promotes the copy, returns to the former holder's data, and deletes the kept data", () =>
-  run(byHand, async ({ ledger, holder, standby, promote, writesOn, wait, cluster }) => {
+  run(manualFailover, async ({ ledger, holder, standby, promote, writesOn, wait, cluster }) => {
     ledger.isManual = true;
     expect(await promote().catch((error) => error.message)).toContain("wherry volume move");
     const before = ledger.text;
@@ -253,25 +253,28 @@ test("a volume that cannot be copied becomes Behind and does not fail over", () 
   }));
 
 test("if the store names a former holder, no pod starts until a user chooses a copy", () =>
-  run(byHand, async ({ ledger, holder, standby, cluster, record, until, evict, wait, promote, writesOn, sim }) => {
-    const old = record();
-    await switchOver(cluster, ledger.volume, standby.name);
-    await ledger.converge();
-    await changeRecord(cluster.client, ledger.volume, sim.clock.now(), () => old);
-    await until("in conflict", () => record().state === "Conflict");
-    await evict();
-    await wait(20_000);
-    expect(ledger.writers()).toEqual([]);
-    expect(await promote().catch((error) => error.message)).toContain(`wherry volume promote ${ledger.volume} --to`);
-    expect(holder.pool.read(ledger.volume)).toBeUndefined();
-    await promote({ to: standby.name });
-    await writesOn(standby);
-    await ledger.converge();
-    expect([record().epoch, ledger.losses]).toEqual([3, []]);
-  }));
+  run(
+    manualFailover,
+    async ({ ledger, holder, standby, cluster, record, until, evict, wait, promote, writesOn, sim }) => {
+      const old = record();
+      await switchOver(cluster, ledger.volume, standby.name);
+      await ledger.converge();
+      await changeRecord(cluster.client, ledger.volume, sim.clock.now(), () => old);
+      await until("in conflict", () => record().state === "Conflict");
+      await evict();
+      await wait(20_000);
+      expect(ledger.writers()).toEqual([]);
+      expect(await promote().catch((error) => error.message)).toContain(`wherry volume promote ${ledger.volume} --to`);
+      expect(holder.pool.read(ledger.volume)).toBeUndefined();
+      await promote({ to: standby.name });
+      await writesOn(standby);
+      await ledger.converge();
+      expect([record().epoch, ledger.losses]).toEqual([3, []]);
+    },
+  ));
 
 test("after a slow switchover, the pod is scheduled without a backoff", () =>
-  run(byHand, async ({ holder, standby, third, cordon, evict, record, until, wait }) => {
+  run(manualFailover, async ({ holder, standby, third, cordon, evict, record, until, wait }) => {
     const clone = standby.pool.clone.bind(standby.pool);
     spyOn(standby.pool, "clone").mockImplementation(async (...args) => {
       await wait(1500);
@@ -285,7 +288,7 @@ test("after a slow switchover, the pod is scheduled without a backoff", () =>
   }));
 
 test("a power cut of either node at each step of a drain loses nothing", () =>
-  run(byHand, async ({ ledger, nodes, cordon, evict, record, until, wait }) => {
+  run(manualFailover, async ({ ledger, nodes, cordon, evict, record, until, wait }) => {
     const nodeNamed = (name: string | undefined) => nodes.find((node) => node.name === name) as SimulatedNode;
     const steps = [
       ["holder", "snapshot"],
@@ -336,7 +339,7 @@ test("a power cut at any step of a failover loses no additional data", () =>
 
 test("a standby that misses a deletion moves its copy to the trash, where it expires", () =>
   run(
-    byHand,
+    manualFailover,
     async ({ ledger, standby, third, until, holder, wait }) => {
       standby.kill();
       await wait(10_000);

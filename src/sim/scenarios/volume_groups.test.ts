@@ -151,12 +151,12 @@ test("a server that cannot store a copy neither becomes nor stays the standby", 
 
 test("reports show the real age of the copy on a standby that returns with an older disk", () =>
   run({}, async ({ holder, standby, wait, untilAll, until, wherry }) => {
-    const putBack = saveDisk(standby);
+    const restoreDisk = saveDisk(standby);
     await wait(130_000);
     powerOff(holder);
     await untilAll("dated", ({ copiedAt }) => copiedAt);
     powerOff(standby);
-    putBack();
+    restoreDisk();
     await standby.start();
     await until("as old as the disk", async () => {
       const { stdout } = await wherry("volume", "list", "-o", "json");
@@ -169,10 +169,10 @@ test("reports show the real age of the copy on a standby that returns with an ol
 test("a holder that returns with an older disk causes a conflict in which no data is discarded", () =>
   run({}, async ({ holder, standby, wait, untilAll, untilProtected, until, wherry, runsOn, counters, kept }) => {
     for (const chosen of [holder, standby]) {
-      const putBack = saveDisk(holder);
+      const restoreDisk = saveDisk(holder);
       await wait(21_000);
       powerOff(holder);
-      putBack();
+      restoreDisk();
       const [older = 0] = counters(holder);
       await holder.start();
       await untilAll("in conflict", ({ state }) => state === "Conflict");
@@ -213,11 +213,11 @@ test("a holder that was stopped arms only after a fresh copy, and an idle group 
 
 test("promoting an outdated standby is manual, and needs --allow-mixed if its copies differ in age", () =>
   run(automatic, async ({ holder, standby, names, wait, untilAll, wherry, records, patchNode }) => {
-    const putBack = saveDisk(standby);
+    const restoreDisk = saveDisk(standby);
     await wait(50_000);
     powerOff(holder);
     powerOff(standby);
-    putBack();
+    restoreDisk();
     await standby.start();
     await untilAll("behind", ({ state, reason }) => state === "Behind" && reason?.includes("maxLoss"));
     const promote = (...flags: string[]) => wherry("volume", "promote", "data", "--yes", ...flags);

@@ -203,9 +203,9 @@ test("an expanded claim waits for an external resizer if its class allows expans
     await createVolume("pv", "1Gi", { storageClassName: "grows" });
     await createClaim("data", "1Gi", { storageClassName: "grows" });
     await settle();
-    const more = { spec: { resources: { requests: { storage: "2Gi" } } } };
+    const expansionPatch = { spec: { resources: { requests: { storage: "2Gi" } } } };
     const name = { namespace: "default", name: "data" };
-    await complete(client.patch(persistentVolumeClaimKind, name, "application/merge-patch+json", more));
+    await complete(client.patch(persistentVolumeClaimKind, name, "application/merge-patch+json", expansionPatch));
     await settle();
     expect((await claim("data")).status.capacity).toEqual({ storage: "1Gi" });
     expect((await events("data")).at(-1)).toBe(
@@ -245,9 +245,11 @@ test("an ephemeral volume gets a claim that its pod owns", async () => {
     await createClaim("other-v", "1Gi");
     await create("other");
     await settle();
-    const why = "PVC default/other-v was not created for pod default/other (pod is not owner)";
-    expect((await pod("other")).status.conditions?.[0]?.message).toBe(`0/1 nodes are available: ${why}. not found`);
-    expect(await events("other")).toContain(`Warning FailedBinding: ephemeral volume v: ${why}`);
+    const errorMessage = "PVC default/other-v was not created for pod default/other (pod is not owner)";
+    expect((await pod("other")).status.conditions?.[0]?.message).toBe(
+      `0/1 nodes are available: ${errorMessage}. not found`,
+    );
+    expect(await events("other")).toContain(`Warning FailedBinding: ephemeral volume v: ${errorMessage}`);
     await complete(client.delete(podKind, { namespace: "default", name: "web" }));
     await settle();
     await settle();
@@ -275,14 +277,16 @@ describe("a pod", () => {
       await createPod("early", ["missing"]);
       await settle();
       expect((await pod("goes")).spec.nodeName).toBe("b");
-      const why = async (name: string) => (await pod(name)).status.conditions?.[0]?.message;
-      expect(await why("waits")).toBe(
+      const errorMessage = async (name: string) => (await pod(name)).status.conditions?.[0]?.message;
+      expect(await errorMessage("waits")).toBe(
         "0/2 nodes are available: 2 node(s) had volume node affinity conflict. no new claims to deallocate, preemption: 0/2 nodes are available: 2 Preemption is not helpful for scheduling.",
       );
-      expect(await why("early")).toBe('0/2 nodes are available: persistentvolumeclaim "missing" not found. not found');
+      expect(await errorMessage("early")).toBe(
+        '0/2 nodes are available: persistentvolumeclaim "missing" not found. not found',
+      );
       await createClaim("missing", "1Gi");
       await settle();
-      expect(await why("early")).toBe(
+      expect(await errorMessage("early")).toBe(
         "0/2 nodes are available: pod has unbound immediate PersistentVolumeClaims. not found",
       );
       await createVolume("late", "1Gi", onNode("a"));

@@ -14,11 +14,11 @@ import {
   type TxnRequest,
 } from "../store.ts";
 import { openEtcdStore } from "./client/store.ts";
-import { EtcdSupply, realEffects } from "./etcd.test_support.ts";
+import { EtcdPool, realEffects } from "./etcd.test_support.ts";
 
 setDefaultTimeout(30_000);
 
-const supply = new EtcdSupply();
+const supply = new EtcdPool();
 afterAll(() => supply.dispose());
 const cleanups: (() => Promise<void>)[] = [];
 afterEach(async () => {

@@ -127,7 +127,7 @@ export class RealEtcd {
 }
 
 /** Supplies fresh etcd instances, starting the next one while the current one is in use. */
-export class EtcdSupply {
+export class EtcdPool {
   #next: Promise<RealEtcd> | undefined;
   readonly #flags: readonly string[];
 

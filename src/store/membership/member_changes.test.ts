@@ -19,11 +19,11 @@ describe("membership changes", () => {
         () => cluster?.machines.every(({ store }) => store.members().every(({ role }) => role === "voter")) ?? false,
       );
       await cluster.clock.advance(10);
-      const [first, second, third] = cluster.machines;
-      if (!first || !second || !third) throw new Error("three machines are expected");
+      const [catchUpSource, second, third] = cluster.machines;
+      if (!catchUpSource || !second || !third) throw new Error("three machines are expected");
       for (const machine of cluster.machines) machine.cutPower();
       // Restart the member that was promoted last, and one of the other two.
-      const otherVoter = seed % 2 === 0 ? first : second;
+      const otherVoter = seed % 2 === 0 ? catchUpSource : second;
       for (const machine of [otherVoter, third]) await cluster.wait(machine.start());
       await cluster.wait(put(otherVoter.store, "a", "1"));
       await cluster.close();
@@ -82,24 +82,24 @@ describe("membership changes", () => {
     expect(next.store.members().length).toBe(2);
   });
 
-  for (const when of ["by itself", "by another member", "while it was offline"])
-    test(`a member that was removed ${when} detects it, even after a restart`, async () => {
+  for (const howRemoved of ["by itself", "by another member", "while it was offline"])
+    test(`a member that was removed ${howRemoved} detects it, even after a restart`, async () => {
       cluster = await membersOf(3);
       const leader = cluster.leader();
       const [removedMember, other] = cluster.followers();
       if (removedMember === undefined || other === undefined) throw new Error("there are two followers");
       const id = idOf(leader.store, removedMember.name);
       expect(removedMember.store.wasRemoved()).toBe(false);
-      if (when === "while it was offline") removedMember.kill();
-      await cluster.wait((when === "by itself" ? removedMember : leader).store.memberRemove(id));
-      if (when !== "while it was offline") {
+      if (howRemoved === "while it was offline") removedMember.kill();
+      await cluster.wait((howRemoved === "by itself" ? removedMember : leader).store.memberRemove(id));
+      if (howRemoved !== "while it was offline") {
         await cluster.until(() => removedMember.store.wasRemoved());
         removedMember.kill();
       }
       await cluster.clock.advance(2000);
       // Being rejected by a single peer does not prove that the member was removed, because that peer's member list may
       // be out of date.
-      if (when === "while it was offline") {
+      if (howRemoved === "while it was offline") {
         other.kill();
         await cluster.wait(removedMember.start());
         await cluster.clock.advance(20_000);
@@ -116,11 +116,11 @@ describe("membership changes", () => {
       expect(error).not.toContain("--recover");
     });
 
-  for (const [first, snapshotBytes] of [
+  for (const [catchUpSource, snapshotBytes] of [
     ["the log", 1_000_000],
     ["a snapshot", 2000],
   ] as const)
-    test(`a joining member never considers itself removed while replaying ${first} from before it joined`, async () => {
+    test(`a joining member never considers itself removed while replaying ${catchUpSource} from before it joined`, async () => {
       cluster = await membersOf(2, 1, { snapshotBytes });
       const { store } = cluster.leader();
       for (let at = 0; at < 100; at++) await cluster.wait(put(store, `k${at}`, "x".repeat(20_000)));

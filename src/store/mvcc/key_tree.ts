@@ -1,5 +1,5 @@
 /** The maximum number of keys in a tree node. */
-const order = 64;
+const maxNodeKeys = 64;
 /** A node with fewer than this many keys is merged with a sibling if the result has at most `targetFill` keys. */
 const minFill = 16;
 const targetFill = 48;
@@ -154,7 +154,7 @@ export class KeyTree<V> {
     leaf.names.splice(this.#at, 0, name);
     leaf.values.splice(this.#at, 0, value);
     this.#size++;
-    if (leaf.names.length > order) this.#splitLeaf(leaf, this.#at === leaf.names.length - 1);
+    if (leaf.names.length > maxNodeKeys) this.#splitLeaf(leaf, this.#at === leaf.names.length - 1);
     this.#leaf = undefined;
   }
 
@@ -180,7 +180,7 @@ export class KeyTree<V> {
    * kept almost full.
    */
   #splitLeaf(leaf: Leaf<V>, append: boolean): void {
-    const middle = append ? order - 2 : order >> 1;
+    const middle = append ? maxNodeKeys - 2 : maxNodeKeys >> 1;
     const names = leaf.names.splice(middle);
     const values = leaf.values.splice(middle);
     const right: Leaf<V> = { names, values, live: this.#countLive(values), children: undefined };
@@ -198,8 +198,8 @@ export class KeyTree<V> {
       const slot = (this.#slots[depth] ?? 0) + 1;
       branch.names.splice(slot, 0, lowest);
       branch.children.splice(slot, 0, added);
-      if (branch.names.length <= order) return;
-      const middle = append ? order - 2 : order >> 1;
+      if (branch.names.length <= maxNodeKeys) return;
+      const middle = append ? maxNodeKeys - 2 : maxNodeKeys >> 1;
       lowest = branch.names[middle] ?? "";
       const names = branch.names.splice(middle);
       const children = branch.children.splice(middle);

@@ -58,12 +58,12 @@ export interface Span {
 }
 
 /** A string that sorts after every key, because keys have no character above 0xFF. */
-const aboveAll = "\u{ffff}";
+const maxKey = "\u{ffff}";
 
 export function spanOf(range: KeyRange): Span {
   const low = keyText(range.key);
   if (range.end === undefined || range.end.length === 0) return { low, high: undefined };
-  if (range.end.length === 1 && range.end[0] === 0) return { low, high: aboveAll };
+  if (range.end.length === 1 && range.end[0] === 0) return { low, high: maxKey };
   return { low, high: keyText(range.end) };
 }
 
@@ -76,15 +76,15 @@ const versionOverhead = 96;
 const sizeOf = (version: Version) => version.name.length + version.value.length + versionOverhead;
 
 /**
- * The number of versions that a compaction frees immediately (about 2 ms of work). Later calls to `cut` free the
+ * The number of versions that a compaction frees immediately (about 2 ms of work). Later calls to `freeCompacted` free the
  * remaining versions.
  */
-const versionsPerCut = 5000;
+const versionsFreedPerCall = 5000;
 /** The number of keys that a frozen view reads from the tree at a time. */
-const frozenChunk = 256;
+const frozenChunkSize = 256;
 
 /** A point-in-time view of the state, unaffected by later changes. */
-export interface Frozen {
+export interface FrozenView {
   readonly revision: number;
   readonly compactRevision: number;
   /**
@@ -101,7 +101,7 @@ export interface Frozen {
  * `#history` holds all versions since the compaction revision, in creation order. Reads depend only on the applied
  * operations, so members with equal logs return equal results.
  *
- * A compaction rejects reads of older revisions immediately, but frees memory incrementally (`cut`).
+ * A compaction rejects reads of older revisions immediately, but frees memory incrementally (`freeCompacted`).
  */
 export class Mvcc {
   readonly #heads = new KeyTree<Version>((version) => version.version > 0);
@@ -109,7 +109,7 @@ export class Mvcc {
   #history: (Version | undefined)[] = [];
   #historyStart = 0;
   /** The next history index that compaction will process. */
-  #cutAt = 0;
+  #nextToFree = 0;
   /** A new store starts at revision 1, as in etcd. */
   revision = 1;
   compactRevision = 0;
@@ -119,7 +119,7 @@ export class Mvcc {
   #changes: Version[] = [];
   /** The number of frozen views. They follow `previous` links, so compaction frees nothing until all are released. */
   #readers = 0;
-  #cutPending = false;
+  #isFreeingPending = false;
 
   /** The key's current version, including uncommitted changes. Undefined if the key does not exist. */
   newest(name: string): Version | undefined {
@@ -288,22 +288,22 @@ export class Mvcc {
       throw new StoreError("FutureRevision", `Cannot compact to ${revision}: the store is at ${this.revision}`);
     this.compactRevision = revision;
     // The changes of the previous compaction revision were retained, and can now be freed.
-    this.#cutAt = this.#historyStart;
-    this.#cutPending = true;
-    this.cut(versionsPerCut);
+    this.#nextToFree = this.#historyStart;
+    this.#isFreeingPending = true;
+    this.freeCompacted(versionsFreedPerCall);
   }
 
-  /** Whether `cut` has compacted versions to free. */
+  /** Whether `freeCompacted` has compacted versions to free. */
   get hasGarbage(): boolean {
-    return this.#cutPending && this.#readers === 0;
+    return this.#isFreeingPending && this.#readers === 0;
   }
 
   /** Frees compacted versions, processing at most `limit` of them. */
-  cut(limit: number): void {
+  freeCompacted(limit: number): void {
     if (!this.hasGarbage) return;
     const revision = this.compactRevision;
     for (let processed = 0; ; processed++) {
-      const version = this.#history[this.#cutAt];
+      const version = this.#history[this.#nextToFree];
       if (version === undefined || version.modRevision > revision) break;
       if (processed === limit) return;
       this.#unlinkOlderVersions(version, revision);
@@ -313,15 +313,15 @@ export class Mvcc {
           this.#heads.remove();
           this.bytesInUse -= sizeOf(version);
         }
-        this.#history[this.#cutAt] = undefined;
-        this.#historyStart = this.#cutAt + 1;
+        this.#history[this.#nextToFree] = undefined;
+        this.#historyStart = this.#nextToFree + 1;
       }
-      this.#cutAt++;
+      this.#nextToFree++;
     }
-    this.#cutPending = false;
+    this.#isFreeingPending = false;
     if (this.#historyStart * 2 > this.#history.length) {
       this.#history = this.#history.slice(this.#historyStart);
-      this.#cutAt -= this.#historyStart;
+      this.#nextToFree -= this.#historyStart;
       this.#historyStart = 0;
     }
   }
@@ -338,7 +338,7 @@ export class Mvcc {
   }
 
   /** Returns a point-in-time view for a snapshot or a hash. */
-  freeze(): Frozen {
+  freeze(): FrozenView {
     this.#readers++;
     let released = false;
     return {
@@ -349,7 +349,7 @@ export class Mvcc {
         if (released) return;
         released = true;
         this.#readers--;
-        this.cut(versionsPerCut);
+        this.freeCompacted(versionsFreedPerCall);
       },
     };
   }
@@ -358,9 +358,9 @@ export class Mvcc {
     let from = "";
     while (true) {
       const chunk: Version[] = [];
-      this.#heads.scan(from, aboveAll, (head) => chunk.push(head) < frozenChunk);
+      this.#heads.scan(from, maxKey, (head) => chunk.push(head) < frozenChunkSize);
       yield* chunk;
-      const last = chunk[frozenChunk - 1];
+      const last = chunk[frozenChunkSize - 1];
       if (last === undefined) return;
       from = `${last.name}\0`;
     }

@@ -2,7 +2,7 @@ import { ByteWriter } from "../bytes.ts";
 import { crc32 } from "../checksum.ts";
 import type { StateHash } from "../cluster.ts";
 import type { StatePoint } from "../replication/corruption_check.ts";
-import { chainOf, type Frozen } from "./mvcc.ts";
+import { chainOf, type FrozenView } from "./mvcc.ts";
 
 /** The fixed cost of hashing a version, expressed in bytes of data. */
 const versionCost = 500;
@@ -13,7 +13,7 @@ const versionCost = 500;
  * started from a snapshot. Yields after hashing about `bytesPerSlice` bytes.
  */
 export function* hashFrozen(
-  frozen: Frozen,
+  frozen: FrozenView,
   { revision, compactRevision }: StatePoint,
   bytesPerSlice: number,
 ): Generator<undefined, StateHash> {

@@ -91,23 +91,24 @@ describe("The state hash", () => {
     const withFrozenView = new TestStateMachine();
     withFrozenView.apply(txn(put("first", "1"), remove("none")));
     const frozen = withFrozenView.state.mvcc.freeze();
-    const same = new TestStateMachine();
-    same.apply(txn(put("first", "1"), remove("none")));
-    for (const machine of [withFrozenView, same]) fill(machine, [100, 250, 399]);
-    const expected = await same.hash();
+    const referenceMachine = new TestStateMachine();
+    referenceMachine.apply(txn(put("first", "1"), remove("none")));
+    for (const machine of [withFrozenView, referenceMachine]) fill(machine, [100, 250, 399]);
+    const expected = await referenceMachine.hash();
     expect(await withFrozenView.hash()).toBe(expected);
     expect(expected).not.toBe(hash);
     frozen.release();
     expect(await withFrozenView.hash()).toBe(expected);
-    expect(withFrozenView.state.mvcc.bytesInUse).toBe(same.state.mvcc.bytesInUse);
+    expect(withFrozenView.state.mvcc.bytesInUse).toBe(referenceMachine.state.mvcc.bytesInUse);
 
     const restored = new TestStateMachine();
-    restored.load(same.snapshot());
+    restored.load(referenceMachine.snapshot());
     expect(await restored.hash()).toBe(expected);
-    const { revision, compactRevision } = same.state.mvcc;
-    for (let at = compactRevision; at <= revision; at++) expect(await restored.hash(at)).toBe(await same.hash(at));
-    expect(restored.contents()).toEqual(same.contents());
-    expect(restored.snapshot()).toEqual(same.snapshot());
+    const { revision, compactRevision } = referenceMachine.state.mvcc;
+    for (let at = compactRevision; at <= revision; at++)
+      expect(await restored.hash(at)).toBe(await referenceMachine.hash(at));
+    expect(restored.contents()).toEqual(referenceMachine.contents());
+    expect(restored.snapshot()).toEqual(referenceMachine.snapshot());
   });
 
   test("changes if any value, lease, revision or deletion differs", async () => {
@@ -171,9 +172,9 @@ describe("A snapshot", () => {
     const [machineA, machineB] = [new TestStateMachine(), new TestStateMachine()];
     for (const machine of [machineA, machineB]) fill(machine, [300]);
     const [first, ...firstBody] = machineA.snapshot(1n);
-    const [other, ...same] = machineB.snapshot(2n);
+    const [other, ...referenceMachine] = machineB.snapshot(2n);
     expect(first).not.toEqual(other);
-    expect(firstBody).toEqual(same);
+    expect(firstBody).toEqual(referenceMachine);
   });
 
   test("replaces all previous keys, leases, alarms and members when it is restored", () => {

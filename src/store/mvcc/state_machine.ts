@@ -132,7 +132,7 @@ export class StateMachine {
     if (!this.mvcc.hasGarbage) return;
     this.#freeing ??= this.#clock.schedule(0, () => {
       this.#freeing = undefined;
-      this.mvcc.cut(versionsFreedPerTick);
+      this.mvcc.freeCompacted(versionsFreedPerTick);
       this.#onFreed();
       this.#freeGarbage();
     });

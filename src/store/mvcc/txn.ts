@@ -42,7 +42,7 @@ export function checkTxn(request: TxnRequest): void {
     }
   };
   visit(request);
-  for (const branch of [request.success, request.failure]) checkDistinct(branch);
+  for (const branch of [request.success, request.failure]) checkNoDuplicateKeys(branch);
 }
 
 function checkCompare(compare: Compare): void {
@@ -69,7 +69,7 @@ function checkOperation(operation: Exclude<Operation, { type: "txn" }>): void {
     throw new StoreError("InvalidArgument", "A put that keeps the current lease must not specify a lease");
 }
 
-interface Touched {
+interface ChangedKeys {
   readonly puts: Set<string>;
   readonly deletes: Span[];
 }
@@ -81,7 +81,7 @@ interface Touched {
  * result, a nested transaction may delete a key that an earlier nested transaction puts. Only one branch of a nested
  * transaction runs, so both branches may change the same keys. Unlike in etcd, open-ended deletions are checked too.
  */
-function checkDistinct(operations: readonly Operation[]): Touched {
+function checkNoDuplicateKeys(operations: readonly Operation[]): ChangedKeys {
   const deletes = operations.flatMap((operation) => (operation.type === "deleteRange" ? [spanOf(operation)] : []));
   const puts = new Set<string>();
   const duplicate = (name: string) =>
@@ -89,7 +89,7 @@ function checkDistinct(operations: readonly Operation[]): Touched {
   const isDeleted = (name: string) => deletes.some((span) => spanContains(span, name));
   for (const operation of operations) {
     if (operation.type !== "txn") continue;
-    const branches = [checkDistinct(operation.request.success), checkDistinct(operation.request.failure)];
+    const branches = [checkNoDuplicateKeys(operation.request.success), checkNoDuplicateKeys(operation.request.failure)];
     for (const branch of branches)
       for (const name of branch.puts) if (puts.has(name) || isDeleted(name)) throw duplicate(name);
     for (const branch of branches) {

@@ -167,7 +167,7 @@ describe("A power cut", () => {
     let exhaustive = 0;
     disk.beforeOperation = () => {
       boundaries++;
-      const count = disk.undecided;
+      const count = disk.unsyncedItemCount;
       const cases = outcomes(count, 128, random);
       if (cases.length === 2 ** count) exhaustive++;
       cases.forEach((survives, at) => {

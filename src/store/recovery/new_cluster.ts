@@ -57,17 +57,17 @@ export interface ForcedClusterResult {
  */
 export async function forceNewCluster(options: RecoveryOptions, self: FoundingMember): Promise<ForcedClusterResult> {
   const { state, memberId, clusterId } = await readIntactData(options);
-  const left = state.members.list().filter(({ id }) => id !== memberId);
+  const formerMembers = state.members.list().filter(({ id }) => id !== memberId);
   const frozen = state.freeze({ clusterId, memberId, conf: state.members.conf() });
   let newest: Version | undefined;
   for (const head of frozen.heads()) if (head.modRevision > (newest?.modRevision ?? 0)) newest = head;
-  const aside = await replaceStore(options.disk, options.directory, async (target) => {
+  const oldStorePath = await replaceStore(options.disk, options.directory, async (target) => {
     await createClusterFromState(options, target, self, frozen.state, frozen.heads());
   });
   frozen.release();
   return {
-    aside,
-    left,
+    aside: oldStorePath,
+    left: formerMembers,
     newest: newest && { key: newest.name, revision: newest.modRevision, value: newest.value },
   };
 }

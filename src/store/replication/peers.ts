@@ -45,7 +45,7 @@ function isAllowedFromWitness(frame: PeerFrame): boolean {
   return frame.kind === "call" && witnessCalls.includes(frame.call.type);
 }
 
-const unreachable = (id: bigint) => new StoreError("Unavailable", `Member ${id} cannot be reached: try again`);
+const unreachableError = (id: bigint) => new StoreError("Unavailable", `Member ${id} cannot be reached: try again`);
 
 /**
  * The connections to the other members, by ID. A peer is identified by its public key, and the log maps keys to
@@ -198,7 +198,8 @@ export class Peers {
       reject(new StoreError("Unavailable", `Member ${to} did not respond within ${timeoutMs} ms`));
     });
     this.#pendingCalls.set(number, { to, resolve, reject, timer });
-    if (!this.sendFrame(to, { kind: "call", number, call })) this.#takePendingCall(number)?.reject(unreachable(to));
+    if (!this.sendFrame(to, { kind: "call", number, call }))
+      this.#takePendingCall(number)?.reject(unreachableError(to));
     return promise;
   }
 
@@ -282,7 +283,7 @@ export class Peers {
     const id = this.#ids.get(publicKey);
     if (id === undefined) return;
     for (const [number, { to }] of [...this.#pendingCalls])
-      if (to === id) this.#takePendingCall(number)?.reject(unreachable(id));
+      if (to === id) this.#takePendingCall(number)?.reject(unreachableError(id));
     this.#inbox.lost(id);
   }
 

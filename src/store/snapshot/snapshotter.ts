@@ -127,14 +127,16 @@ export class Snapshotter {
   get #hasShrunk(): boolean {
     const { clock, snapshotBytes, state } = this.#options;
     if (clock.monotonicMs() < this.#mayShrinkFromMs) return false;
-    const isMuchLess = (now: number, before: number) => before > shrinkFactor * Math.max(now, snapshotBytes);
-    return isMuchLess(state.mvcc.bytesInUse, this.#stateBytes) || isMuchLess(this.#lastBytes, this.#previousBytes);
+    const isMuchSmaller = (now: number, before: number) => before > shrinkFactor * Math.max(now, snapshotBytes);
+    return (
+      isMuchSmaller(state.mvcc.bytesInUse, this.#stateBytes) || isMuchSmaller(this.#lastBytes, this.#previousBytes)
+    );
   }
 
   async #write(): Promise<void> {
     const { disk, clock, log, directory, clusterId, memberId, raft, wal, onWritten } = this.#options;
     const logBytes = this.#logBytes;
-    const bytesBefore = this.#stateBytes;
+    const previousStateBytes = this.#stateBytes;
     const { conf } = raft;
     const frozen = this.#options.state.freeze({ clusterId, memberId, conf });
     const { state } = frozen;
@@ -153,7 +155,7 @@ export class Snapshotter {
     } catch (error) {
       // The old snapshot and the log are intact. Retry when the log has grown further.
       this.#logBytes += Math.floor(logBytes / 2);
-      this.#stateBytes = bytesBefore;
+      this.#stateBytes = previousStateBytes;
       this.#mayShrinkFromMs = clock.monotonicMs() + shrinkRetryMs;
       log.error("cannot write a snapshot", { error: describeError(error) });
     } finally {

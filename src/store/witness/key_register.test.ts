@@ -4,7 +4,7 @@ import { SimulatedDisk } from "../../sim/devices/disk.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { openEmbeddedStore } from "../embedded_store.ts";
 import { openEtcdStore } from "../etcd/client/store.ts";
-import { EtcdSupply, realEffects } from "../etcd/etcd.test_support.ts";
+import { EtcdPool, realEffects } from "../etcd/etcd.test_support.ts";
 import { silentLog } from "../log.test_support.ts";
 import { membersOf } from "../membership/members.test_support.ts";
 import { StoreError } from "../store.ts";
@@ -14,8 +14,8 @@ import { witnessRegisterContract } from "./register_contract.ts";
 
 setDefaultTimeout(15_000);
 
-const supply = new EtcdSupply();
-afterAll(() => supply.dispose());
+const etcdSupply = new EtcdPool();
+afterAll(() => etcdSupply.dispose());
 
 const openStore = () =>
   openEmbeddedStore({
@@ -38,7 +38,7 @@ witnessRegisterContract("A witness's record as a key of another store", async ()
 
 describe.skipIf(Bun.which("etcd") === null)("on a real server (needs etcd)", () => {
   witnessRegisterContract("A witness's record as a key of an etcd", async () => {
-    const etcd = await supply.take();
+    const etcd = await etcdSupply.take();
     const open = () => openEtcdStore({ ...realEffects, endpoints: [etcd.url], name: "test", compaction: "off" });
     const stores = [await open()];
     const registerOn = (store: (typeof stores)[number] | undefined) => {
@@ -60,8 +60,8 @@ describe.skipIf(Bun.which("etcd") === null)("on a real server (needs etcd)", () 
 });
 
 test("a two-member cluster with a witness key in another store survives the loss of either member", async () => {
-  const third = await openStore();
-  const witness = witnessRegisters((id) => new WitnessKey(third, `/witness/${id}`));
+  const externalStore = await openStore();
+  const witness = witnessRegisters((id) => new WitnessKey(externalStore, `/witness/${id}`));
   const cluster = await membersOf(2, 1, {}, witness);
   await cluster.addRegister();
   await cluster.clock.advance(5000);
@@ -74,11 +74,11 @@ test("a two-member cluster with a witness key in another store survives the loss
     return cluster.wait(machine.store.txn({ compare: [], success, failure: [] }));
   };
   await put(first, "1");
-  expect(third.status().revision).toBe(1);
+  expect(externalStore.status().revision).toBe(1);
   first.kill();
   await cluster.until(() => second.store.status().isLeader);
   await put(second, "2");
-  expect(third.status().revision).toBeGreaterThan(1);
+  expect(externalStore.status().revision).toBeGreaterThan(1);
   await cluster.wait(first.start());
   await cluster.wait(first.store.ready);
   await cluster.clock.advance(5000);
@@ -87,7 +87,7 @@ test("a two-member cluster with a witness key in another store survives the loss
   const { kvs } = await cluster.wait(first.store.range({ key: new TextEncoder().encode("a") }));
   expect(new TextDecoder().decode(kvs[0]?.value)).toBe("2");
   await cluster.close();
-  await third.close();
+  await externalStore.close();
 });
 
 test("reports a key with unexpected content as corrupt", async () => {

@@ -209,8 +209,11 @@ test("no acknowledged write is lost when each data member is killed in turn", as
    * sync.
    */
   const untilWitnessIdle = async () => {
-    const [written, counted] = [recordMtime(), acknowledged.size];
-    await until(() => acknowledged.size > counted + 300 && Date.now() - recordMtime() > 1000, "the witness's rest");
+    const [written, acknowledgedBefore] = [recordMtime(), acknowledged.size];
+    await until(
+      () => acknowledged.size > acknowledgedBefore + 300 && Date.now() - recordMtime() > 1000,
+      "the witness's rest",
+    );
     expect(recordMtime()).toBeGreaterThanOrEqual(written);
   };
 
@@ -220,13 +223,13 @@ test("no acknowledged write is lost when each data member is killed in turn", as
   await until(() => a.count > 200 && b.count > 200, "writes through both");
   await untilWitnessIdle();
 
-  const untouched = recordMtime();
+  const mtimeBeforeKill = recordMtime();
   await a.kill();
   const killedAt = Date.now();
   const before = b.count;
   await until(() => b.count > before + 200, "writes without a");
   expect(Date.now() - killedAt).toBeLessThan(8000);
-  expect(recordMtime()).toBeGreaterThan(untouched);
+  expect(recordMtime()).toBeGreaterThan(mtimeBeforeKill);
 
   await a.start(2);
   await until(() => a.count > 100, "writes through a, which is back");
@@ -243,8 +246,8 @@ test("no acknowledged write is lost when each data member is killed in turn", as
   const last = b.count;
   await until(() => b.count > last + 200, "writes without the witness");
 
-  const everything = [...acknowledged];
+  const acknowledgedKeys = [...acknowledged];
   const keys = new Set(z.array(z.string()).parse(await a.request("keys", { keys: true })));
-  expect(everything.filter((key) => !keys.has(key))).toEqual([]);
-  expect(everything.length).toBeGreaterThan(1000);
+  expect(acknowledgedKeys.filter((key) => !keys.has(key))).toEqual([]);
+  expect(acknowledgedKeys.length).toBeGreaterThan(1000);
 }, 120_000);

@@ -15,7 +15,11 @@ import { type RegisterUnderTest, witnessRegisterContract } from "./register_cont
 const identity = { clusterId: 5n, memberId: 9n };
 const recordAt = (term: number, lastIndex: number): WitnessRecord => ({ term, vote: 7n, lastTerm: term, lastIndex });
 
-async function fileOn(disk: Disk, directory: string, dispose: () => void): Promise<RegisterUnderTest<number>> {
+async function createFileRegister(
+  disk: Disk,
+  directory: string,
+  dispose: () => void,
+): Promise<RegisterUnderTest<number>> {
   await disk.makeDirectory(directory);
   let file = await WitnessFile.create(disk, directory, identity);
   return {
@@ -33,12 +37,12 @@ async function fileOn(disk: Disk, directory: string, dispose: () => void): Promi
 }
 
 witnessRegisterContract("A witness's record on a simulated disk", () =>
-  fileOn(new SimulatedDisk({ random: new SeededRandom(1) }), "/w", () => undefined),
+  createFileRegister(new SimulatedDisk({ random: new SeededRandom(1) }), "/w", () => undefined),
 );
 
 witnessRegisterContract("A witness's record on a real disk", () => {
   const directory = mkdtempSync(join(tmpdir(), "wherry-witness-"));
-  return fileOn(realDisk, join(directory, "w"), () => rmSync(directory, { recursive: true }));
+  return createFileRegister(realDisk, join(directory, "w"), () => rmSync(directory, { recursive: true }));
 });
 
 witnessRegisterContract("A witness's record in memory", async () => {
@@ -53,7 +57,7 @@ describe("A witness's record on a disk", () => {
     for (let count = 1; count <= 3; count++) await file.swap((await file.read()).version, recordAt(count, 10 * count));
     return file;
   };
-  const codeOf = (promise: Promise<unknown>) =>
+  const errorCodeOf = (promise: Promise<unknown>) =>
     promise.then(
       () => "none",
       (error: unknown) => (error instanceof StoreError ? error.code : String(error)),
@@ -96,14 +100,14 @@ describe("A witness's record on a disk", () => {
         disk.flipBit(witnessFilePath("/w"), secondCopyOffset - copy + byte, byte % 8);
         expect((await WitnessFile.open(disk, "/w")).record).toEqual(recordAt(3, 30));
         for (const each of [0, secondCopyOffset]) disk.flipBit(witnessFilePath("/w"), each + byte, byte % 8);
-        expect(await codeOf(WitnessFile.open(disk, "/w"))).toBe("Corrupt");
+        expect(await errorCodeOf(WitnessFile.open(disk, "/w"))).toBe("Corrupt");
       }
   });
 
   test("is reported as corrupt if its file is missing", async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(1) });
     await disk.makeDirectory("/w");
-    expect(await codeOf(WitnessFile.open(disk, "/w"))).toBe("Corrupt");
+    expect(await errorCodeOf(WitnessFile.open(disk, "/w"))).toBe("Corrupt");
   });
 
   test("rejects all calls after a failed sync", async () => {
@@ -111,9 +115,9 @@ describe("A witness's record on a disk", () => {
     const file = await createUpdatedFile(disk);
     const { version } = await file.read();
     disk.failSyncs(1);
-    expect(await codeOf(file.swap(version, recordAt(4, 40)))).toBe("Unavailable");
-    expect(await codeOf(file.swap(version, recordAt(4, 40)))).toBe("Unavailable");
-    expect(await codeOf(file.read())).toBe("Unavailable");
+    expect(await errorCodeOf(file.swap(version, recordAt(4, 40)))).toBe("Unavailable");
+    expect(await errorCodeOf(file.swap(version, recordAt(4, 40)))).toBe("Unavailable");
+    expect(await errorCodeOf(file.read())).toBe("Unavailable");
   });
 
   test("is updated with two small writes and one sync, without growing", async () => {

@@ -52,12 +52,12 @@ export function witnessRegisterContract<Version>(name: string, open: () => Promi
       const { register } = await openRegister();
       for (let round = 1; round <= 20; round++) {
         const { version } = await register.read();
-        const won = await Promise.all([
+        const succeeded = await Promise.all([
           register.swap(version, record(round, 1)),
           register.swap(version, record(round, 2)),
         ]);
-        expect(won.filter((each) => each).length).toBe(1);
-        expect((await register.read()).record.lastIndex).toBe(won[0] === true ? 1 : 2);
+        expect(succeeded.filter((each) => each).length).toBe(1);
+        expect((await register.read()).record.lastIndex).toBe(succeeded[0] === true ? 1 : 2);
       }
     });
 

@@ -232,10 +232,12 @@ describe("two data members and a witness", () => {
     };
     expect(await add("k1", "witness")).toBe("InvalidArgument");
     await cluster.close();
-    const { cluster: three, witness } = await startClusterWithWitness();
+    const { cluster: clusterWithWitness, witness } = await startClusterWithWitness();
     expect(await add("k2", "witness")).toBe("InvalidArgument");
     expect(await add(witness.identity.publicKeySha256, "learner")).toBe("InvalidArgument");
-    expect(await add(three.machines[1]?.identity.publicKeySha256 ?? "", "witness")).toBe("InvalidArgument");
+    expect(await add(clusterWithWitness.machines[1]?.identity.publicKeySha256 ?? "", "witness")).toBe(
+      "InvalidArgument",
+    );
   });
 
   test("re-adding a witness with the same key gives it a new ID", async () => {

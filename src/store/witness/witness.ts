@@ -271,9 +271,9 @@ class WitnessProcess implements Witness {
   #receiveFrame(frame: Exclude<PeerFrame, { readonly kind: "raft" | "call" | "answer" }>): void {
     if (frame.kind !== "members" || this.#isStopped || frame.index < this.#index) return;
     const { members, index } = frame;
-    const own = members.find(({ id }) => id === this.memberId);
+    const ownMember = members.find(({ id }) => id === this.memberId);
     const { publicKey } = this.#options.cluster;
-    if (own === undefined) {
+    if (ownMember === undefined) {
       // If this witness's key is listed under another ID, the list may be older than the current ID, so ignore it. If
       // the witness really was replaced, `#onForeignId` detects that.
       if (!members.some((member) => member.publicKey === publicKey)) this.#stopAsRemoved();
@@ -297,10 +297,10 @@ class WitnessProcess implements Witness {
   }
 
   #hasCurrentDetails(): boolean {
-    const own = this.#members.find(({ id }) => id === this.memberId);
+    const ownMember = this.#members.find(({ id }) => id === this.memberId);
     const { name, peerAddresses } = this.#options.cluster.self;
-    if (own === undefined) return true;
-    return (own.name === name || this.#isNameRejected) && own.peerAddresses.join() === peerAddresses.join();
+    if (ownMember === undefined) return true;
+    return (ownMember.name === name || this.#isNameRejected) && ownMember.peerAddresses.join() === peerAddresses.join();
   }
 
   /** Reports a changed address or name. Tries each connected member, because the witness does not know the leader. */

@@ -7,9 +7,9 @@ import { slowDigest } from "../environment.ts";
 import { filesToObject } from "../files_as_objects.ts";
 import { objectName } from "../names.ts";
 import type { VolumeSpec } from "../service_spec.ts";
-import type { Collected, Fields } from "./collected.ts";
-import { claimOf } from "./docker_volumes.ts";
-import { anonymous, nameFor, pathIdentity, type ServiceNames } from "./identity.ts";
+import type { Fields, MountCollector } from "./collected.ts";
+import { addClaim } from "./docker_volumes.ts";
+import { anonymousVolumeIdentity, pathIdentity, type ServiceNames, uniqueObjectName } from "./identity.ts";
 
 /** System paths, which are the same on every host. */
 const hostPaths =
@@ -19,9 +19,9 @@ const hostPaths =
  * Converts a bind mount. If the Compose file is applied on a node, files and directories are usually mounted in place.
  * If it is applied from another host, small files are copied, and an empty or large directory becomes a PVC.
  */
-export async function bind(
+export async function mountBind(
   context: Context,
-  collected: Collected,
+  collected: MountCollector,
   names: ServiceNames,
   volume: VolumeSpec,
   mountFields: Fields,
@@ -41,7 +41,10 @@ export async function bind(
     const file = { path: "", mode: inline.startsWith("#!") ? 0o700 : 0o600, bytes: Buffer.from(inline) };
     collected.report(volume, identity, { type: "copy" });
     // The text may contain the values of variables, so the file has a private mode, which stores it in a Secret.
-    return collected.addCopy(filesToObject(context, copiedName(context, source), collected.next(), [file]), target);
+    return collected.addCopy(
+      filesToObject(context, copiedName(context, source), collected.nextVolumeName(), [file]),
+      target,
+    );
   }
   const files = local?.files === "large" ? undefined : local?.files;
   for (const file of files ?? []) noteDockerDns(context, where, file.bytes);
@@ -51,10 +54,10 @@ export async function bind(
   const isData = readOnly !== true && files?.some((one) => one.bytes.includes(0)) === true;
   // The source is a socket, a pipe or a symbolic link.
   const isSpecial = isFile && files?.length === 0;
-  const mustMountInPlace = !isFile || isSpecial || files === undefined || isData || !collected.isMobile;
+  const mustMountInPlace = !isFile || isSpecial || files === undefined || isData || !collected.mayChangeNode;
   if (node !== undefined && mustMountInPlace) {
     collected.pod.node = node;
-    collected.pod.isSingle ||= readOnly !== true;
+    collected.pod.isExclusive ||= readOnly !== true;
     // Record the file's digest, so that a change restarts the pod. Editors replace a file when they save it, and the
     // mount would keep showing the old file. Writable files are exempt, because the container itself changes them.
     const content = isFile && readOnly === true ? files?.[0]?.bytes : undefined;
@@ -71,22 +74,34 @@ export async function bind(
         `${where} is copied to the cluster, so it is owned by root and readable by all users of the container`,
       );
     collected.report(volume, identity, { type: "copy" });
-    return collected.addCopy(filesToObject(context, copiedName(context, source), collected.next(), files), target);
+    return collected.addCopy(
+      filesToObject(context, copiedName(context, source), collected.nextVolumeName(), files),
+      target,
+    );
   }
   if (local?.kind === "file") {
     collected.report(volume, identity, { type: "none" }, true);
     return context.note(`${where} is too large to copy to the cluster, and is not mounted: add it to the image`);
   }
   const claim = claimForSource(context, names, volume);
-  claimOf(context, claim.name);
-  collected.pod.isSingle = true;
+  addClaim(context, claim.name);
+  collected.pod.isExclusive = true;
   const backing = { type: "claim", name: claim.name } as const;
-  collected.report(volume, claim.isSeparate ? anonymous(names, target) : identity, backing, local?.files === "large");
+  collected.report(
+    volume,
+    claim.isSeparate ? anonymousVolumeIdentity(names, target) : identity,
+    backing,
+    local?.files === "large",
+  );
   collected.add({ persistentVolumeClaim: { claimName: claim.name } }, mountFields);
 }
 
-export function propagationOf({ specs, note }: Context, service: string, { bind, target }: VolumeSpec): Fields {
-  const mode = bind?.propagation ?? "";
+export function propagationOf(
+  { specs, note }: Context,
+  service: string,
+  { bind: mountBind, target }: VolumeSpec,
+): Fields {
+  const mode = mountBind?.propagation ?? "";
   if (!/shared|slave/.test(mode)) return {};
   if (mode.endsWith("shared") && specs.get(service)?.privileged === true) return { mountPropagation: "Bidirectional" };
   if (mode.endsWith("shared"))
@@ -100,27 +115,33 @@ export function propagationOf({ specs, note }: Context, service: string, { bind,
  */
 function claimForSource(context: Context, { service }: ServiceNames, { source = "", target }: VolumeSpec) {
   const where = `services.${service}.volumes: ${source}`;
-  const binds = [...context.specs].flatMap(([owner, { volumes = [] }]) =>
+  const binds = [...context.specs].flatMap(([mountingService, { volumes = [] }]) =>
     volumes
       .filter((one) => one.type === "bind" && !hostPaths.test(one.source ?? ""))
-      .map((one) => ({ owner, path: one.source ?? "", target: one.target })),
+      .map((one) => ({ owner: mountingService, path: one.source ?? "", target: one.target })),
   );
-  for (const { owner, path } of binds)
-    if (owner !== service && (path.startsWith(`${source}/`) || source.startsWith(`${path}/`)))
+  for (const { owner: mountingService, path } of binds)
+    if (mountingService !== service && (path.startsWith(`${source}/`) || source.startsWith(`${path}/`)))
       context.reject(
-        `${where} is shared with ${owner}, which mounts ${path}, but each service would get a separate volume. Use a named volume, or apply the file on the server`,
+        `${where} is shared with ${mountingService}, which mounts ${path}, but each service would get a separate volume. Use a named volume, or apply the file on the server`,
       );
   const sameSourceBinds = binds.filter(({ path }) => path === source);
   const [first = { owner: service, target }] = sameSourceBinds;
   // If a single service mounts the directory at several paths, each path gets its own PVC. This keeps compatibility
   // with projects that are already deployed.
-  const isSeparate = first.target !== target && sameSourceBinds.every(({ owner }) => owner === service);
+  const isSeparate =
+    first.target !== target && sameSourceBinds.every(({ owner: mountingService }) => mountingService === service);
   if (isSeparate)
     context.note(
       `${where} is mounted at ${first.target} and ${target}, which get separate volumes: use a named volume`,
     );
   const path = isSeparate ? target : first.target;
-  const name = nameFor(context, "volume", `${context.names.get(first.owner)}${path}`, `${path} of ${first.owner}`);
+  const name = uniqueObjectName(
+    context,
+    "volume",
+    `${context.names.get(first.owner)}${path}`,
+    `${path} of ${first.owner}`,
+  );
   return { name, isSeparate };
 }
 

@@ -15,11 +15,11 @@ export class PodVolumes {
   /** The node whose files the pod mounts. The pod must run there. */
   node: string | undefined;
   /** True if only one pod at a time may use the volumes. */
-  isSingle = false;
+  isExclusive = false;
 }
 
 /** The mounts of one container. */
-export class Collected {
+export class MountCollector {
   readonly pod: PodVolumes;
   readonly mounts: Fields[] = [];
   /** A description of each mount's data and storage, for the conversion's report. */
@@ -31,22 +31,22 @@ export class Collected {
   /** The device permissions, such as "rwm", by path in the container. */
   readonly devices: Record<string, string> = {};
   /** True if the service may run on several nodes. A single-file mount must then not pin it to the local node. */
-  isMobile = false;
+  mayChangeNode = false;
   /** True if the Compose file sets the placement, with `deploy.placement` or global mode. */
-  isPlaced = false;
+  hasPlacement = false;
 
   constructor(pod: PodVolumes) {
     this.pod = pod;
   }
 
   /** Returns the name for the pod's next volume. */
-  next = () => `v${this.pod.volumes.length}`;
+  nextVolumeName = () => `v${this.pod.volumes.length}`;
 
   add(source: Fields, mountFields: Fields): void {
     const same = this.pod.volumes.find(
       (one) => !source.emptyDir && JSON.stringify({ ...one, name: "" }) === JSON.stringify({ name: "", ...source }),
     );
-    const name = same === undefined ? this.next() : String(same.name);
+    const name = same === undefined ? this.nextVolumeName() : String(same.name);
     if (same === undefined) this.pod.volumes.push({ name, ...source });
     this.mounts.push({ name, ...mountFields });
   }

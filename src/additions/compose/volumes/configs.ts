@@ -2,17 +2,17 @@
 import { ComposeError } from "../compose_error.ts";
 import type { Context } from "../context.ts";
 import { noteDockerDns } from "../docker_dns.ts";
-import { filesToKind } from "../files_as_objects.ts";
+import { filesToSecretOrConfigMap } from "../files_as_objects.ts";
 import type { FileSpec } from "../service_spec.ts";
 import type { Tree } from "../short_syntax.ts";
-import { bind } from "./binds.ts";
-import type { Collected } from "./collected.ts";
-import { givenName, isExternal, nameFor, pathIdentity } from "./identity.ts";
+import { mountBind } from "./binds.ts";
+import type { MountCollector } from "./collected.ts";
+import { explicitNameOrKey, isExternal, pathIdentity, uniqueObjectName } from "./identity.ts";
 
 /** Mounts a config or a secret at its target path in the container. */
 export async function mountFile(
   context: Context,
-  collected: Collected,
+  collected: MountCollector,
   { service, kind }: { readonly service: string; readonly kind: "configs" | "secrets" },
   { source, target, mode, uid = "0", gid = "0" }: FileSpec,
 ): Promise<void> {
@@ -22,7 +22,7 @@ export async function mountFile(
   const isSecret = kind === "secrets";
   const path = target === undefined ? (isSecret ? `/run/secrets/${source}` : `/${source}`) : target;
   const mountPath = path.startsWith("/") ? path : isSecret ? `/run/secrets/${path}` : `/${path}`;
-  const name = nameFor(context, kind.slice(0, -1), givenName(definition, source));
+  const name = uniqueObjectName(context, kind.slice(0, -1), explicitNameOrKey(definition, source));
   if (isExternal(definition)) {
     // The external object must have a key with the same name as the source.
     const volume = isSecret ? { secret: { secretName: name } } : { configMap: { name } };
@@ -35,11 +35,11 @@ export async function mountFile(
   // Compose mounts the original file, which keeps its Unix owner and mode. A copy is equivalent only if the file is
   // readable by all users.
   const needsOriginal =
-    local !== undefined && (sourceFile === undefined || (!isPublic(sourceFile.mode) && !collected.isMobile));
+    local !== undefined && (sourceFile === undefined || (!isPublic(sourceFile.mode) && !collected.mayChangeNode));
   if (typeof file === "string" && needsOriginal && (await context.directories.node()) !== undefined) {
     const names = { service, name: context.names.get(service) ?? service };
     const volume = { type: "bind", source: file, target: mountPath, read_only: true } as const;
-    return bind(context, collected, names, volume, { mountPath, readOnly: true });
+    return mountBind(context, collected, names, volume, { mountPath, readOnly: true });
   }
   if (typeof file === "string")
     collected.report({ type: "bind", target: mountPath }, pathIdentity(context, file), { type: "copy" });
@@ -53,9 +53,11 @@ export async function mountFile(
     context.note(`services.${service}.${kind}: ${source} is owned by root and readable by all users of the container`);
   if (sourceFile === undefined)
     context.note(`services.${service}.${kind}: unlike with Compose, ${source} is read-only`);
-  const copy = filesToKind(context, { name, volumeName: collected.next(), isSecret, keepsMode }, [
-    { path: "", mode: fileMode, bytes: content },
-  ]);
+  const copy = filesToSecretOrConfigMap(
+    context,
+    { name, volumeName: collected.nextVolumeName(), isSecret, keepsMode },
+    [{ path: "", mode: fileMode, bytes: content }],
+  );
   await collected.addCopy(copy, mountPath);
 }
 

@@ -7,8 +7,8 @@ import type { Context } from "../context.ts";
 import type { Mount } from "../mounts.ts";
 import type { ServiceSpec, VolumeSpec } from "../service_spec.ts";
 import { byteCount } from "../units.ts";
-import { bind, propagationOf } from "./binds.ts";
-import { Collected, type Fields, type PodVolumes } from "./collected.ts";
+import { mountBind, propagationOf } from "./binds.ts";
+import { type Fields, MountCollector, type PodVolumes } from "./collected.ts";
 import { mountFile } from "./configs.ts";
 import { mountDevices } from "./devices.ts";
 import { mountVolume } from "./docker_volumes.ts";
@@ -29,16 +29,16 @@ export async function mountsOf(
   readonly settings: ContainerSettings;
   readonly data: readonly Mount[];
 }> {
-  const collected = new Collected(pod);
+  const collected = new MountCollector(pod);
   const volumes = volumesOf(context, service, []);
   const hasClass = ({ source = "" }: VolumeSpec) => {
     const options = context.project.volumes[source]?.driver_opts;
     return isRecord(options) && options.class !== undefined;
   };
   const { deploy, scale } = spec;
-  collected.isPlaced = deploy?.mode === "global" || deploy?.placement !== undefined;
-  collected.isMobile =
-    collected.isPlaced || (deploy?.replicas ?? scale ?? 1) > 1 || volumes.some(({ volume }) => hasClass(volume));
+  collected.hasPlacement = deploy?.mode === "global" || deploy?.placement !== undefined;
+  collected.mayChangeNode =
+    collected.hasPlacement || (deploy?.replicas ?? scale ?? 1) > 1 || volumes.some(({ volume }) => hasClass(volume));
   for (const { from, volume } of volumes)
     await mount(context, collected, { service: from, name: context.names.get(from) ?? from }, volume);
   for (const entry of spec.tmpfs ?? []) {
@@ -60,9 +60,9 @@ export async function mountsOf(
  * declares it.
  */
 function volumesOf(context: Context, service: string, path: readonly string[]): { from: string; volume: VolumeSpec }[] {
-  const { volumes = [], volumes_from: others = [] } = context.specs.get(service) ?? {};
+  const { volumes = [], volumes_from: volumesFrom = [] } = context.specs.get(service) ?? {};
   const where = `services.${service}.volumes_from`;
-  const inherited = others.flatMap((entry) => {
+  const inherited = volumesFrom.flatMap((entry) => {
     const [other = "", mode] = entry.replace(/^service:/, "").split(":");
     if (other === "container") {
       context.reject(`${where}: ${entry} is not part of the project, so its data would be missing. List its volumes`);
@@ -87,7 +87,7 @@ function volumesOf(context: Context, service: string, path: readonly string[]): 
 
 async function mount(
   context: Context,
-  collected: Collected,
+  collected: MountCollector,
   serviceNames: ServiceNames,
   volume: VolumeSpec,
 ): Promise<void> {
@@ -103,7 +103,7 @@ async function mount(
     ]);
   }
   if (type === "bind")
-    return bind(context, collected, serviceNames, volume, {
+    return mountBind(context, collected, serviceNames, volume, {
       ...mountFields,
       ...propagationOf(context, service, volume),
     });

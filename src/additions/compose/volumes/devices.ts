@@ -2,9 +2,14 @@
 import type { Context } from "../context.ts";
 import { isCdiDevice } from "../host_access.ts";
 import type { ServiceSpec } from "../service_spec.ts";
-import type { Collected } from "./collected.ts";
+import type { MountCollector } from "./collected.ts";
 
-export async function mountDevices(context: Context, collected: Collected, service: string, { devices }: ServiceSpec) {
+export async function mountDevices(
+  context: Context,
+  collected: MountCollector,
+  service: string,
+  { devices }: ServiceSpec,
+) {
   for (const { source, target = source, permissions } of devices ?? []) {
     if (isCdiDevice(source)) continue;
     if (!source.startsWith("/")) {
@@ -18,6 +23,6 @@ export async function mountDevices(context: Context, collected: Collected, servi
     const type = isDirectory ? "Directory" : isBlock ? "BlockDevice" : "CharDevice";
     collected.add({ hostPath: { path: source, type } }, { mountPath: target });
     collected.devices[target] = permissions;
-    collected.pod.node ??= collected.isPlaced ? undefined : await context.directories.node();
+    collected.pod.node ??= collected.hasPlacement ? undefined : await context.directories.node();
   }
 }

@@ -9,9 +9,16 @@ import type { Backing } from "../mounts.ts";
 import type { VolumeSpec } from "../service_spec.ts";
 import type { Tree } from "../short_syntax.ts";
 import { storageClassOf } from "../storage_class.ts";
-import { bytes } from "../units.ts";
-import type { Collected, Fields } from "./collected.ts";
-import { anonymous, cleanPath, givenName, isExternal, nameFor, type ServiceNames } from "./identity.ts";
+import { sizeQuantity } from "../units.ts";
+import type { Fields, MountCollector } from "./collected.ts";
+import {
+  anonymousVolumeIdentity,
+  cleanPath,
+  explicitNameOrKey,
+  isExternal,
+  type ServiceNames,
+  uniqueObjectName,
+} from "./identity.ts";
 
 /**
  * The default size of a PVC, which must request some size. Local volumes use only the space that they need, but other
@@ -21,7 +28,7 @@ const claimSize = "10Gi";
 
 export async function mountVolume(
   context: Context,
-  collected: Collected,
+  collected: MountCollector,
   serviceNames: ServiceNames,
   volume: VolumeSpec,
   mountFields: Fields,
@@ -32,13 +39,13 @@ export async function mountVolume(
   const subPath = volumeOptions?.subpath === undefined ? {} : { subPath: volumeOptions.subpath };
   if (source === undefined) {
     // An anonymous volume outlives its container, as a named volume does, so it gets a PVC too.
-    const claim = nameFor(context, "volume", `${serviceNames.name}${target}`, `${target} of ${service}`);
-    claimOf(context, claim);
+    const claim = uniqueObjectName(context, "volume", `${serviceNames.name}${target}`, `${target} of ${service}`);
+    addClaim(context, claim);
     const { deploy, scale } = context.specs.get(service) ?? {};
-    collected.report(volume, anonymous(serviceNames, target), { type: "claim", name: claim });
+    collected.report(volume, anonymousVolumeIdentity(serviceNames, target), { type: "claim", name: claim });
     if ((deploy?.replicas ?? scale ?? 1) > 1)
       context.note(`services.${service}.volumes: unlike in Docker, all replicas share the volume at ${target}`);
-    collected.pod.isSingle = true;
+    collected.pod.isExclusive = true;
     return collected.add({ persistentVolumeClaim: { claimName: claim } }, mountFields);
   }
   const definition = context.project.volumes[source];
@@ -47,12 +54,16 @@ export async function mountVolume(
       `services.${serviceNames.service}.volumes: the volume ${source} is not declared in the top-level volumes`,
     );
   const options = isRecord(definition.driver_opts) ? definition.driver_opts : {};
-  const dockerName = givenName(definition, isExternal(definition) ? source : `${context.project.name}_${source}`);
+  const dockerName = explicitNameOrKey(
+    definition,
+    isExternal(definition) ? source : `${context.project.name}_${source}`,
+  );
   const identity = { type: "volume", name: dockerName } as const;
   const directVolume = await volumeFromDriverOptions(context, collected, source, options);
   if (directVolume !== undefined) {
     // An NFS share is meant to be used by replicas on several nodes.
-    collected.pod.isSingle ||= readOnly !== true && (directVolume.backing.type === "hostPath" || !collected.isMobile);
+    collected.pod.isExclusive ||=
+      readOnly !== true && (directVolume.backing.type === "hostPath" || !collected.mayChangeNode);
     collected.report(volume, identity, directVolume.backing);
     return collected.add(directVolume.source, { ...mountFields, ...subPath });
   }
@@ -66,9 +77,9 @@ export async function mountVolume(
     context.reject(
       `volumes.${source}.driver: ${String(definition.driver)} is not supported, so ${consequence}. Use a CSI driver with driver_opts.class, or remove the key`,
     );
-  const claim = nameFor(context, "volume", givenName(definition, source));
-  if (!isExternal(definition)) claimOf(context, claim, options.size, storageClassOf(source, options));
-  collected.pod.isSingle = true;
+  const claim = uniqueObjectName(context, "volume", explicitNameOrKey(definition, source));
+  if (!isExternal(definition)) addClaim(context, claim, options.size, storageClassOf(source, options));
+  collected.pod.isExclusive = true;
   collected.report(volume, identity, {
     type: "claim",
     name: claim,
@@ -80,7 +91,7 @@ export async function mountVolume(
 /** Converts the mount(8) options of Docker's local driver to an NFS or hostPath volume. Undefined for other options. */
 async function volumeFromDriverOptions(
   { directories, project, reject }: Context,
-  collected: Collected,
+  collected: MountCollector,
   volume: string,
   { type, o, device }: Tree,
 ): Promise<{ readonly source: Fields; readonly backing: Backing } | undefined> {
@@ -95,7 +106,7 @@ async function volumeFromDriverOptions(
   const path = String(device ?? "");
   const where = `volumes.${volume}.driver_opts.device`;
   const localNode = await directories.node();
-  const node = collected.isPlaced ? undefined : localNode;
+  const node = collected.hasPlacement ? undefined : localNode;
   // An unreadable directory may just belong to another user, so do not treat it as missing. The node checks it later.
   const isMissing = async () => (await directories.read(path).catch(() => null)) === undefined;
   if (!path.startsWith("/")) reject(`${where} is "${path}", but bind options need a directory. Set it to a path`);
@@ -112,8 +123,8 @@ async function volumeFromDriverOptions(
   return { source: { hostPath: { path, type: "Directory" } }, backing };
 }
 
-export function claimOf({ add, labels }: Context, name: string, size?: unknown, storageClassName?: string): void {
-  const storage = size === undefined ? claimSize : bytes(String(size), `volumes.${name}`);
+export function addClaim({ add, labels }: Context, name: string, size?: unknown, storageClassName?: string): void {
+  const storage = size === undefined ? claimSize : sizeQuantity(String(size), `volumes.${name}`);
   add({
     apiVersion: "v1",
     kind: "PersistentVolumeClaim",

@@ -15,7 +15,7 @@ export interface ServiceNames {
   readonly name: string;
 }
 
-export const anonymous = ({ name }: ServiceNames, target: string): DataIdentity => ({
+export const anonymousVolumeIdentity = ({ name }: ServiceNames, target: string): DataIdentity => ({
   type: "anonymous",
   service: name,
   path: cleanPath(target),
@@ -38,13 +38,13 @@ export function pathIdentity({ project: { directory, relativePaths } }: Context,
 export const isExternal = ({ external }: Tree) => isRecord(external) || String(external) === "true";
 
 /** The explicit name of a volume, config or secret, or else its key. Older files write `external: {name: NAME}`. */
-export const givenName = ({ external, name }: Tree, key: string) =>
+export const explicitNameOrKey = ({ external, name }: Tree, key: string) =>
   String((isRecord(external) && external.name) || name || key);
 
 /**
  * Converts `text` to an object name. Rejects the project if two Compose names collide, as db_data and db-data would.
  */
-export function nameFor({ origins, reject }: Context, kind: string, text: string, origin = text): string {
+export function uniqueObjectName({ origins, reject }: Context, kind: string, text: string, origin = text): string {
   const name = objectName(text);
   const other = origins.get(`${kind}/${name}`) ?? origin;
   if (other !== origin)

@@ -1,12 +1,12 @@
 /** Converts a tmpfs mount to a memory-backed emptyDir volume. */
 import { tmpfsOption } from "../../wherry_api/deploy/compose_settings.ts";
 import type { Context } from "../context.ts";
-import { bytes } from "../units.ts";
-import type { Collected, Fields } from "./collected.ts";
+import { sizeQuantity } from "../units.ts";
+import type { Fields, MountCollector } from "./collected.ts";
 
 export function mountTmpfs(
   context: Context,
-  collected: Collected,
+  collected: MountCollector,
   service: string,
   target: string,
   options: readonly string[],
@@ -14,11 +14,11 @@ export function mountTmpfs(
   for (const option of options.filter((one) => !tmpfsOption.test(one)))
     context.note(`services.${service}.tmpfs: the option ${option} is not supported and is ignored`);
   const size = options.map((option) => /^size=(\d+[kmg]?)$/i.exec(option)?.[1]).find(Boolean);
-  collected.add({ emptyDir: memory(size, service) }, { mountPath: target });
+  collected.add({ emptyDir: memoryEmptyDir(size, service) }, { mountPath: target });
   collected.tmpfs[target] = options.filter((option) => tmpfsOption.test(option));
 }
 
-const memory = (size: string | undefined, service: string): Fields => ({
+const memoryEmptyDir = (size: string | undefined, service: string): Fields => ({
   medium: "Memory",
-  ...(size === undefined ? {} : { sizeLimit: bytes(size, `services.${service}`) }),
+  ...(size === undefined ? {} : { sizeLimit: sizeQuantity(size, `services.${service}`) }),
 });

@@ -27,7 +27,7 @@ export class ApiFailure extends Error {
   }
 }
 
-export interface Call {
+export interface RequestOptions {
   readonly method?: string;
   readonly accept?: string;
   readonly body?: string;
@@ -57,7 +57,7 @@ export function whenSignedOut(callback: () => void): () => void {
  * Sends a request. On failure, throws an ApiFailure with the server's message, or with status 0 if the server is
  * unreachable.
  */
-export async function call(path: string, options: Call = {}): Promise<Response> {
+export async function call(path: string, options: RequestOptions = {}): Promise<Response> {
   const { method = "GET", accept = "application/json", body, contentType = "application/json", signal } = options;
   const headers: Record<string, string> = { accept, [keyHeader]: sessionKey() };
   if (body !== undefined) headers["content-type"] = contentType;
@@ -124,7 +124,7 @@ async function failureOf(response: Response): Promise<ApiFailure> {
  * Sends a request and parses its JSON response. The response is not validated, because the server validates what it
  * stores.
  */
-export async function read<T>(path: string, options?: Call): Promise<T> {
+export async function read<T>(path: string, options?: RequestOptions): Promise<T> {
   return (await (await call(path, options)).json()) as T;
 }
 

@@ -117,13 +117,13 @@ function NamespaceFilter({ namespace, setNamespace }: NamespaceFilterProps) {
 
 /** The notice for an unreachable server, with links to the consoles of the other servers. */
 function Unreachable({ members }: { readonly members: Members | undefined }) {
-  const others = (members?.members ?? []).flatMap(({ name, clientUrls: [url = ""] = [] }) =>
+  const otherServers = (members?.members ?? []).flatMap(({ name, clientUrls: [url = ""] = [] }) =>
     url.startsWith("https://") && url !== location.origin ? [{ name, url }] : [],
   );
   return (
     <p class="failure elsewhere" role="alert">
-      {strings.offline} {others.length > 0 && strings.elsewhere}
-      {others.map(({ name, url }) => (
+      {strings.offline} {otherServers.length > 0 && strings.elsewhere}
+      {otherServers.map(({ name, url }) => (
         <a key={name} href={`${url}/console/`}>
           {name}
         </a>

@@ -31,7 +31,7 @@ export function usePolled<T>(path: string | undefined, everyMs: number, accept?:
     value: undefined,
     failure: undefined,
   });
-  const [round, setRound] = useState(0);
+  const [refreshCount, setRefreshCount] = useState(0);
   useLayoutEffect(() => {
     if (path === undefined) return undefined;
     let isStopped = false;
@@ -64,8 +64,8 @@ export function usePolled<T>(path: string | undefined, everyMs: number, accept?:
       request?.abort();
       clearTimeout(timer);
     };
-  }, [path, everyMs, accept, round]);
-  const refresh = () => setRound((count) => count + 1);
+  }, [path, everyMs, accept, refreshCount]);
+  const refresh = () => setRefreshCount((count) => count + 1);
   return state.path === path ? { ...state, refresh } : { value: undefined, failure: undefined, refresh };
 }
 
@@ -87,10 +87,10 @@ export function useRoute(): readonly string[] {
     addEventListener("hashchange", changed);
     return () => removeEventListener("hashchange", changed);
   }, []);
-  return hash.replace(/^#\/?/, "").split("/").map(decoded);
+  return hash.replace(/^#\/?/, "").split("/").map(decodeUrlPart);
 }
 
-function decoded(part: string): string {
+function decodeUrlPart(part: string): string {
   try {
     return decodeURIComponent(part);
   } catch {

@@ -156,15 +156,15 @@ export class LiveObjects<T extends LiveObject> {
 /** Yields the lines of a response as they arrive. */
 export async function* linesOf(response: Response): AsyncGenerator<string> {
   const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
-  let rest = "";
+  let partialLine = "";
   for (;;) {
     const chunk = await reader?.read();
     if (chunk === undefined || chunk.done) break;
-    const lines = (rest + chunk.value).split("\n");
-    rest = lines.pop() ?? "";
+    const lines = (partialLine + chunk.value).split("\n");
+    partialLine = lines.pop() ?? "";
     yield* lines;
   }
-  if (rest !== "") yield rest;
+  if (partialLine !== "") yield partialLine;
 }
 
 const lists = new Map<string, LiveObjects<LiveObject>>();

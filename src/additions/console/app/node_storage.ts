@@ -36,12 +36,12 @@ export function useNodeStorage(
   nowMs: number,
 ): readonly NodeStorage[] | undefined {
   const [reports, setReports] = useState<readonly NodeStorage[]>();
-  const holders = new Set(volumeProtection({ volumes }).map(({ node }) => node));
+  const nodesWithVolumes = new Set(volumeProtection({ volumes }).map(({ node }) => node));
   // If any volume is replicated, query all nodes, because any of them may still have data from when it hosted that
   // volume.
   const isAnyReplicated = volumes.some(isReplicated);
   const names = nodes
-    .filter((node) => !isUnreachable(node) && (isAnyReplicated || holders.has(node.metadata.name)))
+    .filter((node) => !isUnreachable(node) && (isAnyReplicated || nodesWithVolumes.has(node.metadata.name)))
     .map(({ metadata }) => metadata.name);
   useEffect(() => {
     if (names.length === 0) return undefined;

@@ -35,7 +35,7 @@ function isPortClosed({ namespace, name }: Named["metadata"], port: number): Pro
 }
 
 const cache: ProbeCache = new Map();
-const roundMs = 10_000;
+const checkIntervalMs = 10_000;
 
 /**
  * The closed target ports, or undefined until the first check has finished. Results are cached, so most checks make no
@@ -43,12 +43,12 @@ const roundMs = 10_000;
  */
 export function useClosedPorts(routes: Routes, isLoaded: boolean, nowMs: number): readonly PodPort[] | undefined {
   const [closed, setClosed] = useState<readonly PodPort[]>();
-  const round = Math.floor(nowMs / roundMs);
+  const checkNumber = Math.floor(nowMs / checkIntervalMs);
   useEffect(() => {
     if (!isLoaded || (document.hidden && closed !== undefined)) return;
     void probeTargetPorts(routes, { isPortClosed, monotonicMs: () => performance.now(), cache }).then((found) =>
       setClosed((before) => (JSON.stringify(before) === JSON.stringify(found) ? before : found)),
     );
-  }, [isLoaded, round, routes.services, routes.ingresses]);
+  }, [isLoaded, checkNumber, routes.services, routes.ingresses]);
   return closed;
 }

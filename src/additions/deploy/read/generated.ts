@@ -4,7 +4,7 @@
  */
 
 import { nameSuffix, type Random } from "../../../env/random.ts";
-import { domainId, type Generator, generatorOf } from "../../compose/coolify.ts";
+import { domainId, generatorOf, type ValueGenerator } from "../../compose/coolify.ts";
 import type { Variable } from "./input.ts";
 
 type Values = Readonly<Record<string, string | undefined>>;
@@ -73,7 +73,7 @@ const alphanumeric = `${lowercase}${lowercase.toUpperCase()}0123456789`;
 /** The symbols need no quotes in a URL, a shell or an environment file. */
 const alphabets = { lowercase, alphanumeric, symbols: `${alphanumeric}-_.+`, hex: "0123456789abcdef" };
 
-function randomValue({ type, encoding, length }: Generator, random: Random): string {
+function randomValue({ type, encoding, length }: ValueGenerator, random: Random): string {
   if (encoding === "base64") return Buffer.from(random.bytes(length)).toString("base64");
   const alphabet = alphabets[encoding];
   // Start with a letter, because a leading digit is not valid in an identifier, and a leading hyphen looks like an

@@ -6,11 +6,11 @@ import { type CertificateInput, certificateStatus } from "./certificate_status.t
 const host = "shop.example.com";
 const paths = [host, `www.${host}`].map((one) => ({ host: one, to: "web" }));
 const managed = ingressOf("web", { paths, annotations: { "wherry.io/tls": "auto" } });
-const withOwnSecret = ingressOf("own", { paths, tls: [{ hosts: [host], secretName: "mine" }] });
+const withUserSecret = ingressOf("own", { paths, tls: [{ hosts: [host], secretName: "mine" }] });
 const atMinute = (minute: number) => `2026-01-01T00:0${minute}:00Z`;
 
 function stateOf(
-  ingress: typeof withOwnSecret,
+  ingress: typeof withUserSecret,
   secret: CertificateInput["secret"],
   ...reports: (readonly [string, string])[]
 ) {
@@ -46,8 +46,8 @@ test("a certificate failure for one host does not affect another host", () => {
 
 test("a user-provided certificate is failing while its Secret is missing or unusable", () => {
   const unusable = ["TLSSecretUnusable", "wrong key"] as const;
-  expect(stateOf(withOwnSecret, null)).toBe("Secret mine does not exist");
-  expect(stateOf(withOwnSecret, {}, unusable)).toBe("wrong key");
-  expect(stateOf(withOwnSecret, { managedFields: [{ time: atMinute(5) }] }, unusable)).toBe("ready");
+  expect(stateOf(withUserSecret, null)).toBe("Secret mine does not exist");
+  expect(stateOf(withUserSecret, {}, unusable)).toBe("wrong key");
+  expect(stateOf(withUserSecret, { managedFields: [{ time: atMinute(5) }] }, unusable)).toBe("ready");
   expect(stateOf(ingressOf("plain", { paths }), null)).toBe("none");
 });

@@ -29,9 +29,9 @@ test.each([
 });
 
 test("warns about a Compose service's own image volumes, but not another service's", () => {
-  const record = (name: string) => ({
+  const imageVolumeClaim = (name: string) => ({
     metadata: { name, labels: { ...labels, "compose.wherry.io/image-volume": "true" } },
   });
-  expect(scaleWarning(database({ emptyDir: {} }), 2, [record("db.data")])).toContain("separate, empty one");
-  expect(scaleWarning(database({ emptyDir: {} }), 2, [record("db2.data")])).toBeUndefined();
+  expect(scaleWarning(database({ emptyDir: {} }), 2, [imageVolumeClaim("db.data")])).toContain("separate, empty one");
+  expect(scaleWarning(database({ emptyDir: {} }), 2, [imageVolumeClaim("db2.data")])).toBeUndefined();
 });

@@ -52,10 +52,10 @@ function causeOf(observation: Observation, pod: Observed<Pod>, status: Status): 
   return (
     missingObject(observation, pod, status) ??
     memoryCause(observation, pod, status) ??
-    fullDisk(observation, pod, status) ??
+    fullDiskCause(observation, pod, status) ??
     probeCause(observation, pod, status) ??
     crashCause(observation, pod, status) ??
-    cannotStart(observation, pod, status)
+    startFailureCause(observation, pod, status)
   );
 }
 
@@ -103,7 +103,7 @@ function rollbackRemedy({ workload }: Observation, differs: (image: string | und
 function imageCause(observation: Observation, pod: Observed<Pod>, { name }: Status, message: string): Cause {
   const image = [...(pod.spec.initContainers ?? []), ...pod.spec.containers].find((one) => one.name === name)?.image;
   const { workload } = observation;
-  const owner = workload ?? { typeName: "pod", name: pod.metadata.name, namespace: pod.metadata.namespace };
+  const workloadTarget = workload ?? { typeName: "pod", name: pod.metadata.name, namespace: pod.metadata.namespace };
   const event = observation.events.find(
     ({ involvedObject, reason, message: text = "" }) =>
       involvedObject.name === pod.metadata.name && reason === "Failed" && text.startsWith("Failed to pull"),
@@ -132,7 +132,7 @@ function imageCause(observation: Observation, pod: Observed<Pod>, { name }: Stat
     evidence: pullError,
     remedy: rollbackRemedy(observation, (before) => before !== image, name) ?? {
       text: "Set an image that exists (replace NAME:TAG)",
-      command: command(["set", "image", target(owner), `${name}=NAME:TAG`], owner.namespace),
+      command: command(["set", "image", target(workloadTarget), `${name}=NAME:TAG`], workloadTarget.namespace),
     },
   };
 }
@@ -179,7 +179,7 @@ function pullProblem(pod: Observed<Pod>, image: string, evidence: string): Cause
  * Reports a container that the node cannot start because of a configuration or sandbox error, such as a missing
  * runtime.
  */
-function cannotStart(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
+function startFailureCause(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
   const { waiting } = status.state ?? {};
   const hasSandbox = pod.status.conditions?.some(
     (one) => one.type === "PodReadyToStartContainers" && one.status === "True",
@@ -230,7 +230,7 @@ function memoryCause(observation: Observation, pod: Observed<Pod>, status: Statu
 const podSubject = ({ metadata }: Observed<Pod>) => ({ typeName: "pod", name: metadata.name });
 const times = (count: number) => (count === 1 ? "once" : `${count} times`);
 
-function fullDisk(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
+function fullDiskCause(observation: Observation, pod: Observed<Pod>, status: Status): Cause | undefined {
   if (!crashed(status)) return undefined;
   const logs = observation.lastLogLines.find((one) => one.pod === pod.metadata.name && one.container === status.name);
   const line = logs?.lines.findLast((text) => /no space left on device|ENOSPC|disk (is )?full/i.test(text));
@@ -257,10 +257,10 @@ function volumeIn(line: string, { spec }: Observed<Pod>, container: string): Vol
   return spec.volumes?.find(({ name }) => name === mount?.name);
 }
 
-function diskSpaceRemedy(volume: Volume | undefined, pod: Observed<Pod>, owner: string): Remedy {
+function diskSpaceRemedy(volume: Volume | undefined, pod: Observed<Pod>, workloadTarget: string): Remedy {
   const { emptyDir, persistentVolumeClaim: claim, hostPath } = volume ?? {};
   if (emptyDir?.sizeLimit !== undefined)
-    return podRemedy(pod, ["edit", owner], `Raise the volume's sizeLimit (now ${emptyDir.sizeLimit})`);
+    return podRemedy(pod, ["edit", workloadTarget], `Raise the volume's sizeLimit (now ${emptyDir.sizeLimit})`);
   if (claim !== undefined)
     return podRemedy(
       pod,

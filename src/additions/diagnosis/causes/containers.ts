@@ -32,13 +32,15 @@ export function containerLines({ usage }: Observation, pod: Observed<Pod>): stri
 }
 
 function usageText(
-  what: string,
+  resourceName: string,
   used: string | undefined,
   limit: string | undefined,
-  show: (text: string) => string,
+  formatLimit: (text: string) => string,
 ): string | undefined {
-  if (limit === undefined) return used === undefined ? undefined : `${what} ${used}, no limit`;
-  return used === undefined ? `${what} limit ${show(limit)}` : `${what} ${used} of ${show(limit)}`;
+  if (limit === undefined) return used === undefined ? undefined : `${resourceName} ${used}, no limit`;
+  return used === undefined
+    ? `${resourceName} limit ${formatLimit(limit)}`
+    : `${resourceName} ${used} of ${formatLimit(limit)}`;
 }
 
 /** A pod's summary line, such as "web-1 on n1: CrashLoopBackOff". */

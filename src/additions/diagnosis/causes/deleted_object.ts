@@ -1,7 +1,7 @@
 import { command } from "../command_text.ts";
 import type { Diagnosis } from "../diagnosis.ts";
 import type { Observation } from "../observation.ts";
-import { concerns, pastLogLines } from "./event_history.ts";
+import { ownNameMatcher, pastLogLines } from "./event_history.ts";
 import { timelineOf } from "./timeline.ts";
 
 /** Diagnoses a deleted object from the event history. Returns undefined if the history does not mention it. */
@@ -22,7 +22,7 @@ export function diagnoseDeleted(
     closedPorts: [],
     usage: [],
   };
-  const isOwn = concerns(observation);
+  const isOwn = ownNameMatcher(observation);
   if (!past.some(({ involvedObject }) => isOwn(involvedObject.name ?? ""))) return undefined;
   return {
     subject: name,

@@ -235,9 +235,9 @@ const brokenApps: readonly (readonly [name: string, given: Overrides, id: string
 ];
 
 describe("a diagnosis names the cause and suggests a command", () => {
-  for (const [name, given, id, command] of brokenApps)
+  for (const [name, overrides, id, command] of brokenApps)
     test(name, () => {
-      const { causes, healthy } = diagnose(shop(given));
+      const { causes, healthy } = diagnose(shop(overrides));
       expect(healthy).toBe(false);
       expect([causes[0]?.id, causes[0]?.remedy.command]).toEqual([id, command]);
     });
@@ -249,12 +249,12 @@ test("a healthy app has no causes", () => {
 
 test("a recently restarted container is reported, although it is ready now", () => {
   const lastState = { terminated: { exitCode: 137, reason: "OOMKilled", finishedAt: timeAgo(1) } };
-  const given = shop({
+  const overrides = shop({
     container: { resources: { limits: { memory: "64Mi" } } },
     status: { conditions: [{ type: "Ready", status: "True" }] },
     containerStatus: { ready: true, restartCount: 1, lastState },
   });
-  expect(diagnose(given).causes[0]?.id).toBe("OutOfMemory");
+  expect(diagnose(overrides).causes[0]?.id).toBe("OutOfMemory");
 });
 
 test("the timeline lists changes in order and merges repeated steps", () => {

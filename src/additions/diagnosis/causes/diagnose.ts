@@ -29,7 +29,7 @@ export function diagnose(fullObservation: Observation): Diagnosis {
   const observation = { ...fullObservation, pods: health?.pods ?? fullObservation.pods };
   const { subject, workload, pods, lastLogLines, nowMs } = observation;
   const active = pods.filter((pod) => !isDone(pod));
-  const worst = health?.failingPods[0] ?? active.find((pod) => isPodFailing(pod, nowMs));
+  const worstPod = health?.failingPods[0] ?? active.find((pod) => isPodFailing(pod, nowMs));
   const wanted = workload?.replicas ?? active.length;
   const ready = active.filter(isReady).length;
   const volumes = [...heldVolumeCauses(observation), ...volumeCauses(observation), ...replicaCauses(observation)];
@@ -44,7 +44,7 @@ export function diagnose(fullObservation: Observation): Diagnosis {
   const causes =
     subject.kind === "Node"
       ? // If the node has a problem, its pods' failures are only consequences.
-        firstOf([...nodeCauses(observation), ...volumes, ...stuck], failingPods(observation))
+        firstNonEmpty([...nodeCauses(observation), ...volumes, ...stuck], failingPods(observation))
       : [
           ...volumes,
           ...(isBlocking ? stuck : []),
@@ -58,9 +58,9 @@ export function diagnose(fullObservation: Observation): Diagnosis {
           ...(creation.length > 0 ? [] : rolloutCauses(health?.rollout, workload)),
           ...(health?.unreachable ?? []),
         ];
-  const currentLogLines = lastLogLines.filter(({ pod }) => pod === worst?.metadata.name);
+  const currentLogLines = lastLogLines.filter(({ pod }) => pod === worstPod?.metadata.name);
   const isHealthy = health === undefined ? ready >= wanted : !hasProblem(health.state) && health.state !== "starting";
-  const hasNoProblem = causes.length === 0 && worst === undefined && isHealthy;
+  const hasNoProblem = causes.length === 0 && worstPod === undefined && isHealthy;
   const gitCauses = sourceCauses(observation.sources ?? [], workload ?? subject);
   return {
     subject: `${subject.typeName}/${subject.name}`,
@@ -69,14 +69,14 @@ export function diagnose(fullObservation: Observation): Diagnosis {
     healthy: hasNoProblem && gitCauses.length === 0,
     health: health?.state,
     causes: [
-      ...(hasNoProblem || causes.length > 0 ? causes : [fallbackCause(observation, worst, health)]),
+      ...(hasNoProblem || causes.length > 0 ? causes : [fallbackCause(observation, worstPod, health)]),
       ...gitCauses,
     ],
     timeline: timelineOf(fullObservation),
     containers:
-      worst === undefined || subject.kind === "Node" || isOnUnreachableNode(observation, worst)
+      worstPod === undefined || subject.kind === "Node" || isOnUnreachableNode(observation, worstPod)
         ? []
-        : [podLine(worst), ...containerLines(observation, worst)],
+        : [podLine(worstPod), ...containerLines(observation, worstPod)],
     lastLogLines: subject.kind === "Node" ? [] : [...currentLogLines, ...pastLogLines(observation, currentLogLines)],
   };
 }
@@ -107,7 +107,7 @@ function nodeState({ nodes, subject }: Observation, ready: number, pods: readonl
   return `${isUp ? "ready" : "not ready"}, with ${podCount(pods.length)}, ${ready} of them ready`;
 }
 
-const firstOf = (...lists: readonly (readonly Cause[])[]) => lists.find((list) => list.length > 0) ?? [];
+const firstNonEmpty = (...lists: readonly (readonly Cause[])[]) => lists.find((list) => list.length > 0) ?? [];
 const podCount = (count: number) => `${count} pod${count === 1 ? "" : "s"}`;
 
 /** Lists a node's failing pods as a single cause. It does not diagnose them, but suggests the command that does. */
@@ -130,7 +130,11 @@ function failingPods({ pods, nowMs }: Observation): Cause[] {
 }
 
 /** Returns a generic cause if no specific cause was found. Usually the pods have only just been created. */
-function fallbackCause({ subject, workload }: Observation, worst: Observed<Pod> | undefined, health?: Health): Cause {
+function fallbackCause(
+  { subject, workload }: Observation,
+  worstPod: Observed<Pod> | undefined,
+  health?: Health,
+): Cause {
   if (health?.state === "failed" && subject.kind !== "Pod")
     return {
       id: "JobFailed",
@@ -140,11 +144,11 @@ function fallbackCause({ subject, workload }: Observation, worst: Observed<Pod> 
         command: command(["describe", `${subject.typeName}/${subject.name}`], subject.namespace),
       },
     };
-  const name = worst?.metadata.name;
+  const name = worstPod?.metadata.name;
   const state = health?.state === "starting" ? "is still starting" : "is not ready; cause unknown";
   return {
     id: "Unknown",
-    summary: worst !== undefined ? `the pod ${name} ${state}` : "its pods have not been created yet",
+    summary: worstPod !== undefined ? `the pod ${name} ${state}` : "its pods have not been created yet",
     remedy: {
       text: "Watch for changes",
       command: command(["get", "pods", ...(name === undefined ? [] : [name]), "-w"], (workload ?? subject).namespace),

@@ -21,7 +21,7 @@ const generatedSuffix = new RegExp(
  * Returns a predicate for whether an object name belongs to the diagnosed object, or to one of its current or former
  * dependents.
  */
-export function concerns({ subject, workload, pods, claims }: SubjectObjects): (name: string) => boolean {
+export function ownNameMatcher({ subject, workload, pods, claims }: SubjectObjects): (name: string) => boolean {
   const names = new Set([
     subject.name,
     ...(workload === undefined ? [] : [workload.name, ...workload.parts]),
@@ -40,7 +40,7 @@ const maxPastLogs = 2;
 
 /** The last log lines of past crashes, newest first, except for containers that are already reported. */
 export function pastLogLines(observation: Observation, reported: readonly LastLogLines[]): LastLogLines[] {
-  const isOwn = concerns(observation);
+  const isOwn = ownNameMatcher(observation);
   return observation.past
     .filter((event) => isCrash(event) && isOwn(event.involvedObject.name ?? ""))
     .sort((a, b) => lastSeenMs(b) - lastSeenMs(a))

@@ -5,7 +5,7 @@ import type { Cause } from "../diagnosis.ts";
 import type { Observation } from "../observation.ts";
 import { eventsOf, type Status } from "../pod_view.ts";
 
-interface Missing {
+interface MissingReference {
   readonly kind: "secret" | "configmap";
   readonly name: string;
   /** Undefined if the whole object is missing. */
@@ -18,7 +18,7 @@ export function missingObject(observation: Observation, pod: Observed<Pod>, stat
   if (waiting === undefined) return undefined;
   const mount = eventsOf(observation, "Pod", pod.metadata.name, "FailedMount")[0]?.message;
   const message = waiting.reason === "CreateContainerConfigError" ? waiting.message : mount;
-  const missing = message === undefined ? undefined : readMissing(message);
+  const missing = message === undefined ? undefined : parseMissingReference(message);
   if (missing === undefined) return undefined;
   const { kind, name, key } = missing;
   const kindName = kind === "secret" ? "Secret" : "ConfigMap";
@@ -44,7 +44,7 @@ export function missingObject(observation: Observation, pod: Observed<Pod>, stat
   };
 }
 
-function readMissing(text: string): Missing | undefined {
+function parseMissingReference(text: string): MissingReference | undefined {
   const notFound = /\b(secret|configmap)s? "([^"]+)" not found/i.exec(text);
   const kindOf = (kind: string | undefined) => (kind?.toLowerCase() === "secret" ? "secret" : "configmap");
   if (notFound !== null) return { kind: kindOf(notFound[1]), name: notFound[2] ?? "", key: undefined };
@@ -53,7 +53,7 @@ function readMissing(text: string): Missing | undefined {
   return undefined;
 }
 
-function referencedKeys({ spec }: Observed<Pod>, { kind, name }: Missing): string[] {
+function referencedKeys({ spec }: Observed<Pod>, { kind, name }: MissingReference): string[] {
   const keys = [...(spec.initContainers ?? []), ...spec.containers].flatMap(({ env = [] }) =>
     env.flatMap(({ valueFrom }) => {
       const reference = kind === "secret" ? valueFrom?.secretKeyRef : valueFrom?.configMapKeyRef;

@@ -10,11 +10,11 @@ import { isDone, isReady } from "../pod_view.ts";
  */
 export function nodeCauses(observation: Observation): Cause[] {
   const { subject, pods, nodes } = observation;
-  const waiting = pods.filter((pod) => !isReady(pod) && !isDone(pod));
+  const unreadyPods = pods.filter((pod) => !isReady(pod) && !isDone(pod));
   const relevantNodes = nodes.filter(({ metadata: { name } }) =>
-    subject.kind === "Node" ? name === subject.name : waiting.some(({ spec }) => spec.nodeName === name),
+    subject.kind === "Node" ? name === subject.name : unreadyPods.some(({ spec }) => spec.nodeName === name),
   );
-  const removedNodeCauses = [...new Set(waiting.flatMap(({ spec }) => spec.nodeName ?? []))]
+  const removedNodeCauses = [...new Set(unreadyPods.flatMap(({ spec }) => spec.nodeName ?? []))]
     .filter((name) => nodes.length > 0 && !nodes.some(({ metadata }) => metadata.name === name))
     .map(
       (name): Cause => ({

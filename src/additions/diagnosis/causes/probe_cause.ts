@@ -31,8 +31,8 @@ export function probeCause(observation: Observation, pod: Observed<Pod>, status:
   if (ended !== undefined && !wasKilledByProbe && status.state?.running === undefined) return undefined;
   const probe = container[probes[probeType]];
   if (probe === undefined) return undefined;
-  const { wrongPort, text } = portOf(container, probe, output);
-  const owner = observation.workload ?? { typeName: "pod", name: pod.metadata.name };
+  const { wrongPort, text } = describeProbe(container, probe, output);
+  const editTarget = observation.workload ?? { typeName: "pod", name: pod.metadata.name };
   return {
     id: wrongPort === undefined ? "FailingProbe" : "WrongPort",
     summary:
@@ -42,7 +42,7 @@ export function probeCause(observation: Observation, pod: Observed<Pod>, status:
     evidence: output.trim(),
     remedy: {
       text: `Change ${probes[probeType]} to match what the app serves, or allow the app more time`,
-      command: command(["edit", target(owner)], pod.metadata.namespace),
+      command: command(["edit", target(editTarget)], pod.metadata.namespace),
     },
   };
 }
@@ -50,7 +50,7 @@ export function probeCause(observation: Observation, pod: Observed<Pod>, status:
 /**
  * Describes the probe. `wrongPort` is set if the connection was refused and the container declares only other ports.
  */
-function portOf(
+function describeProbe(
   { ports = [] }: DeepReadonly<Container>,
   probe: NonNullable<DeepReadonly<Container>["livenessProbe"]>,
   output: string,

@@ -19,7 +19,7 @@ export function creationCauses(observation: Observation): Cause[] {
   const quota = /exceeded quota: ([\w.-]+), requested: (.+), used: (.+), limited: (.+)$/.exec(message);
   if (quota !== null) {
     const [, name = "", requested = "", used = "", limited = ""] = quota;
-    const hard = JSON.stringify({ spec: { hard: sums(amounts(requested), amounts(used)) } });
+    const hard = JSON.stringify({ spec: { hard: addAmounts(parseAmounts(requested), parseAmounts(used)) } });
     return [
       {
         id: "Quota",
@@ -46,11 +46,11 @@ export function creationCauses(observation: Observation): Cause[] {
 }
 
 /** Parses a list of quota amounts, such as "requests.cpu=1,pods=1". */
-function amounts(text: string): Readonly<Record<string, string>> {
+function parseAmounts(text: string): Readonly<Record<string, string>> {
   return Object.fromEntries(text.split(",").map((pair) => pair.split("=") as [string, string]));
 }
 
-function sums(a: Readonly<Record<string, string>>, b: Readonly<Record<string, string>>): Record<string, string> {
+function addAmounts(a: Readonly<Record<string, string>>, b: Readonly<Record<string, string>>): Record<string, string> {
   return Object.fromEntries(
     Object.entries(a).map(([name, text]) => {
       const [more, used] = [tryParseQuantity(text), tryParseQuantity(b[name] ?? "0")];
@@ -71,7 +71,7 @@ export function schedulingCauses(observation: Observation): Cause[] {
   const { workload, subject, nodes } = observation;
   const cordoned = nodes.find(({ spec }) => spec.unschedulable === true)?.metadata.name;
   const insufficientResource = /Insufficient (cpu|memory)/.exec(message)?.[1];
-  const owner = workload ?? subject;
+  const editTarget = workload ?? subject;
   const remedy =
     cordoned !== undefined && /unschedulable/.test(message)
       ? { text: `Allow scheduling on ${cordoned} again`, command: command(["uncordon", cordoned]) }
@@ -82,13 +82,13 @@ export function schedulingCauses(observation: Observation): Cause[] {
           }
         : {
             text: "Change the pods' scheduling constraints",
-            command: command(["edit", `${owner.typeName}/${owner.name}`], owner.namespace),
+            command: command(["edit", `${editTarget.typeName}/${editTarget.name}`], editTarget.namespace),
           };
-  const what =
+  const summary =
     insufficientResource === undefined
       ? "its pods cannot be scheduled on any node"
       : `no node has enough ${insufficientResource} left for its pods`;
-  return [{ id: "Unschedulable", summary: what, evidence: message, remedy }];
+  return [{ id: "Unschedulable", summary: summary, evidence: message, remedy }];
 }
 
 function claimCauses(observation: Observation): Cause[] {

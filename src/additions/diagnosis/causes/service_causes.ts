@@ -16,10 +16,10 @@ import { expectedPorts, ingressesTo, isRouted, selects } from "../routing.ts";
 export function serviceProblems(input: Reachability): Problem[] {
   const { services, ingresses = [], nowMs } = input;
   const checked = services.map((service) => {
-    const [unselected] = selectorCauses(input, service);
-    const wrong = unselected === undefined ? wrongPorts(input, service) : [];
-    const works = unselected === undefined && wrong.length < Math.max(1, expectedPorts(service, ingresses).length);
-    return { service, unselected, wrong, works };
+    const [selectorCause] = selectorCauses(input, service);
+    const wrong = selectorCause === undefined ? wrongPorts(input, service) : [];
+    const works = selectorCause === undefined && wrong.length < Math.max(1, expectedPorts(service, ingresses).length);
+    return { service, unselected: selectorCause, wrong, works };
   });
   const impactOf = (isNeeded: boolean) => (isNeeded || !checked.some(({ works }) => works) ? "down" : "degraded");
   // A container without a readiness probe is ready before its process listens, so a closed port is normal just after it
@@ -27,10 +27,10 @@ export function serviceProblems(input: Reachability): Problem[] {
   const hasJustStarted = input.pods.some((pod) =>
     statusesOf(pod).some(({ state }) => isWithinGrace(state?.running?.startedAt, nowMs)),
   );
-  return checked.flatMap(({ service, unselected, wrong }): Problem[] => [
-    ...(unselected === undefined
+  return checked.flatMap(({ service, unselected: selectorCause, wrong }): Problem[] => [
+    ...(selectorCause === undefined
       ? []
-      : [{ cause: unselected, impact: impactOf(ingressesTo([service], ingresses).length > 0) } as const]),
+      : [{ cause: selectorCause, impact: impactOf(ingressesTo([service], ingresses).length > 0) } as const]),
     ...wrong.map(
       ({ cause, port, isClosed }): Problem => ({
         cause,

@@ -6,7 +6,7 @@ import type { Step } from "../diagnosis.ts";
 import { terminationText } from "../exit_code.ts";
 import type { Observation } from "../observation.ts";
 import { lastSeenMs, statusesOf } from "../pod_view.ts";
-import { concerns } from "./event_history.ts";
+import { ownNameMatcher } from "./event_history.ts";
 
 /**
  * The event reasons to omit from the timeline. They report normal progress, or duplicate information that is shown
@@ -36,7 +36,7 @@ const omittedReasons = new Set([
  */
 export function timelineOf(observation: Observation): Step[] {
   const steps = [
-    ...changes(observation),
+    ...userChangeSteps(observation),
     ...(observation.subject.kind === "Node" ? [] : observation.pods.flatMap(terminationSteps)),
     ...nodeSteps(observation),
     ...eventSteps(observation),
@@ -57,7 +57,7 @@ function withoutSuffixes(text: string): string {
 }
 
 /** Changes by users: new revisions, ConfigMaps and Secrets. */
-function changes({ workload, settings }: Observation): Step[] {
+function userChangeSteps({ workload, settings }: Observation): Step[] {
   const steps: Step[] = [];
   for (const [at, revision] of (workload?.revisions ?? []).entries()) {
     const before = workload?.revisions[at - 1];
@@ -85,9 +85,9 @@ function changeText(
     const old = [...before.containers, ...(before.initContainers ?? [])].find((one) => one.name === name)?.image;
     return old === undefined || old === image ? [] : [`the image of ${name} from ${old} to ${image}`];
   });
-  const what =
+  const changeSummary =
     images.length > 0 ? images.join(", ") : (firstDifference(before, template, "") ?? "labels or annotations");
-  return `revision ${number} changed ${what}`;
+  return `revision ${number} changed ${changeSummary}`;
 }
 
 function terminationSteps(pod: Observation["pods"][number]): Step[] {
@@ -126,7 +126,7 @@ function nodeSteps({ nodes, pods, subject }: Observation): Step[] {
  */
 function eventSteps(observation: Observation): Step[] {
   const { events, past, pods } = observation;
-  const isOwn = concerns(observation);
+  const isOwn = ownNameMatcher(observation);
   // Existing pods report their last terminations in their status, so skip the duplicate events.
   const reportedTerminations = new Set(
     pods.flatMap((pod) => terminationSteps(pod).map(({ text }) => `${pod.metadata.name} ${text}`)),

@@ -26,10 +26,10 @@ const crashingPod = {
   },
 };
 
-function findingsFor(given: object) {
+function findingsFor(objects: object) {
   const none = { deployments: [], statefulSets: [], daemonSets: [], jobs: [], pods: [] };
   // Safe cast: no other fields are read.
-  return applicationFindings({ ...none, ...given } as unknown as Applications);
+  return applicationFindings({ ...none, ...objects } as unknown as Applications);
 }
 
 test("an application gets a single finding even if several of its pods fail", () => {

@@ -79,18 +79,18 @@ export function clusterFindings(snapshot: ClusterSnapshot): Finding[] {
 
 /** The host ports that pods and Services request. */
 export function sharedPorts({ pods, services }: ClusterSnapshot): number[] {
-  const ofPods = pods
+  const podPorts = pods
     .filter(({ spec }) => spec.hostNetwork !== true)
     .flatMap(({ spec }) =>
       spec.containers.flatMap(({ ports = [] }) => ports.flatMap(({ hostPort }) => hostPort ?? [])),
     );
-  const ofServices = services.flatMap(({ spec: { type, ports = [] } }) =>
+  const servicePorts = services.flatMap(({ spec: { type, ports = [] } }) =>
     ports.flatMap(({ nodePort, port }) => [
       ...(nodePort ? [nodePort] : []),
       ...(type === "LoadBalancer" ? [port] : []),
     ]),
   );
-  return [...ofPods, ...ofServices];
+  return [...podPorts, ...servicePorts];
 }
 
 function memberFindings({ servers }: ClusterSnapshot): Finding[] {

@@ -37,7 +37,7 @@ export function diskForecastFindings(nodes: Forecast["nodes"]): Finding[] {
       const dailyGrowth = formatBytes(disk.growthBytesPerDay ?? 0);
       const left = days < 1 ? "under a day" : days < 2 ? "1 day" : `${Math.floor(days)} days`;
       const basis = isTrusted ? "" : ` (measured over only ${watchedMinutes} minutes)`;
-      const fills: Finding = {
+      const growthFinding: Finding = {
         id: "DiskFills",
         about: name,
         severity: days < urgentDays ? "high" : "medium",
@@ -46,7 +46,7 @@ export function diskForecastFindings(nodes: Forecast["nodes"]): Finding[] {
         command: `du -xh --max-depth=2 ${quoted(disk.path)} | sort -h | tail   # on ${name}`,
         autoFixable: false,
       };
-      return [...currentFindings, fills];
+      return [...currentFindings, growthFinding];
     }),
   );
 }

@@ -32,15 +32,15 @@ const ranges = [
 
 /** Additional checks for a host on which Wherry is not installed yet. */
 export function beforeInstallFindings(hostInfo: HostDiagnostics): Finding[] {
-  const overlapFindings = ranges.flatMap(([range, flag, other, what]): Finding[] => {
+  const overlapFindings = ranges.flatMap(([range, flag, other, purpose]): Finding[] => {
     const route = hostInfo.routes.find((one) => overlap(one, range));
     if (route === undefined) return [];
     return [
       {
         id: "AddressesTaken",
         severity: "high",
-        finding: `this host has a route to ${route}, which overlaps the address range for ${what} (${range})`,
-        risk: `${what} and hosts on that network cannot reach each other`,
+        finding: `this host has a route to ${route}, which overlaps the address range for ${purpose} (${range})`,
+        risk: `${purpose} and hosts on that network cannot reach each other`,
         command: `wherry up ${flag} ${other}   # or any other unused range`,
         autoFixable: false,
       },
@@ -302,10 +302,10 @@ const ownPorts: readonly (readonly [port: number, what: string])[] = [
 const ownPrograms = /wherry|^bun/;
 
 function portFindings({ listening }: HostDiagnostics, sharedPorts: readonly number[]): Finding[] {
-  const others = listening.filter(
+  const foreignListeners = listening.filter(
     ({ protocol, program, isWherry }) => protocol === "TCP" && !isWherry && !ownPrograms.test(program ?? ""),
   );
-  return others.flatMap(({ port, program = "another process" }): Finding[] => {
+  return foreignListeners.flatMap(({ port, program = "another process" }): Finding[] => {
     const wherryPurpose = ownPorts.find(([wanted]) => wanted === port)?.[1];
     if (wherryPurpose === undefined && !sharedPorts.includes(port)) return [];
     return [

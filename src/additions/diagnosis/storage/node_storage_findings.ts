@@ -34,20 +34,20 @@ const minFreeShare = 0.1;
 export function nodeStorageFindings(
   input: ProtectionInput & { readonly nodeStorage?: readonly NodeStorage[] },
 ): Finding[] {
-  const rows = volumeProtection(input);
+  const volumes = volumeProtection(input);
   const isScheduled = scheduleOf(input.backups)?.volumes === "on";
   return (input.nodeStorage ?? []).flatMap((report) => [
-    ...resticFindings(report, rows, isScheduled),
+    ...resticFindings(report, volumes, isScheduled),
     ...poolFindings(report),
-    ...damageFindings(report, rows),
-    ...fullVolumeFindings(report, rows),
-    ...keptFindings(report, rows),
+    ...damageFindings(report, volumes),
+    ...fullVolumeFindings(report, volumes),
+    ...keptFindings(report, volumes),
   ]);
 }
 
-function resticFindings(report: NodeStorage, rows: readonly VolumeProtection[], isScheduled: boolean): Finding[] {
+function resticFindings(report: NodeStorage, volumes: readonly VolumeProtection[], isScheduled: boolean): Finding[] {
   const { node, resticProblem } = report;
-  if (resticProblem === undefined || !rows.some((row) => row.node === node && isBackedUpByWherry(row))) return [];
+  if (resticProblem === undefined || !volumes.some((row) => row.node === node && isBackedUpByWherry(row))) return [];
   return [
     {
       id: "ResticMissing",
@@ -89,7 +89,7 @@ function poolFindings({ node, poolSpace, poolProblem }: NodeStorage): Finding[] 
   ];
 }
 
-function damageFindings({ node, poolDamage }: NodeStorage, rows: readonly VolumeProtection[]): Finding[] {
+function damageFindings({ node, poolDamage }: NodeStorage, volumes: readonly VolumeProtection[]): Finding[] {
   if (poolDamage === undefined) return [];
   const common = { id: "PoolDamaged", severity: "high", autoFixable: false } as const;
   const checkDisk = `journalctl -k --grep BTRFS   # on ${node}; check its disk`;
@@ -104,7 +104,7 @@ function damageFindings({ node, poolDamage }: NodeStorage, rows: readonly Volume
       },
     ];
   return poolDamage.volumes.map(({ volume, part, file }): Finding => {
-    const row = rows.find((each) => each.volume.metadata.name === volume);
+    const row = volumes.find((each) => each.volume.metadata.name === volume);
     const name = row === undefined ? `the volume ${volume}` : `the PVC ${row.about}`;
     const isCopy = part === "copy";
     return {
@@ -119,8 +119,8 @@ function damageFindings({ node, poolDamage }: NodeStorage, rows: readonly Volume
   });
 }
 
-function fullVolumeFindings({ nearlyFull = [] }: NodeStorage, rows: readonly VolumeProtection[]): Finding[] {
-  return rows.flatMap(({ volume, about, claim, namespace }): Finding[] => {
+function fullVolumeFindings({ nearlyFull = [] }: NodeStorage, volumes: readonly VolumeProtection[]): Finding[] {
+  return volumes.flatMap(({ volume, about, claim, namespace }): Finding[] => {
     const usage = nearlyFull.find(({ name }) => name === volume.metadata.name);
     if (usage === undefined) return [];
     const patch = { spec: { resources: { requests: { storage: `${wholeMebibytes(2 * usage.sizeBytes)}Mi` } } } };
@@ -138,8 +138,8 @@ function fullVolumeFindings({ nearlyFull = [] }: NodeStorage, rows: readonly Vol
   });
 }
 
-function keptFindings({ node, kept }: NodeStorage, rows: readonly VolumeProtection[]): Finding[] {
-  return rows.flatMap(({ volume, about, claim, namespace }): Finding[] => {
+function keptFindings({ node, kept }: NodeStorage, volumes: readonly VolumeProtection[]): Finding[] {
+  return volumes.flatMap(({ volume, about, claim, namespace }): Finding[] => {
     const names = kept.filter((each) => each.volume === volume.metadata.name).map(({ snapshot }) => snapshot);
     const [oldest] = names;
     if (oldest === undefined) return [];

@@ -61,10 +61,10 @@ const optedOut = (namespace: string, uid: string) => ({
   spec: { volumeName: "pv1" },
 });
 // Safe cast: no other fields are read.
-const input = (given: object) =>
-  ({ nowMs, nodes: [node("n1"), node("n2")], backups: "none", ...given }) as unknown as Input;
-const findingsFor = (given: object) => protectionFindings(input(given));
-const findingIds = (given: object) => findingsFor(given).map(({ id, severity }) => `${id} ${severity}`);
+const input = (overrides: object) =>
+  ({ nowMs, nodes: [node("n1"), node("n2")], backups: "none", ...overrides }) as unknown as Input;
+const findingsFor = (overrides: object) => protectionFindings(input(overrides));
+const findingIds = (overrides: object) => findingsFor(overrides).map(({ id, severity }) => `${id} ${severity}`);
 
 describe("backups", () => {
   test("without a backup schedule, findings about a local volume have low severity", () => {
@@ -111,8 +111,8 @@ describe("backups", () => {
   test.each([optedOut("tenant", "other"), optedOut("shop", "successor")])(
     "opting out on an unrelated PVC does not hide a volume's failed backup",
     (claim) => {
-      const given = { volumes: [backedUp("failed", 59)], claims: [claim], backups: schedule() };
-      expect(findingIds(given)).toEqual(["VolumeBackupFailed high"]);
+      const overrides = { volumes: [backedUp("failed", 59)], claims: [claim], backups: schedule() };
+      expect(findingIds(overrides)).toEqual(["VolumeBackupFailed high"]);
     },
   );
 
@@ -130,14 +130,14 @@ describe("backups", () => {
   test("a bind mount that its node cannot back up is reported until the user excludes it", () => {
     const lastAttempt = { time: timeAgo(59), result: "excluded", problem: "it is in Wherry's data directory" };
     const itemStatuses = { "bind-mount/shop/shop/srv/pgdata@n1": { version: 1, title: "", lastAttempt } };
-    const given = { backupObjects: { itemStatuses }, backups: schedule({ bindMounts: "on" }) };
-    expect(findingsFor({ ...given, pods: withBindMount })).toMatchObject([
+    const overrides = { backupObjects: { itemStatuses }, backups: schedule({ bindMounts: "on" }) };
+    expect(findingsFor({ ...overrides, pods: withBindMount })).toMatchObject([
       { id: "MountsNotBackedUp", severity: "medium", finding: expect.stringContaining(lastAttempt.problem) },
     ]);
     const annotations = { "wherry.io/backup-skip-mounts": "/srv/pgdata" };
-    expect(findingIds({ ...given, pods: [pod("db", podSpec(["/srv/pgdata"]), { ...compose, annotations })] })).toEqual(
-      [],
-    );
+    expect(
+      findingIds({ ...overrides, pods: [pod("db", podSpec(["/srv/pgdata"]), { ...compose, annotations })] }),
+    ).toEqual([]);
   });
 
   test("a host path is reported until an annotation includes it in backups or skips it", () => {

@@ -25,15 +25,15 @@ const checkOverdueMs = 48 * 3_600_000;
 
 export function volumeBackupFindings(input: ProtectionInput & { readonly nowMs: number }): Finding[] {
   const all = itemProtection(input);
-  const rows = all.filter(isBackedUpByWherry);
+  const items = all.filter(isBackedUpByWherry);
   const schedule = scheduleOf(input.backups);
   const isScheduled = schedule?.volumes === "on";
-  const itemFindings = rows.flatMap((row) => itemFinding(row, isScheduled, input.nowMs) ?? []);
+  const itemFindings = items.flatMap((row) => itemFinding(row, isScheduled, input.nowMs) ?? []);
   if (schedule === undefined) return itemFindings;
-  if (!isScheduled) return [...withoutVolumes(schedule, rows), ...itemFindings, ...checkFindings(schedule, [])];
+  if (!isScheduled) return [...withoutVolumes(schedule, items), ...itemFindings, ...checkFindings(schedule, [])];
   return [
     ...(itemFindings.length > 0 ? itemFindings : incompleteBackupFindings(schedule)),
-    ...checkFindings(schedule, rows),
+    ...checkFindings(schedule, items),
     ...leftOutFindings(all),
   ];
 }
@@ -75,16 +75,16 @@ function itemFinding(row: ItemProtection, isScheduled: boolean, nowMs: number): 
 }
 
 /** Reports a schedule that does not save volume data. If the user chose that with --no-volumes, the severity is low. */
-function withoutVolumes({ volumes }: ScheduleState, rows: readonly ItemProtection[]): Finding[] {
-  if (rows.length === 0) return [];
+function withoutVolumes({ volumes }: ScheduleState, items: readonly ItemProtection[]): Finding[] {
+  if (items.length === 0) return [];
   const cause = volumes === "off" ? "was set with --no-volumes" : "is from an earlier release";
-  const hasBindMounts = volumes === undefined && rows.some(({ kind }) => kind === "bind-mount");
+  const hasBindMounts = volumes === undefined && items.some(({ kind }) => kind === "bind-mount");
   return [
     {
       id: "VolumesNotBackedUp",
       severity: volumes === "off" ? "low" : "medium",
       finding: `the backup schedule ${cause}, and does not save volume data${hasBindMounts ? " or bind mounts" : ""}`,
-      risk: `a restore brings back the objects, but not the data of ${namesOf(rows)}`,
+      risk: `a restore brings back the objects, but not the data of ${namesOf(items)}`,
       command: hasBindMounts ? `${runSchedule} --bind-mounts` : runSchedule,
       autoFixable: false,
     },
@@ -113,14 +113,14 @@ function leftOutFindings(all: readonly ItemProtection[]): Finding[] {
   const unsupportedPaths = unsupported.filter(({ kind }) => kind === "bind-mount" || kind === "host-path");
   const finding = (
     id: (typeof leftOutIds)[number],
-    rows: readonly ItemProtection[],
+    items: readonly ItemProtection[],
     cause: string,
     line: (first: ItemProtection) => string,
   ): Finding[] =>
-    rows.slice(0, 1).map((first) => ({
+    items.slice(0, 1).map((first) => ({
       id,
       severity: id === "BindMountsNotBackedUp" || id === "MountsNotBackedUp" ? "medium" : "low",
-      finding: `the backups leave out ${namesOf(rows)}, because ${cause}`,
+      finding: `the backups leave out ${namesOf(items)}, because ${cause}`,
       risk: "a restore does not bring that data back",
       command: line(first),
       autoFixable: false,
@@ -177,7 +177,7 @@ function incompleteBackupFindings({ volumeProblem }: ScheduleState): Finding[] {
   ];
 }
 
-function checkFindings(schedule: ScheduleState, rows: readonly ItemProtection[]): Finding[] {
+function checkFindings(schedule: ScheduleState, items: readonly ItemProtection[]): Finding[] {
   const { to, file = "FILE", set, last, checked, checkProblem } = schedule;
   if (checkProblem !== undefined)
     return [
@@ -191,7 +191,7 @@ function checkFindings(schedule: ScheduleState, rows: readonly ItemProtection[])
       },
     ];
   const [lastMs, sinceMs] = [timeMs(last), timeMs(checked ?? set)];
-  const hasData = rows.some(({ lastGoodMs }) => lastGoodMs !== undefined);
+  const hasData = items.some(({ lastGoodMs }) => lastGoodMs !== undefined);
   if (!hasData || lastMs === undefined || sinceMs === undefined || lastMs - sinceMs < checkOverdueMs) return [];
   return [
     {

@@ -46,17 +46,17 @@ function strandedVolumes({ nodes, pods, volumes = [] }: StorageState): VolumePro
   // An empty list means that the user is not allowed to list nodes, so a missing node proves nothing.
   if (nodes.length === 0) return [];
   return localVolumes(volumes).flatMap((volume) => {
-    const holders = nodes.filter(({ metadata: { name, labels } }) =>
+    const volumeNodes = nodes.filter(({ metadata: { name, labels } }) =>
       volume.nodeNames.some((wanted) => wanted === name || wanted === labels?.[hostnameLabel]),
     );
-    if (volume.claim === undefined || !holders.every(isUnreachable)) return [];
+    if (volume.claim === undefined || !volumeNodes.every(isUnreachable)) return [];
     const users = podsUsing(pods, volume.claim);
     const stored = volumes.find(({ metadata }) => metadata.name === volume.name);
     const restore = restoreCommand(stored, volume.claim);
-    const [holder] = holders;
-    return holder === undefined
-      ? unlessHeld(onRemovedNode(volume, volume.claim, users, restore), stored && holdOf(stored))
-      : onLostNode(volume, volume.claim, users, holder.metadata.name, restore);
+    const [volumeNode] = volumeNodes;
+    return volumeNode === undefined
+      ? withHoldRemedy(onRemovedNode(volume, volume.claim, users, restore), stored && holdOf(stored))
+      : onLostNode(volume, volume.claim, users, volumeNode.metadata.name, restore);
   });
 }
 
@@ -64,7 +64,7 @@ function strandedVolumes({ nodes, pods, volumes = [] }: StorageState): VolumePro
  * If an unfinished move or restore has locked ("held") the volume, replaces the remedy with finishing that operation,
  * because `wherry volume adopt` rejects a held volume.
  */
-function unlessHeld(problem: VolumeProblem, hold: VolumeHold | undefined): VolumeProblem {
+function withHoldRemedy(problem: VolumeProblem, hold: VolumeHold | undefined): VolumeProblem {
   if (hold === undefined) return problem;
   const text = `The volume is held because ${hold.reason}. If that operation is no longer running, finish it with`;
   return {
@@ -114,7 +114,7 @@ function onRemovedNode(
   restore: string,
 ): VolumeProblem {
   const about = `${claim.namespace}/${claim.name}`;
-  const giveUp = command(["delete", "pvc", claim.name], claim.namespace);
+  const deleteClaimCommand = command(["delete", "pvc", claim.name], claim.namespace);
   return {
     about,
     pods,
@@ -124,13 +124,13 @@ function onRemovedNode(
       evidence: `the volume is ${path} on ${node}`,
       remedy: {
         text:
-          `To restore a backup on another node, run "${restore}". If there is no copy at all, run "${giveUp}" and ` +
+          `To restore a backup on another node, run "${restore}". If there is no copy at all, run "${deleteClaimCommand}" and ` +
           "re-create the PVC and its pod: the new volume is empty. If a node has the directory, because " +
           `${node} was renamed or you copied the data, run`,
         command: command(["volume", "adopt", claim.name, "--node", "NODE"], claim.namespace),
       },
     },
-    risk: `; "${restore}" restores a backup, and "${giveUp}" lets you start again with an empty volume`,
+    risk: `; "${restore}" restores a backup, and "${deleteClaimCommand}" lets you start again with an empty volume`,
     hint: `if NODE has the directory; add --path if it is not ${path}`,
   };
 }
@@ -180,7 +180,7 @@ function missingDirectories({ pods, volumes = [], events = [] }: StorageState): 
       risk: `; creating the directory with mkdir would give an empty volume${claim === undefined ? "" : `, and "${restoreCommand(stored, claim)}" restores a backup`}`,
       hint: `on ${node}; if the data is elsewhere, run "${adopt}"`,
     };
-    return [unlessHeld(problem, stored && holdOf(stored))];
+    return [withHoldRemedy(problem, stored && holdOf(stored))];
   });
 }
 

@@ -129,8 +129,8 @@ export async function linkOrCopy(from: string, to: string): Promise<void> {
 export async function replace(executable: string, source: string, beforeRename = async () => {}): Promise<void> {
   // Several nodes on one host may share the executable. Put the inode number of this node's upgrade directory in the
   // temporary file's name, so that the nodes use different files.
-  const owner = (await stat(dirname(dirname(source)))).ino;
-  const temporary = join(dirname(executable), `.${basename(executable)}.${owner}.new`);
+  const directoryInode = (await stat(dirname(dirname(source)))).ino;
+  const temporary = join(dirname(executable), `.${basename(executable)}.${directoryInode}.new`);
   try {
     await rm(temporary, { force: true });
     await copy(source, temporary);

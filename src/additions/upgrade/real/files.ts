@@ -187,8 +187,8 @@ export class UpgradeFiles {
     const added = await this.#unrecordedPrevious();
     if (added !== undefined && added.version !== version) {
       await updateRecord(realDisk, this.#dataDir, (record) => {
-        const others = (record.earlierVersions ?? []).filter((earlier) => earlier.version !== added.version);
-        const earlierVersions = [added, ...others.map(withoutExecutable)].slice(0, retainedVersions);
+        const otherVersions = (record.earlierVersions ?? []).filter((earlier) => earlier.version !== added.version);
+        const earlierVersions = [added, ...otherVersions.map(withoutExecutable)].slice(0, retainedVersions);
         return { ...record, executable, version, earlierVersions };
       });
       await rm(`${this.#previous}.json`);

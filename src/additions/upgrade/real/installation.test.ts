@@ -246,10 +246,10 @@ describe("a version on probation", () => {
 
   test("is not rolled back once the probation period has ended", async () => {
     await upgrade();
-    const passed: (() => void)[] = [];
-    const schedule: Clock["schedule"] = (_, action) => ({ cancel: () => {}, count: passed.push(action) });
+    const scheduledActions: (() => void)[] = [];
+    const schedule: Clock["schedule"] = (_, action) => ({ cancel: () => {}, count: scheduledActions.push(action) });
     await run(1, { clock: { ...realClock, schedule } });
-    for (const action of passed) action();
+    for (const action of scheduledActions) action();
     while (existsSync(join(dataDir(), "upgrade", "probation.json"))) await Bun.sleep(5);
     await run(8);
     expectNewVersion();

@@ -21,13 +21,16 @@ export interface BackupEntry {
   readonly state: "good" | "flawed" | "failed";
 }
 
-export type Identify = (label: SnapshotLabel) => string;
+export type ItemIdResolver = (label: SnapshotLabel) => string;
 
 /**
  * Returns a function that maps a snapshot to its item's ID. Snapshots from older Wherry releases have no `item` tag, so
  * they get the ID that a later backup used for the same PersistentVolume or workload.
  */
-export function identifier(snapshots: readonly LabelledSnapshot[], manifests: readonly DataManifest[] = []): Identify {
+export function createItemIdResolver(
+  snapshots: readonly LabelledSnapshot[],
+  manifests: readonly DataManifest[] = [],
+): ItemIdResolver {
   const labels = snapshots.map(({ label }) => label);
   const items = manifests.flatMap((manifest) => manifest.items);
   const itemIdByVolume = new Map([
@@ -67,7 +70,7 @@ function dumpIds(pod: string): [string, ...string[]] {
 export function entriesOf(
   snapshots: readonly LabelledSnapshot[],
   manifest: DataManifest | undefined,
-  identify: Identify,
+  identify: ItemIdResolver,
 ): BackupEntry[] {
   if (manifest === undefined)
     return snapshots.map((snapshot) => ({

@@ -21,7 +21,7 @@ import { pathHoldOf } from "../restore/paths/path_hold.ts";
 import type { Freezer } from "./freezer.ts";
 import { inspectHostPath, type PathEffects, requireData, standardExcludes } from "./host_paths.ts";
 import { usesStorage } from "./job_pods.ts";
-import { discard, type JobRun } from "./node_run.ts";
+import { discardSnapshots, type JobRun } from "./node_run.ts";
 import type { GroupJob, JobResult, StorageJob } from "./operations.ts";
 import { runCommand } from "./pod_commands.ts";
 import { defaultFreezeLimitMs, type PodSettings, podAnnotations, podSettings } from "./pod_settings.ts";
@@ -78,7 +78,7 @@ export class GroupBackup {
   async save(): Promise<JobResult[]> {
     const { slot, superseded } = this.#run;
     await slot.acquire();
-    for (const job of this.#group.members) await this.#admit(job).catch((error: unknown) => this.#fail(job, error));
+    for (const job of this.#group.members) await this.#addMember(job).catch((error: unknown) => this.#fail(job, error));
     try {
       if (this.#members.length > 0) await this.#capture();
     } catch (error) {
@@ -89,9 +89,9 @@ export class GroupBackup {
     const unwanted = [...this.#created.keys()].filter(
       (id) => !this.#members.some(({ saved }) => saved?.snapshotId === id),
     );
-    const misleading = unwanted.filter((id) => this.#created.get(id) !== "inconsistent");
-    superseded.push(...unwanted.filter((id) => !misleading.includes(id)));
-    if (misleading.length > 0) await slot.acquire().then(() => discard(this.#run, misleading));
+    const wronglyTaggedIds = unwanted.filter((id) => this.#created.get(id) !== "inconsistent");
+    superseded.push(...unwanted.filter((id) => !wronglyTaggedIds.includes(id)));
+    if (wronglyTaggedIds.length > 0) await slot.acquire().then(() => discardSnapshots(this.#run, wronglyTaggedIds));
     for (const { job, saved, problem, excludes = [] } of this.#members)
       this.#results.push({
         item: job.item,
@@ -116,7 +116,7 @@ export class GroupBackup {
       });
   }
 
-  async #admit(job: StorageJob): Promise<void> {
+  async #addMember(job: StorageJob): Promise<void> {
     const { clock, nodeName } = this.#effects;
     const timeout = Promise.withResolvers<never>();
     const problem = `node ${nodeName} could not inspect it within ${inspectTimeoutMs / 1000}s: check its disk or share`;
@@ -166,9 +166,9 @@ export class GroupBackup {
     await this.#forEachOrFail(admitted, (member) => this.#deletePoolSnapshot(member));
     try {
       if (await this.#captureUnused()) return;
-      const obstacle = await this.#captureInUse().then(() => undefined, describeError);
-      if (obstacle === undefined) return;
-      for (const member of this.#members) member.problem = obstacle;
+      const failureReason = await this.#captureInUse().then(() => undefined, describeError);
+      if (failureReason === undefined) return;
+      for (const member of this.#members) member.problem = failureReason;
       // Fall back to a live pass, because an inconsistent copy is better than no copy.
       const unsaved = this.#members.filter(({ saved }) => saved === undefined);
       await this.#forEachOrFail(unsaved, (member) => this.#livePass(member));
@@ -270,8 +270,8 @@ export class GroupBackup {
     const runPreCommands = async () => {
       for (const pod of pods) {
         // A post command must not run if its pre command was never tried.
-        const spent = pod.commands.pre === undefined ? undefined : budget.whySpent();
-        if (spent === undefined) podsAwaitingPost.push(pod);
+        const budgetProblem = pod.commands.pre === undefined ? undefined : budget.whySpent();
+        if (budgetProblem === undefined) podsAwaitingPost.push(pod);
         if (pod.commands.pre !== undefined) await runCommand(this.#effects, pod, "pre", budget, signal);
       }
     };

@@ -27,8 +27,12 @@ const backupIn = (to: string, status: VolumeBackupStatus | undefined): string | 
 /** Returns the names of the backups at the destination `to` that are recorded as a last good backup. */
 export async function lastGoodBackups(client: Client, to: string): Promise<string[]> {
   const { items: volumes } = await client.listAll(persistentVolumeKind);
-  const others = parseItemStatuses((await client.get(configMapKind, itemStatusObject).catch(ignoreNotFound))?.data);
-  return [...volumes.map(backupStatusOf), ...Object.values(others)].flatMap((status) => backupIn(to, status) ?? []);
+  const nonVolumeStatuses = parseItemStatuses(
+    (await client.get(configMapKind, itemStatusObject).catch(ignoreNotFound))?.data,
+  );
+  return [...volumes.map(backupStatusOf), ...Object.values(nonVolumeStatuses)].flatMap(
+    (status) => backupIn(to, status) ?? [],
+  );
 }
 
 /** Clears each `lastGood` that refers to a backup at the destination `to` for which `isGone` returns true. */

@@ -86,7 +86,7 @@ export async function maintainDestination(
       ? await open(cluster, { ...target, password }, retention.latest, signal).catch(recordProblem)
       : undefined;
     const shouldCheck = opened !== undefined && before !== undefined && isCheckDue(before, cluster.clock.now());
-    if (shouldCheck) check = await readBack(cluster, opened, before, signal);
+    if (shouldCheck) check = await verifyNextPart(cluster, opened, before, signal);
     // Nothing is deleted from a repository that has failed its check.
     const intact = check.checkProblem === undefined ? opened : undefined;
     const listed = await withFixedListing(destination);
@@ -151,7 +151,7 @@ async function open(
 const isCheckDue = ({ checked = "", checkProblem }: CheckState, nowMs: number): boolean =>
   !(nowMs - Date.parse(checked) < checkIntervalMs) || checkProblem !== undefined;
 
-async function readBack(
+async function verifyNextPart(
   { caller, clock }: VolumeCluster,
   { node, repository }: OpenedRepository,
   { checked, checkedPart }: CheckState,
@@ -216,8 +216,8 @@ async function forget(
     const request = { repository, forget: expired, released: [...released], prune: compacts !== "never" };
     await caller.call(node, maintenanceOperation, request, { signal });
   }
-  const spared = orphans.filter(({ id }) => !ids.has(id)).map(({ label }) => label);
-  return [...Map.groupBy(spared, ({ backup }) => backup)].reverse().map(([backup, labels]) => {
+  const keptLabels = orphans.filter(({ id }) => !ids.has(id)).map(({ label }) => label);
+  return [...Map.groupBy(keptLabels, ({ backup }) => backup)].reverse().map(([backup, labels]) => {
     const titles = labels.map((label) => `the ${fromLabel(label).title}`).join(" and ");
     return { backup, reason: `it is the last backup of ${titles}. Its archive is gone, so only restic can restore it` };
   });

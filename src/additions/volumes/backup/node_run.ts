@@ -40,6 +40,6 @@ export interface JobRun extends NodeRun {
  * Immediately forgets snapshots that are tagged as consistent but turned out not to be. This cannot wait until the end,
  * because the backup may be interrupted.
  */
-export async function discard({ repository, superseded }: NodeRun, ids: readonly string[]): Promise<void> {
+export async function discardSnapshots({ repository, superseded }: NodeRun, ids: readonly string[]): Promise<void> {
   await repository.forget(ids).catch(() => superseded.push(...ids));
 }

@@ -21,10 +21,10 @@ export interface Outcome extends Pick<JobResult, "saved" | "frozenMs"> {
 
 export const hasFailed = ({ gap }: Outcome): boolean => gap?.cause === "failed";
 
-export const leftOut = (item: Item, gap: Gap): Outcome => ({ item, gap, excludes: item.excludes });
+export const unsavedOutcome = (item: Item, gap: Gap): Outcome => ({ item, gap, excludes: item.excludes });
 
 export function outcomeOf(item: Item, { saved, problem, skipped, frozenMs, excludes = [] }: JobResult): Outcome {
-  if (skipped !== undefined) return leftOut(item, { cause: "system", reason: skipped });
+  if (skipped !== undefined) return unsavedOutcome(item, { cause: "system", reason: skipped });
   const isGood = saved !== undefined && saved.consistency !== "inconsistent" && problem === undefined;
   const gap = isGood ? undefined : ({ cause: "failed", reason: problem ?? "its node gave no reason" } as const);
   return { item, saved, frozenMs, gap, excludes: [...item.excludes, ...excludes] };
@@ -34,7 +34,7 @@ export function outcomeOf(item: Item, { saved, problem, skipped, frozenMs, exclu
  * Marks all members of a group as failed if any member failed, because a partial group is useless, like a database's
  * files without its log.
  */
-export function judgeGroup(members: readonly Outcome[]): Outcome[] {
+export function propagateGroupFailure(members: readonly Outcome[]): Outcome[] {
   const failed = members.find(hasFailed);
   if (failed === undefined) return [...members];
   const reason = `it must be restored together with ${failed.item.title}, which has no good snapshot in this backup`;

@@ -127,13 +127,13 @@ function localImagesOf(nodes: readonly SurveyedNode[], inUse: readonly string[],
   const found: LocalImageOnNode[] = nodes
     .toSorted((a, b) => Number(a.obstacle !== undefined) - Number(b.obstacle !== undefined))
     .flatMap(({ name: node, found }) => (found?.localImages ?? []).map((image) => ({ ...image, node })));
-  const down = nodes.find(({ found, obstacle }) => found === undefined && obstacle?.needsSetup === false);
-  if (down === undefined) return found;
+  const unreachableNode = nodes.find(({ found, obstacle }) => found === undefined && obstacle?.needsSetup === false);
+  if (unreachableNode === undefined) return found;
   // A node is down. Images that were backed up before and that no other node has are attributed to that node, so that
   // they are reported as failed.
   const missing = new Set(inUse.flatMap((image) => normalizedTag(image) ?? []));
   for (const { image } of found) missing.delete(normalizedTag(image) ?? "");
-  const known = Object.keys(statuses).flatMap((id) => /^image\/([^#]+)$/.exec(id)?.[1] ?? []);
-  const lost = known.filter((image) => missing.has(normalizedTag(image) ?? ""));
-  return [...found, ...lost.map((image) => ({ node: down.name, image, imageId: "" }))];
+  const previouslySavedImages = Object.keys(statuses).flatMap((id) => /^image\/([^#]+)$/.exec(id)?.[1] ?? []);
+  const lost = previouslySavedImages.filter((image) => missing.has(normalizedTag(image) ?? ""));
+  return [...found, ...lost.map((image) => ({ node: unreachableNode.name, image, imageId: "" }))];
 }

@@ -9,17 +9,17 @@ import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import type { Kind, KubeObject } from "../../../kinds/kind.ts";
 import { type BackupObjects, itemStatusObject, parseItemStatuses } from "../../inventory/backup_status.ts";
 
-/** Lists the kinds that are not already in `known`. A kind that the user may not read is left undefined. */
-export async function readBackupObjects(client: Client, known: BackupObjects = {}): Promise<BackupObjects> {
-  const omit = () => undefined;
-  const list = <T extends KubeObject>(kind: Kind<T>) => client.list(kind).then(({ items }) => items, omit);
+/** Lists the kinds that are not already in `alreadyRead`. A kind that the user may not read is left undefined. */
+export async function readBackupObjects(client: Client, alreadyRead: BackupObjects = {}): Promise<BackupObjects> {
+  const ignoreError = () => undefined;
+  const list = <T extends KubeObject>(kind: Kind<T>) => client.list(kind).then(({ items }) => items, ignoreError);
   const [deployments, statefulSets, daemonSets, cronJobs, namespaces, itemStatuses] = await Promise.all([
-    known.deployments ?? list(deploymentKind),
-    known.statefulSets ?? list(statefulSetKind),
-    known.daemonSets ?? list(daemonSetKind),
-    known.cronJobs ?? list(cronJobKind),
-    known.namespaces ?? list(namespaceKind),
-    client.get(configMapKind, itemStatusObject).then(({ data }) => parseItemStatuses(data), omit),
+    alreadyRead.deployments ?? list(deploymentKind),
+    alreadyRead.statefulSets ?? list(statefulSetKind),
+    alreadyRead.daemonSets ?? list(daemonSetKind),
+    alreadyRead.cronJobs ?? list(cronJobKind),
+    alreadyRead.namespaces ?? list(namespaceKind),
+    client.get(configMapKind, itemStatusObject).then(({ data }) => parseItemStatuses(data), ignoreError),
   ]);
   return { deployments, statefulSets, daemonSets, cronJobs, namespaces, itemStatuses };
 }

@@ -62,10 +62,10 @@ function nextStatus(before: VolumeBackupStatus | undefined, outcome: Outcome, at
 export async function recordOutcomes(client: Client, outcomes: readonly Outcome[], attempt: Attempt): Promise<void> {
   const recorded = outcomes.filter((outcome) => resultOf(outcome) !== undefined);
   for (const outcome of recorded) await recordOnVolume(client, outcome, attempt).catch(ignoreNotFound);
-  const others = recorded.filter(({ item }) => item.volume === undefined);
-  if (others.length === 0) return;
+  const nonVolumeOutcomes = recorded.filter(({ item }) => item.volume === undefined);
+  if (nonVolumeOutcomes.length === 0) return;
   await updateItemStatuses(client, (statuses) => {
-    const changed = others.flatMap((outcome) => {
+    const changed = nonVolumeOutcomes.flatMap((outcome) => {
       const { id, title } = outcome.item;
       const status = nextStatus(statuses[id], outcome, attempt);
       return status === undefined ? [] : [[id, { ...status, title }] as const];

@@ -47,13 +47,15 @@ export async function writeKeyFile(
   password: string,
   encryption: Encryption,
 ): Promise<void> {
-  const encrypted = Buffer.concat(await Array.fromAsync(await encryptBackup(once(Buffer.from(password)), encryption)));
+  const encrypted = Buffer.concat(
+    await Array.fromAsync(await encryptBackup(singleChunk(Buffer.from(password)), encryption)),
+  );
   await writeSmallFile(destination, keyFileName(backup), encrypted);
 }
 
 /** Stores the file, and verifies it by reading it back. */
 export async function writeSmallFile(destination: Destination, name: string, bytes: Buffer): Promise<void> {
-  await destination.write(name, once(bytes), async (content) => {
+  await destination.write(name, singleChunk(bytes), async (content) => {
     if (!bytes.equals(Buffer.concat(await Array.fromAsync(content))))
       throw new BackupError(
         `Verification failed: ${name}, read back from ${destination.name}, differs from what was written. This destination is unreliable: choose another`,
@@ -73,6 +75,6 @@ export async function readKeyFile(
   return Buffer.concat(await Array.fromAsync(plain)).toString();
 }
 
-async function* once(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
+async function* singleChunk(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
   yield bytes;
 }

@@ -17,14 +17,17 @@ export interface ResticUnderTest {
 const timeoutMs = 60_000;
 const codeOf = (work: Promise<unknown>) => work.then(() => "no error").catch((error: { code: string }) => error.code);
 
-export function resticContract(subject: () => ResticUnderTest): void {
+export function resticContract(getImplementation: () => ResticUnderTest): void {
   const open = () =>
-    subject().restic.open({ to: subject().destination, password: "secret" }, new AbortController().signal);
+    getImplementation().restic.open(
+      { to: getImplementation().destination, password: "secret" },
+      new AbortController().signal,
+    );
   const saved = { file: "one", "kept/file": "two", "kept/videos/film": "three" };
   let snapshot: Snapshot;
 
   async function savesAndRestores(): Promise<void> {
-    const { directory, write, readFiles } = subject();
+    const { directory, write, readFiles } = getImplementation();
     const excluded = { "videos/film": "anchored", "kept/a.tmp": "at any depth" };
     for (const [path, text] of Object.entries({ ...saved, ...excluded }))
       await write(`${directory}/data/${path}`, text);
@@ -44,7 +47,7 @@ export function resticContract(subject: () => ResticUnderTest): void {
   }
 
   async function readsOnePath(): Promise<void> {
-    const { directory, readFiles } = subject();
+    const { directory, readFiles } = getImplementation();
     expect(await open().ls(snapshot, "kept")).toEqual([
       { path: "kept", type: "dir", bytes: 0 },
       { path: "kept/file", type: "file", bytes: 3 },

@@ -1,7 +1,7 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { simulationTimeoutMs } from "../../../sim/limits.test_support.ts";
 import { SeededRandom } from "../../../sim/random.ts";
-import { backupName, backupOfSidecar, keyFileName, manifestFileName, ownerOf } from "../../backup/names.ts";
+import { archiveOfCompanionFile, backupName, keyFileName, manifestFileName, ownerOf } from "../../backup/names.ts";
 import { planPrune } from "../../backup/prune.ts";
 import { type RetentionPolicy, retainedBackups, retentionFields } from "../../backup/retention.ts";
 import type { DataManifest, ManifestItem } from "./manifest.ts";
@@ -28,7 +28,7 @@ interface Night {
 }
 
 /** A simulated backup destination that is pruned after each backup. */
-class History {
+class SimulatedDestination {
   files: string[] = [];
   snapshots: Snapshot[] = [];
   readonly manifests = new Map<string, DataManifest>();
@@ -59,7 +59,7 @@ class History {
     const snapshots = isUnlisted ? undefined : this.snapshots;
     this.kept = keptBeyondPolicy({ files, manifests, imagesInUse, snapshots }, retention);
     const { remove } = planPrune(files, { ...retention, needed: this.kept.map(({ backup }) => backup) });
-    this.files = files.filter((name) => !remove.includes(backupOfSidecar(name) ?? name));
+    this.files = files.filter((name) => !remove.includes(archiveOfCompanionFile(name) ?? name));
     for (const name of remove) manifests.delete(name);
     const backups = [...new Set(this.snapshots.map(({ id }) => id.slice(0, id.indexOf("/"))))];
     const expired = backups.filter((name) => !this.files.includes(name));
@@ -109,9 +109,9 @@ test.each(Array.from({ length: 16 }, (_, seed) => seed))(
     const random = new SeededRandom(seed);
     const randomBelow = (count: number) => (random.bytes(1)[0] ?? 0) % count;
     const policy = { last: 1 + randomBelow(3), daily: randomBelow(3), weekly: randomBelow(3), monthly: randomBelow(3) };
-    const history = new History(policy);
-    const subjects = [...items.map((item) => [item]), [data, wal]];
-    const goodBackups = new Map(subjects.map((subject) => [subject, [] as { backup: string; generation: number }[]]));
+    const history = new SimulatedDestination(policy);
+    const itemSets = [...items.map((item) => [item]), [data, wal]];
+    const goodBackups = new Map(itemSets.map((itemSet) => [itemSet, [] as { backup: string; generation: number }[]]));
     /** The items and item groups that were excluded or absent on some night. Their older backups expire normally. */
     const retired = new Set<readonly string[]>();
     const outcomes: Record<string, Outcome> = {};
@@ -128,13 +128,13 @@ test.each(Array.from({ length: 16 }, (_, seed) => seed))(
       const format = night < earlierNights ? "earlier" : (unusualFormat ?? "complete");
       const isUnlisted = randomBelow(10) === 0;
       const backup = history.backUp({ outcomes, format, isUnlisted }, (1 + randomBelow(100)) * 3_600_000);
-      for (const [subject, backups] of goodBackups) {
-        const states = subject.map((member) => outcomes[member] ?? "good");
+      for (const [itemSet, backups] of goodBackups) {
+        const states = itemSet.map((member) => outcomes[member] ?? "good");
         if (format !== "objects-only" && states.every((state) => state === "good"))
           backups.unshift({ backup, generation: history.generation });
-        if (states.some((state) => state === "excluded" || state === "absent")) retired.add(subject);
+        if (states.some((state) => state === "excluded" || state === "absent")) retired.add(itemSet);
         // Older releases do not record which items belong together.
-        if (subject.length > 1 && history.manifests.size === 0 && earlierNights > 0) {
+        if (itemSet.length > 1 && history.manifests.size === 0 && earlierNights > 0) {
           backups.length = 0;
           continue;
         }
@@ -142,22 +142,22 @@ test.each(Array.from({ length: 16 }, (_, seed) => seed))(
         const lastOfEachGeneration = [...Map.groupBy(backups, ({ generation }) => generation).values()].map(
           ([last]) => last?.backup,
         );
-        const promised = [
-          ...(retired.has(subject) ? names.slice(0, 1) : retainedBackups(names, policy)),
-          ...(subject[0]?.startsWith("claim/") ? lastOfEachGeneration : []),
+        const required = [
+          ...(retired.has(itemSet) ? names.slice(0, 1) : retainedBackups(names, policy)),
+          ...(itemSet[0]?.startsWith("claim/") ? lastOfEachGeneration : []),
         ];
-        const lost = promised.filter((name = "") => !subject.every((member) => history.canRestore(name, member)));
-        expect({ night, subject, lost }).toEqual({ night, subject, lost: [] });
+        const lost = required.filter((name = "") => !itemSet.every((member) => history.canRestore(name, member)));
+        expect({ night, subject: itemSet, lost }).toEqual({ night, subject: itemSet, lost: [] });
       }
       const perSeries = policy.last + policy.daily + policy.weekly + policy.monthly;
-      const bound = (subjects.length + 1) * perSeries + 4 * (history.generation + 1);
+      const bound = (itemSets.length + 1) * perSeries + 4 * (history.generation + 1);
       if (!isUnlisted) expect(history.archives.length).toBeLessThanOrEqual(bound);
     }
   },
 );
 
 test.each(items)("the number of backups stays bounded while %s keeps failing", (item) => {
-  const history = new History(keepLast(2));
+  const history = new SimulatedDestination(keepLast(2));
   const good = [history.backUp(), history.backUp()];
   for (let night = 0; night < 30; night++) history.backUp({ outcomes: { [item]: "failed" } });
   expect(history.archives).toHaveLength(4);
@@ -168,7 +168,7 @@ test.each(items)("the number of backups stays bounded while %s keeps failing", (
 });
 
 test("keeps the last good backup of a deleted PVC until the user releases it", () => {
-  const history = new History(keepLast(3));
+  const history = new SimulatedDestination(keepLast(3));
   const [, , last = ""] = [history.backUp(), history.backUp(), history.backUp()];
   const night = { outcomes: { [data]: "absent" } } as const;
   for (let count = 0; count < 5; count++) history.backUp(night);
@@ -180,7 +180,7 @@ test("keeps the last good backup of a deleted PVC until the user releases it", (
 });
 
 test("the reason for keeping a backup lists every item that has no other good copy", () => {
-  const history = new History(keepLast(1));
+  const history = new SimulatedDestination(keepLast(1));
   history.backUp();
   history.generation++;
   history.backUp({ outcomes: { [data]: "absent", [dump]: "failed" } });
@@ -194,7 +194,7 @@ test("the reason for keeping a backup lists every item that has no other good co
 });
 
 test("no backup is kept for an image that no workload uses", () => {
-  const history = new History(keepLast(1));
+  const history = new SimulatedDestination(keepLast(1));
   history.backUp();
   history.imagesInUse = [];
   history.backUp({ outcomes: { [image]: "absent" } });
@@ -202,7 +202,7 @@ test("no backup is kept for an image that no workload uses", () => {
 });
 
 test("no backup is kept for the ephemeral volumes of replaced pods", () => {
-  const history = new History(keepLast(1));
+  const history = new SimulatedDestination(keepLast(1));
   for (const item of history.manifests.get(history.backUp())?.items ?? []) item.isEphemeral = item.claim !== undefined;
   history.generation++;
   history.backUp();
@@ -210,14 +210,14 @@ test("no backup is kept for the ephemeral volumes of replaced pods", () => {
 });
 
 test("backups from an older release expire once their items have newer backups", () => {
-  const history = new History(keepLast(1));
+  const history = new SimulatedDestination(keepLast(1));
   history.backUp({ format: "earlier" });
   history.backUp();
   expect([history.archives.length, history.snapshots.length]).toEqual([1, items.length]);
 });
 
 test("keeps a backup if its successor lacks a key file, or if its own manifest is unreadable", () => {
-  const history = new History(keepLast(2));
+  const history = new SimulatedDestination(keepLast(2));
   const [first, second] = [history.backUp(), history.backUp()];
   history.files = history.files.filter((name) => name !== keyFileName(second));
   history.backUp({ outcomes: { [data]: "failed" } });
@@ -229,7 +229,7 @@ test("keeps a backup if its successor lacks a key file, or if its own manifest i
 });
 
 test("keeps the last good snapshot of each non-image item even if its archive was deleted", () => {
-  const history = new History(keepLast(2));
+  const history = new SimulatedDestination(keepLast(2));
   const backups = [history.backUp(), history.backUp()];
   history.snapshots.push({ id: "foreign", time: "", tags: [], root: "" });
   const forgotten = expiredSnapshots(history.snapshots, backups);

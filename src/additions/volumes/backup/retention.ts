@@ -10,7 +10,7 @@ import { isManaged, type Retention } from "../../backup/prune.ts";
 import { policyOf, type RetentionPolicy, retainedBackups } from "../../backup/retention.ts";
 import type { KeptBackup } from "../../backup/schedule.ts";
 import { type DataCopy, whyKeep } from "../../inventory/gate.ts";
-import { type BackupEntry, entriesOf, identifier } from "./backup_contents.ts";
+import { type BackupEntry, createItemIdResolver, entriesOf } from "./backup_contents.ts";
 import type { DataManifest } from "./manifest.ts";
 import type { Snapshot } from "./restic.ts";
 import { isConsistent, type LabelledSnapshot, labelSnapshots } from "./tags.ts";
@@ -45,7 +45,7 @@ interface Series {
    * True if the series tracks one specific claim or PersistentVolume. False if it tracks the item's ID, which a
    * re-created claim inherits.
    */
-  readonly isOwner: boolean;
+  readonly tracksSpecificVolume: boolean;
   readonly title: string;
   readonly namespace: string | undefined;
 }
@@ -76,7 +76,7 @@ export function keptBeyondPolicy(contents: DestinationContents, retention: Omit<
   // If the snapshots cannot be listed, the last good backups are unknown. `whyUnknown` then keeps the backups.
   const series = contents.snapshots === undefined ? [] : seriesOf(backups);
   for (const one of series)
-    for (const name of one.isOwner ? [] : retainedOf(one, backups, policy))
+    for (const name of one.tracksSpecificVolume ? [] : retainedOf(one, backups, policy))
       keep(name, `it is a good backup of ${one.title}, and failed backups do not count`, one.namespace);
   for (const one of series)
     for (const name of lastCopiesOf(one, backups, retainedNames, released))
@@ -110,7 +110,7 @@ function withoutOverlaps(series: readonly Series[]): Series[] {
 function readBackups(names: readonly string[], contents: DestinationContents): Backup[] {
   const files = new Set(contents.files);
   const snapshots = labelSnapshots(contents.snapshots ?? []);
-  const identify = identifier(snapshots, [...contents.manifests.values()]);
+  const identify = createItemIdResolver(snapshots, [...contents.manifests.values()]);
   const byBackup = Map.groupBy(snapshots, ({ label }) => label.backup);
   const images = new Set(contents.imagesInUse.map((image) => normalizedTag(image) ?? image));
   const newest = names.map((name) => contents.manifests.get(name)).find((manifest) => manifest !== undefined);
@@ -151,7 +151,13 @@ function seriesOf(backups: readonly Backup[]): Series[] {
       const titles = [...new Set(members.map(({ title }) => `the ${title}`))].sort();
       const title = titles.length === 1 ? titles.join("") : `${titles.join(" and ")} together`;
       const ids = members.map(({ item }) => item);
-      series.set(keys.join("\n"), { keys, items: ids, isOwner: level > 0, title, namespace: members[0]?.namespace });
+      series.set(keys.join("\n"), {
+        keys,
+        items: ids,
+        tracksSpecificVolume: level > 0,
+        title,
+        namespace: members[0]?.namespace,
+      });
     }
   return [...series.values()];
 }
@@ -188,14 +194,14 @@ function retainedOf(series: Series, backups: readonly Backup[], policy: Retentio
 function lastCopiesOf(
   series: Series,
   backups: readonly Backup[],
-  staying: ReadonlySet<string>,
+  retainedNames: ReadonlySet<string>,
   released: ReadonlySet<string>,
 ): string[] {
   const copies = copiesOf(series, backups);
-  const remaining = copies.filter(({ backup }) => staying.has(backup.name));
+  const remaining = copies.filter(({ backup }) => retainedNames.has(backup.name));
   return copies.flatMap((target) => {
     const { name } = target.backup;
-    if (staying.has(name) || !isNeeded(target, remaining, released.has(name))) return [];
+    if (retainedNames.has(name) || !isNeeded(target, remaining, released.has(name))) return [];
     remaining.push(target);
     return [name];
   });
@@ -230,7 +236,7 @@ function isNeeded(target: Copy, remaining: readonly Copy[], isReleased: boolean)
 function lastBackupReason(series: Series, backups: readonly Backup[]): string {
   const isGood = backups.some((backup) => stateIn(backup, series) === "good");
   const reason = `it is the last ${isGood ? "good " : ""}backup of ${series.title}`;
-  return series.isOwner ? `${reason} from before it was re-created` : reason;
+  return series.tracksSpecificVolume ? `${reason} from before it was re-created` : reason;
 }
 
 /** Returns a reason to keep the backup if its contents cannot be determined. */
@@ -252,7 +258,7 @@ export function expiredSnapshots(
   released: readonly string[] = [],
 ): string[] {
   const labelled = labelSnapshots(snapshots);
-  const identify = identifier(labelled);
+  const identify = createItemIdResolver(labelled);
   const subjectOf = ({ label }: LabelledSnapshot) => (label.kind === "volume" ? label.volume : identify(label));
   return [...Map.groupBy(labelled, subjectOf).values()].flatMap((series) => {
     const copies = series.map((snapshot, rank) => ({ snapshot, timeMs: rank, isGood: isConsistent(snapshot) }));

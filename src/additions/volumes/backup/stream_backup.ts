@@ -11,7 +11,7 @@ import { formatBytes } from "../../../lib/byte_size.ts";
 import type { ContainerRuntime } from "../../../node/container/runtime.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import { workloadOfPod } from "../../inventory/workloads.ts";
-import { discard, type JobRun, type NodeRun } from "./node_run.ts";
+import { discardSnapshots, type JobRun, type NodeRun } from "./node_run.ts";
 import type { DumpJob, ImageJob, JobResult } from "./operations.ts";
 import { type CommandEffects, commandOutput } from "./pod_commands.ts";
 import { hasDumpCommand, podName, podSettings } from "./pod_settings.ts";
@@ -53,8 +53,8 @@ export async function saveDump(effects: StreamEffects, run: JobRun, job: DumpJob
   try {
     await slot.acquire();
     const pod = podSettings(findPod(effects.pods(), job, options.taken));
-    const printed = commandOutput(effects, pod, "dump", budget, stop.signal);
-    const output = withSizeLimit(printed, pod.name, options.limitBytes ?? defaultDumpLimitBytes);
+    const rawOutput = commandOutput(effects, pod, "dump", budget, stop.signal);
+    const output = withSizeLimit(rawOutput, pod.name, options.limitBytes ?? defaultDumpLimitBytes);
     const head = await slot.waitForCommand(readHead(output));
     if (head.length === 0)
       throw new BackupError(
@@ -90,25 +90,25 @@ function findPod(pods: readonly Observed<Pod>[], job: DumpJob, taken: Set<string
 
 async function* withSizeLimit(output: AsyncIterable<Uint8Array>, pod: string, limitBytes: number) {
   let bytes = 0;
-  for await (const piece of output) {
-    bytes += piece.length;
+  for await (const chunk of output) {
+    bytes += chunk.length;
     if (bytes > limitBytes)
       throw new BackupError(
         `the dump command of pod ${pod} printed more than ${formatBytes(limitBytes)}: have an administrator raise --dump-limit`,
       );
-    yield piece;
+    yield chunk;
   }
 }
 
 async function readHead(output: AsyncIterator<Uint8Array>): Promise<Uint8Array> {
-  const pieces: Uint8Array[] = [];
+  const chunks: Uint8Array[] = [];
   for (let bytes = 0; bytes < headBytes; ) {
     const { done, value } = await output.next();
     if (done === true) break;
-    pieces.push(value.slice());
+    chunks.push(value.slice());
     bytes += value.length;
   }
-  return Buffer.concat(pieces);
+  return Buffer.concat(chunks);
 }
 
 async function saveStream(
@@ -123,6 +123,6 @@ async function saveStream(
   });
   const { snapshotId, totalBytes: bytes, addedBytes, unreadable } = summary;
   if (unreadable === undefined) return { item, saved: { snapshotId, bytes, addedBytes } };
-  await discard(run, [snapshotId]);
+  await discardSnapshots(run, [snapshotId]);
   throw new BackupError(`restic could not read all of it: back up again (${unreadable})`);
 }

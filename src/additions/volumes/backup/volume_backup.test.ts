@@ -77,7 +77,7 @@ interface PodOptions {
   readonly phase?: "Running" | "Pending";
 }
 
-class Site {
+class TestCluster {
   readonly random = new SeededRandom(1);
   readonly disk = new SimulatedDisk({ random: this.random });
   readonly files = new SimPodFiles();
@@ -247,8 +247,8 @@ class Site {
     });
     this.pods.push(pod);
     const owner = { namespace, name: id, uid: pod.metadata.uid };
-    const rest = { sandboxId: "", attempt: 0, image: "db", imageId: "", createdAtMs: 0, labels: {} };
-    this.containers.push({ id, pod: owner, name: "db", state: "running", ...rest });
+    const containerFields = { sandboxId: "", attempt: 0, image: "db", imageId: "", createdAtMs: 0, labels: {} };
+    this.containers.push({ id, pod: owner, name: "db", state: "running", ...containerFields });
   }
 
   async backUp(settings: BackupSettings = { bindMounts: true }, nodeWaitMs = 0) {
@@ -287,76 +287,82 @@ class Site {
   }
 }
 
-const scenario = (name: string, run: (site: Site) => Promise<void>) =>
+const scenario = (name: string, run: (cluster: TestCluster) => Promise<void>) =>
   test(name, async () => {
-    const site = new Site();
+    const cluster = new TestCluster();
     for (const name of ["kube-system", "shop", "tenant"])
-      await site.client.create(namespaceKind, { metadata: { name } });
-    await site.disk.makeDirectory("/backups");
-    site.startNode("n1");
-    await run(site);
+      await cluster.client.create(namespaceKind, { metadata: { name } });
+    await cluster.disk.makeDirectory("/backups");
+    cluster.startNode("n1");
+    await run(cluster);
   });
 
-scenario("captures all volumes of a pod in one freeze, between its pre and post commands", async (site) => {
-  await site.addVolume("data");
-  await site.addVolume("wal", { isReplicated: true });
-  await site.addPod(["data", "wal"], { "pre-command": "pre", "post-command": '["post"]', "dump-command": "dump" });
-  const { backup } = await site.backUp();
-  expect(site.steps.join(", ")).toBe(
+scenario("captures all volumes of a pod in one freeze, between its pre and post commands", async (cluster) => {
+  await cluster.addVolume("data");
+  await cluster.addVolume("wal", { isReplicated: true });
+  await cluster.addPod(["data", "wal"], { "pre-command": "pre", "post-command": '["post"]', "dump-command": "dump" });
+  const { backup } = await cluster.backUp();
+  expect(cluster.steps.join(", ")).toBe(
     "inconsistent /data/data, run pre, freeze, frozen /data/data, snapshot wal, thaw, run post, snapshot /pool/wal@, run dump",
   );
-  expect(site.kept()).toEqual(["data frozen", "wal snapshot", "dump"]);
+  expect(cluster.kept()).toEqual(["data frozen", "wal snapshot", "dump"]);
   const group = "claim/shop/data";
-  expect(await site.manifest(backup)).toMatchObject([
+  expect(await cluster.manifest(backup)).toMatchObject([
     { id: group, group, volume: "data", claim: { name: "data" }, snapshot: { id: "1", consistency: "frozen" } },
     { id: "claim/shop/wal", group, snapshot: { id: "2" } },
     { id: "dump/shop/pod/db-0", snapshot: { id: "3" } },
   ]);
-  expect(labelSnapshots(site.snapshots)[1]?.label).toMatchObject({ item: "claim/shop/wal", group });
-  expect((await site.status("data"))?.lastGood).toMatchObject({ backup, to: "/backups", bytes: 10 });
+  expect(labelSnapshots(cluster.snapshots)[1]?.label).toMatchObject({ item: "claim/shop/wal", group });
+  expect((await cluster.status("data"))?.lastGood).toMatchObject({ backup, to: "/backups", bytes: 10 });
 });
 
-scenario("a replicated volume is not frozen, unless a snapshot would miss a nested subvolume", async (site) => {
-  await site.addVolume("data", { isReplicated: true });
-  await site.addPod(["data"]);
-  await site.backUp();
-  expect(site.steps.splice(0)).toEqual(["snapshot data", "snapshot /pool/data@"]);
-  site.nested = ["inner"];
-  await site.backUp();
-  expect(site.steps).toEqual(["inconsistent /pool/data", "freeze", "frozen /pool/data", "thaw"]);
+scenario("a replicated volume is not frozen, unless a snapshot would miss a nested subvolume", async (cluster) => {
+  await cluster.addVolume("data", { isReplicated: true });
+  await cluster.addPod(["data"]);
+  await cluster.backUp();
+  expect(cluster.steps.splice(0)).toEqual(["snapshot data", "snapshot /pool/data@"]);
+  cluster.nested = ["inner"];
+  await cluster.backUp();
+  expect(cluster.steps).toEqual(["inconsistent /pool/data", "freeze", "frozen /pool/data", "thaw"]);
 });
 
-scenario("thaws the pods at the freeze limit, and does not count that backup as good", async (site) => {
-  await site.addVolume("data");
-  await site.addPod(["data"], { "freeze-limit": "5s" });
-  const good = await site.backUp();
-  site.duringPass = async (consistency) => (consistency === "frozen" ? site.clock.advance(5000) : undefined);
-  const { items } = await site.backUp();
+scenario("thaws the pods at the freeze limit, and does not count that backup as good", async (cluster) => {
+  await cluster.addVolume("data");
+  await cluster.addPod(["data"], { "freeze-limit": "5s" });
+  const good = await cluster.backUp();
+  cluster.duringPass = async (consistency) => (consistency === "frozen" ? cluster.clock.advance(5000) : undefined);
+  const { items } = await cluster.backUp();
   expect(items).toMatchObject([{ frozenMs: 5000, gap: { reason: expect.stringContaining("within 5s") } }]);
-  expect(site.kept()).toEqual(["data frozen", "data inconsistent"]);
-  expect(await site.status("data")).toMatchObject({
+  expect(cluster.kept()).toEqual(["data frozen", "data inconsistent"]);
+  expect(await cluster.status("data")).toMatchObject({
     lastGood: { backup: good.backup },
     lastAttempt: { result: "inconsistent" },
   });
 });
 
-scenario("discards a snapshot if a container started while it was taken", async (site) => {
-  await site.addVolume("data");
-  site.duringPass = async (consistency) => (consistency === "inconsistent" ? undefined : site.addPod(["data"]));
-  const { items } = await site.backUp();
-  expect(site.steps).toEqual(["unused /data/data", "inconsistent /data/data", "freeze", "frozen /data/data", "thaw"]);
-  expect(site.kept()).toEqual(["data inconsistent"]);
+scenario("discards a snapshot if a container started while it was taken", async (cluster) => {
+  await cluster.addVolume("data");
+  cluster.duringPass = async (consistency) => (consistency === "inconsistent" ? undefined : cluster.addPod(["data"]));
+  const { items } = await cluster.backUp();
+  expect(cluster.steps).toEqual([
+    "unused /data/data",
+    "inconsistent /data/data",
+    "freeze",
+    "frozen /data/data",
+    "thaw",
+  ]);
+  expect(cluster.kept()).toEqual(["data inconsistent"]);
   expect(items[0]?.gap?.reason).toContain("a container started");
 });
 
 scenario(
   "a failed dump saves nothing, and a failed pre command is still followed by the post command",
-  async (site) => {
-    await site.addVolume("data");
-    await site.addPod(["data"], { "dump-command": "false", "pre-command": "false", "post-command": "post" });
-    const { items } = await site.backUp();
-    expect(site.steps).toEqual(["inconsistent /data/data", "run false", "run post", "run false"]);
-    expect(site.kept()).toEqual(["data inconsistent"]);
+  async (cluster) => {
+    await cluster.addVolume("data");
+    await cluster.addPod(["data"], { "dump-command": "false", "pre-command": "false", "post-command": "post" });
+    const { items } = await cluster.backUp();
+    expect(cluster.steps).toEqual(["inconsistent /data/data", "run false", "run post", "run false"]);
+    expect(cluster.kept()).toEqual(["data inconsistent"]);
     expect(items.map(({ gap }) => gap?.reason)).toEqual([
       "the pre command of pod shop/db-0 failed with exit code 1",
       "the dump command of pod shop/db-0 failed with exit code 1",
@@ -364,19 +370,19 @@ scenario(
   },
 );
 
-scenario("each volume that cannot be saved fails with its reason, and the others are saved", async (site) => {
-  site.startNode("elsewhere", { exists: async () => false });
-  await site.addVolume("good");
-  await site.addVolume("excluded", { annotations: { "wherry.io/backup": "false" } });
-  await site.addVolume("held", { annotations: { "wherry.io/hold": "yes" } });
-  await site.addVolume("pattern", { annotations: { "wherry.io/backup-exclude": "/*" } });
-  await site.addVolume("down", { node: "n2" });
-  await site.addVolume("unshared", { node: "elsewhere" });
-  await site.addVolume("missing");
-  await site.files.moveDirectory("/data/missing", "/data/moved");
-  await site.backUp();
-  expect(site.kept()).toEqual(["good unused"]);
-  expect((await site.status("excluded"))?.lastAttempt.result).toBe("excluded");
+scenario("each volume that cannot be saved fails with its reason, and the others are saved", async (cluster) => {
+  cluster.startNode("elsewhere", { exists: async () => false });
+  await cluster.addVolume("good");
+  await cluster.addVolume("excluded", { annotations: { "wherry.io/backup": "false" } });
+  await cluster.addVolume("held", { annotations: { "wherry.io/hold": "yes" } });
+  await cluster.addVolume("pattern", { annotations: { "wherry.io/backup-exclude": "/*" } });
+  await cluster.addVolume("down", { node: "n2" });
+  await cluster.addVolume("unshared", { node: "elsewhere" });
+  await cluster.addVolume("missing");
+  await cluster.files.moveDirectory("/data/missing", "/data/moved");
+  await cluster.backUp();
+  expect(cluster.kept()).toEqual(["good unused"]);
+  expect((await cluster.status("excluded"))?.lastAttempt.result).toBe("excluded");
   const reasons = {
     held: "is held",
     pattern: "matches everything",
@@ -385,74 +391,74 @@ scenario("each volume that cannot be saved fails with its reason, and the others
     missing: "does not exist on node n1",
   };
   for (const [name, reason] of Object.entries(reasons))
-    expect((await site.status(name))?.lastAttempt).toMatchObject({
+    expect((await cluster.status(name))?.lastAttempt).toMatchObject({
       result: "failed",
       problem: expect.stringContaining(reason),
     });
-  await site.files.moveDirectory("/data/good/files", "/data/unmounted");
-  await site.backUp();
-  expect((await site.status("good"))?.lastAttempt.problem).toContain("is empty, but had data");
+  await cluster.files.moveDirectory("/data/good/files", "/data/unmounted");
+  await cluster.backUp();
+  expect((await cluster.status("good"))?.lastAttempt.problem).toContain("is empty, but had data");
 });
 
-scenario("without restic, nothing but the archive is written", async (site) => {
-  await site.addVolume("data");
-  site.hasRestic = false;
-  const { backup, items } = await site.backUp();
+scenario("without restic, nothing but the archive is written", async (cluster) => {
+  await cluster.addVolume("data");
+  cluster.hasRestic = false;
+  const { backup, items } = await cluster.backUp();
   expect(items).toMatchObject([{ needsSetup: true, gap: { reason: "on node n1, restic is not installed" } }]);
-  expect(await site.disk.list("/backups")).toEqual([backup]);
+  expect(await cluster.disk.list("/backups")).toEqual([backup]);
 });
 
-scenario("a schedule waits for a node that is still starting", async (site) => {
-  await site.addVolume("data", { node: "n2" });
-  const finished = site.backUp({}, 120_000);
-  while (site.nodes.calls.length === 0) await Bun.sleep(1);
-  site.startNode("n2");
-  for (; site.nodes.calls.length === 1; await Bun.sleep(1)) site.clock.advance(1000);
+scenario("a schedule waits for a node that is still starting", async (cluster) => {
+  await cluster.addVolume("data", { node: "n2" });
+  const finished = cluster.backUp({}, 120_000);
+  while (cluster.nodes.calls.length === 0) await Bun.sleep(1);
+  cluster.startNode("n2");
+  for (; cluster.nodes.calls.length === 1; await Bun.sleep(1)) cluster.clock.advance(1000);
   await finished;
-  expect(site.kept()).toEqual(["data unused"]);
+  expect(cluster.kept()).toEqual(["data unused"]);
 });
 
-scenario("a node that does not see the destination leaves nothing but the archive there", async (site) => {
-  site.startNode("elsewhere", { exists: async () => false });
-  await site.addVolume("data", { node: "elsewhere" });
-  const report = await site.backUp();
+scenario("a node that does not see the destination leaves nothing but the archive there", async (cluster) => {
+  cluster.startNode("elsewhere", { exists: async () => false });
+  await cluster.addVolume("data", { node: "elsewhere" });
+  const report = await cluster.backUp();
   expect(verdictOf(report)).toBe("unavailable");
-  expect(await site.disk.list("/backups")).toEqual([report.backup]);
+  expect(await cluster.disk.list("/backups")).toEqual([report.backup]);
 });
 
-scenario("fails a whole group if a member fails, unless that member was deleted", async (site) => {
-  await site.addVolume("data");
-  await site.addVolume("wal");
-  await site.addPod(["data", "wal"]);
-  const good = await site.backUp();
-  await site.files.moveDirectory("/data/wal", "/data/moved");
-  const broken = await site.backUp();
+scenario("fails a whole group if a member fails, unless that member was deleted", async (cluster) => {
+  await cluster.addVolume("data");
+  await cluster.addVolume("wal");
+  await cluster.addPod(["data", "wal"]);
+  const good = await cluster.backUp();
+  await cluster.files.moveDirectory("/data/wal", "/data/moved");
+  const broken = await cluster.backUp();
   expect(verdictOf(broken)).toBe("failed");
-  expect(await site.manifest(broken.backup)).toMatchObject([
+  expect(await cluster.manifest(broken.backup)).toMatchObject([
     { snapshot: {}, gap: { cause: "failed", reason: expect.stringContaining("volume shop/wal") } },
     { gap: { cause: "failed" } },
   ]);
-  expect((await site.status("data"))?.lastGood?.backup).toBe(good.backup);
+  expect((await cluster.status("data"))?.lastGood?.backup).toBe(good.backup);
 
-  site.duringPass = async (consistency) => {
-    if (consistency === "frozen") await site.client.delete(persistentVolumeKind, { name: "wal" });
+  cluster.duringPass = async (consistency) => {
+    if (consistency === "frozen") await cluster.client.delete(persistentVolumeKind, { name: "wal" });
   };
-  const afterwards = await site.backUp();
+  const afterwards = await cluster.backUp();
   expect(verdictOf(afterwards)).toBe("saved");
   expect(afterwards.items.map(({ gap }) => gap?.cause)).toEqual([undefined, "deleted"]);
 });
 
-scenario("backs up bind mounts with their group, and reports the paths that are left out", async (site) => {
-  await site.addVolume("data");
+scenario("backs up bind mounts with their group, and reports the paths that are left out", async (cluster) => {
+  await cluster.addVolume("data");
   for (const path of ["/srv/app/db/x", "/srv/app/media/x", "/srv/logs/x"])
-    await site.files.writeFile(path, new Uint8Array(1), 0o644);
-  await site.files.writeFile("/srv/app.db", new Uint8Array(1), 0o644);
+    await cluster.files.writeFile(path, new Uint8Array(1), 0o644);
+  await cluster.files.writeFile("/srv/app.db", new Uint8Array(1), 0o644);
   const sources = ["data", "/srv/app", "/srv/app/media", "/srv/app.db", "/var/run/docker.sock"];
-  await site.addPod(sources, { "skip-mounts": "/mnt/2" }, { isCompose: true });
-  await site.addPod(["/srv/app/db"], {}, { isCompose: true });
-  await site.addPod(["/srv/logs"]);
-  const report = await site.backUp();
-  expect(site.steps.slice(site.steps.indexOf("freeze")).sort()).toEqual([
+  await cluster.addPod(sources, { "skip-mounts": "/mnt/2" }, { isCompose: true });
+  await cluster.addPod(["/srv/app/db"], {}, { isCompose: true });
+  await cluster.addPod(["/srv/logs"]);
+  const report = await cluster.backUp();
+  expect(cluster.steps.slice(cluster.steps.indexOf("freeze")).sort()).toEqual([
     "freeze",
     "frozen /data/data",
     "frozen /srv/app",
@@ -461,7 +467,7 @@ scenario("backs up bind mounts with their group, and reports the paths that are 
     "thaw",
   ]);
   expect(verdictOf(report)).toBe("saved");
-  expect((await site.manifest(report.backup)).find(({ path }) => path === "/srv/app")?.excludes).toEqual(["/media"]);
+  expect((await cluster.manifest(report.backup)).find(({ path }) => path === "/srv/app")?.excludes).toEqual(["/media"]);
   expect(describeGaps(report).map(({ text }) => text.split(",")[0])).toEqual([
     "bind mount /srv/app/media of shop is left out",
     "host path /srv/logs of shop is left out",
@@ -472,20 +478,21 @@ scenario("backs up bind mounts with their group, and reports the paths that are 
     [{}, "on-request"],
     [{ bindMounts: false }, "excluded"],
   ] as const) {
-    const { items } = await site.backUp(settings);
+    const { items } = await cluster.backUp(settings);
     expect(items.find(({ item }) => item.path === "/srv/app")?.gap?.cause).toBe(cause);
   }
-  const resultsOf = async () => Object.values(await readItemStatuses(site.client)).map((one) => one.lastAttempt.result);
+  const resultsOf = async () =>
+    Object.values(await readItemStatuses(cluster.client)).map((one) => one.lastAttempt.result);
   expect((await resultsOf()).sort()).toEqual(["excluded", "good", "good", "good"]);
-  await site.files.writeFile("/srv/app.db", new Uint8Array(), 0o644);
-  await site.client.delete(podKind, { namespace: "shop", name: "db-1" }, { gracePeriodSeconds: 0 });
-  expect(describeGaps(await site.backUp()).map(({ text }) => text)).toContainEqual(
+  await cluster.files.writeFile("/srv/app.db", new Uint8Array(), 0o644);
+  await cluster.client.delete(podKind, { namespace: "shop", name: "db-1" }, { gracePeriodSeconds: 0 });
+  expect(describeGaps(await cluster.backUp()).map(({ text }) => text)).toContainEqual(
     expect.stringContaining("is empty, but had data"),
   );
   expect((await resultsOf()).sort()).toEqual(["excluded", "failed", "inconsistent"]);
 });
 
-scenario("skips system paths, Wherry's and Docker's directories, and the backup destination", async (site) => {
+scenario("skips system paths, Wherry's and Docker's directories, and the backup destination", async (cluster) => {
   const links = {
     "/a": "/etc",
     "/b": "/srv/wherry/pki",
@@ -493,14 +500,14 @@ scenario("skips system paths, Wherry's and Docker's directories, and the backup 
     "/d": "/backups",
     "/e": "/e-socket",
   };
-  for (const [path, target] of Object.entries(links)) site.links.set(path, target);
-  await site.files.makeDirectory("/srv/shop", 0o755);
-  site.links.set("/backups", "/srv/shop/[old]").set("/d", "/srv/shop/[old]");
-  await site.addPod([...Object.keys(links), "/srv"], {}, { isCompose: true });
-  const items = await site.manifest((await site.backUp()).backup);
+  for (const [path, target] of Object.entries(links)) cluster.links.set(path, target);
+  await cluster.files.makeDirectory("/srv/shop", 0o755);
+  cluster.links.set("/backups", "/srv/shop/[old]").set("/d", "/srv/shop/[old]");
+  await cluster.addPod([...Object.keys(links), "/srv"], {}, { isCompose: true });
+  const items = await cluster.manifest((await cluster.backUp()).backup);
   expect(items.map(({ gap }) => gap?.cause)).toEqual(["system", "system", "system", "system", "system", undefined]);
   expect(items.at(-1)?.excludes).toEqual(["/wherry", "/docker", "/shop/\\[old\\]"]);
-  expect(site.kept()).toEqual(["path"]);
+  expect(cluster.kept()).toEqual(["path"]);
 });
 
 for (const [fault, settings, options, message] of [
@@ -512,22 +519,22 @@ for (const [fault, settings, options, message] of [
   ["an entry that names no mount", { mounts: "/typo" }, {}, 'names "/typo"'],
   ["an entry that tries to skip a claim", { "skip-mounts": "v0" }, {}, 'names "v0"'],
 ] as const)
-  scenario(`${fault} fails the backup`, async (site) => {
-    await site.addVolume("data");
-    await site.addPod(["data"], settings, options);
-    const report = await site.backUp({ dumpLimitBytes: 1024 });
+  scenario(`${fault} fails the backup`, async (cluster) => {
+    await cluster.addVolume("data");
+    await cluster.addPod(["data"], settings, options);
+    const report = await cluster.backUp({ dumpLimitBytes: 1024 });
     expect([verdictOf(report), describeGaps(report).at(-1)?.text]).toEqual([
       "failed",
       expect.stringContaining(message),
     ]);
-    expect(site.kept()).not.toContain("dump");
+    expect(cluster.kept()).not.toContain("dump");
   });
 
-scenario("reports an invalid image name as a warning", async (site) => {
-  await site.addVolume("data");
-  await site.addPod([], {}, { namespace: "tenant", image: `${"a".repeat(300)}:1` });
-  const report = await site.backUp();
-  expect([verdictOf(report), report.warnings.length, site.kept()]).toEqual(["saved", 1, ["data unused"]]);
+scenario("reports an invalid image name as a warning", async (cluster) => {
+  await cluster.addVolume("data");
+  await cluster.addPod([], {}, { namespace: "tenant", image: `${"a".repeat(300)}:1` });
+  const report = await cluster.backUp();
+  expect([verdictOf(report), report.warnings.length, cluster.kept()]).toEqual(["saved", 1, ["data unused"]]);
 });
 
 for (const node of ["n1", "n2"])
@@ -537,50 +544,53 @@ for (const node of ["n1", "n2"])
     ["dump", "hang"],
     ["dump", "large hang"],
   ] as const)
-    scenario(`"${text}" as a ${command} command on ${node} delays no other namespace, and is stopped`, async (site) => {
-      site.startNode("n2");
-      // This namespace comes first in the inventory.
-      await site.client.create(namespaceKind, { metadata: { name: "early" } });
-      for (const name of ["one", "two"]) {
-        await site.addVolume(name, { namespace: "early", node });
-        await site.addPod(
-          [name],
-          { [`${command}-command`]: text, "command-timeout": "24h" },
-          { namespace: "early", node },
-        );
-      }
-      await site.addVolume("data");
-      await site.addPod(["data"], { "pre-command": "pre", "dump-command": "dump" });
-      const startedMs = site.clock.now();
-      let verdict: string | undefined;
-      const finished = site.backUp({ commandLimitMs: 120_000 }).then((report) => {
-        verdict = verdictOf(report);
-        return report;
-      });
-      await site.until(async () => (await site.status("data"))?.lastGood !== undefined);
-      await site.until(() => site.kept().includes("dump"));
-      expect(site.clock.now() - startedMs).toBeLessThan(100_000);
-      await site.until(() => verdict !== undefined);
-      expect([verdict, describeGaps(await finished).at(-1)?.text]).toEqual([
-        "failed",
-        expect.stringContaining("--command-limit"),
-      ]);
-      expect(site.steps.filter((step) => step === `run ${text}`)).toHaveLength(1);
-      if (node === "n1") expect(site.maxRestics).toBe(text === "large hang" ? 2 : 1);
-    });
+    scenario(
+      `"${text}" as a ${command} command on ${node} delays no other namespace, and is stopped`,
+      async (cluster) => {
+        cluster.startNode("n2");
+        // This namespace comes first in the inventory.
+        await cluster.client.create(namespaceKind, { metadata: { name: "early" } });
+        for (const name of ["one", "two"]) {
+          await cluster.addVolume(name, { namespace: "early", node });
+          await cluster.addPod(
+            [name],
+            { [`${command}-command`]: text, "command-timeout": "24h" },
+            { namespace: "early", node },
+          );
+        }
+        await cluster.addVolume("data");
+        await cluster.addPod(["data"], { "pre-command": "pre", "dump-command": "dump" });
+        const startedMs = cluster.clock.now();
+        let verdict: string | undefined;
+        const finished = cluster.backUp({ commandLimitMs: 120_000 }).then((report) => {
+          verdict = verdictOf(report);
+          return report;
+        });
+        await cluster.until(async () => (await cluster.status("data"))?.lastGood !== undefined);
+        await cluster.until(() => cluster.kept().includes("dump"));
+        expect(cluster.clock.now() - startedMs).toBeLessThan(100_000);
+        await cluster.until(() => verdict !== undefined);
+        expect([verdict, describeGaps(await finished).at(-1)?.text]).toEqual([
+          "failed",
+          expect.stringContaining("--command-limit"),
+        ]);
+        expect(cluster.steps.filter((step) => step === `run ${text}`)).toHaveLength(1);
+        if (node === "n1") expect(cluster.maxRestics).toBe(text === "large hang" ? 2 : 1);
+      },
+    );
 
-scenario("a node with an older release saves volumes and dumps, but not host paths", async (site) => {
-  site.startNode("old", site.disk, { isEarlier: true });
-  await site.addVolume("data", { node: "old" });
-  await site.addPod(["data"], { "dump-command": "dump" }, { node: "old" });
-  await site.addPod(["/srv/app"], {}, { node: "old", isCompose: true });
-  const { backup } = await site.backUp();
-  expect(await site.manifest(backup)).toMatchObject([
+scenario("a node with an older release saves volumes and dumps, but not host paths", async (cluster) => {
+  cluster.startNode("old", cluster.disk, { isEarlier: true });
+  await cluster.addVolume("data", { node: "old" });
+  await cluster.addPod(["data"], { "dump-command": "dump" }, { node: "old" });
+  await cluster.addPod(["/srv/app"], {}, { node: "old", isCompose: true });
+  const { backup } = await cluster.backUp();
+  expect(await cluster.manifest(backup)).toMatchObject([
     { kind: "bind-mount", gap: { cause: "failed", reason: expect.stringContaining("upgrade it") } },
     { kind: "claim", snapshot: { id: "1", consistency: "frozen" } },
     { kind: "dump", snapshot: { id: "2" } },
   ]);
-  expect(labelSnapshots(site.snapshots).map(({ label }) => label.item)).toEqual([undefined, undefined]);
+  expect(labelSnapshots(cluster.snapshots).map(({ label }) => label.item)).toEqual([undefined, undefined]);
 });
 
 test("progress has the rate and the time left", () => {

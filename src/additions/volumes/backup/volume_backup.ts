@@ -24,7 +24,14 @@ import {
   saveOperation,
   type Transfer,
 } from "./operations.ts";
-import { hasFailed, judgeGroup, leftOut, manifestItemOf, type Outcome, outcomeOf } from "./outcome.ts";
+import {
+  hasFailed,
+  manifestItemOf,
+  type Outcome,
+  outcomeOf,
+  propagateGroupFailure,
+  unsavedOutcome,
+} from "./outcome.ts";
 import { type BackupSettings, jobsOf, plannedGap } from "./plan.ts";
 import { type Attempt, dropItemStatuses, recordOutcomes } from "./record_status.ts";
 import type { VolumeBackupReport } from "./report.ts";
@@ -89,7 +96,7 @@ export class VolumeBackup {
     const { password, clusterUid, goneItems } = this.#plan;
     const { backup, time: created } = this.#attempt;
     const itemsByNode = Map.groupBy(
-      this.#plan.items.filter((item) => !this.#settleBeforehand(item)),
+      this.#plan.items.filter((item) => !this.#recordIfSkipped(item)),
       ({ node = "" }) => node,
     );
     const access = password === undefined ? undefined : { ...target, password };
@@ -110,14 +117,15 @@ export class VolumeBackup {
    * Records the outcome of an item that is left out, or whose node cannot save it. Returns false if a node still has to
    * save the item.
    */
-  #settleBeforehand(item: Item): boolean {
+  #recordIfSkipped(item: Item): boolean {
     const { obstacles, isSetUp } = this.#plan;
     const gap = plannedGap(item, this.#options.settings);
     const obstacle = obstacles.get(item.node ?? "");
-    if (gap !== undefined) this.#settle({ ...leftOut(item, gap), needsSetup: !isSetUp && item.volume === undefined });
+    if (gap !== undefined)
+      this.#recordOutcome({ ...unsavedOutcome(item, gap), needsSetup: !isSetUp && item.volume === undefined });
     else if (obstacle !== undefined)
-      this.#settle({
-        ...leftOut(item, { cause: "failed", reason: obstacle.problem }),
+      this.#recordOutcome({
+        ...unsavedOutcome(item, { cause: "failed", reason: obstacle.problem }),
         needsSetup: obstacle.needsSetup,
       });
     return gap !== undefined || obstacle !== undefined;
@@ -160,7 +168,7 @@ export class VolumeBackup {
         signal,
         onProgress: (progress) => {
           onOpened();
-          if ("finished" in progress) this.#accept(items, progress.finished);
+          if ("finished" in progress) this.#recordResults(items, progress.finished);
           else onProgress?.(progress);
         },
       });
@@ -180,26 +188,26 @@ export class VolumeBackup {
   }
 
   #finishNode(node: string, items: readonly Item[], { results, problems, superseded }: SaveResult): void {
-    this.#accept(items, results);
+    this.#recordResults(items, results);
     this.#failRemaining(items, `node ${node} did not report it: back up again`);
     this.#problems.push(...problems);
     this.#superseded.push(...superseded);
     if (superseded.length > 0) this.#nodeForForget = node;
   }
 
-  #accept(items: readonly Item[], results: readonly JobResult[]): void {
+  #recordResults(items: readonly Item[], results: readonly JobResult[]): void {
     for (const result of results) {
       const item = items.find(({ id }) => id === result.item);
-      if (item !== undefined) this.#settle(outcomeOf(item, result));
+      if (item !== undefined) this.#recordOutcome(outcomeOf(item, result));
     }
   }
 
   #failRemaining(items: readonly Item[], reason: string): void {
-    for (const item of items) this.#settle(leftOut(item, { cause: "failed", reason }));
+    for (const item of items) this.#recordOutcome(unsavedOutcome(item, { cause: "failed", reason }));
   }
 
   /** Records an item's outcome, unless it has one already. Concludes the group once all members have one. */
-  #settle(outcome: Outcome): void {
+  #recordOutcome(outcome: Outcome): void {
     const { id, group } = outcome.item;
     if (this.#reported.has(id)) return;
     this.#reported.set(id, outcome);
@@ -212,7 +220,7 @@ export class VolumeBackup {
   async #conclude(reported: readonly Outcome[]): Promise<void> {
     const { client, signal, onProgress } = this.#options;
     if (signal.aborted) return;
-    const members = judgeGroup(await this.#skipDeleted(reported).catch(() => reported));
+    const members = propagateGroupFailure(await this.#skipDeleted(reported).catch(() => reported));
     this.#outcomes.push(...members);
     await recordOutcomes(client, members, this.#attempt).catch(this.#noteFailure("record the results"));
     for (const finished of members) onProgress?.({ finished });
@@ -222,15 +230,17 @@ export class VolumeBackup {
   async #skipDeleted(members: readonly Outcome[]): Promise<readonly Outcome[]> {
     const mayBeDeleted = (member: Outcome) =>
       hasFailed(member) && member.item.kind !== "image" && member.needsSetup === undefined;
-    const suspect = members.find(mayBeDeleted);
-    if (suspect === undefined) return members;
-    const current = takeInventory(await readInventoryInput(this.#options.client, suspect.item.namespace));
+    const failedMember = members.find(mayBeDeleted);
+    if (failedMember === undefined) return members;
+    const current = takeInventory(await readInventoryInput(this.#options.client, failedMember.item.namespace));
     const exists = ({ id, volume }: Item) =>
       current.some((item) =>
         volume === undefined ? item.id === id : item.volume?.metadata.uid === volume.metadata.uid,
       );
     const gap = { cause: "deleted", reason: "it was deleted during the backup" } as const;
-    return members.map((member) => (mayBeDeleted(member) && !exists(member.item) ? leftOut(member.item, gap) : member));
+    return members.map((member) =>
+      mayBeDeleted(member) && !exists(member.item) ? unsavedOutcome(member.item, gap) : member,
+    );
   }
 
   /**

@@ -69,14 +69,14 @@ async function setUpHolder(sim: Simulation, parameters: Record<string, string> =
     const lifetime = new ProcessLifetime();
     const transport: Transport = { send: (call) => host.send(call), watch: (call, end) => api.watch(call, end) };
     const effects = { client: new Client(lifetime.bind(transport)), clock: lifetime.clock(clock), log };
-    const [plain, ownGuard] = [lifetime.bind(docker.forCluster("cluster")), lifetime.bind(guard)];
-    const fencedPods = new FencedPods(plain, ownGuard);
+    const [unfencedRuntime, ownGuard] = [lifetime.bind(docker.forCluster("cluster")), lifetime.bind(guard)];
+    const fencedPods = new FencedPods(unfencedRuntime, ownGuard);
     const fence = new Fence({
       ...effects,
       events: { report: (_subject, _type, _reason, message) => void host.warnings.push(message) },
       guard: ownGuard,
       pods: fencedPods,
-      runtime: plain,
+      runtime: unfencedRuntime,
       nodeName: "n1",
     });
     await fence.recover();
@@ -85,7 +85,7 @@ async function setUpHolder(sim: Simulation, parameters: Record<string, string> =
     const pods = new Informer(podKind, { client: admin, clock, random, log });
     void pods.run(sim.signal);
     await pods.synced;
-    const runtime = fencedRuntime(plain, { fence, fencedPods, client: effects.client, pods });
+    const runtime = fencedRuntime(unfencedRuntime, { fence, fencedPods, client: effects.client, pods });
     return { fence, runtime, kill: () => lifetime.end() };
   };
   const complete = <T>(work: Promise<T>) => clock.complete(work, 30_000);
@@ -109,17 +109,20 @@ async function setUpHolder(sim: Simulation, parameters: Record<string, string> =
   };
 }
 
-type Holder = Awaited<ReturnType<typeof setUpHolder>>;
+type HolderFixture = Awaited<ReturnType<typeof setUpHolder>>;
 
 /** Starts with a running pod on an armed volume. */
-function armedTest(name: string, body: (world: Holder, node: Awaited<ReturnType<Holder["start"]>>) => Promise<void>) {
+function armedTest(
+  name: string,
+  body: (fixture: HolderFixture, node: Awaited<ReturnType<HolderFixture["start"]>>) => Promise<void>,
+) {
   test(name, async () => {
     await simulate(1, async (sim) => {
-      const world = await setUpHolder(sim);
-      const node = await world.start();
-      await world.runPod(node);
-      expect([world.record().armed, world.state()]).toEqual([true, "running"]);
-      await body(world, node);
+      const fixture = await setUpHolder(sim);
+      const node = await fixture.start();
+      await fixture.runPod(node);
+      expect([fixture.record().armed, fixture.state()]).toEqual([true, "running"]);
+      await body(fixture, node);
     });
   });
 }
@@ -132,38 +135,38 @@ armedTest("renewing the lease does not write to the cluster store", async ({ clo
 
 armedTest(
   "pods freeze 15 s after the node is disconnected, and resume when it reconnects",
-  async (world, { fence }) => {
-    world.disconnect();
-    await world.clock.advance(12_000);
-    expect([world.state(), fence.lastFrozenMs(world.pod.uid)]).toEqual(["running", undefined]);
-    await world.clock.advance(3300);
-    expect([world.state(), fence.lastFrozenMs(world.pod.uid)]).toEqual(["frozen", world.clock.monotonicMs()]);
-    world.reconnect();
-    await world.clock.advance(5000);
-    expect([world.state(), world.host.resets]).toEqual(["running", 0]);
+  async (fixture, { fence }) => {
+    fixture.disconnect();
+    await fixture.clock.advance(12_000);
+    expect([fixture.state(), fence.lastFrozenMs(fixture.pod.uid)]).toEqual(["running", undefined]);
+    await fixture.clock.advance(3300);
+    expect([fixture.state(), fence.lastFrozenMs(fixture.pod.uid)]).toEqual(["frozen", fixture.clock.monotonicMs()]);
+    fixture.reconnect();
+    await fixture.clock.advance(5000);
+    expect([fixture.state(), fixture.host.resets]).toEqual(["running", 0]);
   },
 );
 
-armedTest("the 15 s lease starts when the request is sent, not when the response arrives", async (world) => {
+armedTest("the 15 s lease starts when the request is sent, not when the response arrives", async (fixture) => {
   let requestedAtMs: number | undefined;
-  world.host.send = async (call) => {
-    requestedAtMs = world.clock.monotonicMs();
-    world.disconnect();
-    const response = await world.api.send(call);
-    await sleep(world.clock, 3500);
+  fixture.host.send = async (call) => {
+    requestedAtMs = fixture.clock.monotonicMs();
+    fixture.disconnect();
+    const response = await fixture.api.send(call);
+    await sleep(fixture.clock, 3500);
     return response;
   };
-  await world.clock.runUntil(() => world.state() === "frozen", 30_000);
-  expect(world.clock.monotonicMs() - (requestedAtMs ?? 0)).toBeCloseTo(15_250);
+  await fixture.clock.runUntil(() => fixture.state() === "frozen", 30_000);
+  expect(fixture.clock.monotonicMs() - (requestedAtMs ?? 0)).toBeCloseTo(15_250);
 });
 
 armedTest(
   "in the Fencing state, the node can neither renew its lease nor disarm the volume",
-  async (world, { fence }) => {
-    await world.change({ state: "Fencing" });
-    await world.done(fence.disarm());
-    await world.clock.advance(15_000);
-    expect([world.state(), world.record().armed]).toEqual(["frozen", true]);
+  async (fixture, { fence }) => {
+    await fixture.change({ state: "Fencing" });
+    await fixture.done(fence.disarm());
+    await fixture.clock.advance(15_000);
+    expect([fixture.state(), fixture.record().armed]).toEqual(["frozen", true]);
   },
 );
 
@@ -179,133 +182,133 @@ for (const moved of [
 ])
   armedTest(
     `a frozen pod is killed without resuming if the volume is on node ${moved.holder} in a later epoch`,
-    async (world, node) => {
+    async (fixture, node) => {
       node.kill();
-      await world.clock.advance(30_000);
-      expect(world.state()).toBe("frozen");
-      await world.change({ ...moved, armed: false, standby: undefined, state: "Alone" });
-      await world.start();
-      await world.clock.runUntil(() => world.state() !== "frozen", 5000);
-      expect(world.state()).toBe("stopped");
-      await world.clock.runUntil(() => !world.guard.isRunning, 10_000);
+      await fixture.clock.advance(30_000);
+      expect(fixture.state()).toBe("frozen");
+      await fixture.change({ ...moved, armed: false, standby: undefined, state: "Alone" });
+      await fixture.start();
+      await fixture.clock.runUntil(() => fixture.state() !== "frozen", 5000);
+      expect(fixture.state()).toBe("stopped");
+      await fixture.clock.runUntil(() => !fixture.guard.isRunning, 10_000);
     },
   );
 
-armedTest("after a crash, Wherry renews the lease even if Docker does not respond", async (world, node) => {
+armedTest("after a crash, Wherry renews the lease even if Docker does not respond", async (fixture, node) => {
   node.kill();
-  world.docker.becomeUnavailable();
-  await world.start();
-  await world.clock.advance(60_000);
-  expect([world.state(), world.record().armed]).toEqual(["running", true]);
+  fixture.docker.becomeUnavailable();
+  await fixture.start();
+  await fixture.clock.advance(60_000);
+  expect([fixture.state(), fixture.record().armed]).toEqual(["running", true]);
 });
 
-armedTest("a graceful shutdown disarms the volume, and the next start arms it again", async (world, node) => {
-  await world.done(node.fence.disarm());
+armedTest("a graceful shutdown disarms the volume, and the next start arms it again", async (fixture, node) => {
+  await fixture.done(node.fence.disarm());
   node.kill();
-  await world.clock.advance(60_000);
-  expect([world.state(), world.record().armed, world.guard.isRunning]).toEqual(["running", false, false]);
-  const next = await world.start();
-  await world.clock.runUntil(() => world.record().armed, 5000);
+  await fixture.clock.advance(60_000);
+  expect([fixture.state(), fixture.record().armed, fixture.guard.isRunning]).toEqual(["running", false, false]);
+  const next = await fixture.start();
+  await fixture.clock.runUntil(() => fixture.record().armed, 5000);
   next.kill();
-  await world.clock.advance(15_300);
-  expect(world.state()).toBe("frozen");
+  await fixture.clock.advance(15_300);
+  expect(fixture.state()).toBe("frozen");
 });
 
-armedTest("a graceful shutdown without quorum leaves the guard running", async (world, node) => {
-  world.disconnect();
-  await world.done(node.fence.disarm());
+armedTest("a graceful shutdown without quorum leaves the guard running", async (fixture, node) => {
+  fixture.disconnect();
+  await fixture.done(node.fence.disarm());
   node.kill();
-  await world.clock.advance(15_300);
-  expect(world.state()).toBe("frozen");
+  await fixture.clock.advance(15_300);
+  expect(fixture.state()).toBe("frozen");
 });
 
-armedTest("the watchdog resets the host only if a crashed guard is not restarted", async (world, node) => {
-  world.guard.crash();
-  await world.clock.advance(20_000);
-  expect([world.state(), world.host.resets]).toEqual(["running", 0]);
+armedTest("the watchdog resets the host only if a crashed guard is not restarted", async (fixture, node) => {
+  fixture.guard.crash();
+  await fixture.clock.advance(20_000);
+  expect([fixture.state(), fixture.host.resets]).toEqual(["running", 0]);
   node.kill();
-  world.guard.crash();
-  await world.clock.advance(10_100);
-  expect([world.state(), world.host.resets]).toEqual(["stopped", 1]);
+  fixture.guard.crash();
+  await fixture.clock.advance(10_100);
+  expect([fixture.state(), fixture.host.resets]).toEqual(["stopped", 1]);
 });
 
-armedTest("after a reboot, no container starts without a lease", async (world, node) => {
+armedTest("after a reboot, no container starts without a lease", async (fixture, node) => {
   node.kill();
-  world.docker.restart();
-  world.guard.reboot();
-  await world.change({ state: "Fencing" });
-  const next = await world.start();
-  expect(await world.runPod(next, 1).catch(String)).toContain("this node has no lease on volume pvc-");
-  await world.change({ state: "Protected" });
-  await world.runPod(next, 1);
+  fixture.docker.restart();
+  fixture.guard.reboot();
+  await fixture.change({ state: "Fencing" });
+  const next = await fixture.start();
+  expect(await fixture.runPod(next, 1).catch(String)).toContain("this node has no lease on volume pvc-");
+  await fixture.change({ state: "Protected" });
+  await fixture.runPod(next, 1);
   next.kill();
-  await world.clock.advance(15_300);
-  expect(world.state()).toBe("frozen");
+  await fixture.clock.advance(15_300);
+  expect(fixture.state()).toBe("frozen");
 });
 
-armedTest("after a reboot without a watchdog, the volume is disarmed before its pod starts", async (world, node) => {
+armedTest("after a reboot without a watchdog, the volume is disarmed before its pod starts", async (fixture, node) => {
   node.kill();
-  world.docker.restart();
-  world.guard.reboot();
-  world.guard.hasWatchdog = false;
-  await world.runPod(await world.start(), 1);
-  expect(world.record().armed).toBe(false);
-  const { sequence } = world.record();
-  await world.clock.advance(300_000);
-  expect([world.state(), world.record().sequence]).toEqual(["running", sequence]);
-  expect(world.host.warnings).toEqual(["Automatic failover is off on node n1: the simulated host has no watchdog"]);
-  world.guard.hasWatchdog = true;
-  await world.clock.runUntil(() => world.record().armed, 65_000);
+  fixture.docker.restart();
+  fixture.guard.reboot();
+  fixture.guard.hasWatchdog = false;
+  await fixture.runPod(await fixture.start(), 1);
+  expect(fixture.record().armed).toBe(false);
+  const { sequence } = fixture.record();
+  await fixture.clock.advance(300_000);
+  expect([fixture.state(), fixture.record().sequence]).toEqual(["running", sequence]);
+  expect(fixture.host.warnings).toEqual(["Automatic failover is off on node n1: the simulated host has no watchdog"]);
+  fixture.guard.hasWatchdog = true;
+  await fixture.clock.runUntil(() => fixture.record().armed, 65_000);
 });
 
-armedTest("pods do not freeze while failover is blocked for their volume", async (world) => {
-  await world.change({ failoverBlocked: "the cluster has no third vote" });
-  await world.clock.advance(3000);
-  world.disconnect();
-  await world.clock.advance(60_000);
-  expect([world.state(), world.record().armed, world.guard.isRunning]).toEqual(["running", false, false]);
+armedTest("pods do not freeze while failover is blocked for their volume", async (fixture) => {
+  await fixture.change({ failoverBlocked: "the cluster has no third vote" });
+  await fixture.clock.advance(3000);
+  fixture.disconnect();
+  await fixture.clock.advance(60_000);
+  expect([fixture.state(), fixture.record().armed, fixture.guard.isRunning]).toEqual(["running", false, false]);
 });
 
 test("a timed-out write cannot arm the volume after the guard has stopped", async () => {
   await simulate(1, async (sim) => {
-    const world = await setUpHolder(sim);
+    const fixture = await setUpHolder(sim);
     let delayed: ApiCall | undefined;
-    world.host.send = (call) => {
-      if (call.verb !== "patch" || delayed !== undefined) return world.api.send(call);
+    fixture.host.send = (call) => {
+      if (call.verb !== "patch" || delayed !== undefined) return fixture.api.send(call);
       delayed = call;
       return new Promise(() => undefined);
     };
-    const { fence } = await world.start();
+    const { fence } = await fixture.start();
     await sim.clock.runUntil(() => delayed !== undefined, 5000);
-    await world.done(fence.disarm());
-    await (delayed && world.api.send(delayed).catch(() => undefined));
-    expect([world.record().armed, world.guard.isRunning]).toEqual([false, false]);
+    await fixture.done(fence.disarm());
+    await (delayed && fixture.api.send(delayed).catch(() => undefined));
+    expect([fixture.record().armed, fixture.guard.isRunning]).toEqual([false, false]);
   });
 });
 
 test("replaces a sandbox that was created while its PVC was unreadable", async () => {
   await simulate(1, async (sim) => {
-    const world = await setUpHolder(sim);
-    const node = await world.start();
-    world.api.intercept = ({ resource }) => {
+    const fixture = await setUpHolder(sim);
+    const node = await fixture.start();
+    fixture.api.intercept = ({ resource }) => {
       if (resource.plural !== "persistentvolumeclaims") return;
-      world.api.intercept = undefined;
+      fixture.api.intercept = undefined;
       throw new Error("connection reset");
     };
-    expect(await world.runPod(node).catch(String)).toContain("a sandbox that is not fenced");
-    expect([...world.docker.sandboxes.values()].map(({ state }) => state)).toEqual(["exited"]);
-    await world.runPod(node, 1);
-    expect(world.state()).toBe("running");
+    expect(await fixture.runPod(node).catch(String)).toContain("a sandbox that is not fenced");
+    expect([...fixture.docker.sandboxes.values()].map(({ state }) => state)).toEqual(["exited"]);
+    await fixture.runPod(node, 1);
+    expect(fixture.state()).toBe("running");
   });
 });
 
 test("a volume without failoverAfter has no guard, no parent cgroup and no polling", async () => {
   await simulate(1, async (sim) => {
-    const world = await setUpHolder(sim, {});
-    const sandbox = await world.runPod(await world.start());
-    const calls = world.api.calls.length;
+    const fixture = await setUpHolder(sim, {});
+    const sandbox = await fixture.runPod(await fixture.start());
+    const calls = fixture.api.calls.length;
     await sim.clock.advance(60_000);
-    const { limits } = world.docker.sandboxes.get(sandbox)?.config ?? {};
-    expect([world.api.calls.length, world.guard.isRunning, limits]).toEqual([calls, false, undefined]);
+    const { limits } = fixture.docker.sandboxes.get(sandbox)?.config ?? {};
+    expect([fixture.api.calls.length, fixture.guard.isRunning, limits]).toEqual([calls, false, undefined]);
   });
 });

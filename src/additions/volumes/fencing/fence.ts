@@ -26,7 +26,7 @@ import {
   type Epochs,
   isSuperseded,
   type Lease,
-  leaseAfter,
+  leaseAfterRead,
   noLease,
   orderFor,
   parseEpochs,
@@ -148,9 +148,9 @@ export class Fence {
    */
   async acquire(volumeNames: readonly string[]): Promise<Epochs> {
     for (const name of volumeNames) if (!this.#leases.has(name)) this.#leases.set(name, noLease);
-    const passed = this.#requestPass();
+    const passFinished = this.#requestPass();
     this.#wake.abort();
-    await passed;
+    await passFinished;
     return new Map(volumeNames.map((name) => [name, this.#leasedEpoch(name)]));
   }
 
@@ -170,15 +170,15 @@ export class Fence {
 
   /** Returns the last monotonic time at which the pod may have been frozen, or undefined if it was never frozen. */
   lastFrozenMs(podUid: string): number | undefined {
-    this.#noteFrozen(podUid);
+    this.#checkAndRecordFrozen(podUid);
     return this.#frozenAtMs.get(podUid);
   }
 
   isFrozen(podUid: string): boolean {
-    return this.#noteFrozen(podUid);
+    return this.#checkAndRecordFrozen(podUid);
   }
 
-  #noteFrozen(podUid: string): boolean {
+  #checkAndRecordFrozen(podUid: string): boolean {
     const { guard, clock } = this.#options;
     const until = this.#orders?.get(podUid)?.until;
     const isFrozen = until !== undefined && (until === "kill" || until <= guard.nowMs());
@@ -247,7 +247,7 @@ export class Fence {
       const record = volume && replicaRecordOf(volume);
       if (volume !== undefined && record === undefined) throw new Error("its record is unreadable");
       const read = { record, requestedAtMs, mayRenew: this.#mayRenew(name) };
-      this.#leases.set(name, leaseAfter(this.#leases.get(name) ?? noLease, read, nodeName));
+      this.#leases.set(name, leaseAfterRead(this.#leases.get(name) ?? noLease, read, nodeName));
       return volume !== undefined && record?.holder === nodeName ? { volume, record } : undefined;
     } catch (error) {
       log.debug("cannot renew a volume's lease", { volume: name, error: describeError(error) });
@@ -281,13 +281,13 @@ export class Fence {
       return;
     }
     for (const uid of this.#orders?.keys() ?? []) {
-      if (!this.#noteFrozen(uid) || this.#loggedAsFrozen.has(uid)) continue;
+      if (!this.#checkAndRecordFrozen(uid) || this.#loggedAsFrozen.has(uid)) continue;
       this.#loggedAsFrozen.add(uid);
       log.warn("the guard has frozen a pod because its volume's lease expired", { podUid: uid });
     }
     this.#orders = guarded.size > 0 ? new Map(orders.map((order) => [order.podUid, order])) : undefined;
     for (const uid of this.#loggedAsFrozen) {
-      if (this.#noteFrozen(uid)) continue;
+      if (this.#checkAndRecordFrozen(uid)) continue;
       this.#loggedAsFrozen.delete(uid);
       if (pods.get(uid) !== undefined) log.info("thawed a pod", { podUid: uid });
     }

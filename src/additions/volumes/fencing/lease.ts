@@ -32,7 +32,7 @@ export interface RecordRead {
   readonly mayRenew: boolean;
 }
 
-export function leaseAfter(lease: Lease, { record, requestedAtMs, mayRenew }: RecordRead, nodeName: string): Lease {
+export function leaseAfterRead(lease: Lease, { record, requestedAtMs, mayRenew }: RecordRead, nodeName: string): Lease {
   if (record?.holder !== nodeName) return { ...lease, epoch: "lost", expiresAtMs: 0 };
   const mayBeArmed = lease.mayBeArmed || record.armed;
   const isRenewed = grantsLease(record, nodeName) && (mayRenew || !mayBeArmed);

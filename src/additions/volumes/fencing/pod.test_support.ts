@@ -5,7 +5,7 @@ export function sandboxOf(pod: SandboxConfig["pod"], attempt = 0): SandboxConfig
   return { pod, attempt, hostname: pod.name, ...namespaces, sysctls: {}, labels: {} };
 }
 
-export function containerOf(pod: SandboxConfig["pod"], more: Partial<ContainerConfig> = {}): ContainerConfig {
+export function containerOf(pod: SandboxConfig["pod"], overrides: Partial<ContainerConfig> = {}): ContainerConfig {
   return {
     pod,
     name: "main",
@@ -28,6 +28,6 @@ export function containerOf(pod: SandboxConfig["pod"], more: Partial<ContainerCo
       seLinuxLabel: [],
     },
     labels: {},
-    ...more,
+    ...overrides,
   };
 }

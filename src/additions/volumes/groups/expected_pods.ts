@@ -40,13 +40,17 @@ function isLeaving({ holder, state, armed, failoverBlocked }: ReplicaRecord, nod
 }
 
 /**
- * Returns the pods that will arrive on the node before the group with the volumes `own`, in order of arrival. The order
+ * Returns the pods that will arrive on the node before the group with the volumes `groupVolumes`, in order of arrival. The order
  * depends only on the replica records, so that groups that leave a node at the same time do not all assume the same
  * free capacity.
  */
-export function expectedPods(objects: ClusterObjects, own: readonly Volume[], nodeName: string): ExpectedPod[] {
+export function expectedPods(
+  objects: ClusterObjects,
+  groupVolumes: readonly Volume[],
+  nodeName: string,
+): ExpectedPod[] {
   const { nodes, volumes } = objects;
-  const ranked = (list: readonly Volume[]) =>
+  const sortByArrival = (list: readonly Volume[]) =>
     list
       .flatMap((volume) => {
         const record = replicaRecordOf(volume);
@@ -55,9 +59,9 @@ export function expectedPods(objects: ClusterObjects, own: readonly Volume[], no
         return { volume, record, stage, rank: `${stage} ${record.group?.[0] ?? volume.metadata.name}` };
       })
       .sort((a, b) => (a.rank < b.rank ? -1 : 1));
-  const [first] = ranked(own);
-  const earlier = ranked(volumes).filter(({ volume, record, stage, rank }) => {
-    if (own.some(({ metadata }) => metadata.name === volume.metadata.name)) return false;
+  const [first] = sortByArrival(groupVolumes);
+  const earlier = sortByArrival(volumes).filter(({ volume, record, stage, rank }) => {
+    if (groupVolumes.some(({ metadata }) => metadata.name === volume.metadata.name)) return false;
     if (first !== undefined && rank >= first.rank) return false;
     if (stage !== stages.leaving) return true;
     return record.holder === first?.record.holder && record.standby === nodeName && isLeaving(record, nodes);

@@ -31,9 +31,9 @@ async function whyNotOnN2({ workloads = {}, node = {}, neighbour = undefined as 
   return reason;
 }
 
-const runningPod = (more = {}, container = {}) => ({ pods: [pod("db", podSpec(["data"], more, container))] });
-const idleDeployment = (more = {}, container = {}) => ({
-  deployments: [deployment("db", podSpec(["data"], more, container))],
+const runningPod = (podFields = {}, container = {}) => ({ pods: [pod("db", podSpec(["data"], podFields, container))] });
+const idleDeployment = (podFields = {}, container = {}) => ({
+  deployments: [deployment("db", podSpec(["data"], podFields, container))],
 });
 
 test.each([

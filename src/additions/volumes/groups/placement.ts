@@ -89,7 +89,7 @@ export class Placement {
     const arrivingNames: string[] = [];
     for (const workload of withoutReplaced(expected)) {
       const pod = this.#podFor(workload, workload.moving);
-      if (whyFiltered(pod, target, otherNodes, this.#plugins) !== undefined) continue;
+      if (filterFailureReason(pod, target, otherNodes, this.#plugins) !== undefined) continue;
       target = withPod(target, pod);
       arrivingNames.push(`${workload.name} in ${workload.namespace}`);
     }
@@ -102,7 +102,7 @@ export class Placement {
       const failed: { readonly workload: Workload; readonly reason: string }[] = [];
       for (const workload of waiting) {
         const pod = this.#podFor(workload, claims);
-        const reason = whyBound(workload, nodeName) ?? whyFiltered(pod, target, otherNodes, rules);
+        const reason = nodeNameConflict(workload, nodeName) ?? filterFailureReason(pod, target, otherNodes, rules);
         if (reason !== undefined) failed.push({ workload, reason });
         else if (!workload.isIdle) target = withPod(target, pod);
       }
@@ -156,21 +156,21 @@ function withoutReplaced<T extends Workload>(workloads: readonly T[]): T[] {
   );
 }
 
-function whyBound({ boundNode }: Workload, nodeName: string): string | undefined {
+function nodeNameConflict({ boundNode }: Workload, nodeName: string): string | undefined {
   return boundNode === undefined || boundNode === nodeName ? undefined : `its template has nodeName: ${boundNode}`;
 }
 
-function whyFiltered(
+function filterFailureReason(
   pod: ObservedPod,
   target: NodeView,
-  rest: readonly NodeView[],
+  otherNodes: readonly NodeView[],
   rules: readonly SchedulerPlugin[],
 ): string | undefined {
-  const failure = filterFailureOn(pod, target, [target, ...rest], rules);
+  const failure = filterFailureOn(pod, target, [target, ...otherNodes], rules);
   if (failure === undefined) return undefined;
   const afterPreemption = withoutPods(target, ({ spec }) => (spec.priority ?? 0) < (pod.spec.priority ?? 0));
   const mayPreempt = failure.resolvable && pod.spec.preemptionPolicy !== "Never";
-  if (mayPreempt && filterFailureOn(pod, afterPreemption, [afterPreemption, ...rest], rules) === undefined)
+  if (mayPreempt && filterFailureOn(pod, afterPreemption, [afterPreemption, ...otherNodes], rules) === undefined)
     return undefined;
   return failure.reasons.map((reason) => reason.replace(/^node\(s\) /, "the node ")).join(", ");
 }

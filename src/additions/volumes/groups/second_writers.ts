@@ -10,7 +10,7 @@ import { isWithin } from "../../wherry_api/storage/host_paths.ts";
 import { readInventoryInput } from "./read_inventory.ts";
 
 /** The workloads that a restore or an undelete would re-create. */
-export interface ReturningWorkloads {
+export interface WorkloadsToRestore {
   readonly namespace: string;
   /** The namespace's objects in the backup or in the trash. */
   readonly saved: InventoryInput;
@@ -50,20 +50,21 @@ function writtenClaims({ spec: { volumes = [], containers } }: Workload): string
  */
 export function writersIn(input: InventoryInput): Writer[] {
   const active = workloadsOf(input).filter(mayWrite);
-  const shared = (input.claims ?? []).filter(({ spec }) => spec.accessModes?.includes("ReadWriteMany"));
-  const ofClaims = active.flatMap((workload) =>
+  const sharedClaims = (input.claims ?? []).filter(({ spec }) => spec.accessModes?.includes("ReadWriteMany"));
+  const claimWriters = active.flatMap((workload) =>
     writtenClaims(workload)
       .filter(
-        (name) => !shared.some(({ metadata }) => metadata.name === name && metadata.namespace === workload.namespace),
+        (name) =>
+          !sharedClaims.some(({ metadata }) => metadata.name === name && metadata.namespace === workload.namespace),
       )
       .map((name) => ({ workload, data: `the claim ${workload.namespace}/${name}` })),
   );
-  const ofPaths = hostPathItems(active, input.namespaces ?? [])
+  const hostPathWriters = hostPathItems(active, input.namespaces ?? [])
     .filter(({ coverage }) => coverage.action !== "system")
     .flatMap(({ workloads, path: data = "", node, coverage: { action } }) =>
       workloads.map((workload) => ({ workload, data, node, isUnsaved: action !== "save" && action !== "invalid" })),
     );
-  return [...ofClaims, ...ofPaths];
+  return [...claimWriters, ...hostPathWriters];
 }
 
 /** Returns the images, without tags, of the workload's containers that write to the host path. */
@@ -95,8 +96,8 @@ export const isSameWriter = (a: Writer, b: Writer): boolean =>
   a.workload.namespace === b.workload.namespace && a.workload.name === b.workload.name && a.data === b.data;
 
 /** Returns an error message if re-creating the missing workloads would give some data a second writer. */
-export async function whySecondWriter(client: Client, returning: ReturningWorkloads): Promise<string | undefined> {
-  const { namespace, saved } = returning;
+export async function whySecondWriter(client: Client, toRestore: WorkloadsToRestore): Promise<string | undefined> {
+  const { namespace, saved } = toRestore;
   const writers = writersIn(saved);
   if (writers.length === 0) return undefined;
   const hasPaths = writers.some(({ data }) => data.startsWith("/"));
@@ -112,15 +113,15 @@ export async function whySecondWriter(client: Client, returning: ReturningWorklo
   const existing = [...workloadsOf(live), ...(live.pods ?? []).map(workloadOfPod)].filter(
     (workload) => workload.namespace === namespace,
   );
-  const others = writersIn(live).filter(({ workload }) => !workload.isIdle);
-  const isNewcomer = (other: Writer) =>
+  const liveWriters = writersIn(live).filter(({ workload }) => !workload.isIdle);
+  const isNewWriter = (other: Writer) =>
     other.workload.namespace === namespace
       ? !writers.some((each) => isSameWriter(each, other))
-      : !returning.wasSharing(other, live);
+      : !toRestore.wasSharing(other, live);
   for (const writer of writers) {
     const { workload, data } = writer;
     if (workload.isIdle || existing.some(({ name }) => name === workload.name)) continue;
-    const other = others.find((each) => areInConflict(writer, each) && isNewcomer(each));
+    const other = liveWriters.find((each) => areInConflict(writer, each) && isNewWriter(each));
     if (other === undefined) continue;
     const through = other.data === data ? "" : ` through ${other.data}`;
     return `${workload.name} would start and write to ${data}, which ${other.workload.name} of namespace ${other.workload.namespace} now uses${through}. Stop that workload first. If both may write there, add --allow-second-writer`;

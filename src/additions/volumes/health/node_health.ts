@@ -60,13 +60,13 @@ export function serveNodeHealth(handlers: OperationHandlers, { clock, pool, rest
 }
 
 async function poolHealth(pool: HealthSources["pool"]): Promise<NodeHealth> {
-  const kept: NodeHealth["kept"] = [];
-  if (!(await pool.isInitialized())) return { kept };
-  const report: NodeHealth = { kept };
+  const retainedSnapshots: NodeHealth["kept"] = [];
+  if (!(await pool.isInitialized())) return { kept: retainedSnapshots };
+  const report: NodeHealth = { kept: retainedSnapshots };
   try {
     for (const volume of await pool.volumes())
       for (const { name } of await pool.snapshots(volume))
-        if (name.startsWith(snapshotPrefixes.kept)) kept.push({ volume, snapshot: name });
+        if (name.startsWith(snapshotPrefixes.kept)) retainedSnapshots.push({ volume, snapshot: name });
     report.poolDamage = await pool.damage();
     report.nearlyFull = (await pool.budget()).volumes.filter(isVolumeNearlyFull);
     // The pool's image file grows on demand, so let it grow before reporting its free space.
@@ -86,9 +86,9 @@ export async function readNodeHealth(
   readyNodes: readonly string[],
   volumes: readonly Observed<PersistentVolume>[],
 ): Promise<(NodeHealth & { readonly node: string; readonly copies?: OtherCopy[] | undefined })[]> {
-  const holders = new Set(volumes.map(nodeOfVolume));
+  const nodesWithVolumes = new Set(volumes.map(nodeOfVolume));
   // With replicated volumes, query every node, because a node that served a volume before may still have its data.
-  const nodes = volumes.some(isReplicated) ? readyNodes : readyNodes.filter((node) => holders.has(node));
+  const nodes = volumes.some(isReplicated) ? readyNodes : readyNodes.filter((node) => nodesWithVolumes.has(node));
   const { signal, cancel } = abortAfter(clock, timeoutMs);
   const results = await Promise.allSettled(
     nodes.map(async (node) => {

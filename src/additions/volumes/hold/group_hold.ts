@@ -35,29 +35,29 @@ export async function holdGroup(
   options: GroupStopOptions,
 ): Promise<string[]> {
   for (const { volumeName } of members) await checkStoppable(cluster.client, volumeName, options.force);
-  const taken = await takeGroupHold(cluster, members);
+  const newlyHeld = await takeGroupHold(cluster, members);
   await stopGroupPods(cluster, members, options);
-  return taken;
+  return newlyHeld;
 }
 
 /**
  * Puts a hold on all of the volumes or on none, without stopping any pod. Returns the names of the newly held volumes.
  */
 export async function takeGroupHold(api: Api, members: readonly Omit<HeldMember, "nodeName">[]): Promise<string[]> {
-  const taken: Omit<HeldMember, "nodeName">[] = [];
+  const newlyHeld: Omit<HeldMember, "nodeName">[] = [];
   try {
     // Take the holds in a fixed order, so that if two commands run concurrently, one of them gets all the holds.
     for (const member of members.toSorted((a, b) => (a.volumeName < b.volumeName ? -1 : 1))) {
       const wasHeld = holdOf(await api.client.get(persistentVolumeKind, { name: member.volumeName })) !== undefined;
       await takeHold(api, member.volumeName, member.request);
-      if (!wasHeld) taken.push(member);
+      if (!wasHeld) newlyHeld.push(member);
     }
   } catch (error) {
-    for (const { volumeName, request } of taken)
+    for (const { volumeName, request } of newlyHeld)
       await releaseHold(api, volumeName, request.operation).catch(() => undefined);
     throw error;
   }
-  return taken.map(({ volumeName }) => volumeName);
+  return newlyHeld.map(({ volumeName }) => volumeName);
 }
 
 /**

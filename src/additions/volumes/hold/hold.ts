@@ -13,7 +13,7 @@ import { isConflict, StatusError } from "../../../kinds/meta/status_error.ts";
 import { describeHold, holdAnnotation, holdOf, type VolumeHold } from "../../../kinds/storage/volume_hold.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { deletePodsOf, recreateSavedPods, withSavedPods } from "./stop_pods.ts";
-import { podsOfVolume, stopObstacle } from "./volume_pods.ts";
+import { podsOfVolume, whyNotStoppable } from "./volume_pods.ts";
 import { volumeUse } from "./volume_use.ts";
 
 type Volume = Observed<PersistentVolume>;
@@ -38,7 +38,7 @@ export interface GroupMember extends Pick<StopOptions, "nodeName"> {
 
 export type GroupStopOptions = Omit<StopOptions, "nodeName">;
 
-const maxConflicts = 20;
+const maxUpdateAttempts = 20;
 
 /** Returns the annotations for a new PersistentVolume that must be on hold as soon as it is created. */
 export function holdAnnotations(request: HoldRequest, nowMs: number): Record<string, string> {
@@ -75,12 +75,12 @@ export async function takeHold({ client, clock }: Api, volumeName: string, reque
   await useFormat(client, "volume-holds");
   return updateHold(client, volumeName, (hold) => {
     if (hold === undefined) return { version: 1, ...request, since: rfc3339(clock.now()) };
-    if (hold.operation === request.operation && entriesOf(hold.data) === entriesOf(request.data)) return hold;
+    if (hold.operation === request.operation && canonicalJson(hold.data) === canonicalJson(request.data)) return hold;
     throw heldError(volumeName, hold);
   });
 }
 
-const entriesOf = (data: VolumeHold["data"]) => JSON.stringify(Object.entries(data ?? {}).sort());
+const canonicalJson = (data: VolumeHold["data"]) => JSON.stringify(Object.entries(data ?? {}).sort());
 
 export const heldError = (volumeName: string, hold: VolumeHold): StatusError =>
   new StatusError(409, "VolumeHeld", `cannot change volume "${volumeName}": ${describeHold(hold)}`);
@@ -103,17 +103,17 @@ export async function stopGroupPods(
   const { client, caller } = cluster;
   const { signal } = options;
   const seenPodUids = new Set<string>();
-  const users: (GroupMember & { readonly pods: readonly Observed<Pod>[] })[] = [];
+  const podsByMember: (GroupMember & { readonly pods: readonly Observed<Pod>[] })[] = [];
   for (const member of members) {
     // A pod that is scheduled after this list is read cannot start, because its volume setup checks the hold.
     const volume = await client.get(persistentVolumeKind, { name: member.volumeName });
     const pods = await podsOfVolume(client, volume);
     rejectIfBlocked(volume, pods, options.force ?? false);
-    users.push({ ...member, pods: pods.filter(({ metadata }) => !seenPodUids.has(metadata.uid)) });
+    podsByMember.push({ ...member, pods: pods.filter(({ metadata }) => !seenPodUids.has(metadata.uid)) });
     for (const { metadata } of pods) seenPodUids.add(metadata.uid);
   }
-  for (const { volumeName, pods } of users) await savePods(client, volumeName, pods);
-  const held = users.map(({ volumeName, nodeName, pods }) => ({
+  for (const { volumeName, pods } of podsByMember) await savePods(client, volumeName, pods);
+  const held = podsByMember.map(({ volumeName, nodeName, pods }) => ({
     subject: `volume "${volumeName}"`,
     pods,
     async whyInUse() {
@@ -140,7 +140,7 @@ export async function releaseHold({ client, clock }: Api, volumeName: string, op
 }
 
 function rejectIfBlocked({ metadata, spec }: Volume, pods: readonly Observed<Pod>[], force: boolean): void {
-  const [obstacle] = pods.flatMap((pod) => stopObstacle(pod, spec.claimRef?.name ?? "", force) ?? []);
+  const [obstacle] = pods.flatMap((pod) => whyNotStoppable(pod, spec.claimRef?.name ?? "", force) ?? []);
   if (obstacle !== undefined)
     throw new StatusError(409, "VolumeInUse", `cannot stop the pods of volume "${metadata.name}": ${obstacle}`);
 }
@@ -165,12 +165,13 @@ export async function updateHold(
     const after = change(before, volume);
     if (after === before) return volume;
     const copy = editable(volume);
-    const { [holdAnnotation]: _, ...others } = copy.metadata.annotations ?? {};
-    copy.metadata.annotations = after === undefined ? others : { ...others, [holdAnnotation]: JSON.stringify(after) };
+    const { [holdAnnotation]: _, ...otherAnnotations } = copy.metadata.annotations ?? {};
+    copy.metadata.annotations =
+      after === undefined ? otherAnnotations : { ...otherAnnotations, [holdAnnotation]: JSON.stringify(after) };
     try {
       return await client.update(persistentVolumeKind, copy);
     } catch (error) {
-      if (!isConflict(error) || attempt === maxConflicts) throw error;
+      if (!isConflict(error) || attempt === maxUpdateAttempts) throw error;
     }
   }
 }

@@ -10,7 +10,7 @@ export async function podsOfVolume(client: Client, volume: Observed<PersistentVo
   const { namespace, name } = volume.spec.claimRef ?? {};
   // If the volume backs a VOLUME instruction of a container image, the pod spec does not list it. An annotation on the
   // PersistentVolume has the pod's UID instead.
-  const imageUser = volume.metadata.annotations?.[lastPodAnnotation];
+  const lastPodUid = volume.metadata.annotations?.[lastPodAnnotation];
   if (!namespace || !name) return [];
   const { items } = await client.listAll(podKind, { namespace });
   return items.filter(
@@ -18,7 +18,7 @@ export async function podsOfVolume(client: Client, volume: Observed<PersistentVo
       pod.nodeName &&
       status.phase !== "Succeeded" &&
       status.phase !== "Failed" &&
-      (metadata.uid === imageUser ||
+      (metadata.uid === lastPodUid ||
         pod.volumes?.some((volume) =>
           volume.ephemeral === undefined
             ? volume.persistentVolumeClaim?.claimName === name
@@ -37,7 +37,7 @@ export const needsRecreating = (pod: Observed<Pod>): boolean =>
  * Returns why the pod must not be stopped, or undefined if it may be. `force` allows stopping a running Job or run-once
  * pod.
  */
-export function stopObstacle(pod: Observed<Pod>, claimName: string, force: boolean): string | undefined {
+export function whyNotStoppable(pod: Observed<Pod>, claimName: string, force: boolean): string | undefined {
   const { metadata, spec, status } = pod;
   if (metadata.deletionTimestamp !== undefined) return undefined;
   const name = `pod "${metadata.namespace}/${metadata.name}"`;
@@ -60,6 +60,6 @@ export function stopObstacle(pod: Observed<Pod>, claimName: string, force: boole
 export function manifestOf(pod: Observed<Pod>): Record<string, unknown> {
   const { metadata, spec } = editable(pod);
   const { name, namespace, labels, annotations, ownerReferences } = metadata;
-  const { nodeName: _node, ephemeralContainers: _debuggers, priority: _priority, ...kept } = spec;
-  return { metadata: { name, namespace, labels, annotations, ownerReferences }, spec: kept };
+  const { nodeName: _node, ephemeralContainers: _debuggers, priority: _priority, ...portableSpec } = spec;
+  return { metadata: { name, namespace, labels, annotations, ownerReferences }, spec: portableSpec };
 }

@@ -28,11 +28,11 @@ export interface OtherCopy {
 
 /** Reads the state of the node's copy. Throws if the node does not respond. */
 async function readCopy(reader: StatusReader, node: string, volume: string, record: ReplicaRecord): Promise<OtherCopy> {
-  const others = (record.group ?? []).filter((name) => name !== volume);
-  const statuses = await readGroupStatus(reader, node, [volume, ...others], timeoutMs);
+  const otherVolumeNames = (record.group ?? []).filter((name) => name !== volume);
+  const statuses = await readGroupStatus(reader, node, [volume, ...otherVolumeNames], timeoutMs);
   // Do not use the record's `copiedAt`, because a node whose disk was rolled back has an older copy than the record
   // states.
-  const [ageMs, ownAgeMs] = [statuses, statuses.slice(0, 1)].map((some) => newestRound(some)?.ageMs);
+  const [ageMs, ownAgeMs] = [statuses, statuses.slice(0, 1)].map((subset) => newestRound(subset)?.ageMs);
   return { volume, ageMs, ownAgeMs, stranded: statuses[0]?.stranded };
 }
 

@@ -33,20 +33,20 @@ export async function listVolumes(
   );
   const sizes = new Map<string, number>();
   const warnings: string[] = [];
-  const measure = async ([nodeName, ofNode]: [string | undefined, Observed<PersistentVolume>[]]) => {
+  const measure = async ([nodeName, nodeVolumes]: [string | undefined, Observed<PersistentVolume>[]]) => {
     if (nodeName === undefined) return;
-    const limit = abortAfter(clock, timeoutMs);
+    const timeout = abortAfter(clock, timeoutMs);
     try {
       const request = {
-        volumes: ofNode.map(({ metadata, spec }) => ({ name: metadata.name, path: spec.local?.path })),
+        volumes: nodeVolumes.map(({ metadata, spec }) => ({ name: metadata.name, path: spec.local?.path })),
       };
-      const measured = await caller.call(nodeName, volumeSizes, request, { signal: limit.signal });
+      const measured = await caller.call(nodeName, volumeSizes, request, { signal: timeout.signal });
       for (const [name, bytes] of Object.entries(measured)) sizes.set(name, bytes);
     } catch (error) {
-      const why = limit.signal.aborted ? `no result within ${timeoutMs / 1000} s` : describeError(error);
-      warnings.push(`cannot measure the volumes on node ${nodeName}: ${why}`);
+      const reason = timeout.signal.aborted ? `no result within ${timeoutMs / 1000} s` : describeError(error);
+      warnings.push(`cannot measure the volumes on node ${nodeName}: ${reason}`);
     } finally {
-      limit.cancel();
+      timeout.cancel();
     }
   };
   const [ages] = await Promise.all([

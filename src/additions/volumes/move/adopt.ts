@@ -99,17 +99,17 @@ export async function adoptDirectory(
  */
 async function checkGroup(cluster: VolumeCluster, volume: Volume, nodeName: string, path: string): Promise<string[]> {
   const group = await readGroup(cluster.client, volume);
-  const unfit = (await whyNotPlaceable(cluster, group, [nodeName], { ignoreCordon: true })).get(nodeName);
-  const warnings = unfit === undefined ? [] : [unfit];
+  const placementProblem = (await whyNotPlaceable(cluster, group, [nodeName], { ignoreCordon: true })).get(nodeName);
+  const warnings = placementProblem === undefined ? [] : [placementProblem];
   for (const item of group.items.filter((each) => each.volume?.metadata.name !== volume.metadata.name)) {
-    const pinned = pinnedNodeOf(item) ?? nodeName;
-    const uses = `the same pods also use ${item.title}`;
-    if (pinned === nodeName) {
-      warnings.push(`${uses}. Check that its data is from the same instant as the adopted directory`);
+    const pinnedNode = pinnedNodeOf(item) ?? nodeName;
+    const messagePrefix = `the same pods also use ${item.title}`;
+    if (pinnedNode === nodeName) {
+      warnings.push(`${messagePrefix}. Check that its data is from the same instant as the adopted directory`);
       continue;
     }
     const isMovable = item.volume !== undefined && (locationOf(item.volume) !== undefined || isReplicated(item.volume));
-    const canMove = isMovable && (await findNode(cluster.client, pinned)) !== undefined;
+    const canMove = isMovable && (await findNode(cluster.client, pinnedNode)) !== undefined;
     const verb = canMove ? "move" : "adopt";
     const command =
       item.volume && `wherry volume ${verb} ${volumeArguments(item.volume)} ${canMove ? "--to" : "--node"} ${nodeName}`;
@@ -117,11 +117,15 @@ async function checkGroup(cluster: VolumeCluster, volume: Volume, nodeName: stri
     // data at its recorded location and an unused directory name on the target.
     const isSplitting =
       canMove &&
-      locationOf(volume)?.nodeName === pinned &&
+      locationOf(volume)?.nodeName === pinnedNode &&
       lastSegment(path) !== lastSegment(volume.spec.local?.path ?? "");
     if (isSplitting && (await hasData(cluster, volume)))
-      throw rejection(`${uses} on node "${pinned}", so they could not start. First move all of them: ${command}`);
-    warnings.push(`${uses} on node ${pinned}, and stay Pending${command ? ` until you run "${command}"` : ""}`);
+      throw rejection(
+        `${messagePrefix} on node "${pinnedNode}", so they could not start. First move all of them: ${command}`,
+      );
+    warnings.push(
+      `${messagePrefix} on node ${pinnedNode}, and stay Pending${command ? ` until you run "${command}"` : ""}`,
+    );
   }
   return warnings;
 }
@@ -153,18 +157,18 @@ async function chooseDirectory(
       `${path ?? oldPath} contains all volumes of node "${nodeName}". Give the directory of this one volume`,
     );
   const pathsWith = (wanted: string) => [
-    ...new Set(found.filter(({ state }) => state === wanted).map((one) => one.path)),
+    ...new Set(found.filter(({ state }) => state === wanted).map((inspection) => inspection.path)),
   ];
-  const [[withData, another], [empty]] = [pathsWith("data"), pathsWith("empty")];
-  if (another !== undefined)
-    throw rejection(`node "${nodeName}" has both ${withData} and ${another}: choose one with --path`);
-  if (withData !== undefined) return withData;
-  if (empty !== undefined && allowEmpty) return empty;
-  if (empty !== undefined)
+  const [[pathWithData, secondWithData], [emptyPath]] = [pathsWith("data"), pathsWith("empty")];
+  if (secondWithData !== undefined)
+    throw rejection(`node "${nodeName}" has both ${pathWithData} and ${secondWithData}: choose one with --path`);
+  if (pathWithData !== undefined) return pathWithData;
+  if (emptyPath !== undefined && allowEmpty) return emptyPath;
+  if (emptyPath !== undefined)
     throw rejection(
-      `${empty} on node "${nodeName}" is empty. Check that its disk is mounted, or add --allow-empty to start without data`,
+      `${emptyPath} on node "${nodeName}" is empty. Check that its disk is mounted, or add --allow-empty to start without data`,
     );
-  const tried = [...new Set(found.map((one) => one.path))].join(" or ");
+  const tried = [...new Set(found.map((inspection) => inspection.path))].join(" or ");
   throw rejection(`node "${nodeName}" has no directory ${tried}. Give the directory that has the data with --path`);
 }
 

@@ -51,7 +51,7 @@ export const dbPod = { namespace: "default", name: "db" };
  * Starts a cluster with an example application (the "shop"). Its PVC "data" is on node n1 and contains the string
  * "ledger". The pod "db", which has no controller, mounts the PVC.
  */
-export async function startShop(sim: Simulation, restartPolicy = "Always") {
+export async function startMoveFixture(sim: Simulation, restartPolicy = "Always") {
   const plane = await startControlPlane(sim);
   const { client, clock } = plane;
   const run = <T>(work: Promise<T>) => clock.complete(work, 600_000);
@@ -138,10 +138,10 @@ export async function startShop(sim: Simulation, restartPolicy = "Always") {
    * Returns a cluster client that simulates a crash of the CLI. The client hangs after `requests` requests have taken
    * effect, and the `died` promise then resolves.
    */
-  const mortal = (requests: number) => {
+  const crashingClient = (requests: number) => {
     const { promise: died, resolve } = Promise.withResolvers<"died">();
     let requestsLeft = requests;
-    const counted = async <T>(work: Promise<T>): Promise<T> => {
+    const countRequest = async <T>(work: Promise<T>): Promise<T> => {
       await work.catch(() => undefined);
       if (--requestsLeft > 0) return work;
       resolve("died");
@@ -154,9 +154,9 @@ export async function startShop(sim: Simulation, restartPolicy = "Always") {
         watch: transport.watch,
         // Reads are not counted, because crashing after a read is the same as crashing before it.
         send: (call) =>
-          call.verb === "get" || call.verb === "list" ? transport.send(call) : counted(transport.send(call)),
+          call.verb === "get" || call.verb === "list" ? transport.send(call) : countRequest(transport.send(call)),
       }),
-      caller: { ...nodes.adminCaller, call: (...call) => counted(nodes.adminCaller.call(...call)) },
+      caller: { ...nodes.adminCaller, call: (...call) => countRequest(nodes.adminCaller.call(...call)) },
     };
     return { cluster, died };
   };
@@ -166,6 +166,6 @@ export async function startShop(sim: Simulation, restartPolicy = "Always") {
     name: metadata.name,
     volume: () => run(client.get(persistentVolumeKind, metadata)),
     podNode: () => run(podNode()),
-    ...{ client, clock, nodes, disks, path, run, boot, mortal, stopN1 },
+    ...{ client, clock, nodes, disks, path, run, boot, mortal: crashingClient, stopN1 },
   };
 }

@@ -28,7 +28,7 @@ import { checkStoppable, heldError, stopGroupPods, updateHold } from "../hold/ho
 import { cancelSwitchover, prepareStandby, switchOver } from "../replication/switchover.ts";
 import { checkDirectories, checkGroupFits, readGroup, rejection, volumeArguments } from "./move_checks.ts";
 import { locationOf, type MoveRecord, moveRecordOf } from "./move_record.ts";
-import { copyLive, copyRest, discardCopy } from "./operations.ts";
+import { copyLive, copyRemainder, discardCopy } from "./operations.ts";
 import { relocate } from "./relocate.ts";
 
 type Volume = Observed<PersistentVolume>;
@@ -69,37 +69,41 @@ export async function moveVolume(
     if (hold !== undefined && !isReplicated(member) && (move?.to !== to || move.cancelled))
       throw heldError(member.metadata.name, hold);
   }
-  const held = movingOf(members);
-  const elsewhere = members.filter((member) => (nodeOfVolume(member) ?? to) !== to);
-  const replicated = elsewhere.filter(isReplicated);
-  const unheld = elsewhere.filter((member) => locationOf(member) !== undefined && holdOf(member) === undefined);
-  const switchHolders = async () => {
+  const held = movingVolumesIn(members);
+  const notOnTarget = members.filter((member) => (nodeOfVolume(member) ?? to) !== to);
+  const replicated = notOnTarget.filter(isReplicated);
+  const unheldLocalVolumes = notOnTarget.filter(
+    (member) => locationOf(member) !== undefined && holdOf(member) === undefined,
+  );
+  const switchOverReplicated = async () => {
     // One switchover moves all replicated volumes of the group, and prints which additional volumes it is moving.
-    const named = isReplicated(volume) ? volume : replicated[0];
-    if (named !== undefined) await switchOver(cluster, named.metadata.name, to, { force, onProgress: report });
+    const switchoverVolume = isReplicated(volume) ? volume : replicated[0];
+    if (switchoverVolume !== undefined)
+      await switchOver(cluster, switchoverVolume.metadata.name, to, { force, onProgress: report });
   };
-  if (held.length === 0 && unheld.length + replicated.length === 0)
+  if (held.length === 0 && unheldLocalVolumes.length + replicated.length === 0)
     return isReplicated(volume) && switchOver(cluster, volumeName, to, { force, onProgress: report });
   const [interrupted] = held;
   if (interrupted === undefined) await checkGroupFits(cluster, group, to);
   else report(`continuing the interrupted move from ${interrupted.from} to ${to}`);
-  if (held.length + unheld.length === 0) return switchHolders().then(() => true);
+  if (held.length + unheldLocalVolumes.length === 0) return switchOverReplicated().then(() => true);
 
-  for (const member of [...unheld, ...replicated]) {
+  for (const member of [...unheldLocalVolumes, ...replicated]) {
     const { name, deletionTimestamp } = member.metadata;
     if (deletionTimestamp !== undefined) throw rejection(`volume "${name}" is being deleted`);
     const hold = holdOf(member);
     if (hold !== undefined) throw heldError(name, hold);
     await checkStoppable(client, name, force);
   }
-  const transfers = await checkDirectories(cluster, unheld, to);
-  const otherClaims = elsewhere
+  const transfers = await checkDirectories(cluster, unheldLocalVolumes, to);
+  const otherClaims = notOnTarget
     .filter((member) => member !== volume)
     .map(({ spec, metadata }) => spec.claimRef?.name ?? metadata.name);
   if (otherClaims.length > 0) report(`also moving ${otherClaims.join(", ")}, which the same pods use`);
   // Send the full copy of the replicated volumes now, while the pods still run.
-  const [standbyFor] = interrupted === undefined ? replicated : [];
-  if (standbyFor !== undefined) await prepareStandby(cluster, standbyFor.metadata.name, to, { onProgress: report });
+  const [volumeNeedingStandby] = interrupted === undefined ? replicated : [];
+  if (volumeNeedingStandby !== undefined)
+    await prepareStandby(cluster, volumeNeedingStandby.metadata.name, to, { onProgress: report });
   const attempt = `${volume.metadata.resourceVersion}-${clock.now()}`;
   for (const { volumeName, from, usedBytes } of transfers) {
     report(`copying ${formatBytes(usedBytes)} from ${from} to ${to} while the pods run`);
@@ -107,23 +111,23 @@ export async function moveVolume(
     await cluster.caller.call(to, copyLive, { volumeName, id: attempt }, { onProgress });
   }
 
-  const common = {
+  const sharedMoveFields = {
     to,
     volumes: members.map(({ metadata }) => metadata.name).join(","),
     id: interrupted?.id ?? attempt,
   };
-  const added = transfers.map(({ usedBytes: _, ...transfer }) => ({ ...transfer, ...common }));
+  const added = transfers.map(({ usedBytes: _, ...transfer }) => ({ ...transfer, ...sharedMoveFields }));
   await holdForMove(cluster, added, `wherry volume move ${volumeArguments(volume)}`);
   const moving = [...held, ...added];
   try {
-    const switched = members.filter((member) => !elsewhere.includes(member)).map(({ metadata }) => metadata.name);
+    const switched = members.filter((member) => !notOnTarget.includes(member)).map(({ metadata }) => metadata.name);
     await switchDirectories(
       cluster,
       moving.filter((each) => !switched.includes(each.volumeName)),
       attempt,
       options,
     );
-    await switchHolders();
+    await switchOverReplicated();
   } catch (error) {
     const outcome = await cancelMove(cluster, volumeName, options).then(
       () =>
@@ -132,7 +136,7 @@ export async function moveVolume(
     );
     throw new Error(`cannot move volume "${volumeName}": ${describeError(error)}. ${outcome}`);
   }
-  await finish(cluster, moving, options);
+  await finishMove(cluster, moving, options);
   return true;
 }
 
@@ -155,7 +159,7 @@ async function readMembers(client: Client, volumeName: string) {
   return { volume, group, members };
 }
 
-const movingOf = (members: readonly Volume[]): MovingVolume[] =>
+const movingVolumesIn = (members: readonly Volume[]): MovingVolume[] =>
   members.flatMap((member) => {
     const move = moveRecordOf(member);
     return move === undefined ? [] : [{ ...move, volumeName: member.metadata.name }];
@@ -198,7 +202,7 @@ async function switchDirectories(
     options,
   );
   for (const { volumeName, to } of moving) {
-    const { bytes } = await cluster.caller.call(to, copyRest, { volumeName, id });
+    const { bytes } = await cluster.caller.call(to, copyRemainder, { volumeName, id });
     options.report(`copied the remaining ${formatBytes(bytes)} and verified the copy`);
   }
   for (const { volumeName, to, toPath } of moving)
@@ -208,7 +212,11 @@ async function switchDirectories(
     });
 }
 
-async function finish(cluster: VolumeCluster, moving: readonly MovingVolume[], options: MoveOptions): Promise<void> {
+async function finishMove(
+  cluster: VolumeCluster,
+  moving: readonly MovingVolume[],
+  options: MoveOptions,
+): Promise<void> {
   await stopMisplacedPods(cluster, moving, options);
   for (const { volumeName, from, fromPath } of moving) await discard(cluster, volumeName, from, fromPath, options);
   await releaseGroup(cluster, namesOf(moving), "move");
@@ -226,13 +234,13 @@ async function stopMisplacedPods(cluster: VolumeCluster, moving: readonly Moving
     options,
   );
   const { items: volumes } = await client.listAll(persistentVolumeKind);
-  const users = new Set(volumes.map(({ metadata }) => metadata.annotations?.[lastPodAnnotation]));
+  const lastPodUids = new Set(volumes.map(({ metadata }) => metadata.annotations?.[lastPodAnnotation]));
   for (const volume of volumes.filter(({ metadata }) => namesOf(moving).includes(metadata.name))) {
     const image = imageVolumeOf(volume);
     if (image === undefined) continue;
     for (const pod of (await client.listAll(podKind, { namespace: image.namespace })).items) {
       const { metadata, spec } = pod;
-      const isMisplaced = spec.nodeName && spec.nodeName !== image.node && !users.has(metadata.uid);
+      const isMisplaced = spec.nodeName && spec.nodeName !== image.node && !lastPodUids.has(metadata.uid);
       if (!isMisplaced || !isSameService(composeServiceOf(pod), image)) continue;
       await client.delete(podKind, metadata, { preconditions: { uid: metadata.uid } }).catch((error: unknown) => {
         if (!isNotFound(error) && !isConflict(error)) throw error;
@@ -251,7 +259,7 @@ export async function cancelMove(cluster: VolumeCluster, volumeName: string, opt
   for (const { metadata } of (await readMembers(client, volumeName)).members.filter(isReplicated))
     if (await cancelSwitchover(cluster, metadata.name)) wasSwitching = true;
   const { volume, members } = await readMembers(client, volumeName);
-  const moving = movingOf(members);
+  const moving = movingVolumesIn(members);
   const [first] = moving;
   if (first === undefined) {
     const other = holdOf(volume);
@@ -265,8 +273,8 @@ export async function cancelMove(cluster: VolumeCluster, volumeName: string, opt
       `volume "${volumeName}" is already on node "${first.to}": finish the move with "${members.map(holdOf).find(Boolean)?.finish}"`,
     );
   const planned = first.volumes?.split(",") ?? namesOf(moving);
-  const isWaiting = members.some(({ metadata: { name } }) => planned.includes(name) && !isSwitched(name));
-  if (!isWaiting && !moving.some(({ cancelled }) => cancelled)) throw alreadyMovedError();
+  const hasUnswitchedVolume = members.some(({ metadata: { name } }) => planned.includes(name) && !isSwitched(name));
+  if (!hasUnswitchedVolume && !moving.some(({ cancelled }) => cancelled)) throw alreadyMovedError();
 
   // Cancel the holds of the volumes that are still on the source node first. After that, no other command can finish
   // the move.
@@ -279,9 +287,9 @@ export async function cancelMove(cluster: VolumeCluster, volumeName: string, opt
       if (move.cancelled) return hold;
       if (name === ordered[0]?.volumeName && !isSwitched(name) && nodeOfVolume(latest) === move.to)
         throw alreadyMovedError();
-      const { cancel = hold.finish, ...rest } = hold;
+      const { cancel = hold.finish, ...holdWithoutCancel } = hold;
       const reason = `its move to node ${move.to} is being cancelled`;
-      return { ...rest, reason, finish: cancel, data: { ...hold.data, cancelled: "true" } };
+      return { ...holdWithoutCancel, reason, finish: cancel, data: { ...hold.data, cancelled: "true" } };
     });
   const switched: MovingVolume[] = [];
   for (const each of moving) {

@@ -65,13 +65,13 @@ export async function checkGroupFits(
   const node = await existingNode(cluster.client, nodeName);
   for (const item of group.items) {
     const { volume, title } = item;
-    const pinned = pinnedNodeOf(item) ?? nodeName;
-    if (pinned === nodeName || (volume !== undefined && (locationOf(volume) || isReplicated(volume)))) continue;
+    const pinnedNode = pinnedNodeOf(item) ?? nodeName;
+    if (pinnedNode === nodeName || (volume !== undefined && (locationOf(volume) || isReplicated(volume)))) continue;
     const advice =
       volume === undefined
         ? "Turn it into a named volume or a claim first"
         : `Copy its directory, and run "wherry volume adopt ${volumeArguments(volume)} --node ${nodeName}" first`;
-    throw rejection(`the same pods also use ${title} on node "${pinned}", which Wherry cannot move. ${advice}`);
+    throw rejection(`the same pods also use ${title} on node "${pinnedNode}", which Wherry cannot move. ${advice}`);
   }
   if (group.workloads.length === 0) return;
   if (node.spec.unschedulable)
@@ -100,7 +100,7 @@ export async function checkDirectories(
 ): Promise<Transfer[]> {
   const transfers: Transfer[] = [];
   /** The bytes needed on each file system of the target. The parent directory identifies the file system. */
-  const needed = new Map<string, number>();
+  const neededBytes = new Map<string, number>();
   for (const volume of volumes) {
     const { name: volumeName } = volume.metadata;
     const { nodeName: from = "", path: fromPath = "" } = locationOf(volume) ?? {};
@@ -119,8 +119,8 @@ export async function checkDirectories(
         `${target.path} already exists on node "${to}". Rename it there, or use it as the volume's data with "wherry volume adopt"`,
       );
     const base = isImageVolume ? "docker" : parentOf(target.path);
-    const bytes = (needed.get(base) ?? 0) + usedBytes;
-    needed.set(base, bytes);
+    const bytes = (neededBytes.get(base) ?? 0) + usedBytes;
+    neededBytes.set(base, bytes);
     if (target.freeBytes < bytes + reserveBytes)
       throw rejection(
         `node "${to}" has ${formatBytes(target.freeBytes)} free for ${target.path}, but the move needs ` +

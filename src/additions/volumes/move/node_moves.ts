@@ -24,17 +24,17 @@ import type { Trash } from "../trash/trash.ts";
 import type { Baseline, Bytes, DirectoryCopies } from "./directory_copies.ts";
 import { locationOf, moveRecordOf } from "./move_record.ts";
 import {
-  type Copied,
+  type CopyProgress,
   copyLive,
-  copyRest,
+  copyRemainder,
+  type DownloadPart,
   discardCopy,
   type Inspection,
   inspectDirectory,
-  type Part,
   readVolume,
   summarizeVolume,
 } from "./operations.ts";
-import { relocated } from "./relocate.ts";
+import { withLocation } from "./relocate.ts";
 
 export interface NodeMovesOptions {
   readonly nodeName: string;
@@ -71,7 +71,7 @@ const rejection = (message: string) => new StatusError(409, "MoveRefused", messa
  * Returns the staging directory, which is next to the volume's directory. For a Docker volume it is in Docker's root
  * directory instead, because Docker owns everything in its `volumes` directory.
  */
-function stagingOf(path: string, volume: Volume): string {
+function stagingDirectoryOf(path: string, volume: Volume): string {
   const base = imageVolumeOf(volume) === undefined ? parentOf(path) : parentOf(parentOf(parentOf(path)));
   return `${base}/${stagingPrefix}${volume.metadata.name}`;
 }
@@ -94,13 +94,13 @@ export class NodeMoves {
   serve(handlers: OperationHandlers): void {
     const mutex = this.#mutex;
     handlers.handle(inspectDirectory, async ({ volumeName, path }) =>
-      this.#inspect(path ?? (await this.#ownPath(await this.#volume(volumeName)))),
+      this.#inspect(path ?? (await this.#provisionedPath(await this.#volume(volumeName)))),
     );
     handlers.handle(copyLive, (attempt, context) =>
       mutex.run(attempt.volumeName, () => this.#copyLive(attempt, context)),
     );
-    handlers.handle(copyRest, (attempt, context) =>
-      mutex.run(attempt.volumeName, () => this.#copyRest(attempt, context)),
+    handlers.handle(copyRemainder, (attempt, context) =>
+      mutex.run(attempt.volumeName, () => this.#copyRemainder(attempt, context)),
     );
     handlers.handle(discardCopy, ({ volumeName }) => mutex.run(volumeName, () => this.#discard(volumeName)));
     handlers.serve(readVolume, async (request, signal) => this.#read(request, signal));
@@ -134,7 +134,7 @@ export class NodeMoves {
   }
 
   /** Returns the directory that this node's provisioner would have created for the volume. */
-  async #ownPath(volume: Volume): Promise<string> {
+  async #provisionedPath(volume: Volume): Promise<string> {
     const { client, baseDirectory } = this.#options;
     const { path } = this.#locationOf(volume);
     const image = imageVolumeOf(volume);
@@ -160,13 +160,13 @@ export class NodeMoves {
 
   async #inspect(path: string): Promise<Inspection> {
     const { files, directories, baseDirectory } = this.#options;
-    const known = { path, containsStorage: `${baseDirectory}/`.startsWith(`${path}/`) };
+    const existing = { path, containsStorage: `${baseDirectory}/`.startsWith(`${path}/`) };
     const kind = await files.kindOf(path);
-    if (kind !== undefined && kind !== "directory") return { ...known, state: "notDirectory", freeBytes: 0 };
+    if (kind !== undefined && kind !== "directory") return { ...existing, state: "notDirectory", freeBytes: 0 };
     const freeBytes = await directories.freeBytes(path);
-    if (kind === undefined) return { ...known, state: "missing", freeBytes };
+    if (kind === undefined) return { ...existing, state: "missing", freeBytes };
     const hasData = (await directories.list(path)).some((name) => name !== "lost+found");
-    return { ...known, state: hasData ? "data" : "empty", freeBytes };
+    return { ...existing, state: hasData ? "data" : "empty", freeBytes };
   }
 
   async #sourcePath(volumeName: string): Promise<string> {
@@ -176,14 +176,14 @@ export class NodeMoves {
     throw rejection(`the directory ${path} of volume "${volumeName}" is missing on node "${nodeName}"`);
   }
 
-  async *#read({ volumeName, id, part }: Attempt & { readonly part: Part }, signal: AbortSignal): Bytes {
+  async *#read({ volumeName, id, part }: Attempt & { readonly part: DownloadPart }, signal: AbortSignal): Bytes {
     const copies = await this.#options.copies();
     const path = await this.#sourcePath(volumeName);
     const forget = () => {
       this.#baselines.get(volumeName)?.timer?.cancel();
       this.#baselines.delete(volumeName);
     };
-    const known = this.#baselines.get(volumeName);
+    const existing = this.#baselines.get(volumeName);
     if (part === "live") {
       const baseline = await copies.baseline(path, signal);
       yield* copies.archive(path, true, signal);
@@ -192,11 +192,11 @@ export class NodeMoves {
     } else if (part === "all") {
       forget();
       yield* copies.archive(path, false, signal);
-    } else if (known?.id !== id) throw rejection("the source no longer has the state of the first pass");
-    else if (part === "unchanged") yield* known.baseline.unchanged(signal);
+    } else if (existing?.id !== id) throw rejection("the source no longer has the state of the first pass");
+    else if (part === "unchanged") yield* existing.baseline.unchanged(signal);
     else {
       forget();
-      yield* known.baseline.changes(signal);
+      yield* existing.baseline.changes(signal);
     }
   }
 
@@ -204,11 +204,11 @@ export class NodeMoves {
    * Returns `download`, which streams volume data from the source node and reports progress, and `copied`, its running
    * byte count.
    */
-  #downloader(source: string, attempt: Attempt, { signal, report }: OperationContext<Copied>) {
+  #downloader(source: string, attempt: Attempt, { signal, report }: OperationContext<CopyProgress>) {
     const { caller, clock } = this.#options;
     const copied = { bytes: 0 };
     let reportedMs = clock.monotonicMs();
-    async function* download(part: Part): Bytes {
+    async function* download(part: DownloadPart): Bytes {
       for await (const chunk of await caller.stream(source, readVolume, { ...attempt, part }, signal)) {
         yield chunk;
         copied.bytes += chunk.length;
@@ -235,12 +235,12 @@ export class NodeMoves {
     await directories.limit(staging, integerValue(parseQuantity(spec.capacity?.storage ?? "0")));
   }
 
-  async #copyLive(attempt: Attempt, context: OperationContext<Copied>): Promise<Copied> {
+  async #copyLive(attempt: Attempt, context: OperationContext<CopyProgress>): Promise<CopyProgress> {
     const { volumeName, id } = attempt;
     const { clock, log } = this.#options;
     const copies = await this.#options.copies();
     const volume = await this.#volume(volumeName);
-    const staging = stagingOf(await this.#ownPath(volume), volume);
+    const staging = stagingDirectoryOf(await this.#provisionedPath(volume), volume);
     const { download, copied } = this.#downloader(this.#locationOf(volume).nodeName, attempt, context);
     try {
       await this.#newStaging(volume, staging);
@@ -261,16 +261,16 @@ export class NodeMoves {
     return copied;
   }
 
-  async #copyRest(attempt: Attempt, context: OperationContext<Copied>): Promise<Copied> {
+  async #copyRemainder(attempt: Attempt, context: OperationContext<CopyProgress>): Promise<CopyProgress> {
     const { volumeName, id } = attempt;
     const { signal } = context;
     const { nodeName, caller, directories, docker, log } = this.#options;
     const copies = await this.#options.copies();
     const volume = await this.#volume(volumeName);
     const move = moveRecordOf(volume);
-    if (move?.to !== nodeName || move.cancelled || move.toPath !== (await this.#ownPath(volume)))
+    if (move?.to !== nodeName || move.cancelled || move.toPath !== (await this.#provisionedPath(volume)))
       throw rejection(`volume "${volumeName}" is not held for a move to node "${nodeName}"`);
-    const staging = stagingOf(move.toPath, volume);
+    const staging = stagingDirectoryOf(move.toPath, volume);
     const { download, copied } = this.#downloader(move.from, attempt, context);
     const verify = async (path: string) => {
       const [sourceSummary, targetSummary] = await Promise.all([
@@ -328,7 +328,7 @@ export class NodeMoves {
     const volume = await this.#volume(volumeName);
     const move = moveRecordOf(volume);
     const current = this.#locationOf(volume);
-    await this.#clearStaging(volumeName, stagingOf(await this.#ownPath(volume), volume));
+    await this.#clearStaging(volumeName, stagingDirectoryOf(await this.#provisionedPath(volume), volume));
     if (move === undefined || current.nodeName === nodeName) return {};
     const isSource = move.from === nodeName;
     if (!isSource && !(move.to === nodeName && move.cancelled)) return {};
@@ -342,7 +342,12 @@ export class NodeMoves {
     // For a Docker volume, write this node's location into the trash entry, because `wherry undelete` re-creates the
     // volume on the node that stores the data.
     const image = imageVolumeOf(volume);
-    await trash.put({ path, reason: "moved", volume: image ? relocated(volume, { nodeName, path }) : volume, group });
+    await trash.put({
+      path,
+      reason: "moved",
+      volume: image ? withLocation(volume, { nodeName, path }) : volume,
+      group,
+    });
     if (image !== undefined) await docker?.remove(image.dockerVolume);
     return {};
   }

@@ -6,8 +6,8 @@ import { z } from "zod";
 import type { Download, Operation } from "../../rpc/operation.ts";
 
 const name = z.string().min(1);
-const OfVolume = z.object({ volumeName: name });
-type OfVolume = z.infer<typeof OfVolume>;
+const VolumeRequest = z.object({ volumeName: name });
+type VolumeRequest = z.infer<typeof VolumeRequest>;
 const Empty = z.object({});
 
 const Inspection = z.object({
@@ -23,36 +23,39 @@ export type Inspection = z.infer<typeof Inspection>;
  * Reports the state and free space of a directory. `path` defaults to the directory that the node would provision for
  * the volume.
  */
-export const inspectDirectory: Operation<OfVolume & { path?: string | undefined }, Inspection> = {
+export const inspectDirectory: Operation<VolumeRequest & { path?: string | undefined }, Inspection> = {
   name: "directory-inspect",
   allowed: "admins",
-  request: OfVolume.extend({ path: z.string().startsWith("/").optional() }),
+  request: VolumeRequest.extend({ path: z.string().startsWith("/").optional() }),
   result: Inspection,
 };
 
-const Copied = z.object({ bytes: z.number() });
-export type Copied = z.infer<typeof Copied>;
+const CopyProgress = z.object({ bytes: z.number() });
+export type CopyProgress = z.infer<typeof CopyProgress>;
 
 /** Asks the target node to copy the volume while its pods run. `id` identifies this attempt on both nodes. */
-export const copyLive: Operation<OfVolume & { id: string }, Copied, Copied> = {
+export const copyLive: Operation<VolumeRequest & { id: string }, CopyProgress, CopyProgress> = {
   name: "move-copy",
   allowed: "admins",
-  request: OfVolume.extend({ id: name }),
-  result: Copied,
-  progress: Copied,
+  request: VolumeRequest.extend({ id: name }),
+  result: CopyProgress,
+  progress: CopyProgress,
 };
 
 /**
  * Asks the target node to copy the remaining changes after the pods have stopped, verify the copy, and rename it into
  * place.
  */
-export const copyRest: Operation<OfVolume & { id: string }, Copied, Copied> = { ...copyLive, name: "move-finish" };
+export const copyRemainder: Operation<VolumeRequest & { id: string }, CopyProgress, CopyProgress> = {
+  ...copyLive,
+  name: "move-finish",
+};
 
 /** Asks the source or target node to move its copy to the trash, unless that copy is the volume's current directory. */
-export const discardCopy: Operation<OfVolume, object> = {
+export const discardCopy: Operation<VolumeRequest, object> = {
   name: "move-discard",
   allowed: "admins",
-  request: OfVolume,
+  request: VolumeRequest,
   result: Empty,
 };
 
@@ -63,20 +66,20 @@ export const discardCopy: Operation<OfVolume, object> = {
  * - "changes": an archive of the entries that have changed since the "live" download.
  * - "all": an archive of all files, read after the pods have stopped.
  */
-const Part = z.enum(["live", "unchanged", "changes", "all"]);
-export type Part = z.infer<typeof Part>;
+const DownloadPart = z.enum(["live", "unchanged", "changes", "all"]);
+export type DownloadPart = z.infer<typeof DownloadPart>;
 
 /** Downloads a volume's files from the source node. */
-export const readVolume: Download<OfVolume & { id: string; part: Part }> = {
+export const readVolume: Download<VolumeRequest & { id: string; part: DownloadPart }> = {
   name: "move-read",
   allowed: "servers",
-  request: OfVolume.extend({ id: name, part: Part }),
+  request: VolumeRequest.extend({ id: name, part: DownloadPart }),
 };
 
 /** Returns the entry count and a metadata checksum of the volume's directory, for verifying a copy. */
-export const summarizeVolume: Operation<OfVolume, { entries: number; digest: string }> = {
+export const summarizeVolume: Operation<VolumeRequest, { entries: number; digest: string }> = {
   name: "move-summarize",
   allowed: "servers",
-  request: OfVolume,
+  request: VolumeRequest,
   result: z.object({ entries: z.number(), digest: z.string() }),
 };

@@ -14,7 +14,7 @@ import { localPathFinalizer, localPathLocation } from "../../wherry_api/storage/
 
 type Volume = Observed<PersistentVolume>;
 
-const maxConflicts = 20;
+const maxUpdateAttempts = 20;
 
 export const lastSegment = (path: string): string => path.slice(path.lastIndexOf("/") + 1);
 
@@ -24,7 +24,7 @@ interface Location {
 }
 
 /** Returns a copy of the PersistentVolume that points at the given node and directory. */
-export function relocated(volume: Volume, { nodeName, path }: Location) {
+export function withLocation(volume: Volume, { nodeName, path }: Location) {
   const copy = editable(volume);
   const requirement = { key: "kubernetes.io/hostname", operator: "In", values: [nodeName] };
   copy.spec.nodeAffinity = { required: { nodeSelectorTerms: [{ matchExpressions: [requirement] }] } };
@@ -57,7 +57,7 @@ export async function relocate(
     const volume = await client.get(persistentVolumeKind, { name: volumeName });
     if (!isOwnHold(volume))
       throw new StatusError(409, "VolumeNotHeld", `another command changed the hold on volume "${volumeName}"`);
-    const copy = relocated(volume, location);
+    const copy = withLocation(volume, location);
     try {
       await client.update(persistentVolumeKind, copy);
       const { namespace, name } = volume.spec.claimRef ?? {};
@@ -73,7 +73,7 @@ export async function relocate(
         });
       return;
     } catch (error) {
-      if (!isConflict(error) || attempt === maxConflicts) throw error;
+      if (!isConflict(error) || attempt === maxUpdateAttempts) throw error;
     }
   }
 }

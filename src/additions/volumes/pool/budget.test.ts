@@ -10,7 +10,13 @@ const gibibyte = 2 ** 30;
  * Builds the input for space planning in a pool (a node's btrfs file system for replicated volumes) whose image file is
  * on a 100 GiB disk. `total` and `free` describe the pool, and `available` is the disk's free space, all in GiB.
  */
-function image(total: number, free: number, available: number, flags: Partial<ThresholdFlags> = {}, isImageFs = false) {
+function poolImage(
+  total: number,
+  free: number,
+  available: number,
+  flags: Partial<ThresholdFlags> = {},
+  isImageFs = false,
+) {
   const thresholds = parseThresholds({ ...defaultThresholdFlags, ...flags });
   return {
     space: { totalBytes: total * gibibyte, freeBytes: free * gibibyte },
@@ -30,15 +36,15 @@ test.each<[Partial<ThresholdFlags>, boolean, number]>([
 ])(
   "with the eviction flags %j and isImageFs %j, the pool image leaves %d GiB of its disk free",
   (flags, isImageFs, floor) => {
-    expect(diskFloorBytes(image(2, 0, 50, flags, isImageFs).disk)).toBe(floor * gibibyte);
-    expect(planGrowth(image(2, 0, floor + 0.5, flags, isImageFs))).toBe(0.5 * gibibyte);
+    expect(diskFloorBytes(poolImage(2, 0, 50, flags, isImageFs).disk)).toBe(floor * gibibyte);
+    expect(planGrowth(poolImage(2, 0, floor + 0.5, flags, isImageFs))).toBe(0.5 * gibibyte);
   },
 );
 
 test("the image file shrinks when the pool is empty or its disk is nearly full", () => {
-  expect(planShrink(image(40, 40, 50))).toEqual({ bytes: 38 * gibibyte, isUrgent: false });
-  expect(planShrink(image(40, 8, 50))).toBeUndefined();
-  expect(planShrink(image(40, 8, 10))).toEqual({ bytes: 5 * gibibyte, isUrgent: true });
+  expect(planShrink(poolImage(40, 40, 50))).toEqual({ bytes: 38 * gibibyte, isUrgent: false });
+  expect(planShrink(poolImage(40, 8, 50))).toBeUndefined();
+  expect(planShrink(poolImage(40, 8, 10))).toEqual({ bytes: 5 * gibibyte, isUrgent: true });
 });
 
 test("a shrink never causes a growth, and a growth never causes a shrink", () => {
@@ -46,7 +52,7 @@ test("a shrink never causes a growth, and a growth never causes a shrink", () =>
     for (const freeShare of [0, 0.05, 0.2, 0.5, 0.9, 1])
       for (const available of [0, 10, 11.5, 12.6, 15, 16, 39]) {
         const free = total * freeShare;
-        const resized = (delta: number) => image(total + delta, free + delta, available - delta);
+        const resized = (delta: number) => poolImage(total + delta, free + delta, available - delta);
         const [growth, shrink] = [planGrowth(resized(0)), planShrink(resized(0))?.bytes ?? 0];
         if (growth > 0) expect([shrink, planShrink(resized(growth / gibibyte))]).toEqual([0, undefined]);
         if (shrink > 0) expect(planGrowth(resized(-shrink / gibibyte))).toBe(0);
@@ -54,8 +60,8 @@ test("a shrink never causes a growth, and a growth never causes a shrink", () =>
 });
 
 test("replication continues when disk space is low, but stops just before pods would be evicted", () => {
-  expect(planBudget(image(10, 2, 12)).copyBytes).toBeGreaterThan(0);
-  expect(planBudget({ ...image(10, 1.25, 10), volumes: [] })).toMatchObject({ copyBytes: 0, isShort: true });
+  expect(planBudget(poolImage(10, 2, 12)).copyBytes).toBeGreaterThan(0);
+  expect(planBudget({ ...poolImage(10, 1.25, 10), volumes: [] })).toMatchObject({ copyBytes: 0, isShort: true });
 });
 
 test.each([

@@ -45,7 +45,7 @@ export interface BudgetInput {
  * Returns the available disk space at which the kubelet starts to evict pods, and the safety margin that the image file
  * keeps above it.
  */
-function limitsOf({ sizeBytes, thresholds, isImageFs }: ImageDisk) {
+function evictionLimitsOf({ sizeBytes, thresholds, isImageFs }: ImageDisk) {
   const amounts = thresholds
     .filter(({ signal }) => signal === "nodefs.available" || (isImageFs && signal === "imagefs.available"))
     .map(
@@ -56,7 +56,7 @@ function limitsOf({ sizeBytes, thresholds, isImageFs }: ImageDisk) {
 
 /** The space that the image always leaves free on its disk. */
 export function diskFloorBytes(disk: ImageDisk): number {
-  const { evictionBytes, marginBytes } = limitsOf(disk);
+  const { evictionBytes, marginBytes } = evictionLimitsOf(disk);
   return evictionBytes + marginBytes;
 }
 
@@ -69,7 +69,7 @@ export function growableBytes(disk: ImageDisk): number {
  * the safety margin.
  */
 function diskDeficitBytes(disk: ImageDisk, marginShare: number): number {
-  const { evictionBytes, marginBytes } = limitsOf(disk);
+  const { evictionBytes, marginBytes } = evictionLimitsOf(disk);
   return Math.max(0, evictionBytes + marginShare * marginBytes - disk.availableBytes);
 }
 
@@ -78,7 +78,7 @@ const urgentMarginShare = 0.25;
 /** Below this fraction of the safety margin, the image file shrinks to give space back to the disk. */
 const shortMarginShare = 0.5;
 
-const wantedFreeBytes = ({ space, headroomBytes }: BudgetInput) =>
+const targetFreeBytes = ({ space, headroomBytes }: BudgetInput) =>
   Math.max(headroomBytes, (space.totalBytes - space.freeBytes) / 5);
 
 /** The free space that btrfs needs to relocate a chunk while volumes are being written. */
@@ -121,7 +121,7 @@ export function planBudget(input: BudgetInput): Budget {
 /** Returns how many bytes the image file should grow by before `extraBytes` are written. */
 export function planGrowth(input: BudgetInput, extraBytes = 0): number {
   const { space, disk } = input;
-  const wantedBytes = wantedFreeBytes(input);
+  const wantedBytes = targetFreeBytes(input);
   if (disk === undefined || space.freeBytes >= wantedBytes + extraBytes) return 0;
   const stepBytes = Math.ceil((1.5 * wantedBytes + extraBytes - space.freeBytes) / mebibyte) * mebibyte;
   const possibleBytes = Math.min(stepBytes, growableBytes(disk));
@@ -135,7 +135,7 @@ export function planShrink(input: BudgetInput): { bytes: number; isUrgent: boole
   const { space, disk, headroomBytes } = input;
   if (disk === undefined) return undefined;
   const inMebibytes = (bytes: number) => Math.floor(bytes / mebibyte) * mebibyte;
-  const surplusBytes = Math.min(space.freeBytes - 1.5 * wantedFreeBytes(input), space.totalBytes - 2 * headroomBytes);
+  const surplusBytes = Math.min(space.freeBytes - 1.5 * targetFreeBytes(input), space.totalBytes - 2 * headroomBytes);
   if (diskDeficitBytes(disk, shortMarginShare) === 0) {
     const isWorthwhile = surplusBytes >= Math.max(headroomBytes / 4, space.totalBytes / 10);
     return isWorthwhile ? { bytes: inMebibytes(surplusBytes), isUrgent: false } : undefined;
@@ -157,11 +157,11 @@ function describeSpace(input: BudgetInput): string {
   return `${free}, and the image ${growable > 0 ? `can grow by only ${formatBytes(growable)}` : "cannot grow"} because ${floor}`;
 }
 
-const advice = "Delete snapshots or kept data on that node, or give it more disk space";
+const freeSpaceAdvice = "Delete snapshots or kept data on that node, or give it more disk space";
 
 export function checkNotNearlyFull(input: BudgetInput): void {
   if (planBudget(input).isNearlyFull)
-    throw new PoolError("NoSpace", `the pool is short of space: ${describeSpace(input)}. ${advice}`);
+    throw new PoolError("NoSpace", `the pool is short of space: ${describeSpace(input)}. ${freeSpaceAdvice}`);
 }
 
 function noSpace(what: string, input: BudgetInput): PoolError {
@@ -169,7 +169,7 @@ function noSpace(what: string, input: BudgetInput): PoolError {
   const reserve = reserveBytes > 0 ? `; ${formatBytes(reserveBytes)} is reserved for the node's own volumes` : "";
   return new PoolError(
     "NoSpace",
-    `not enough space in the pool for ${what}: ${describeSpace(input)}${reserve}. ${advice}`,
+    `not enough space in the pool for ${what}: ${describeSpace(input)}${reserve}. ${freeSpaceAdvice}`,
   );
 }
 
@@ -180,8 +180,9 @@ export const noSpaceForCopy = (volume: string, input: BudgetInput): PoolError =>
  * Throws if `bytes` of restored data do not fit in the pool. No space is reserved for `volume` itself, because the
  * restore replaces its data.
  */
-export function checkStageFits(volume: string, bytes: number, input: BudgetInput): void {
-  const others = { ...input, volumes: input.volumes.filter(({ name }) => name !== volume) };
-  const { availableBytes, reserveBytes } = planBudget(others);
-  if (bytes > availableBytes - reserveBytes) throw noSpace(`${formatBytes(bytes)} of volume ${volume}`, others);
+export function checkRestoreFits(volume: string, bytes: number, input: BudgetInput): void {
+  const inputWithoutVolume = { ...input, volumes: input.volumes.filter(({ name }) => name !== volume) };
+  const { availableBytes, reserveBytes } = planBudget(inputWithoutVolume);
+  if (bytes > availableBytes - reserveBytes)
+    throw noSpace(`${formatBytes(bytes)} of volume ${volume}`, inputWithoutVolume);
 }

@@ -8,7 +8,7 @@ import { checkReplicationParameters } from "../../../kinds/storage/replicated.ts
 type Claim = Observed<PersistentVolumeClaim>;
 
 /** The minimum size of a volume. Its quota includes btrfs metadata, so a smaller volume could not hold a file. */
-const smallestBytes = 8 * 2 ** 20;
+const minVolumeBytes = 8 * 2 ** 20;
 
 export const bytesOf = (quantity: string | undefined): number => integerValue(parseQuantity(quantity ?? "0"));
 export const limitOf = ({ spec }: Observed<PersistentVolume>): number => bytesOf(spec.capacity?.storage);
@@ -22,7 +22,7 @@ export function whyUnsupported({ spec }: Claim, parameters: Readonly<Record<stri
   if (spec.selector !== undefined) return "claim Selector is not supported";
   if (spec.dataSourceRef !== undefined) return `a ${spec.dataSourceRef.kind} is not supported as a data source`;
   const size = spec.resources?.requests?.storage;
-  if (bytesOf(size) < smallestBytes)
+  if (bytesOf(size) < minVolumeBytes)
     return `the size ${size} is too small, because it is enforced: request at least 8Mi`;
   // The API server validates these parameters, but an older Wherry release may have stored the class without
   // validation.

@@ -52,9 +52,9 @@ export async function releaseCopy(options: ReleaseOptions, minBytes: number): Pr
   // Start with the volumes that this node holds. Deleting their snapshots forces a full transfer, but the standby keeps
   // its copy.
   const isHeldHere = ({ record }: Candidate) => record.holder === nodeName;
-  candidates.sort((one, other) => Number(isHeldHere(other)) - Number(isHeldHere(one)) || other.bytes - one.bytes);
+  candidates.sort((a, b) => Number(isHeldHere(b)) - Number(isHeldHere(a)) || b.bytes - a.bytes);
   for (const candidate of candidates) {
-    const release = isHeldHere(candidate) ? releaseOwn : releaseStandby;
+    const release = isHeldHere(candidate) ? deleteHolderSnapshot : deleteStandbyCopy;
     if (await release(options, candidate, minBytes).catch(skip(candidate.volume))) return true;
   }
   return false;
@@ -73,21 +73,21 @@ async function candidateOf({ pool, nodeName }: ReleaseOptions, volume: string, r
  * Deletes one replication snapshot of a volume that this node serves. While replication is stalled, these snapshots
  * grow, because they retain every block that the pods overwrite.
  */
-async function releaseOwn({ pool, clock, log }: ReleaseOptions, candidate: Candidate, minBytes: number) {
+async function deleteHolderSnapshot({ pool, clock, log }: ReleaseOptions, candidate: Candidate, minBytes: number) {
   const { volume, record, copies, bytes } = candidate;
   if (record.state === "Protected" && record.copiedAt === undefined) return false;
   // Delete the newest snapshot first, because the oldest one is the base for the next incremental transfer. Also, the
   // oldest snapshot's exclusive size can only be measured once no newer snapshot shares its blocks.
-  const victim = copies.length > 1 || bytes >= minBytes ? copies.at(-1) : undefined;
-  if (victim === undefined || clock.now() - victim.takenAtMs < minAgeMs) return false;
-  await pool.deleteSnapshot(volume, victim.name);
+  const snapshotToDelete = copies.length > 1 || bytes >= minBytes ? copies.at(-1) : undefined;
+  if (snapshotToDelete === undefined || clock.now() - snapshotToDelete.takenAtMs < minAgeMs) return false;
+  await pool.deleteSnapshot(volume, snapshotToDelete.name);
   if (copies.length === 1)
     log.warn("deleted a volume's replication snapshot to free space; its next copy will be a full one", { volume });
   return true;
 }
 
 /** Deletes this node's standby copy of a volume. Returns whether it did. */
-async function releaseStandby(options: ReleaseOptions, candidate: Candidate, minBytes: number): Promise<boolean> {
+async function deleteStandbyCopy(options: ReleaseOptions, candidate: Candidate, minBytes: number): Promise<boolean> {
   const { client, clock, pool, log, nodeName } = options;
   const { volume, record, copies, bytes } = candidate;
   if (bytes < minBytes) return false;

@@ -41,9 +41,9 @@ const isNoSpace = (error: unknown) => error instanceof PoolError && error.code =
 export class PoolMaintenance {
   readonly #options: MaintenanceOptions;
   readonly #warnedAtMs = new Map<string, number>();
-  #shrinkAtMs = 0;
-  #releaseAtMs = 0;
-  #relieving: Promise<void> | undefined;
+  #nextShrinkAtMs = 0;
+  #nextReleaseAtMs = 0;
+  #diskReclaim: Promise<void> | undefined;
 
   constructor(options: MaintenanceOptions) {
     this.#options = options;
@@ -71,7 +71,7 @@ export class PoolMaintenance {
     };
     await Promise.all([
       repeat(0, () => this.#checkSpace()),
-      repeat(0, () => this.#fitQuotas()),
+      repeat(0, () => this.#adjustQuotas()),
       repeat(scrubCheckMs, () => this.#scrub(signal)),
     ]);
   }
@@ -89,12 +89,12 @@ export class PoolMaintenance {
       while (await this.#releaseIfShort()) await pool.shrink();
     };
     const done = new AbortController();
-    this.#relieving ??= relieve()
+    this.#diskReclaim ??= relieve()
       .catch((error: unknown) => log.warn("cannot shrink the volume pool's image", { error: describeError(error) }))
       .finally(() => {
-        this.#relieving = undefined;
+        this.#diskReclaim = undefined;
       });
-    await Promise.race([this.#relieving, sleep(clock, relieveLimitMs, done.signal)]);
+    await Promise.race([this.#diskReclaim, sleep(clock, relieveLimitMs, done.signal)]);
     done.abort();
   }
 
@@ -105,7 +105,7 @@ export class PoolMaintenance {
         () => undefined,
         (error: unknown) => (isNoSpace(error) ? error : Promise.reject(error)),
       );
-      if (clock.monotonicMs() >= this.#releaseAtMs && (await this.#releaseIfShort())) return 0;
+      if (clock.monotonicMs() >= this.#nextReleaseAtMs && (await this.#releaseIfShort())) return 0;
       if (noSpaceError !== undefined && (await trash.purgeOldest(pool.root).catch(() => false))) return 0;
       if (noSpaceError !== undefined)
         this.#warnAboutPool("PoolNearlyFull", "the volume pool is nearly full", noSpaceError);
@@ -125,38 +125,42 @@ export class PoolMaintenance {
     const budget = await pool.budget();
     const hasReleased = budget.isShort && (await releaseCopy(this.#options, budget.minReleaseBytes));
     if (hasReleased) await pool.freeDeleted();
-    else if (budget.isShort) this.#releaseAtMs = clock.monotonicMs() + retryAfterMs;
+    else if (budget.isShort) this.#nextReleaseAtMs = clock.monotonicMs() + retryAfterMs;
     return hasReleased;
   }
 
   async #shrink(): Promise<void> {
     const { clock, pool, log } = this.#options;
-    if (clock.monotonicMs() < this.#shrinkAtMs) return;
+    if (clock.monotonicMs() < this.#nextShrinkAtMs) return;
     await pool.shrink().catch((error: unknown) => {
-      this.#shrinkAtMs = clock.monotonicMs() + shrinkRetryMs;
+      this.#nextShrinkAtMs = clock.monotonicMs() + shrinkRetryMs;
       log.warn("cannot shrink the volume pool's image", { error: describeError(error) });
     });
   }
 
-  async #fitQuotas(): Promise<number> {
+  async #adjustQuotas(): Promise<number> {
     const { pool, volumes, events, log } = this.#options;
     // Ignore an unavailable pool, because `#checkSpace` reports it.
-    for (const live of (await pool.budget().catch(() => undefined))?.volumes ?? []) {
-      const volume = volumes.byKey(live.name);
+    for (const liveVolume of (await pool.budget().catch(() => undefined))?.volumes ?? []) {
+      const volume = volumes.byKey(liveVolume.name);
       if (volume === undefined) continue;
       try {
-        await pool.fitQuota(live.name, limitOf(volume));
-        if (!isVolumeNearlyFull(live)) continue;
+        await pool.fitQuota(liveVolume.name, limitOf(volume));
+        if (!isVolumeNearlyFull(liveVolume)) continue;
         // Read the usage again, because `fitQuota` may have found that much of it is btrfs overhead and not file data.
-        const remeasured = (await pool.budget()).volumes.find(({ name }) => name === live.name);
-        if (remeasured === undefined || !isVolumeNearlyFull(remeasured) || !this.#isWarningDue(`full ${live.name}`))
+        const remeasured = (await pool.budget()).volumes.find(({ name }) => name === liveVolume.name);
+        if (
+          remeasured === undefined ||
+          !isVolumeNearlyFull(remeasured) ||
+          !this.#isWarningDue(`full ${liveVolume.name}`)
+        )
           continue;
         const usage = `the volume uses ${formatBytes(remeasured.usedBytes)} of ${formatBytes(remeasured.sizeBytes)}`;
         events.report(volume, "Warning", "VolumeNearlyFull", `${usage}. Raise its claim's request, or delete files`);
       } catch (error) {
         const isGone = error instanceof PoolError && error.code === "NotFound";
-        if (!isGone && this.#isWarningDue(`quota ${live.name}`))
-          log.warn("cannot adjust a volume's quota", { volume: live.name, error: describeError(error) });
+        if (!isGone && this.#isWarningDue(`quota ${liveVolume.name}`))
+          log.warn("cannot adjust a volume's quota", { volume: liveVolume.name, error: describeError(error) });
       }
     }
     return checkEveryMs;

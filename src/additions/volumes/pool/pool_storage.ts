@@ -70,12 +70,12 @@ export function poolStoragePlugin(options: PoolStorageOptions): StoragePlugin {
         if (!wasMarked) await files.removeTree(`${markersDir(root)}/${name}`);
         throw error;
       }
-      const group = fsGroupOf(pod);
+      const fsGroup = fsGroupOf(pod);
       // Default to OnRootMismatch, as local-path does. Databases refuse to start if their files become group-writable
       // on every start.
       const { fsGroupChangePolicy = "OnRootMismatch" } = pod.spec.securityContext ?? {};
-      if (group !== undefined && !readOnly && !isShared)
-        await files.applyFsGroup(pool.dataPath(name), group, fsGroupChangePolicy === "OnRootMismatch");
+      if (fsGroup !== undefined && !readOnly && !isShared)
+        await files.applyFsGroup(pool.dataPath(name), fsGroup, fsGroupChangePolicy === "OnRootMismatch");
       return pool.dataPath(name);
     },
     async stats(path) {

@@ -70,7 +70,8 @@ export function runProvisioner(options: ProvisionerOptions, signal: AbortSignal)
   const deletedElsewhere = new Map<string, Volume>();
   const onClaim = (claim: Claim) => {
     const volume = volumes.byKey(claim.spec.volumeName ?? "");
-    if (isPendingHere(claim, nodeName) || (volume !== undefined && isReplicated(volume))) queue.add(keyOf(claim));
+    if (awaitsProvisioningOnNode(claim, nodeName) || (volume !== undefined && isReplicated(volume)))
+      queue.add(keyOf(claim));
   };
   const onVolume = (volume: Volume) => {
     const { metadata, spec } = volume;
@@ -86,7 +87,7 @@ export function runProvisioner(options: ProvisionerOptions, signal: AbortSignal)
 
   const reconcile = async (key: string) => {
     const [claim, volume, copy] = [claims.byKey(key), volumes.byKey(key), deletedElsewhere.get(key)];
-    if (claim !== undefined) await (isPendingHere(claim, nodeName) ? provision : expand)(options, claim);
+    if (claim !== undefined) await (awaitsProvisioningOnNode(claim, nodeName) ? provision : expand)(options, claim);
     else if (copy !== undefined) {
       // If the volume has been undeleted in the meantime, the copy is needed again.
       if (volume === undefined || volume.metadata.uid === copy.metadata.uid) await moveToTrash(options, copy);
@@ -106,7 +107,7 @@ async function provision(
   cached: Claim,
 ): Promise<void> {
   const claim = await client.get(persistentVolumeClaimKind, cached.metadata);
-  if (claim.metadata.uid !== cached.metadata.uid || !isPendingHere(claim, nodeName)) return;
+  if (claim.metadata.uid !== cached.metadata.uid || !awaitsProvisioningOnNode(claim, nodeName)) return;
   const className = claim.metadata.annotations?.[storageClassAnnotation] ?? claim.spec.storageClassName ?? "";
   const storageClass = await client.get(storageClassKind, { name: className });
   const volume = replicatedVolume(claim, storageClass, nodeName, clock.now());
@@ -206,9 +207,17 @@ function findVolume(client: Client, name: string): Promise<Volume | undefined> {
   });
 }
 
-function isPendingHere({ metadata: { annotations, deletionTimestamp }, spec }: Claim, nodeName: string): boolean {
-  const isOurs = annotations?.[volumeAnnotations.provisioner] === replicatedDriver;
-  return isOurs && annotations?.[volumeAnnotations.selectedNode] === nodeName && !spec.volumeName && !deletionTimestamp;
+function awaitsProvisioningOnNode(
+  { metadata: { annotations, deletionTimestamp }, spec }: Claim,
+  nodeName: string,
+): boolean {
+  const isForThisProvisioner = annotations?.[volumeAnnotations.provisioner] === replicatedDriver;
+  return (
+    isForThisProvisioner &&
+    annotations?.[volumeAnnotations.selectedNode] === nodeName &&
+    !spec.volumeName &&
+    !deletionTimestamp
+  );
 }
 
 function isBeingDeleted(volume: Volume): boolean {

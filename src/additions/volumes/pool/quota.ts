@@ -5,7 +5,7 @@
  */
 
 /** The maximum overhead that is exempt from the size limit, as a multiple of the volume's size. */
-const largestOverheadShare = 2;
+const maxOverheadFactor = 2;
 const minAllowanceCapBytes = 32 * 2 ** 20;
 
 export interface QuotaInput {
@@ -26,7 +26,7 @@ export const needsSlack = (sizeBytes: number, referencedBytes: number): boolean 
 export function planQuota(input: QuotaInput): { quotaBytes: number; overheadBytes: number } {
   const { sizeBytes, referencedBytes, fileBytes } = input;
   if (!needsSlack(sizeBytes, referencedBytes)) return { quotaBytes: sizeBytes, overheadBytes: 0 };
-  const overheadBytes = Math.max(0, Math.min(referencedBytes - fileBytes, largestOverheadShare * sizeBytes));
+  const overheadBytes = Math.max(0, Math.min(referencedBytes - fileBytes, maxOverheadFactor * sizeBytes));
   // Allow extra space for overwrites until the next measurement. The allowance drops to zero as the files reach the
   // volume's size, so that files cannot use it to exceed that size.
   const allowanceCapBytes = Math.max(minAllowanceCapBytes, sizeBytes / 10);

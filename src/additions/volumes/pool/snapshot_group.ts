@@ -26,7 +26,7 @@ export interface SnapshotMember {
 
 export interface SnapshotGroup {
   /** The volume of the PVC that the user specified. */
-  readonly named: SnapshotMember;
+  readonly target: SnapshotMember;
   /** The group's other replicated volumes on the same holder. */
   readonly others: readonly SnapshotMember[];
   /**
@@ -35,19 +35,19 @@ export interface SnapshotGroup {
    */
   readonly outsiders: readonly string[];
   /** All replicated volumes in the namespace, including those outside the group. */
-  readonly neighbours: readonly SnapshotMember[];
+  readonly namespaceVolumes: readonly SnapshotMember[];
 }
 
 export async function readSnapshotGroup(client: Client, claim: ClaimName): Promise<SnapshotGroup> {
   await client.get(persistentVolumeClaimKind, claim);
   const items = takeInventory(await readInventoryInput(client, claim.namespace));
-  const neighbours = items.flatMap(({ volume, claim: owner }): SnapshotMember[] => {
+  const namespaceVolumes = items.flatMap(({ volume, claim: volumeClaim }): SnapshotMember[] => {
     const record = volume && replicaRecordOf(volume);
-    if (volume === undefined || record === undefined || owner === undefined) return [];
-    return [{ claimName: owner.metadata.name, volumeName: volume.metadata.name, record, hold: holdOf(volume) }];
+    if (volume === undefined || record === undefined || volumeClaim === undefined) return [];
+    return [{ claimName: volumeClaim.metadata.name, volumeName: volume.metadata.name, record, hold: holdOf(volume) }];
   });
-  const named = neighbours.find(({ claimName }) => claimName === claim.name);
-  if (named === undefined) {
+  const target = namespaceVolumes.find(({ claimName }) => claimName === claim.name);
+  if (target === undefined) {
     const volume = items.find((item) => item.claim?.metadata.name === claim.name)?.volume;
     if (volume === undefined) throw new StatusError(409, "Conflict", `claim "${claim.name}" has no volume yet`);
     const problem = `claim "${claim.name}" has class "${volume.spec.storageClassName ?? ""}", which has no snapshots`;
@@ -55,18 +55,18 @@ export async function readSnapshotGroup(client: Client, claim: ClaimName): Promi
   }
   // `replicaGroupOf` also uses the group that is recorded on each volume, which remains after the workload is deleted,
   // for example by "compose down".
-  const members = replicaGroupOf(items, named.volumeName).items;
-  const inside = neighbours.filter(
+  const members = replicaGroupOf(items, target.volumeName).items;
+  const included = namespaceVolumes.filter(
     ({ volumeName, record }) =>
-      record.holder === named.record.holder && members.some(({ volume }) => volume?.metadata.name === volumeName),
+      record.holder === target.record.holder && members.some(({ volume }) => volume?.metadata.name === volumeName),
   );
-  const outside = members.filter(
-    ({ volume }) => !inside.some(({ volumeName }) => volumeName === volume?.metadata.name),
+  const excluded = members.filter(
+    ({ volume }) => !included.some(({ volumeName }) => volumeName === volume?.metadata.name),
   );
   return {
-    named,
-    others: inside.filter((member) => member !== named),
-    outsiders: outside.map(({ title }) => title),
-    neighbours,
+    target,
+    others: included.filter((member) => member !== target),
+    outsiders: excluded.map(({ title }) => title),
+    neighbours: namespaceVolumes,
   };
 }

@@ -115,10 +115,10 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
     set: setSuffix.exec(name)?.[1],
     wasTakenAlong: Number(setSuffix.exec(name)?.[2]) > 0 || undefined,
   });
-  const usersSnapshots = async (volumeName: string) =>
+  const visibleSnapshotsOf = async (volumeName: string) =>
     (await pool.snapshots(volumeName)).filter(({ name }) => name.startsWith(user) || name.startsWith(kept));
   const storedName = async (volumeName: string, name: string) =>
-    (await usersSnapshots(volumeName)).find((snapshot) => toVisible(volumeName, snapshot).name === name)?.name;
+    (await visibleSnapshotsOf(volumeName)).find((snapshot) => toVisible(volumeName, snapshot).name === name)?.name;
   const requireMountableHere = async (name: string) => {
     const volume = await client.get(persistentVolumeKind, { name });
     const problem = whyNotMountable(replicaRecordOf(volume), nodeName);
@@ -135,25 +135,25 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
       const volume = await requireMountableHere(volumeName);
       const hold = volumeNames.length > 1 ? holdOf(volume) : undefined;
       if (hold !== undefined) throw conflict(`the volumes may be from different times: ${describeHold(hold)}`);
-      const which = volumeNames.length > 1 ? ` of claim "${volume.spec.claimRef?.name}"` : "";
+      const claimPhrase = volumeNames.length > 1 ? ` of claim "${volume.spec.claimRef?.name}"` : "";
       if ((await storedName(volumeName, name)) !== undefined)
-        throw conflict(`snapshot "${name}"${which} already exists: choose another name, or delete it first`);
+        throw conflict(`snapshot "${name}"${claimPhrase} already exists: choose another name, or delete it first`);
       const nested = await pool.nestedSubvolumes(volumeName);
       if (nested.length > 0)
         throw conflict(
-          `a snapshot${which} would lack the files in the btrfs subvolumes ${nested.join(", ")}: replace them with ordinary directories`,
+          `a snapshot${claimPhrase} would lack the files in the btrfs subvolumes ${nested.join(", ")}: replace them with ordinary directories`,
         );
     }
     const set = String(Math.floor(clock.now())).padStart(13, "0");
     const suffix = (index: number) => (volumeNames.length > 1 ? `.set-${set}-${index}` : "");
-    const orders = volumeNames.map((volume, index) => ({ volume, name: `${user}${name}${suffix(index)}` }));
-    const [first] = await snapshotTogether(options, orders);
+    const requests = volumeNames.map((volume, index) => ({ volume, name: `${user}${name}${suffix(index)}` }));
+    const [first] = await snapshotTogether(options, requests);
     if (first === undefined) throw conflict("no volume was named");
     return toVisible(volumeNames[0] ?? "", first);
   };
 
   handle(listSnapshotsOperation, async ({ volumeName }) => ({
-    snapshots: (await usersSnapshots(volumeName)).map((snapshot) => toVisible(volumeName, snapshot)),
+    snapshots: (await visibleSnapshotsOf(volumeName)).map((snapshot) => toVisible(volumeName, snapshot)),
   }));
   handle(createSnapshotOperation, ({ volumeName, name }) => create([volumeName], name));
   handle(createSnapshotSetOperation, ({ volumeNames, name }) => create(volumeNames, name));

@@ -16,7 +16,7 @@ import { waitForReplacement } from "../replication/wait_for_round.ts";
 import { snapshotPrefixes } from "./pool.ts";
 import { type ClaimName, readSnapshotGroup, type SnapshotGroup, type SnapshotMember } from "./snapshot_group.ts";
 import { freeName, rollbackOperation, timeName, type VisibleSnapshot } from "./snapshot_operations.ts";
-import { findSnapshots, membersWith, snapshotsOn } from "./snapshots.ts";
+import { findSnapshots, membersWithSnapshot, snapshotsOn } from "./snapshots.ts";
 
 export interface RollbackOptions extends Pick<StopOptions, "force" | "report"> {
   /** Proceeds even if some of the group's volumes lack the snapshot. Those volumes keep their current data. */
@@ -39,7 +39,7 @@ const conflict = (message: string) => new StatusError(409, "Conflict", message);
 const namesOf = (members: readonly SnapshotMember[]) => members.map(({ volumeName }) => volumeName);
 
 /** Finds the volumes that an interrupted rollback still holds, even if the workloads have changed since. */
-function findInterruptedRollback({ named, others, neighbours }: SnapshotGroup): {
+function findInterruptedRollback({ target: named, others, namespaceVolumes: neighbours }: SnapshotGroup): {
   hold?: VolumeHold;
   held: SnapshotMember[];
 } {
@@ -64,16 +64,16 @@ export async function rollBack(
   const { hold, held } = findInterruptedRollback(group);
   const members = await chooseMembers(cluster, claim, group, name, options);
   const cancel = `wherry volume rollback ${claim.name} --cancel -n ${claim.namespace}`;
-  const { holder } = group.named.record;
+  const { holder } = group.target.record;
   if (held.some((member) => !members.includes(member)))
     throw conflict(
       `an interrupted rollback holds other volumes too: finish it with "${hold?.finish}", or run "${cancel}"`,
     );
 
   const lists = await Promise.all(members.map(({ volumeName }) => snapshotsOn(cluster, holder, volumeName)));
-  const taken = lists.flat().map((snapshot) => snapshot.name);
+  const usedNames = lists.flat().map((snapshot) => snapshot.name);
   const keepAs =
-    hold?.data?.keepAs ?? freeName(`${snapshotPrefixes.kept}rollback-${timeName(cluster.clock.now())}`, taken);
+    hold?.data?.keepAs ?? freeName(`${snapshotPrefixes.kept}rollback-${timeName(cluster.clock.now())}`, usedNames);
   const finish = `wherry volume rollback ${claim.name} ${name} -n ${claim.namespace}${options.allowMixed ? " --allow-mixed" : ""}`;
   const reason = "it is being rolled back to a snapshot";
   // Reuse the hold of an interrupted rollback, even one to another snapshot, because every member is replaced anyway.
@@ -102,14 +102,14 @@ export async function rollBack(
     throw error;
   }
   await releaseGroup(cluster, namesOf(members), operation);
-  const notCopied = await waitForReplacement(cluster, "rollback", { volumeName: group.named.volumeName, holder });
+  const notCopied = await waitForReplacement(cluster, "rollback", { volumeName: group.target.volumeName, holder });
   return { claims: members.map(({ claimName }) => claimName), keptAs, notCopied };
 }
 
 async function chooseMembers(
   cluster: VolumeCluster,
   claim: ClaimName,
-  { named, others, outsiders, neighbours }: SnapshotGroup,
+  { target: named, others, outsiders, namespaceVolumes: neighbours }: SnapshotGroup,
   name: string,
   { allowMixed = false }: RollbackOptions,
 ): Promise<SnapshotMember[]> {
@@ -118,17 +118,17 @@ async function chooseMembers(
   const found = await findSnapshots(cluster, claim, name);
   const snapshot = found.find(({ nodeName }) => nodeName === holder);
   if (snapshot === undefined) {
-    const first =
+    const advice =
       named.hold?.operation === operation
         ? `Run "wherry volume rollback ${claim.name} --cancel -n ${claim.namespace}", and move`
         : "Move";
     throw rejection(
-      `the snapshot is on node ${found[0]?.nodeName}, but node ${holder} holds the volume. ${first} the volume there first`,
+      `the snapshot is on node ${found[0]?.nodeName}, but node ${holder} holds the volume. ${advice} the volume there first`,
     );
   }
   const problem = [named, ...others].map(({ record }) => whyNotMountable(record, holder)).find(Boolean);
   if (problem !== undefined) throw rejection(problem);
-  const membersInSet = await membersWith(cluster, others, snapshot);
+  const membersInSet = await membersWithSnapshot(cluster, others, snapshot);
   const leftOutTitles = [
     ...others
       .filter((member) => !membersInSet.includes(member))
@@ -139,17 +139,17 @@ async function chooseMembers(
     throw rejection(
       `its pods also use ${leftOutTitles.join(" and ")}, without a snapshot of the same instant. They would start on data from different times, which can corrupt a database. Restore a backup instead, or add --allow-mixed`,
     );
-  const formerPartners = neighbours.filter((member) => member !== named && !others.includes(member));
-  const [partner] = allowMixed ? [] : await takenWith(cluster, holder, formerPartners, snapshot);
-  if (partner !== undefined)
+  const volumesOutsideGroup = neighbours.filter((member) => member !== named && !others.includes(member));
+  const [formerGroupMember] = allowMixed ? [] : await membersInSameSet(cluster, holder, volumesOutsideGroup, snapshot);
+  if (formerGroupMember !== undefined)
     throw rejection(
-      `the snapshot was taken together with claim "${partner.claimName}", but no workload uses both now, so that claim would keep its later data. Create the workload first, or add --allow-mixed`,
+      `the snapshot was taken together with claim "${formerGroupMember.claimName}", but no workload uses both now, so that claim would keep its later data. Create the workload first, or add --allow-mixed`,
     );
   return [named, ...membersInSet];
 }
 
 /** Returns the members that have a snapshot on the node that was taken together with the given snapshot. */
-async function takenWith(
+async function membersInSameSet(
   cluster: VolumeCluster,
   nodeName: string,
   members: readonly SnapshotMember[],
@@ -181,9 +181,9 @@ export async function cancelRollback(cluster: VolumeCluster, claim: ClaimName): 
   if (hold === undefined) return false;
   const keepAs = hold.data?.keepAs;
   // Holds are released only after all volumes have been rolled back. So if one is released, it is too late to cancel.
-  const released = [group.named, ...group.others].filter((member) => !held.includes(member));
-  const done = keepAs === undefined ? [] : await membersWith(cluster, released, { name: keepAs });
-  if (done.length > 0)
+  const released = [group.target, ...group.others].filter((member) => !held.includes(member));
+  const rolledBack = keepAs === undefined ? [] : await membersWithSnapshot(cluster, released, { name: keepAs });
+  if (rolledBack.length > 0)
     throw conflict(`the rollback has replaced all volumes, so it cannot be cancelled: run "${hold.finish}"`);
   await undo(cluster, held, keepAs);
   return true;

@@ -40,7 +40,7 @@ const listTimeoutMs = 15_000;
  * How long a repeated snapshot request returns the existing snapshot instead of an error. This supports scripts that
  * snapshot each PVC of a group in turn, although the first request already covers the whole group.
  */
-const sameScriptMs = 60_000;
+const repeatedRequestWindowMs = 60_000;
 
 export async function snapshotsOn(
   { caller, clock }: VolumeCluster,
@@ -64,7 +64,7 @@ export async function createSnapshot(
   claim: ClaimName,
   name = timeName(cluster.clock.now()),
 ): Promise<CreatedSnapshot> {
-  const { named, others, outsiders } = await readSnapshotGroup(cluster.client, claim);
+  const { target: named, others, outsiders } = await readSnapshotGroup(cluster.client, claim);
   const {
     volumeName,
     record: { holder: nodeName },
@@ -73,15 +73,19 @@ export async function createSnapshot(
   if (others.length === 0)
     return { ...(await cluster.caller.call(nodeName, createSnapshotOperation, { volumeName, name })), ...result };
   const existing = (await snapshotsOn(cluster, nodeName, volumeName)).find((snapshot) => snapshot.name === name);
-  const isRecent = existing !== undefined && cluster.clock.now() - existing.createdAtMs < sameScriptMs;
-  if (isRecent && existing.wasTakenAlong && (await membersWith(cluster, others, existing)).length === others.length)
+  const isRecent = existing !== undefined && cluster.clock.now() - existing.createdAtMs < repeatedRequestWindowMs;
+  if (
+    isRecent &&
+    existing.wasTakenAlong &&
+    (await membersWithSnapshot(cluster, others, existing)).length === others.length
+  )
     return { ...existing, ...result, isNew: false };
   const volumeNames = [named, ...others].map((member) => member.volumeName);
   return { ...(await cluster.caller.call(nodeName, createSnapshotSetOperation, { volumeNames, name })), ...result };
 }
 
 /** Returns the members (volumes of the group) that have a snapshot from the same instant as the given snapshot. */
-export async function membersWith(
+export async function membersWithSnapshot(
   cluster: VolumeCluster,
   members: readonly SnapshotMember[],
   { name, set }: Pick<VisibleSnapshot, "name" | "set">,
@@ -97,7 +101,7 @@ export async function membersWith(
 
 /** Lists the claim's snapshots. It queries every node, because a snapshot stays on the node that took it. */
 export async function listSnapshots(cluster: VolumeCluster, claim: ClaimName): Promise<SnapshotListing> {
-  const { volumeName } = (await readSnapshotGroup(cluster.client, claim)).named;
+  const { volumeName } = (await readSnapshotGroup(cluster.client, claim)).target;
   const failures: { nodeName: string; error: string }[] = [];
   const lists = (await cluster.client.list(nodeKind)).items.map(({ metadata: { name: nodeName } }) =>
     snapshotsOn(cluster, nodeName, volumeName).then(
@@ -108,7 +112,7 @@ export async function listSnapshots(cluster: VolumeCluster, claim: ClaimName): P
       },
     ),
   );
-  const snapshots = (await Promise.all(lists)).flat().sort((one, other) => one.createdAtMs - other.createdAtMs);
+  const snapshots = (await Promise.all(lists)).flat().sort((a, other) => a.createdAtMs - other.createdAtMs);
   return { snapshots, failures };
 }
 
@@ -135,7 +139,7 @@ export async function deleteSnapshot(
   name: string,
   nodeName?: string,
 ): Promise<string[]> {
-  const { named, others } = await readSnapshotGroup(cluster.client, claim);
+  const { target: named, others } = await readSnapshotGroup(cluster.client, claim);
   const found = await findSnapshots(cluster, claim, name);
   const chosen = found.find((snapshot) =>
     nodeName === undefined ? found.length === 1 : snapshot.nodeName === nodeName,
@@ -147,5 +151,5 @@ export async function deleteSnapshot(
   // Do not delete the snapshot that preserves the data from before an interrupted rollback. Cancelling needs it.
   if (named.hold?.data?.keepAs === name) throw heldError(named.volumeName, named.hold);
   await cluster.caller.call(chosen.nodeName, deleteSnapshotOperation, { volumeName: named.volumeName, name });
-  return (await membersWith(cluster, others, chosen).catch(() => [])).map(({ claimName }) => claimName);
+  return (await membersWithSnapshot(cluster, others, chosen).catch(() => [])).map(({ claimName }) => claimName);
 }

@@ -22,7 +22,7 @@ import type { Member } from "./groups.ts";
 import { Observer, type ObserverOptions } from "./observer.ts";
 import type { CopyStatus } from "./operations.ts";
 import { planGroup, planPod } from "./plan.ts";
-import type { Change } from "./promotion.ts";
+import type { VolumeRecord } from "./promotion.ts";
 
 export interface ReplicaControllerOptions extends Omit<ObserverOptions, "informers"> {
   /** An API client whose writes succeed only while this server is the leader. */
@@ -66,7 +66,10 @@ export async function runReplicaController(options: ReplicaControllerOptions, si
     }
   };
 
-  const report = ({ volume, record: old }: Member, { state, holder, standby, epoch, promotion }: ReplicaRecord) => {
+  const reportTransition = (
+    { volume, record: old }: Member,
+    { state, holder, standby, epoch, promotion }: ReplicaRecord,
+  ) => {
     if (state === "Fencing" && old.state !== "Fencing")
       events.report(volume, "Warning", "Fencing", `Waiting until node ${holder} has stopped writing`);
     else if (state === "Switching" && old.state !== "Switching")
@@ -96,12 +99,12 @@ export async function runReplicaController(options: ReplicaControllerOptions, si
     );
   };
 
-  const write = async (members: readonly Member[], changes: readonly Change[]) => {
+  const write = async (members: readonly Member[], changes: readonly VolumeRecord[]) => {
     for (const { name, record } of changes) {
       const member = members.find((each) => each.name === name);
       if (member === undefined) continue;
       await swapRecord(client, member.volume, record, clock.now());
-      report(member, record);
+      reportTransition(member, record);
     }
   };
 

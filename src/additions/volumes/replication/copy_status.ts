@@ -39,7 +39,7 @@ export function readGroupStatus(
 }
 
 /** Returns the reason why a node cannot be the standby (store copies of the volumes), or undefined if it can. */
-export function whyNoStandby(node: string, statuses: readonly CopyStatus[] | "unreachable"): string | undefined {
+export function whyCannotBeStandby(node: string, statuses: readonly CopyStatus[] | "unreachable"): string | undefined {
   const [problem] =
     statuses === "unreachable"
       ? ["it does not respond, or cannot read its pool"]
@@ -57,7 +57,7 @@ export async function checkStandby(
     if (isForbidden(error)) throw error;
     return "unreachable" as const;
   });
-  return whyNoStandby(node, statuses);
+  return whyCannotBeStandby(node, statuses);
 }
 
 /** The volume's status on each node, by node name. Nodes that do not respond are left out. */

@@ -20,8 +20,10 @@ export async function trashIfDeleted(context: NodeContext, name: string): Promis
   const { pool, client, nodeName } = context;
   if (!(await pool.volumes()).includes(name) || (await pool.hasData(name))) return true;
   const poolEpoch = (await pool.readEpoch(name)) ?? 0;
-  const others = (await client.list(nodeKind)).items.filter(({ metadata }) => metadata.name !== nodeName);
-  const listings = await Promise.all(others.map(({ metadata }) => readTrashOf(context, metadata.name).catch(() => [])));
+  const otherNodes = (await client.list(nodeKind)).items.filter(({ metadata }) => metadata.name !== nodeName);
+  const listings = await Promise.all(
+    otherNodes.map(({ metadata }) => readTrashOf(context, metadata.name).catch(() => [])),
+  );
   const entry = listings
     .flat()
     .findLast(
@@ -36,7 +38,7 @@ export async function trashIfDeleted(context: NodeContext, name: string): Promis
  * Moves this node's data and snapshots of an undeleted volume out of the trash. Call this before anything else creates
  * the volume's directory. Never throws: on failure, the files stay in the trash and are still listed there.
  */
-export async function recoverParts(
+export async function recoverUndeletedVolume(
   context: NodeContext,
   volume: Observed<PersistentVolume> | undefined,
 ): Promise<void> {

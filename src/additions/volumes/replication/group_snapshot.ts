@@ -22,7 +22,7 @@ export interface GroupSnapshotEffects {
   readonly isFenced?: (podUid: string) => boolean;
 }
 
-export interface SnapshotOrder {
+export interface SnapshotSpec {
   readonly volume: string;
   readonly name: string;
 }
@@ -35,33 +35,33 @@ const freezeLimitMs = 10_000;
  */
 export async function snapshotTogether(
   effects: GroupSnapshotEffects,
-  orders: readonly SnapshotOrder[],
+  specs: readonly SnapshotSpec[],
 ): Promise<Snapshot[]> {
   const { pool, freezer } = effects;
-  const taken: SnapshotOrder[] = [];
-  const take = async ({ volume, name }: SnapshotOrder) => {
+  const taken: SnapshotSpec[] = [];
+  const take = async ({ volume, name }: SnapshotSpec) => {
     const snapshot = await pool.snapshot(volume, name);
     taken.push({ volume, name });
     return snapshot;
   };
   const takeAll = async () => {
     // Take the snapshots concurrently, so that they can share a btrfs transaction.
-    const snapshots = orders.map(take);
+    const snapshots = specs.map(take);
     await Promise.allSettled(snapshots);
     return Promise.all(snapshots);
   };
-  if (orders.length <= 1) return takeAll();
+  if (specs.length <= 1) return takeAll();
   try {
     await pool.sync();
-    const before = await containersOf(effects, orders);
+    const before = await containersOf(effects, specs);
     if (before.isAtRest || freezer === undefined) {
       const snapshots = await takeAll();
-      for (const { volume, name } of orders)
+      for (const { volume, name } of specs)
         if (await pool.hasChangedSince(volume, name)) throw new Error(`volume ${volume} changed during the snapshots`);
       return snapshots;
     }
     const snapshots = await freezer.whileFrozen(before.running, freezeLimitMs, takeAll);
-    if ((await containersOf(effects, orders)).started.some((id) => !before.started.includes(id)))
+    if ((await containersOf(effects, specs)).started.some((id) => !before.started.includes(id)))
       throw new Error("a container started during the snapshots");
     return snapshots;
   } catch (error) {
@@ -76,15 +76,15 @@ export async function snapshotTogether(
  */
 async function containersOf(
   { runtime, files, podsDir, isFenced }: GroupSnapshotEffects,
-  orders: readonly SnapshotOrder[],
+  specs: readonly SnapshotSpec[],
 ) {
-  const { containers: all } = await runtime.list();
-  const users = new Set<string>();
-  for (const uid of new Set(all.map(({ pod }) => pod.uid))) {
-    const used = await files.list(markersDir(`${podsDir}/${uid}`));
-    if (orders.some(({ volume }) => used.includes(volume))) users.add(uid);
+  const { containers: allContainers } = await runtime.list();
+  const podUids = new Set<string>();
+  for (const uid of new Set(allContainers.map(({ pod }) => pod.uid))) {
+    const usedVolumes = await files.list(markersDir(`${podsDir}/${uid}`));
+    if (specs.some(({ volume }) => usedVolumes.includes(volume))) podUids.add(uid);
   }
-  const started = all.filter(({ pod, state }) => users.has(pod.uid) && state !== "created");
+  const started = allContainers.filter(({ pod, state }) => podUids.has(pod.uid) && state !== "created");
   const running = started.filter(({ state }) => state === "running");
   return {
     started: started.map(({ id }) => id),

@@ -34,8 +34,8 @@ export const titleOf = ({ name, volume }: Member): string => volume.spec.claimRe
 export const groupField = (names: readonly string[]): string[] | undefined =>
   names.length > 1 ? names.toSorted() : undefined;
 
-export const isSameGroup = (one: readonly string[] | undefined, other: readonly string[] | undefined): boolean =>
-  one?.join() === other?.join();
+export const isSameGroup = (a: readonly string[] | undefined, other: readonly string[] | undefined): boolean =>
+  a?.join() === other?.join();
 
 export interface ReplicaGroup extends Pick<Group, "items" | "workloads"> {
   /** Sorted by name. */
@@ -48,14 +48,14 @@ export interface ReplicaGroup extends Pick<Group, "items" | "workloads"> {
  * needed because a failover deletes the pods.
  */
 export function replicaGroupOf(inventory: readonly Item[], volumeName: string): ReplicaGroup {
-  const all = groupsOf(inventory).map((group) => {
+  const groups = groupsOf(inventory).map((group) => {
     const members = group.items.flatMap(({ volume }) => memberOf(volume) ?? []);
     return { ...group, members, names: members.flatMap(({ name, record }) => [name, ...(record.group ?? [])]) };
   });
   const names = new Set([volumeName]);
-  const found = new Set<(typeof all)[number]>();
+  const found = new Set<(typeof groups)[number]>();
   for (const name of names)
-    for (const group of all) {
+    for (const group of groups) {
       if (found.has(group) || !group.names.includes(name)) continue;
       found.add(group);
       for (const other of group.names) names.add(other);
@@ -69,13 +69,14 @@ export function replicaGroupOf(inventory: readonly Item[], volumeName: string): 
 
 /** Returns why the group cannot run on `nodeName`, if it also uses unreplicated data on another node. */
 export function whyPinned({ items }: Pick<Group, "items">, nodeName: string): string | undefined {
-  const pinned = items.find(({ volume, node, path }) => {
+  const pinnedItem = items.find(({ volume, node, path }) => {
     if (node === undefined || node === nodeName) return false;
     if (volume === undefined) return true;
     return replicaRecordOf(volume) === undefined && (path !== undefined || nodeOfVolume(volume) !== undefined);
   });
   return (
-    pinned && `the same workload also uses ${pinned.title}, which is not replicated and stays on node ${pinned.node}`
+    pinnedItem &&
+    `the same workload also uses ${pinnedItem.title}, which is not replicated and stays on node ${pinnedItem.node}`
   );
 }
 
@@ -83,12 +84,12 @@ export function whyPinned({ items }: Pick<Group, "items">, nodeName: string): st
  * Returns the volumes that are snapshotted and copied together with the given volume, sorted by name. Returns undefined
  * until all of them are ready, because copying only some would replace the standby's last consistent set of copies.
  */
-export function copiedWith(own: Member, find: (name: string) => Volume | undefined): Member[] | undefined {
-  const { group, holder, standby } = own.record;
+export function copiedWith(subject: Member, find: (name: string) => Volume | undefined): Member[] | undefined {
+  const { group, holder, standby } = subject.record;
   // An older Wherry release drops `group` from the records that it writes. Such volumes are copied alone.
-  const members = (group ?? [own.name])
-    .flatMap((name) => (name === own.name ? own : (memberOf(find(name)) ?? [])))
-    .filter((member) => member === own || (member.record.holder === holder && member.record.group !== undefined));
+  const members = (group ?? [subject.name])
+    .flatMap((name) => (name === subject.name ? subject : (memberOf(find(name)) ?? [])))
+    .filter((member) => member === subject || (member.record.holder === holder && member.record.group !== undefined));
   const isReady = ({ record }: Member) =>
     isSameGroup(record.group, group) && record.standby === standby && !["Promoting", "Conflict"].includes(record.state);
   return members.every(isReady) ? members : undefined;

@@ -21,14 +21,14 @@ export const Lineage = z.object({
 });
 export type Lineage = z.infer<typeof Lineage>;
 
-type Point = Pick<Copy, "epoch" | "takenAtMs">;
+type SnapshotPosition = Pick<Copy, "epoch" | "takenAtMs">;
 /**
  * The maximum number of spans to store. A copy from a dropped span has unknown ancestry, so it is never deleted
  * automatically.
  */
 const maxSpans = 64;
 
-export function descendsFrom({ spans }: Lineage, { epoch, takenAtMs }: Point): boolean {
+export function descendsFrom({ spans }: Lineage, { epoch, takenAtMs }: SnapshotPosition): boolean {
   return spans.some((span) => span.epoch === epoch && span.fromMs <= takenAtMs && takenAtMs <= span.toMs);
 }
 
@@ -36,7 +36,7 @@ export function descendsFrom({ spans }: Lineage, { epoch, takenAtMs }: Point): b
  * Returns the lineage with a new snapshot. It extends the last span if that ends at `previousMs`, the time of the
  * caller's previous snapshot, and otherwise starts a new span.
  */
-export function extended(lineage: Lineage, { epoch, takenAtMs }: Point, previousMs?: number): Lineage {
+export function withSnapshot(lineage: Lineage, { epoch, takenAtMs }: SnapshotPosition, previousMs?: number): Lineage {
   const last = lineage.spans.at(-1);
   const spans =
     last?.epoch === epoch && last.toMs === previousMs
@@ -46,9 +46,9 @@ export function extended(lineage: Lineage, { epoch, takenAtMs }: Point, previous
 }
 
 /** Returns the lineage of data that is cloned from the snapshot `source`. */
-export function lineageAt(lineage: Lineage, source: Point): Lineage {
+export function lineageAt(lineage: Lineage, source: SnapshotPosition): Lineage {
   const { epoch, takenAtMs } = source;
-  if (!descendsFrom(lineage, source)) return extended({ spans: [] }, source);
+  if (!descendsFrom(lineage, source)) return withSnapshot({ spans: [] }, source);
   const earlier = lineage.spans.filter(
     (span) => span.epoch < epoch || (span.epoch === epoch && span.fromMs <= takenAtMs),
   );
@@ -61,7 +61,7 @@ export function lineageAt(lineage: Lineage, source: Point): Lineage {
  * Reads the volume's lineage. If the file is unreadable, or missing because an older Wherry release did not write it,
  * only the node's own `copies` count as ancestors.
  */
-export async function readLineage(pool: Pool, volume: string, copies: readonly Point[]): Promise<Lineage> {
+export async function readLineage(pool: Pool, volume: string, copies: readonly SnapshotPosition[]): Promise<Lineage> {
   const text = await pool.readLineage(volume);
   try {
     return Lineage.parse(JSON.parse(text ?? ""));

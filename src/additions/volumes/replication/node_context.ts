@@ -5,7 +5,7 @@ import type { Log } from "../../../env/log.ts";
 import type { NodeCaller } from "../../rpc/operation.ts";
 import type { Pool, Snapshot } from "../pool/pool.ts";
 import type { Trash } from "../trash/trash.ts";
-import type { SnapshotOrder } from "./group_snapshot.ts";
+import type { SnapshotSpec } from "./group_snapshot.ts";
 
 /** The dependencies of the volume replication code that runs on each node. */
 export interface NodeContext {
@@ -17,7 +17,7 @@ export interface NodeContext {
   readonly clock: Clock;
   readonly log: Log;
   readonly events: Pick<EventRecorder, "report">;
-  snapshotTogether(orders: readonly SnapshotOrder[]): Promise<Snapshot[]>;
+  snapshotTogether(orders: readonly SnapshotSpec[]): Promise<Snapshot[]>;
   /**
    * Returns the timestamp for the next "round" (a set of replication snapshots taken at one instant). It is the current
    * time, but always later than `afterMs` and than every timestamp returned before.

@@ -32,13 +32,13 @@ export type NodeAction =
  * Describes how the node's pool contradicts the record, or returns undefined if they agree. They can disagree only
  * after the cluster store was restored or recovered.
  */
-export function disagreement(record: ReplicaRecord, nodeName: string, pool: PoolState): string | undefined {
+export function describeDisagreement(record: ReplicaRecord, nodeName: string, pool: PoolState): string | undefined {
   const { epoch = 0, hasData } = pool;
   // A user's promotion request has already resolved the conflicts up to `afterEpoch`.
   if (epoch <= (record.requested?.afterEpoch ?? 0)) return undefined;
   if (epoch < record.epoch || (epoch === record.epoch && (!hasData || record.holder === nodeName))) return undefined;
-  const has = hasData ? "held the volume" : "has a copy";
-  return `the store names node ${record.holder} as the holder in epoch ${record.epoch}, but node ${nodeName} ${has} in epoch ${epoch}`;
+  const roleText = hasData ? "held the volume" : "has a copy";
+  return `the store names node ${record.holder} as the holder in epoch ${record.epoch}, but node ${nodeName} ${roleText} in epoch ${epoch}`;
 }
 
 /**
@@ -46,7 +46,7 @@ export function disagreement(record: ReplicaRecord, nodeName: string, pool: Pool
  * the holder's disk was restored from an older image. A copy with unknown ancestry is not a conflict, because it is
  * preserved when a new copy replaces it.
  */
-export function newerCopy(
+export function describeNewerCopy(
   holder: { readonly epoch: number; readonly lineage: Lineage; readonly local: readonly { readonly id: string }[] },
   nodeName: string,
   copies: readonly { readonly name: string; readonly id: string }[],
@@ -55,25 +55,25 @@ export function newerCopy(
   const newest = copies.at(-1);
   const copy = newest && parseCopyName(newest.name);
   if (copy?.epoch !== epoch || local.some(({ id }) => id === newest?.id)) return undefined;
-  const ends = lineage.spans.filter((span) => span.epoch === epoch).map(({ toMs }) => toMs);
-  if (copy.takenAtMs <= Math.max(lineage.restoredAtMs ?? 0, ...ends)) return undefined;
+  const spanEndsMs = lineage.spans.filter((span) => span.epoch === epoch).map(({ toMs }) => toMs);
+  if (copy.takenAtMs <= Math.max(lineage.restoredAtMs ?? 0, ...spanEndsMs)) return undefined;
   return `node ${nodeName} has a copy from ${formatTime(copy.takenAtMs)}, which is newer than the data on the holder`;
 }
 
-export function conflicted(record: ReplicaRecord, volume: string, why: string): ReplicaRecord {
+export function withConflict(record: ReplicaRecord, volume: string, why: string): ReplicaRecord {
   const reason = `${why}. Compare them with "wherry volume copies ${volume}", and choose one with "wherry volume promote ${volume} --to NODE"`;
   return { ...record, state: "Conflict", reason, requested: undefined, copiedAt: undefined };
 }
 
 export function planNode(record: ReplicaRecord, nodeName: string, pool: PoolState): NodeAction {
   if (record.state === "Conflict") return "nothing";
-  if (disagreement(record, nodeName, pool) !== undefined) return "conflict";
+  if (describeDisagreement(record, nodeName, pool) !== undefined) return "conflict";
   if (record.holder === nodeName) return record.state === "Promoting" ? "take over" : "send";
   // Leave data without an epoch marker alone, because replication did not create it.
   if (pool.epoch === undefined || pool.epoch > record.epoch) return "nothing";
-  const hasParts = pool.hasData || pool.copies.length > 0;
-  if (pool.epoch < record.epoch && hasParts) return "step down";
+  const hasDataOrCopies = pool.hasData || pool.copies.length > 0;
+  if (pool.epoch < record.epoch && hasDataOrCopies) return "step down";
   // Keep a former standby's copy until the new standby has a complete one, because until then it may be the only copy.
   const isReplaced = record.standby !== nodeName && record.state === "Protected" && record.copiedAt === undefined;
-  return isReplaced && hasParts ? "remove copies" : "nothing";
+  return isReplaced && hasDataOrCopies ? "remove copies" : "nothing";
 }

@@ -21,11 +21,11 @@ import type { OperationHandlers } from "../../rpc/operation.ts";
 import { PoolError, snapshotPrefixes } from "../pool/pool.ts";
 import { changeRecord } from "./change_record.ts";
 import { readCopyStatuses } from "./copy_status.ts";
-import { recoverParts, trashIfDeleted } from "./deleted_volumes.ts";
+import { recoverUndeletedVolume, trashIfDeleted } from "./deleted_volumes.ts";
 import { copiedWith, type Member, memberOf } from "./groups.ts";
 import { readLineage } from "./lineage.ts";
 import type { NodeContext } from "./node_context.ts";
-import { conflicted, disagreement, newerCopy, type PoolState, planNode } from "./node_plan.ts";
+import { describeDisagreement, describeNewerCopy, type PoolState, planNode, withConflict } from "./node_plan.ts";
 import {
   type CopyStatus,
   copyStatus,
@@ -37,7 +37,7 @@ import {
   syncCopy,
 } from "./operations.ts";
 import { isAddressedTo, Receiver } from "./receiver.ts";
-import { leaveStandby, markData, removeIfEmpty, stepDown, takeOver } from "./role_changes.ts";
+import { ensureEpochMarker, leaveStandby, removeIfEmpty, stepDown, takeOver } from "./role_changes.ts";
 import { Sender } from "./sender.ts";
 import { copiesOf } from "./snapshot_names.ts";
 import { isBeingDeleted } from "./volume_pods.ts";
@@ -95,7 +95,7 @@ export class NodeReplicas {
     const { pool } = context;
     handlers.handle(copyStatus, ({ volume }) => this.#status(volume));
     handlers.handle(startRound, async ({ volume }) => {
-      this.#senders.get(volume)?.hurry();
+      this.#senders.get(volume)?.startRoundSoon();
       if (this.#senders.has(volume)) this.#queue.add(volume);
       return null;
     });
@@ -116,7 +116,7 @@ export class NodeReplicas {
       log.warn("cannot list the volumes in the pool", { error: describeError(error) });
     }
     const reconcile = async (name: string) => {
-      const names = this.#roundOf(name)?.map((member) => member.name) ?? [name];
+      const names = this.#volumesCopiedWith(name)?.map((member) => member.name) ?? [name];
       // Reconcile each group only under the queue key of its first volume.
       const [first = name] = names;
       if (first !== name) return void this.#queue.add(first);
@@ -158,18 +158,18 @@ export class NodeReplicas {
     const record = replicaRecordOf(volume);
     if (record === undefined || this.#comparedEpochs.get(name) === record.epoch) return;
     const nodes = (await client.list(nodeKind)).items.map(({ metadata }) => metadata.name);
-    const others = nodes.filter((other) => other !== nodeName);
-    const statuses = await readCopyStatuses(this.#context, others, name, compareTimeoutMs);
+    const otherNodes = nodes.filter((other) => other !== nodeName);
+    const statuses = await readCopyStatuses(this.#context, otherNodes, name, compareTimeoutMs);
     for (const [node, state] of [...statuses, [nodeName, await this.#poolState(name)] as const]) {
-      const why = disagreement(record, node, state);
+      const why = describeDisagreement(record, node, state);
       if (why === undefined) continue;
-      await this.#recordConflict(name, (now) => disagreement(now, node, state));
+      await this.#recordConflict(name, (currentRecord) => describeDisagreement(currentRecord, node, state));
       throw new Error(`the copies of volume ${name} disagree: ${why}`);
     }
-    await markData(this.#context, name, record.epoch);
+    await ensureEpochMarker(this.#context, name, record.epoch);
     const local = await copiesOf(pool, name);
     const own = { epoch: record.epoch, local, lineage: await readLineage(pool, name, local) };
-    const [why] = [...statuses].flatMap(([node, { copies }]) => newerCopy(own, node, copies) ?? []);
+    const [why] = [...statuses].flatMap(([node, { copies }]) => describeNewerCopy(own, node, copies) ?? []);
     if (why !== undefined) {
       await this.#recordConflict(name, ({ epoch }) => (epoch === record.epoch ? why : undefined));
       throw new Error(`the copies of volume ${name} disagree: ${why}`);
@@ -181,7 +181,7 @@ export class NodeReplicas {
    * Returns the volumes that this node snapshots and copies together with this one, or undefined if it does not copy
    * the volume now.
    */
-  #roundOf(name: string): Member[] | undefined {
+  #volumesCopiedWith(name: string): Member[] | undefined {
     const find = (each: string) => this.#volumes.get(undefined, each);
     const own = memberOf(find(name));
     return own?.record.holder === this.#context.nodeName ? copiedWith(own, find) : undefined;
@@ -243,12 +243,12 @@ export class NodeReplicas {
     const { client, clock } = this.#context;
     await changeRecord(client, name, clock.now(), (record) => {
       const why = record.state === "Conflict" ? undefined : whyOf(record);
-      return why === undefined ? undefined : conflicted(record, name, why);
+      return why === undefined ? undefined : withConflict(record, name, why);
     });
   }
 
   /** Reconciles one volume. Returns the delay until the next reconcile, or undefined to wait for a record change. */
-  async #reconcile(name: string, locked: readonly string[], signal: AbortSignal): Promise<number | undefined> {
+  async #reconcile(name: string, lockedNames: readonly string[], signal: AbortSignal): Promise<number | undefined> {
     const context = this.#context;
     const { nodeName } = context;
     const cached = this.#volumes.get(undefined, name);
@@ -260,10 +260,10 @@ export class NodeReplicas {
     }
     const cachedRecord = memberOf(cached)?.record;
     if (cachedRecord === undefined) return undefined;
-    await recoverParts(context, cached);
-    const members = this.#roundOf(name);
+    await recoverUndeletedVolume(context, cached);
+    const members = this.#volumesCopiedWith(name);
     if (members !== undefined)
-      return members.map((member) => member.name).join() === locked.join() ? this.#send(members, signal) : 0;
+      return members.map((member) => member.name).join() === lockedNames.join() ? this.#send(members, signal) : 0;
     this.#senders.delete(name);
     const state = await this.#poolState(name);
     const planned = planNode(cachedRecord, nodeName, state);
@@ -273,15 +273,15 @@ export class NodeReplicas {
   async #send(members: readonly Member[], signal: AbortSignal): Promise<number | undefined> {
     const context = this.#context;
     const { name: first = "", record: { standby } = {} } = members[0] ?? {};
-    const running = this.#senders.get(first);
-    if (running?.isFor(members) && members.every(({ name }) => this.#senders.get(name) === running))
-      return running.step(members, signal);
+    const existingSender = this.#senders.get(first);
+    if (existingSender?.isFor(members) && members.every(({ name }) => this.#senders.get(name) === existingSender))
+      return existingSender.step(members, signal);
     for (const { name } of members) this.#senders.delete(name);
     for (const { name, record } of members) {
       // Treat an unreadable pool as empty, so that the sender still runs and marks the volume as Behind.
       const state = await this.#poolState(name).catch((): PoolState => ({ hasData: false, copies: [] }));
       if (planNode(record, context.nodeName, state) === "conflict") return this.#changeRole(name, state);
-      if (state.hasData) await markData(context, name, record.epoch);
+      if (state.hasData) await ensureEpochMarker(context, name, record.epoch);
     }
     if (standby === undefined) return undefined;
     const isHeld = () => members.some(({ name, volume }) => holdOf(this.#volumes.get(undefined, name) ?? volume));
@@ -300,7 +300,7 @@ export class NodeReplicas {
     if (member === undefined) return undefined;
     switch (planNode(member.record, context.nodeName, state)) {
       case "conflict":
-        await this.#recordConflict(name, (record) => disagreement(record, context.nodeName, state));
+        await this.#recordConflict(name, (record) => describeDisagreement(record, context.nodeName, state));
         return undefined;
       case "take over":
         // Skip the cross-node check in `beforeMount`, because the promotion has already done it, and the former holder
@@ -342,7 +342,7 @@ export class NodeReplicas {
         throw new StatusError(409, "Conflict", message);
       }
       const volume = this.#volumes.get(undefined, request.volume) ?? (await this.#read(request.volume));
-      await recoverParts(this.#context, volume);
+      await recoverUndeletedVolume(this.#context, volume);
       await this.#receiver.sync(request, memberOf(volume)?.record.state === "Fencing", own);
       return null;
     });

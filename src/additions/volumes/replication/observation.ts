@@ -5,7 +5,7 @@
  */
 import type { ReplicaRecord, ReplicationParameters } from "../../../kinds/storage/replicated.ts";
 import type { CopyStatus } from "./operations.ts";
-import type { Change } from "./promotion.ts";
+import type { VolumeRecord } from "./promotion.ts";
 
 export interface NodeState {
   readonly name: string;
@@ -25,7 +25,7 @@ export interface NodeState {
   readonly unfitForMs: number;
 }
 
-export interface MemberState extends Change {
+export interface MemberState extends VolumeRecord {
   /** The name that is shown in messages. */
   readonly title: string;
   readonly parameters: ReplicationParameters;
@@ -58,7 +58,7 @@ export interface Observation {
  * An observation, narrowed to the group's volumes that one node serves (`held`). These are all of the group's volumes,
  * unless the group is split across nodes.
  */
-export interface Holding extends Observation {
+export interface HolderObservation extends Observation {
   readonly holder: string;
   readonly held: readonly MemberState[];
 }
@@ -69,7 +69,7 @@ export type Plan =
   /** Query this node for the status of its copies, and then plan again. */
   | { readonly action: "query"; readonly node: string }
   /** Write the records in order, and stop at the first failure. */
-  | { readonly action: "write"; readonly changes: readonly Change[] };
+  | { readonly action: "write"; readonly changes: readonly VolumeRecord[] };
 
 export const retryMs = 2000;
 export const nodeOf = ({ nodes }: Observation, name: string | undefined) => nodes.find((node) => node.name === name);
@@ -89,7 +89,10 @@ export function update(
 }
 
 /** Returns a node's status for each volume in `held`, or undefined if the node has not been queried yet. */
-export function statusesOn({ statuses, held }: Holding, node: string): CopyStatus[] | "unreachable" | undefined {
+export function statusesOn(
+  { statuses, held }: HolderObservation,
+  node: string,
+): CopyStatus[] | "unreachable" | undefined {
   const found = statuses.get(node);
   return typeof found === "object" ? held.flatMap(({ name }) => found.get(name) ?? []) : found;
 }

@@ -117,9 +117,9 @@ export class Observer {
 
   groupOf(volumeName: string): ReplicaGroup {
     const { informers } = this.#options;
-    const own = memberOf(this.#volumes.get(undefined, volumeName));
-    if (own === undefined) return { items: [], workloads: [], members: [] };
-    const namespace = own.volume.spec.claimRef?.namespace ?? "";
+    const requestedMember = memberOf(this.#volumes.get(undefined, volumeName));
+    if (requestedMember === undefined) return { items: [], workloads: [], members: [] };
+    const namespace = requestedMember.volume.spec.claimRef?.namespace ?? "";
     const list = <T extends KubeObject>(kind: Kind<T>) => informers.of(kind).list(namespace);
     const inventory = takeInventory({
       volumes: this.#volumes.byIndex(byNamespace, namespace),
@@ -133,7 +133,9 @@ export class Observer {
     });
     const group = replicaGroupOf(inventory, volumeName);
     // A volume in the Released phase is not in the inventory, so it forms a group by itself.
-    return group.members.some(({ name }) => name === volumeName) ? group : { items: [], workloads: [], members: [own] };
+    return group.members.some(({ name }) => name === volumeName)
+      ? group
+      : { items: [], workloads: [], members: [requestedMember] };
   }
 
   podsOf({ volume }: Member): readonly Observed<Pod>[] {
@@ -168,7 +170,7 @@ export class Observer {
     const { name, volume, record } = member;
     // If no workload uses the volumes, keep the group as it is, because the volumes were written together. Also keep it
     // while all pods are terminating: they stop in any order, so the last pod must not redefine the group.
-    const wanted = workloads.every(({ pod }) => pod?.metadata.deletionTimestamp !== undefined)
+    const wantedMembers = workloads.every(({ pod }) => pod?.metadata.deletionTimestamp !== undefined)
       ? members
       : (groupOfVolume(items, name)?.items ?? []).flatMap((item) => memberOf(item.volume) ?? []);
     return {
@@ -181,7 +183,7 @@ export class Observer {
         ({ metadata, spec }) => spec.nodeName === record.holder && metadata.deletionTimestamp === undefined,
       ),
       isHeld: holdOf(volume) !== undefined,
-      wantedGroup: groupField(wanted.map((each) => each.name)),
+      wantedGroup: groupField(wantedMembers.map((each) => each.name)),
     };
   }
 

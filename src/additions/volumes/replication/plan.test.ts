@@ -38,7 +38,7 @@ type Nodes = Record<string, Partial<NodeState>>;
 type Overrides = Partial<Observation & MemberState> & { status?: CopyStatus };
 
 /** Returns the replica records that the leader plans to write for a group, by volume name. */
-function plannedRecords(records: Record<string, Partial<ReplicaRecord>>, nodes: Nodes, rest: Overrides = {}) {
+function plannedRecords(records: Record<string, Partial<ReplicaRecord>>, nodes: Nodes, overrides: Overrides = {}) {
   const names = Object.keys(records);
   const group = groupField(names);
   const plan = planGroup({
@@ -51,20 +51,20 @@ function plannedRecords(records: Record<string, Partial<ReplicaRecord>>, nodes: 
       isInUse: true,
       isHeld: false,
       wantedGroup: group,
-      ...rest,
+      ...overrides,
     })),
     nowMs: 0,
     nodes: Object.entries({ a: {}, b: {}, ...nodes }).map(([name, state]) => ({ name, ...healthy, ...state })),
     hasThirdVote: true,
-    statuses: new Map(["b", "c"].map((node) => [node, new Map(names.map((name) => [name, rest.status ?? copy]))])),
-    ...rest,
+    statuses: new Map(["b", "c"].map((node) => [node, new Map(names.map((name) => [name, overrides.status ?? copy]))])),
+    ...overrides,
   });
   return Object.fromEntries(plan.action === "write" ? plan.changes.map(({ name, record }) => [name, record]) : []);
 }
 
 /** The record that the leader writes for a single volume, or undefined if it waits. */
-const nextRecord = (record: Partial<ReplicaRecord>, nodes: Nodes, rest: Overrides = {}) =>
-  plannedRecords({ data: record }, nodes, rest).data;
+const nextRecord = (record: Partial<ReplicaRecord>, nodes: Nodes, overrides: Overrides = {}) =>
+  plannedRecords({ data: record }, nodes, overrides).data;
 
 test("fencing starts 30 s before failoverAfter, and the standby is promoted 30 s later", () => {
   const parameters = { failoverAfterMs: 60_000, maxLossMs: 60_000 };
@@ -93,10 +93,10 @@ test("reports why failover is blocked by a missing third vote or an unusable sta
     [{ b: { unfit: "a taint" } }, {}, "a taint"],
     [{ b: { isCordoned: true } }, {}, "wherry uncordon b"],
   ];
-  for (const [nodes, rest, reason] of cases) {
-    const blocked = nextRecord({ copiedAt }, { a: lost, ...nodes }, rest);
+  for (const [nodes, overrides, reason] of cases) {
+    const blocked = nextRecord({ copiedAt }, { a: lost, ...nodes }, overrides);
     expect(blocked?.failoverBlocked).toContain(reason);
-    expect(nextRecord({ ...blocked }, { a: lost, ...nodes }, rest)).toBeUndefined();
+    expect(nextRecord({ ...blocked }, { a: lost, ...nodes }, overrides)).toBeUndefined();
   }
 });
 

@@ -5,10 +5,10 @@
  * DESIGN.md describes the state machine. The holder's part of it is in sender.ts.
  */
 import type { ReplicaRecord } from "../../../kinds/storage/replicated.ts";
-import { whyNoStandby } from "./copy_status.ts";
+import { whyCannotBeStandby } from "./copy_status.ts";
 import { groupField, isSameGroup } from "./groups.ts";
 import {
-  type Holding,
+  type HolderObservation,
   isAvailable,
   type MemberState,
   type NodeState,
@@ -18,8 +18,8 @@ import {
   statusesOn,
   update,
 } from "./observation.ts";
-import { noteFailoverObstacle, planLostHolder, planRequestedPromotion } from "./plan_failover.ts";
-import { unfinished } from "./promotion.ts";
+import { planLostHolder, planRequestedPromotion, recordFailoverObstacle } from "./plan_failover.ts";
+import { remainingPromotionRecords } from "./promotion.ts";
 
 /** A standby that is down or cordoned is replaced after this long, so that a reboot does not cause a full copy. */
 export const replaceStandbyAfterMs = 10 * 60_000;
@@ -37,7 +37,7 @@ const notSwitching = (state: ReplicaRecord["state"]) => (state === "Switching" ?
 
 export function planGroup(observed: Observation): Plan {
   const { members } = observed;
-  const changes = members.flatMap(({ record }) => unfinished(record, members));
+  const changes = members.flatMap(({ record }) => remainingPromotionRecords(record, members));
   if (changes.length > 0) return { action: "write", changes };
   const plans = [...Map.groupBy(members, ({ record }) => record.holder)].map(([holder, held]) =>
     planHolding({ ...observed, holder, held }),
@@ -49,7 +49,7 @@ export function planGroup(observed: Observation): Plan {
   );
 }
 
-function planHolding(holding: Holding): Plan {
+function planHolding(holding: HolderObservation): Plan {
   const { held } = holding;
   const records = held.map(({ record }) => record);
   const promote = records.find(({ requested }) => requested?.action === "promote")?.requested;
@@ -66,17 +66,20 @@ function planHolding(holding: Holding): Plan {
   }
   const holder = nodeOf(holding, holding.holder);
   if (holder === undefined || holder.lostForMs !== undefined) return planLostHolder(holding);
-  const unfenced = update(held, ({ state }) => state === "Fencing" && { state: "Protected", reason: undefined });
-  return unfenced ?? planLiveHolder(holding, holder);
+  const cancelFencingPlan = update(
+    held,
+    ({ state }) => state === "Fencing" && { state: "Protected", reason: undefined },
+  );
+  return cancelFencingPlan ?? planLiveHolder(holding, holder);
 }
 
 /**
  * Updates the `group` field in the records. Volumes are removed from a group only while no switchover or failover is in
  * progress, because those delete the pods that define the group.
  */
-function planGroupUpdate({ members, held }: Holding, isAtRest: boolean): Plan | undefined {
-  const all = groupField(members.map(({ name }) => name));
-  const groupOf = ({ wantedGroup }: MemberState) => (isAtRest ? wantedGroup : all);
+function planGroupUpdate({ members, held }: HolderObservation, isStable: boolean): Plan | undefined {
+  const allNames = groupField(members.map(({ name }) => name));
+  const groupOf = ({ wantedGroup }: MemberState) => (isStable ? wantedGroup : allNames);
   if (held.every((member) => isSameGroup(member.record.group, groupOf(member)))) return undefined;
   return update(held, (record, member) => ({
     state: notSwitching(record.state),
@@ -88,7 +91,7 @@ function planGroupUpdate({ members, held }: Holding, isAtRest: boolean): Plan | 
  * Returns the node to which all volumes of a split group should move. Returns undefined after a promotion that may have
  * lost data, because then only a user may decide to use the volumes together.
  */
-function reunionNodeOf(observed: Observation): string | undefined {
+function consolidationNodeOf(observed: Observation): string | undefined {
   const { members } = observed;
   if (members.some(({ record }) => (record.promotion?.kind ?? "switchover") !== "switchover")) return undefined;
   const movedAt = ({ record }: MemberState) => record.promotion?.at ?? "";
@@ -98,15 +101,15 @@ function reunionNodeOf(observed: Observation): string | undefined {
     .holder;
 }
 
-function planLiveHolder(holding: Holding, holder: NodeState): Plan {
+function planLiveHolder(holding: HolderObservation, holder: NodeState): Plan {
   const { members, held } = holding;
   const records = held.map(({ record }) => record);
   const requested = records.find((record) => record.requested !== undefined)?.requested;
   const isSwitching = records.some(({ state }) => state === "Switching");
   const isInUse = held.some((member) => member.isInUse);
   const isDrained = holder.isCordoned && !isInUse;
-  const regrouped = planGroupUpdate(holding, isAvailable(holder) && requested === undefined && !isSwitching);
-  if (regrouped !== undefined) return regrouped;
+  const groupUpdate = planGroupUpdate(holding, isAvailable(holder) && requested === undefined && !isSwitching);
+  if (groupUpdate !== undefined) return groupUpdate;
 
   const reject = (reason: string) =>
     update(held, ({ state }) => ({ state: notSwitching(state), requested: undefined, reason }));
@@ -116,13 +119,13 @@ function planLiveHolder(holding: Holding, holder: NodeState): Plan {
     const reason = isUsable ? target.unfit : `node ${requested.node} is not a ready, uncordoned server`;
     if (reason !== undefined) return reject(reason) ?? wait;
   }
-  const home = held.length < members.length && !isInUse ? reunionNodeOf(holding) : undefined;
-  const target = requested?.node ?? (home === holder.name ? undefined : home);
+  const consolidationNode = held.length < members.length && !isInUse ? consolidationNodeOf(holding) : undefined;
+  const target = requested?.node ?? (consolidationNode === holder.name ? undefined : consolidationNode);
   // Before replacing the standby, check that the target can store the copy.
   if (target !== undefined && records.some(({ standby }) => standby !== target)) {
     const statuses = statusesOn(holding, target);
     if (statuses === undefined) return { action: "query", node: target };
-    const problem = whyNoStandby(target, statuses);
+    const problem = whyCannotBeStandby(target, statuses);
     if (problem !== undefined) return reject(problem) ?? wait;
   }
   const standbys = records.flatMap(({ standby }) => standby ?? []);
@@ -139,8 +142,8 @@ function planLiveHolder(holding: Holding, holder: NodeState): Plan {
   if (shouldSwitch) return update(held, () => ({ state: "Switching", requested })) ?? wait;
   if (isSwitching) return update(held, ({ state }) => ({ state: notSwitching(state) })) ?? wait;
 
-  const aligned = standbyName !== undefined && update(held, (record) => withStandby(record, standbyName));
-  const next = aligned || noteFailoverObstacle(holding);
+  const standbyUpdate = standbyName !== undefined && update(held, (record) => withStandby(record, standbyName));
+  const next = standbyUpdate || recordFailoverObstacle(holding);
   if (next !== undefined) return next;
   return target !== undefined || !holder.isReady ? wait : planStandby(holding, standby, isDrained);
 }
@@ -152,7 +155,11 @@ export function withStandby(record: ReplicaRecord, standby: string): ReplicaReco
 }
 
 /** The time until the standby is replaced, or undefined if there is no reason to replace it. */
-function untilReplacedMs({ held, nowMs }: Holding, standby: NodeState, isDrained: boolean): number | undefined {
+function untilReplacedMs(
+  { held, nowMs }: HolderObservation,
+  standby: NodeState,
+  isDrained: boolean,
+): number | undefined {
   const memberWithoutSpace = held.find(
     ({ record }) => record.state === "Behind" && record.noSpaceOn?.includes(standby.name),
   );
@@ -165,7 +172,7 @@ function untilReplacedMs({ held, nowMs }: Holding, standby: NodeState, isDrained
   );
 }
 
-function planStandby(holding: Holding, standby: NodeState | undefined, isDrained: boolean): Plan {
+function planStandby(holding: HolderObservation, standby: NodeState | undefined, isDrained: boolean): Plan {
   const { held, holder, nodes, nowMs } = holding;
   const hasStandby = standby?.isServer === true;
   const behind = held.find(({ record }) => record.state === "Behind");
@@ -174,7 +181,7 @@ function planStandby(holding: Holding, standby: NodeState | undefined, isDrained
     const statuses = statusesOn(holding, standby.name);
     if (statuses === undefined) return { action: "query", node: standby.name };
     // Do not replace a standby that is only slow to respond, because it may be receiving a copy.
-    isUsable = statuses === "unreachable" || whyNoStandby(standby.name, statuses) === undefined;
+    isUsable = statuses === "unreachable" || whyCannotBeStandby(standby.name, statuses) === undefined;
   }
   const forMs = hasStandby && isUsable ? untilReplacedMs(holding, standby, isDrained) : 0;
   if (forMs === undefined) return wait;
@@ -183,8 +190,8 @@ function planStandby(holding: Holding, standby: NodeState | undefined, isDrained
   const fullNodes = held.flatMap(({ record }) =>
     nowMs - Date.parse(record.since) < forgetFullAfterMs ? (record.noSpaceOn ?? []) : [],
   );
-  const others = nodes.filter((node) => node.isServer && node.name !== holder && node !== standby);
-  const withSpace = others.filter(({ name }) => !hasStandby || !fullNodes.includes(name));
+  const otherServers = nodes.filter((node) => node.isServer && node.name !== holder && node !== standby);
+  const withSpace = otherServers.filter(({ name }) => !hasStandby || !fullNodes.includes(name));
   // A copy on a node that cannot run the pods is better than no copy.
   const needsCopy = !hasStandby || !isUsable || fullNodes.includes(standby.name);
   const candidates = [
@@ -195,13 +202,13 @@ function planStandby(holding: Holding, standby: NodeState | undefined, isDrained
   for (const { name } of candidates) {
     const statuses = statusesOn(holding, name);
     if (statuses === undefined) return { action: "query", node: name };
-    const problem = whyNoStandby(name, statuses);
+    const problem = whyCannotBeStandby(name, statuses);
     if (problem === undefined) return update(held, (record) => withStandby(record, name)) ?? wait;
     reason = problem;
   }
-  const alone =
+  const noStandbyPlan =
     !hasStandby && update(held, () => ({ state: "Alone", standby: undefined, copiedAt: undefined, reason }));
-  return alone || (candidates.length === 0 ? wait : { action: "wait", forMs: 30_000 });
+  return noStandbyPlan || (candidates.length === 0 ? wait : { action: "wait", forMs: 30_000 });
 }
 
 export interface VolumePod {
@@ -214,12 +221,12 @@ export interface VolumePod {
 export function planPod(record: ReplicaRecord, pod: VolumePod, isNodeLost: boolean): "delete" | "force" | undefined {
   const { state, holder, promotion, requested } = record;
   if (pod.nodeName === undefined) return undefined;
-  const gracefully = pod.isTerminating ? undefined : "delete";
-  if (state === "Switching" && requested !== undefined && pod.nodeName === holder) return gracefully;
+  const gracefulAction = pod.isTerminating ? undefined : "delete";
+  if (state === "Switching" && requested !== undefined && pod.nodeName === holder) return gracefulAction;
   // Do not delete pods that were created after the promotion. If such a pod is on the wrong node, it has bypassed the
   // scheduler, so its controller would keep re-creating it there.
   if (promotion === undefined || state === "Conflict" || pod.createdAtMs > Date.parse(promotion.at)) return undefined;
-  if (pod.nodeName !== holder) return isNodeLost ? "force" : gracefully;
+  if (pod.nodeName !== holder) return isNodeLost ? "force" : gracefulAction;
   const replacesData = state === "Promoting" && promotion.kind === "chosen" && promotion.snapshot !== undefined;
-  return replacesData ? gracefully : undefined;
+  return replacesData ? gracefulAction : undefined;
 }

@@ -7,8 +7,8 @@
 import { formatTime } from "../../../kinds/meta/timestamp.ts";
 import { fencingMs, type ReplicaRecord } from "../../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../../lib/duration.ts";
-import { type Holding, nodeOf, type Plan, retryMs, statusesOn, titlesOf, update } from "./observation.ts";
-import { promoted, sourcesOn } from "./promotion.ts";
+import { type HolderObservation, nodeOf, type Plan, retryMs, statusesOn, titlesOf, update } from "./observation.ts";
+import { promotionRecords, sourcesOn } from "./promotion.ts";
 import { newestRound } from "./rounds.ts";
 
 const wait: Plan = { action: "wait" };
@@ -17,15 +17,15 @@ const wait: Plan = { action: "wait" };
  * Returns why the group could not fail over now. It does not check the volumes' replication states, or whether they are
  * armed (have automatic failover enabled).
  */
-function failoverObstacle(holding: Holding): string | undefined {
+function failoverObstacle(holding: HolderObservation): string | undefined {
   const { members, held, holder, hasThirdVote } = holding;
   if (!hasThirdVote) return "the cluster has fewer than three votes; add a server or a witness";
-  const manual = members.filter(({ parameters }) => parameters.failoverAfterMs === undefined);
-  if (manual.length > 0)
-    return `the same workload also uses ${titlesOf(manual)}, whose class has no failoverAfter; its volumes fail over only together`;
-  const elsewhere = members.filter(({ record }) => record.holder !== holder);
-  if (elsewhere.length > 0)
-    return `the same workload also uses ${titlesOf(elsewhere)}, which another node holds; bring them together with "wherry volume move"`;
+  const withoutAutoFailover = members.filter(({ parameters }) => parameters.failoverAfterMs === undefined);
+  if (withoutAutoFailover.length > 0)
+    return `the same workload also uses ${titlesOf(withoutAutoFailover)}, whose class has no failoverAfter; its volumes fail over only together`;
+  const onOtherHolders = members.filter(({ record }) => record.holder !== holder);
+  if (onOtherHolders.length > 0)
+    return `the same workload also uses ${titlesOf(onOtherHolders)}, which another node holds; bring them together with "wherry volume move"`;
   if (held.length > 1 && held.some(({ record }) => record.state === "Protected" && record.copiedTogether !== true))
     return `${titlesOf(held)} have not been copied at one instant yet; if this persists, upgrade the holder and the standby`;
   const standby = nodeOf(holding, held[0]?.record.standby);
@@ -33,14 +33,14 @@ function failoverObstacle(holding: Holding): string | undefined {
   return standby?.unfit;
 }
 
-export function noteFailoverObstacle(holding: Holding): Plan | undefined {
+export function recordFailoverObstacle(holding: HolderObservation): Plan | undefined {
   const obstacle = failoverObstacle(holding);
   return update(holding.held, (_, { parameters }) => ({
     failoverBlocked: parameters.failoverAfterMs === undefined ? undefined : obstacle,
   }));
 }
 
-export function planLostHolder(holding: Holding): Plan {
+export function planLostHolder(holding: HolderObservation): Plan {
   const { held, holder } = holding;
   const node = nodeOf(holding, holder);
   // A deleted Node may still be running, so it is fenced like any other.
@@ -54,21 +54,21 @@ export function planLostHolder(holding: Holding): Plan {
         reason: `node ${holder} was lost during the move`,
       },
   );
-  const first = interrupted ?? noteCopyAge(holding, node?.silentForMs ?? 0);
-  if (first !== undefined) return first;
+  const preliminaryPlan = interrupted ?? recordCopyTime(holding, node?.silentForMs ?? 0);
+  if (preliminaryPlan !== undefined) return preliminaryPlan;
 
   const isFencing = held.every(({ record }) => record.state === "Fencing");
   const fencingLeftMs = fencingMs - Math.min(...held.map(({ unchangedForMs }) => unchangedForMs));
   if (isFencing && fencingLeftMs > 0) return { action: "wait", forMs: fencingLeftMs };
-  if (failoverObstacle(holding) !== undefined) return noteFailoverObstacle(holding) ?? wait;
+  if (failoverObstacle(holding) !== undefined) return recordFailoverObstacle(holding) ?? wait;
   const standby = held[0]?.record.standby;
-  const isEligible = ({ state, armed, standby: own }: ReplicaRecord) =>
-    (state === "Protected" || state === "Fencing") && armed && own === standby;
+  const isEligible = ({ state, armed, standby: recordStandby }: ReplicaRecord) =>
+    (state === "Protected" || state === "Fencing") && armed && recordStandby === standby;
   if (standby === undefined || !held.every(({ record }) => isEligible(record)))
-    return noteFailoverObstacle(holding) ?? wait;
+    return recordFailoverObstacle(holding) ?? wait;
   if (!isFencing) {
     const leftMs = Math.max(...held.map(({ parameters }) => parameters.failoverAfterMs ?? 0)) - fencingMs - lostForMs;
-    const unblocked = noteFailoverObstacle(holding);
+    const unblocked = recordFailoverObstacle(holding);
     if (unblocked !== undefined || leftMs > 0) return unblocked ?? { action: "wait", forMs: leftMs };
   }
   return nodeOf(holding, standby)?.isReady ? planFailover(holding, standby, silentForMs, isFencing) : wait;
@@ -78,10 +78,10 @@ export function planLostHolder(holding: Holding): Plan {
  * Records the time of the standby's copy. Regular copying does not write to the cluster store, so the time is recorded
  * only once the holder is lost.
  */
-function noteCopyAge(holding: Holding, silentForMs: number): Plan | undefined {
+function recordCopyTime(holding: HolderObservation, silentForMs: number): Plan | undefined {
   const { held, nowMs } = holding;
-  const isUndated = ({ state, copiedAt }: ReplicaRecord) => state === "Protected" && copiedAt === undefined;
-  const standby = held.find(({ record }) => isUndated(record) && record.standby !== undefined)?.record.standby;
+  const lacksCopyTime = ({ state, copiedAt }: ReplicaRecord) => state === "Protected" && copiedAt === undefined;
+  const standby = held.find(({ record }) => lacksCopyTime(record) && record.standby !== undefined)?.record.standby;
   if (standby === undefined) return undefined;
   const found = statusesOn(holding, standby);
   if (found === undefined) return { action: "query", node: standby };
@@ -89,34 +89,34 @@ function noteCopyAge(holding: Holding, silentForMs: number): Plan | undefined {
   return update(held, (record, member) => {
     const ageMs = newestRound(statuses)?.ageMs ?? statuses[held.indexOf(member)]?.ageMs;
     const copiedAt = formatTime(nowMs - (ageMs ?? member.parameters.maxLossMs + silentForMs));
-    return isUndated(record) && record.standby === standby && { copiedAt };
+    return lacksCopyTime(record) && record.standby === standby && { copiedAt };
   });
 }
 
 /** Checks the standby's copy. Then starts fencing or, if fencing is complete, promotes the standby. */
-function planFailover(holding: Holding, standby: string, silentForMs: number, isFenced: boolean): Plan {
+function planFailover(holding: HolderObservation, standby: string, silentForMs: number, isFenced: boolean): Plan {
   const { held, holder, nowMs } = holding;
   const statuses = statusesOn(holding, standby);
   if (statuses === undefined) return { action: "query", node: standby };
   if (statuses === "unreachable") return { action: "wait", forMs: retryMs };
-  const epochAt = (at: number) => held[at]?.record.epoch ?? 0;
+  const epochAt = (index: number) => held[index]?.record.epoch ?? 0;
   // If the standby's pool contradicts the record, wait, because the standby records the conflict itself.
-  if (statuses.some(({ hasData, epoch = 0 }, at) => hasData || epoch > epochAt(at)))
+  if (statuses.some(({ hasData, epoch = 0 }, index) => hasData || epoch > epochAt(index)))
     return { action: "wait", forMs: retryMs };
-  const behind = (reason: string, copiedAt?: string) =>
+  const markBehind = (reason: string, copiedAt?: string) =>
     update(held, () => ({ state: "Behind", reason, copiedAt })) ?? wait;
-  if (statuses.some(({ epoch, copies }, at) => epoch !== epochAt(at) || copies.length === 0))
-    return behind(`node ${standby} has lost its copy`);
+  if (statuses.some(({ epoch, copies }, index) => epoch !== epochAt(index) || copies.length === 0))
+    return markBehind(`node ${standby} has lost its copy`);
   const round = newestRound(statuses);
-  if (round === undefined) return behind(`node ${standby} has no copies of ${titlesOf(held)} from one instant`);
+  if (round === undefined) return markBehind(`node ${standby} has no copies of ${titlesOf(held)} from one instant`);
 
   // If nothing was written since the copy, no data is lost, even if the copy's reported age is high after a restart of
   // the standby.
-  const isIdle = held.every(({ record }, at) => record.idleCopy === round.snapshots[at]);
+  const isIdle = held.every(({ record }, index) => record.idleCopy === round.snapshots[index]);
   const lossMs = isIdle ? 0 : round.ageMs - silentForMs;
   const maxLossMs = Math.min(...held.map(({ parameters }) => parameters.maxLossMs));
   if (lossMs > maxLossMs)
-    return behind(
+    return markBehind(
       `the copy on node ${standby} may lack ${humanDuration(lossMs)} of writes, but maxLoss is ${humanDuration(maxLossMs)}. Start node ${holder}, or accept the loss with "wherry volume promote"`,
       formatTime(nowMs - round.ageMs),
     );
@@ -124,17 +124,20 @@ function planFailover(holding: Holding, standby: string, silentForMs: number, is
   // For a single volume, do not choose a snapshot, so that the standby uses its newest copy, even one that arrives
   // later.
   const snapshots = held.length > 1 ? round.snapshots : [];
-  return { action: "write", changes: promoted(held, standby, { kind: "automatic", nowMs, snapshots }) };
+  return { action: "write", changes: promotionRecords(held, standby, { kind: "automatic", nowMs, snapshots }) };
 }
 
-export function planRequestedPromotion(holding: Holding, requested: NonNullable<ReplicaRecord["requested"]>): Plan {
+export function planRequestedPromotion(
+  holding: HolderObservation,
+  requested: NonNullable<ReplicaRecord["requested"]>,
+): Plan {
   const { members, held, nowMs } = holding;
   const { node, snapshot, afterEpoch = 0, allowMixed = false } = requested;
   const statuses = statusesOn(holding, node);
   if (statuses === undefined) return { action: "query", node };
   if (statuses === "unreachable") return { action: "wait", forMs: retryMs };
   const { sources, isOneInstant } = sourcesOn(statuses, snapshot);
-  const moving = held.filter((_, at) => sources[at] !== undefined);
+  const moving = held.filter((_, index) => sources[index] !== undefined);
   if (moving.length === 0 || !(allowMixed || (isOneInstant && held.length === members.length))) {
     const reason = `node ${node} has no copy of ${titlesOf(members)}${members.length > 1 ? " from one instant" : ""}`;
     const cancel = ({ state }: ReplicaRecord) => (state === "Fencing" ? "Behind" : state);
@@ -159,6 +162,6 @@ export function planRequestedPromotion(holding: Holding, requested: NonNullable<
     );
   return {
     action: "write",
-    changes: promoted(moving, node, { kind: isPlainStandbyPromotion ? "manual" : "chosen", nowMs, snapshots }),
+    changes: promotionRecords(moving, node, { kind: isPlainStandbyPromotion ? "manual" : "chosen", nowMs, snapshots }),
   };
 }

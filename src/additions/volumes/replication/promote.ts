@@ -11,10 +11,10 @@ import { changeRecord } from "./change_record.ts";
 import { readCopyStatuses, type StatusReader } from "./copy_status.ts";
 import { type Member, titleOf, whyPinned } from "./groups.ts";
 import { type Source, sourcesOn } from "./promotion.ts";
-import { readReplicaGroup, whyNotOn } from "./read_group.ts";
+import { readReplicaGroup, whyCannotRunOn } from "./read_group.ts";
 import { type RecordReader, type WaitOptions, waitForNextEpoch } from "./switchover.ts";
 
-export interface Choice {
+export interface PromotionChoice {
   readonly to?: string | undefined;
   readonly snapshot?: string | undefined;
   /** Proceed even if the workload's volumes would be from different instants, or some would stay on the old node. */
@@ -44,13 +44,14 @@ export interface Promotion {
 export async function preparePromotion(
   reader: RecordReader & StatusReader,
   volume: Observed<PersistentVolume>,
-  choice: Choice,
+  choice: PromotionChoice,
 ): Promise<Promotion> {
   const { name } = volume.metadata;
   const group = await readReplicaGroup(reader.client, volume);
-  const own = group.members.find((member) => member.name === name);
-  if (own === undefined) throw new Error(`volume ${name} is not a replicated volume, so it has no copy to promote`);
-  const { record } = own;
+  const requestedMember = group.members.find((member) => member.name === name);
+  if (requestedMember === undefined)
+    throw new Error(`volume ${name} is not a replicated volume, so it has no copy to promote`);
+  const { record } = requestedMember;
   const seeCopies = `see "wherry volume copies ${name}"`;
   if (choice.to === undefined && record.state === "Conflict")
     throw new Error(`the copies of volume ${name} disagree: ${record.reason}`);
@@ -59,16 +60,19 @@ export async function preparePromotion(
   const nodes = (await reader.client.list(nodeKind)).items.map(({ metadata }) => metadata.name);
   if (!nodes.includes(node)) throw new Error(`there is no node ${JSON.stringify(node)}; ${seeCopies}`);
 
-  const held = [own, ...group.members.filter((member) => member !== own && member.record.holder === record.holder)];
-  const pools = await Promise.all(held.map((member) => readCopyStatuses(reader, nodes, member.name)));
-  const statuses = pools.flatMap((byNode) => byNode.get(node) ?? []);
+  const held = [
+    requestedMember,
+    ...group.members.filter((member) => member !== requestedMember && member.record.holder === record.holder),
+  ];
+  const statusesByVolume = await Promise.all(held.map((member) => readCopyStatuses(reader, nodes, member.name)));
+  const statuses = statusesByVolume.flatMap((byNode) => byNode.get(node) ?? []);
   if (statuses.length < held.length)
     throw new Error(`node ${node} does not respond, so it cannot take over; start it first`);
   const { sources, isOneInstant } = sourcesOn(statuses, choice.snapshot);
   if (choice.snapshot !== undefined && sources[0]?.kind !== "kept")
     throw new Error(`node ${node} has no kept data named ${JSON.stringify(choice.snapshot)}; ${seeCopies}`);
   const isIntact = held.every(
-    ({ record }, at) => record.state !== "Conflict" && pools[at]?.get(record.holder)?.hasData,
+    ({ record }, index) => record.state !== "Conflict" && statusesByVolume[index]?.get(record.holder)?.hasData,
   );
   if (choice.snapshot === undefined && isIntact)
     throw new Error(
@@ -83,30 +87,33 @@ export async function preparePromotion(
     );
   if (sources[0] === undefined) throw new Error(`node ${node} has no complete copy of volume ${name}; ${seeCopies}`);
 
-  const others = group.members.filter((member) => member !== own).map(titleOf);
+  const otherTitles = group.members.filter((member) => member !== requestedMember).map(titleOf);
   const mixing =
     isOneInstant && held.length === group.members.length
       ? whyPinned(group, node)
-      : `the same workload also uses ${others.join(", ")}, and node ${node} does not have all of these volumes from one instant`;
+      : `the same workload also uses ${otherTitles.join(", ")}, and node ${node} does not have all of these volumes from one instant`;
   if (mixing !== undefined && choice.allowMixed !== true)
     throw new Error(
-      `cannot promote ${titleOf(own)}: ${mixing}. A database whose files are from different instants can be corrupt. Start node ${record.holder} or restore a backup if you can. To go on anyway, add --allow-mixed`,
+      `cannot promote ${titleOf(requestedMember)}: ${mixing}. A database whose files are from different instants can be corrupt. Start node ${record.holder} or restore a backup if you can. To go on anyway, add --allow-mixed`,
     );
   // Skip the scheduling check if unreplicated data pins the workload to the lost node. The user has accepted that with
   // `allowMixed`.
-  const unfit = whyPinned(group, node) === undefined && node !== record.holder && (await whyNotOn(reader, group, node));
-  if (unfit)
+  const placementProblem =
+    whyPinned(group, node) === undefined && node !== record.holder && (await whyCannotRunOn(reader, group, node));
+  if (placementProblem)
     throw new Error(
-      `cannot promote ${titleOf(own)}: ${unfit}. Change the node, or change the workload and force-delete its old pods`,
+      `cannot promote ${titleOf(requestedMember)}: ${placementProblem}. Change the node, or change the workload and force-delete its old pods`,
     );
-  const epochs = pools.flatMap((byNode) => [...byNode.values()].map(({ epoch = 0 }) => epoch));
+  const epochs = statusesByVolume.flatMap((byNode) => [...byNode.values()].map(({ epoch = 0 }) => epoch));
   return {
     volume: name,
     record,
     node,
-    members: held.flatMap((member, at) => (sources[at] === undefined ? [] : { ...member, source: sources[at] })),
+    members: held.flatMap((member, index) =>
+      sources[index] === undefined ? [] : { ...member, source: sources[index] },
+    ),
     mixing,
-    holderResponds: pools.some((byNode) => byNode.has(record.holder)),
+    holderResponds: statusesByVolume.some((byNode) => byNode.has(record.holder)),
     highestEpoch: Math.max(...held.map((member) => member.record.epoch), ...epochs),
   };
 }
@@ -115,17 +122,17 @@ export async function preparePromotion(
  * How long after a promotion a request to promote another volume of the same group still succeeds. This supports
  * scripts that promote the volumes one by one.
  */
-const takenAlongMs = 10 * 60_000;
+const repeatedRequestWindowMs = 10 * 60_000;
 
 /** Returns the volume's new holder if a recent promotion of its group has already moved it and that node is running. */
 export async function alreadyPromotedTo(
   reader: StatusReader,
   volume: Observed<PersistentVolume>,
-  { to, snapshot }: Choice,
+  { to, snapshot }: PromotionChoice,
 ): Promise<string | undefined> {
   const { holder = "", group, promotion, state } = replicaRecordOf(volume) ?? {};
   if (group === undefined || promotion === undefined || promotion.kind === "switchover") return undefined;
-  const isRecent = reader.clock.now() - Date.parse(promotion.at) < takenAlongMs;
+  const isRecent = reader.clock.now() - Date.parse(promotion.at) < repeatedRequestWindowMs;
   const isSameChoice = (to ?? holder) === holder && (snapshot ?? promotion.snapshot) === promotion.snapshot;
   if (!isRecent || !isSameChoice || state === "Conflict" || state === "Promoting") return undefined;
   return (await readCopyStatuses(reader, [holder], volume.metadata.name)).get(holder)?.hasData ? holder : undefined;
@@ -139,12 +146,12 @@ export async function promote(reader: RecordReader, promotion: Promotion, option
   const { node, members, mixing, highestEpoch: afterEpoch } = promotion;
   // The first request promotes all volumes of the group. The later requests matter only if the leader runs an older
   // Wherry release.
-  for (const [at, { name, source, record: before }] of members.entries()) {
+  for (const [index, { name, source, record: before }] of members.entries()) {
     const snapshot = source.kind === "kept" ? source.snapshot : undefined;
     const request = { node, action: "promote", afterEpoch, snapshot, allowMixed: mixing ? true : undefined } as const;
     const stored = await changeRecord(reader.client, name, reader.clock.now(), (record) => {
       if (record.epoch === before.epoch && record.holder === before.holder) return { ...record, requested: request };
-      return at > 0 && record.epoch > before.epoch ? record : undefined;
+      return index > 0 && record.epoch > before.epoch ? record : undefined;
     });
     if (stored === undefined)
       throw new Error(`the holder of volume ${name} has changed meanwhile; check "wherry volume list"`);

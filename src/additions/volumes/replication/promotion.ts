@@ -9,7 +9,7 @@ import type { CopyStatus } from "./operations.ts";
 import { newestRound } from "./rounds.ts";
 
 /** A volume's name and its replica record (the replication state stored in its annotation). */
-export interface Change {
+export interface VolumeRecord {
   readonly name: string;
   readonly record: ReplicaRecord;
 }
@@ -23,14 +23,18 @@ export interface Handover {
 
 /**
  * Returns the replica records to write for a promotion, in order. Writing the first record commits the promotion,
- * because the other records can be derived from it with `unfinished`.
+ * because the other records can be derived from it with `remainingPromotionRecords`.
  */
-export function promoted(members: readonly Change[], holder: string, { kind, nowMs, snapshots }: Handover): Change[] {
-  const [first, ...others] = members;
+export function promotionRecords(
+  members: readonly VolumeRecord[],
+  holder: string,
+  { kind, nowMs, snapshots }: Handover,
+): VolumeRecord[] {
+  const [first, ...otherMembers] = members;
   if (first === undefined) return [];
   const { record } = first;
   const isLossless = kind === "switchover";
-  const followers = others.map(({ name }, at) => ({ volume: name, snapshot: snapshots[at + 1] }));
+  const followers = otherMembers.map(({ name }, index) => ({ volume: name, snapshot: snapshots[index + 1] }));
   const next: ReplicaRecord = {
     version: 1,
     sequence: record.sequence,
@@ -50,11 +54,11 @@ export function promoted(members: readonly Change[], holder: string, { kind, now
       followers: followers.length === 0 ? undefined : followers,
     },
   };
-  return [{ name: first.name, record: next }, ...unfinished(next, others)];
+  return [{ name: first.name, record: next }, ...remainingPromotionRecords(next, otherMembers)];
 }
 
 /** Returns the new records for the volumes that belong to a committed promotion but have not been updated yet. */
-export function unfinished(committed: ReplicaRecord, members: readonly Change[]): Change[] {
+export function remainingPromotionRecords(committed: ReplicaRecord, members: readonly VolumeRecord[]): VolumeRecord[] {
   const { state, epoch, promotion } = committed;
   if (state !== "Promoting" || promotion === undefined) return [];
   return members.flatMap(({ name, record }) => {
@@ -86,12 +90,12 @@ export interface Sources {
  */
 export function sourcesOn(statuses: readonly CopyStatus[], chosen: string | undefined): Sources {
   const round = newestRound(statuses);
-  const sources = statuses.map((status, at): Source | undefined => {
+  const sources = statuses.map((status, index): Source | undefined => {
     const kept = status.kept.find(({ name }) => name === chosen);
     if (kept !== undefined) return { kind: "kept", snapshot: kept.name, createdAtMs: kept.createdAtMs };
     if (status.hasData) return { kind: "data", epoch: status.epoch };
     const own = round ?? newestRound([status]);
-    const snapshot = own?.snapshots[round === undefined ? 0 : at];
+    const snapshot = own?.snapshots[round === undefined ? 0 : index];
     return own === undefined || snapshot === undefined ? undefined : { kind: "copy", snapshot, ageMs: own.ageMs };
   });
   const areAll = (kind: Source["kind"]) => sources.every((source) => source?.kind === kind);

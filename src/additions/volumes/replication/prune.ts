@@ -3,7 +3,7 @@ import { describeKeepReason, whyKeep } from "../../inventory/gate.ts";
 import type { NodeContext } from "./node_context.ts";
 import { type Copy, copiesOf, keptCopyName } from "./snapshot_names.ts";
 
-export interface Pruning {
+export interface PruneOptions {
   /** The names of the copies that must not be deleted. */
   readonly except: readonly (string | undefined)[];
   /** The time of the newer data that replaces the deleted copies. */
@@ -19,7 +19,7 @@ export interface Pruning {
 export async function pruneCopies(
   { pool, log }: Pick<NodeContext, "pool" | "log">,
   volume: string,
-  { except, replacedAtMs, descendsFrom }: Pruning,
+  { except, replacedAtMs, descendsFrom }: PruneOptions,
 ): Promise<void> {
   for (const copy of await copiesOf(pool, volume)) {
     if (except.includes(copy.name)) continue;
@@ -34,9 +34,9 @@ export async function pruneCopies(
       await pool.deleteSnapshot(volume, copy.name);
       continue;
     }
-    const taken = (await pool.snapshots(volume)).map(({ name }) => name);
+    const usedNames = (await pool.snapshots(volume)).map(({ name }) => name);
     let keptAs = keptCopyName(copy);
-    for (let count = 2; taken.includes(keptAs); count++) keptAs = `${keptCopyName(copy)}-${count}`;
+    for (let count = 2; usedNames.includes(keptAs); count++) keptAs = `${keptCopyName(copy)}-${count}`;
     await pool.renameSnapshot(volume, copy.name, keptAs);
     const path = pool.snapshotPath(volume, keptAs);
     log.warn(`a copy of a volume is kept, because ${describeKeepReason(reason)}`, { volume, path });

@@ -14,13 +14,13 @@ import { memberOf, type ReplicaGroup, replicaGroupOf, whyPinned } from "./groups
 export async function readReplicaGroup(client: Client, volume: Observed<PersistentVolume>): Promise<ReplicaGroup> {
   const inventory = takeInventory(await readInventoryInput(client, volume.spec.claimRef?.namespace));
   const group = replicaGroupOf(inventory, volume.metadata.name);
-  const own = memberOf(volume);
+  const member = memberOf(volume);
   // A volume in the Released phase is not in the inventory, so it forms a group by itself.
-  return group.members.length > 0 || own === undefined ? group : { ...group, members: [own] };
+  return group.members.length > 0 || member === undefined ? group : { ...group, members: [member] };
 }
 
 /** Returns why the group's workloads could not run on the node, or undefined if they could. */
-export async function whyNotOn(
+export async function whyCannotRunOn(
   cluster: { readonly client: Client; readonly clock: Clock },
   group: ReplicaGroup,
   node: string,

@@ -48,15 +48,17 @@ export class Receiver {
     const { volume, epoch, snapshot } = request;
     const atMs = clock.monotonicMs() - request.ageMs;
     const reject = (why: string) => new StatusError(409, "Conflict", `node ${nodeName} ${why}`);
-    const marker = (await pool.isInitialized()) ? await pool.readEpoch(volume) : undefined;
-    if (marker !== undefined && marker > epoch) throw reject(`has seen epoch ${marker}, which is later than ${epoch}`);
+    const localEpoch = (await pool.isInitialized()) ? await pool.readEpoch(volume) : undefined;
+    if (localEpoch !== undefined && localEpoch > epoch)
+      throw reject(`has seen epoch ${localEpoch}, which is later than ${epoch}`);
     if (await pool.hasData(volume)) throw reject("has not yet set aside its own data from an earlier epoch");
     const copies = await copiesOf(pool, volume);
-    if (marker !== undefined && marker < epoch && copies.length > 0) throw reject(`has not yet entered epoch ${epoch}`);
+    if (localEpoch !== undefined && localEpoch < epoch && copies.length > 0)
+      throw reject(`has not yet entered epoch ${epoch}`);
     const wasPresent = copies.some(({ id, isDamaged }) => id === snapshot.id && !isDamaged);
     if (!wasPresent) await this.#download(request, signal);
     if (!wasPresent && request.lineage !== undefined) await writeLineage(pool, volume, request.lineage);
-    if (marker !== epoch) await pool.writeEpoch(volume, epoch);
+    if (localEpoch !== epoch) await pool.writeEpoch(volume, epoch);
     const earlier = [...(this.#confirmed.get(volume) ?? [])].filter(([id]) => copies.some((copy) => copy.id === id));
     this.#confirmed.set(volume, new Map([...earlier, [snapshot.id, atMs]]));
     if (isFencing || copies.every(({ name }) => name === snapshot.name)) return;
@@ -86,8 +88,8 @@ export class Receiver {
       const unsupported = await pool.unsupportedReason();
       return { unsupported, hasData: false, inTrash, copies: [], kept: [], lineage: { spans: [] } };
     }
-    const all = await copiesOf(pool, volume);
-    const copies = all
+    const allCopies = await copiesOf(pool, volume);
+    const copies = allCopies
       .filter(({ isDamaged }) => !isDamaged)
       .map(({ name, id, takenAtMs }) => {
         const atMs = this.#confirmed.get(volume)?.get(id);
@@ -98,7 +100,7 @@ export class Receiver {
         };
       });
     const damage = (await pool.damage())?.volumes.find((each) => each.volume === volume);
-    const damagedCopy = all.findLast(({ isDamaged }) => isDamaged);
+    const damagedCopy = allCopies.findLast(({ isDamaged }) => isDamaged);
     return {
       damage: damage && {
         file: damage.file,
@@ -109,7 +111,7 @@ export class Receiver {
       inTrash,
       copies,
       ageMs: copies.at(-1)?.ageMs,
-      lineage: await readLineage(pool, volume, all),
+      lineage: await readLineage(pool, volume, allCopies),
       kept: (await pool.snapshots(volume))
         .filter(({ name }) => name.startsWith(snapshotPrefixes.kept))
         .map(({ name, createdAtMs }) => ({ name, createdAtMs, path: pool.snapshotPath(volume, name) })),

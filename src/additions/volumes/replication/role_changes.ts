@@ -16,7 +16,7 @@ import { readCopyStatus } from "./copy_status.ts";
 import { type Member, memberOf } from "./groups.ts";
 import { descendsFrom, lineageAt, readLineage, writeLineage } from "./lineage.ts";
 import type { NodeContext } from "./node_context.ts";
-import { unfinished } from "./promotion.ts";
+import { remainingPromotionRecords } from "./promotion.ts";
 import { pruneCopies } from "./prune.ts";
 import { copiesOf, copyName, keptName, parseCopyName } from "./snapshot_names.ts";
 
@@ -26,15 +26,16 @@ import { copiesOf, copyName, keptName, parseCopyName } from "./snapshot_names.ts
  */
 async function keepAsOf({ pool, clock }: NodeContext, { name, record }: Member): Promise<string> {
   const epoch = record.group === undefined ? ((await pool.readEpoch(name)) ?? 0) : record.epoch - 1;
-  const shared = record.promotion && keptName(epoch, Date.parse(record.promotion.at));
-  const isFree = shared !== undefined && !(await pool.snapshots(name)).some((snapshot) => snapshot.name === shared);
+  const sharedName = record.promotion && keptName(epoch, Date.parse(record.promotion.at));
+  const isFree =
+    sharedName !== undefined && !(await pool.snapshots(name)).some((snapshot) => snapshot.name === sharedName);
   // If an interrupted attempt already used the shared name, generate one from the time. Add a second, because that
   // attempt may have run within the current second.
-  return isFree ? shared : keptName(epoch, clock.now() + 1000);
+  return isFree ? sharedName : keptName(epoch, clock.now() + 1000);
 }
 
 /** Deletes the copies that the node's own data descends from. */
-async function pruneBelowData(context: NodeContext, name: string, except: string | undefined): Promise<void> {
+async function pruneAncestorCopies(context: NodeContext, name: string, except: string | undefined): Promise<void> {
   const { pool, clock } = context;
   const lineage = await readLineage(pool, name, await copiesOf(pool, name));
   const pruning = { except: [except], replacedAtMs: clock.now() };
@@ -48,9 +49,9 @@ async function pruneBelowData(context: NodeContext, name: string, except: string
 export async function takeOver(context: NodeContext, member: Member): Promise<boolean> {
   const { pool, client, clock } = context;
   const { name, record } = member;
-  const changeWhilePromoting = (next: (now: ReplicaRecord) => ReplicaRecord) =>
-    changeRecord(client, name, clock.now(), (now) =>
-      now.epoch === record.epoch && now.state === "Promoting" ? next(now) : undefined,
+  const changeWhilePromoting = (next: (current: ReplicaRecord) => ReplicaRecord) =>
+    changeRecord(client, name, clock.now(), (current) =>
+      current.epoch === record.epoch && current.state === "Promoting" ? next(current) : undefined,
     );
   try {
     if ((await pool.readEpoch(name)) !== record.epoch) {
@@ -58,16 +59,16 @@ export async function takeOver(context: NodeContext, member: Member): Promise<bo
       await pool.writeEpoch(name, record.epoch);
     }
   } catch (error) {
-    await changeWhilePromoting((now) => ({ ...now, reason: now.reason ?? describeError(error) }));
+    await changeWhilePromoting((current) => ({ ...current, reason: current.reason ?? describeError(error) }));
     throw error;
   }
   // Stay in Promoting until all of the group's records are updated, because the leader updates the remaining ones only
   // while this record is in that state.
-  if (unfinished(record, await readFollowers(context, record)).length > 0) return false;
-  await endRollback(context, member);
-  await changeWhilePromoting((now) => ({
-    ...now,
-    state: now.standby === undefined ? "Alone" : "Copying",
+  if (remainingPromotionRecords(record, await readFollowers(context, record)).length > 0) return false;
+  await cancelInterruptedRollback(context, member);
+  await changeWhilePromoting((current) => ({
+    ...current,
+    state: current.standby === undefined ? "Alone" : "Copying",
     reason: undefined,
   }));
   return true;
@@ -85,7 +86,7 @@ async function installData(context: NodeContext, member: Member): Promise<boolea
   const copies = await copiesOf(pool, name);
   const source = snapshot ?? copies.findLast(({ isDamaged }) => !isDamaged)?.name;
   if (source === undefined) throw new Error(`it has no copy; see "wherry volume copies ${name}"`);
-  if (hasData) await pruneBelowData(context, name, undefined);
+  if (hasData) await pruneAncestorCopies(context, name, undefined);
   const point = parseCopyName(source);
   await writeLineage(pool, name, point ? lineageAt(await readLineage(pool, name, copies), point) : { spans: [] });
   await pool.clone(name, source, { keepAs: await keepAsOf(context, member), limitBytes: limitOf(volume) });
@@ -106,7 +107,7 @@ async function readFollowers({ client }: NodeContext, { promotion }: ReplicaReco
  * Cancels an interrupted rollback, because its snapshot is on the former holder. An interrupted restore is not
  * cancelled: it can continue on this node, and pods must not use the volume until it has finished.
  */
-async function endRollback(context: NodeContext, { name, volume, record }: Member): Promise<void> {
+async function cancelInterruptedRollback(context: NodeContext, { name, volume, record }: Member): Promise<void> {
   const { events, log, nodeName } = context;
   const hold = holdOf(volume);
   const from = record.promotion?.from;
@@ -132,11 +133,11 @@ export async function stepDown(context: NodeContext, member: Member): Promise<bo
     const source = copies.find((copy) => copy.name === snapshot);
     // Keep a snapshot that the new holder probably has too, as the base for an incremental transfer. Prefer the second
     // newest, because the newest may not have reached that node.
-    const common = (source ?? copies.at(-2) ?? copies.at(-1))?.name;
-    await pruneBelowData(context, name, common);
+    const commonSnapshot = (source ?? copies.at(-2) ?? copies.at(-1))?.name;
+    await pruneAncestorCopies(context, name, commonSnapshot);
     if (kind === "switchover" && from === nodeName && source && !(await pool.hasChangedSince(name, source.name))) {
       await pool.retire(name, copyName(0, clock.now()));
-      await pruneBelowData(context, name, common);
+      await pruneAncestorCopies(context, name, commonSnapshot);
     } else {
       const keepAs = await keepAsOf(context, member);
       await pool.retire(name, keepAs);
@@ -152,7 +153,7 @@ export async function stepDown(context: NodeContext, member: Member): Promise<bo
 }
 
 /** Ensures that the holder's data has the current epoch marker. Only a restore leaves data without a marker. */
-export async function markData({ pool, clock }: NodeContext, name: string, epoch: number): Promise<void> {
+export async function ensureEpochMarker({ pool, clock }: NodeContext, name: string, epoch: number): Promise<void> {
   const marker = await pool.readEpoch(name);
   if (marker !== undefined && marker >= epoch) return;
   if (marker === undefined) await writeLineage(pool, name, { spans: [], restoredAtMs: clock.now() });

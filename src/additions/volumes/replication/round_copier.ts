@@ -4,12 +4,12 @@
  */
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { readGroupStatus } from "./copy_status.ts";
-import { descendsFrom, extended, type Lineage, readLineage, writeLineage } from "./lineage.ts";
+import { descendsFrom, type Lineage, readLineage, withSnapshot, writeLineage } from "./lineage.ts";
 import type { NodeContext } from "./node_context.ts";
-import { newerCopy } from "./node_plan.ts";
+import { describeNewerCopy } from "./node_plan.ts";
 import { type CopyStatus, syncCopy } from "./operations.ts";
 import { pruneCopies } from "./prune.ts";
-import { markData } from "./role_changes.ts";
+import { ensureEpochMarker } from "./role_changes.ts";
 import { newestRound } from "./rounds.ts";
 import { type Copy, copiesOf, copyName, roundOf } from "./snapshot_names.ts";
 
@@ -45,81 +45,84 @@ export class RoundCopier {
   keepsRounds = false;
   readonly #context: NodeContext;
   readonly #standby: string;
-  readonly #parts: readonly VolumeState[];
-  #isStandbyKnown = false;
+  readonly #volumeStates: readonly VolumeState[];
+  #isStandbyStateKnown = false;
 
   constructor(context: NodeContext, volumes: readonly { volume: string; epoch: number }[], standby: string) {
     this.#context = context;
     this.#standby = standby;
-    this.#parts = volumes.map((each) => ({ ...each, local: [], lineage: { spans: [] }, rejectedIncrements: 0 }));
+    this.#volumeStates = volumes.map((each) => ({ ...each, local: [], lineage: { spans: [] }, rejectedIncrements: 0 }));
   }
 
   /** Runs one round. Returns when the standby has every write that was made before this call. */
   async run(isHeld: () => boolean, signal: AbortSignal): Promise<ConfirmedRound> {
     const { clock } = this.#context;
-    const parts = this.#parts;
-    const wasKnown = this.#isStandbyKnown && (this.keepsRounds || parts.length === 1);
-    this.#isStandbyKnown = false;
-    for (const part of parts) await this.#load(part);
+    const states = this.#volumeStates;
+    const wasStandbyStateKnown = this.#isStandbyStateKnown && (this.keepsRounds || states.length === 1);
+    this.#isStandbyStateKnown = false;
+    for (const state of states) await this.#load(state);
     // Query the standby before taking snapshots, so that nothing is written while the standby is down.
-    if (!wasKnown || parts.some(({ local, parent }) => local.at(-1)?.id !== parent?.id)) await this.#compare();
+    if (!wasStandbyStateKnown || states.some(({ local, parent }) => local.at(-1)?.id !== parent?.id))
+      await this.#compareWithStandby();
 
     const atMs = clock.monotonicMs();
     let copies = await this.#unchangedCopies();
-    const isConfirmed = copies?.every(({ id }, at) => id === parts[at]?.parent?.id) === true;
+    const isConfirmed = copies?.every(({ id }, index) => id === states[index]?.parent?.id) === true;
     // Do not copy the group while a rollback or restore is in progress (`isHeld`). Those operations replace the volumes
     // one by one, so the volumes may be inconsistent with each other.
     const checkNotHeld = () => {
-      if (parts.length > 1 && !isConfirmed && isHeld()) throw new Error("a restore or a rollback is in progress");
+      if (states.length > 1 && !isConfirmed && isHeld()) throw new Error("a restore or a rollback is in progress");
     };
     checkNotHeld();
     copies ??= await this.#snapshot();
     checkNotHeld();
-    for (const [at, part] of parts.entries()) await this.#send(part, copies[at], atMs, signal);
+    for (const [index, state] of states.entries()) await this.#send(state, copies[index], atMs, signal);
 
     this.confirmed = { copies, atMs };
-    this.#isStandbyKnown = true;
-    for (const [at, part] of parts.entries()) {
-      [part.parent, part.retain] = [copies[at], copies[at]?.name];
-      if (part.local.some(({ name }) => name !== part.retain)) await this.#prune(part, [part.retain]);
+    this.#isStandbyStateKnown = true;
+    for (const [index, state] of states.entries()) {
+      [state.parent, state.retain] = [copies[index], copies[index]?.name];
+      if (state.local.some(({ name }) => name !== state.retain)) await this.#prune(state, [state.retain]);
     }
     return this.confirmed;
   }
 
-  async #load(part: VolumeState): Promise<void> {
+  async #load(state: VolumeState): Promise<void> {
     const { pool, nodeName } = this.#context;
-    const { volume } = part;
+    const { volume } = state;
     if (!(await pool.hasData(volume)))
       throw new Error(`node ${nodeName} has lost the data; to use the copy, run "wherry volume promote ${volume}"`);
-    await markData(this.#context, volume, part.epoch);
-    part.local = await copiesOf(pool, volume);
-    part.lineage = await readLineage(pool, volume, part.local);
+    await ensureEpochMarker(this.#context, volume, state.epoch);
+    state.local = await copiesOf(pool, volume);
+    state.lineage = await readLineage(pool, volume, state.local);
   }
 
-  async #compare(): Promise<void> {
-    const parts = this.#parts;
-    const volumes = parts.map(({ volume }) => volume);
+  async #compareWithStandby(): Promise<void> {
+    const states = this.#volumeStates;
+    const volumes = states.map(({ volume }) => volume);
     const statuses = await readGroupStatus(this.#context, this.#standby, volumes);
     this.keepsRounds = statuses.every(({ lineage }) => lineage !== undefined);
     // Ignore volumes without a copy, which have just joined the group.
-    const complete = newestRound(statuses.filter(({ copies }) => copies.length > 0))?.snapshots ?? [];
-    for (const [at, part] of parts.entries()) {
-      const standbyCopies: CopyStatus["copies"] = statuses[at]?.copies ?? [];
-      const why = newerCopy(part, this.#standby, standbyCopies);
+    const completeRoundSnapshots = newestRound(statuses.filter(({ copies }) => copies.length > 0))?.snapshots ?? [];
+    for (const [index, state] of states.entries()) {
+      const standbyCopies: CopyStatus["copies"] = statuses[index]?.copies ?? [];
+      const why = describeNewerCopy(state, this.#standby, standbyCopies);
       if (why !== undefined) throw new OlderDataError(why);
-      part.parent = part.local.findLast(({ id }) => standbyCopies.some((copy) => copy.id === id));
-      part.retain = (standbyCopies.findLast(({ name }) => complete.includes(name)) ?? standbyCopies[0])?.name;
+      state.parent = state.local.findLast(({ id }) => standbyCopies.some((copy) => copy.id === id));
+      state.retain = (
+        standbyCopies.findLast(({ name }) => completeRoundSnapshots.includes(name)) ?? standbyCopies[0]
+      )?.name;
     }
   }
 
   /** Returns the newest snapshots if they belong to one round and nothing has been written since. */
   async #unchangedCopies(): Promise<Copy[] | undefined> {
     const copies: Copy[] = [];
-    for (const { volume, epoch, local, lineage } of this.#parts) {
+    for (const { volume, epoch, local, lineage } of this.#volumeStates) {
       const copy = local.at(-1);
       if (copy?.epoch !== epoch || !descendsFrom(lineage, copy)) return undefined;
       const round = roundOf(copy.name);
-      if (this.#parts.length > 1 && (round === undefined || round !== roundOf((copies[0] ?? copy).name)))
+      if (this.#volumeStates.length > 1 && (round === undefined || round !== roundOf((copies[0] ?? copy).name)))
         return undefined;
       if (await this.#context.pool.hasChangedSince(volume, copy.name)) return undefined;
       copies.push(copy);
@@ -129,31 +132,31 @@ export class RoundCopier {
 
   async #snapshot(): Promise<Copy[]> {
     const { pool } = this.#context;
-    const parts = this.#parts;
-    const times = parts.flatMap(({ local, lineage }) => [
+    const states = this.#volumeStates;
+    const times = states.flatMap(({ local, lineage }) => [
       local.at(-1)?.takenAtMs ?? 0,
       lineage.spans.at(-1)?.toMs ?? 0,
     ]);
     const takenAtMs = this.#context.roundTime(Math.max(...times));
     // Write the lineage before taking the snapshots, so that no snapshot is ever missing from it.
-    for (const part of parts) {
-      part.lineage = extended(part.lineage, { epoch: part.epoch, takenAtMs }, part.extendedToMs);
-      await writeLineage(pool, part.volume, part.lineage);
-      part.extendedToMs = takenAtMs;
+    for (const state of states) {
+      state.lineage = withSnapshot(state.lineage, { epoch: state.epoch, takenAtMs }, state.extendedToMs);
+      await writeLineage(pool, state.volume, state.lineage);
+      state.extendedToMs = takenAtMs;
     }
     const snapshots = await this.#context.snapshotTogether(
-      parts.map(({ volume, epoch }) => ({ volume, name: copyName(epoch, takenAtMs, parts.length > 1) })),
+      states.map(({ volume, epoch }) => ({ volume, name: copyName(epoch, takenAtMs, states.length > 1) })),
     );
-    for (const [at, part] of parts.entries())
-      if (part.local.length > 1) await this.#prune(part, [snapshots[at]?.name, part.parent?.name]);
-    return snapshots.map((snapshot, at) => ({ ...snapshot, epoch: parts[at]?.epoch ?? 0, takenAtMs }));
+    for (const [index, state] of states.entries())
+      if (state.local.length > 1) await this.#prune(state, [snapshots[index]?.name, state.parent?.name]);
+    return snapshots.map((snapshot, index) => ({ ...snapshot, epoch: states[index]?.epoch ?? 0, takenAtMs }));
   }
 
-  async #send(part: VolumeState, copy: Copy | undefined, atMs: number, signal: AbortSignal): Promise<void> {
+  async #send(state: VolumeState, copy: Copy | undefined, atMs: number, signal: AbortSignal): Promise<void> {
     if (copy === undefined) return;
     const { caller, clock, nodeName } = this.#context;
-    const { volume, epoch, parent, lineage } = part;
-    const isIncrement = parent !== undefined && parent.id !== copy.id && part.rejectedIncrements < 2;
+    const { volume, epoch, parent, lineage } = state;
+    const isIncrement = parent !== undefined && parent.id !== copy.id && state.rejectedIncrements < 2;
     const request = {
       volume,
       epoch,
@@ -163,15 +166,15 @@ export class RoundCopier {
       ageMs: clock.monotonicMs() - atMs,
       lineage,
       // The last volume completes the round, so the standby need not retain its earlier copy.
-      retain: part === this.#parts.at(-1) ? undefined : part.retain,
+      retain: state === this.#volumeStates.at(-1) ? undefined : state.retain,
     };
     try {
       await caller.call(this.#standby, syncCopy, request, { signal });
     } catch (error) {
-      if (error instanceof StatusError && error.code === 422 && isIncrement) part.rejectedIncrements++;
+      if (error instanceof StatusError && error.code === 422 && isIncrement) state.rejectedIncrements++;
       throw error;
     }
-    part.rejectedIncrements = 0;
+    state.rejectedIncrements = 0;
   }
 
   #prune({ volume, lineage }: VolumeState, except: readonly (string | undefined)[]): Promise<void> {

@@ -17,14 +17,17 @@ export function newestRound(statuses: readonly Pick<CopyStatus, "copies" | "ageM
   for (const { name } of statuses[0]?.copies.toReversed() ?? []) {
     const round = roundOf(name);
     if (round === undefined && statuses.length > 1) continue;
-    const parts = statuses.flatMap(({ copies, ageMs: newestAgeMs }) => {
+    const roundCopies = statuses.flatMap(({ copies, ageMs: newestAgeMs }) => {
       const copy = copies.findLast((each) => (round === undefined ? each.name === name : roundOf(each.name) === round));
       // An older Wherry release reports only the age of its newest copy.
       const ageMs = copy?.ageMs ?? (copy === copies.at(-1) ? newestAgeMs : undefined);
       return copy === undefined || ageMs === undefined ? [] : [{ name: copy.name, ageMs }];
     });
-    if (parts.length === statuses.length)
-      return { snapshots: parts.map((part) => part.name), ageMs: Math.max(...parts.map(({ ageMs }) => ageMs)) };
+    if (roundCopies.length === statuses.length)
+      return {
+        snapshots: roundCopies.map((copy) => copy.name),
+        ageMs: Math.max(...roundCopies.map(({ ageMs }) => ageMs)),
+      };
   }
   return undefined;
 }

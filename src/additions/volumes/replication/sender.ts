@@ -16,8 +16,8 @@ import {
 import { changeRecord } from "./change_record.ts";
 import type { Member } from "./groups.ts";
 import type { NodeContext } from "./node_context.ts";
-import { conflicted } from "./node_plan.ts";
-import { type Change, promoted } from "./promotion.ts";
+import { withConflict } from "./node_plan.ts";
+import { promotionRecords, type VolumeRecord } from "./promotion.ts";
 import { type ConfirmedRound, OlderDataError, RoundCopier } from "./round_copier.ts";
 import { copiesOf } from "./snapshot_names.ts";
 
@@ -32,7 +32,7 @@ const quickRetryMs = 1000;
 const longestRetryMs = 160_000;
 /** While a volume stays Behind, its reason is rewritten at most this often. */
 const reasonIntervalMs = 60_000;
-const tooSlow = "the copy takes too long";
+const tooSlowReason = "the copy takes too long";
 
 const isProtected = ({ state }: ReplicaRecord) => state === "Protected" || state === "Switching";
 const anyProtected = (members: readonly Member[]) => members.some(({ record }) => isProtected(record));
@@ -52,7 +52,7 @@ export class Sender {
   #failures = 0;
   #failedTransfers = 0;
   #isStandbyFull = false;
-  #lastError = tooSlow;
+  #lastError = tooSlowReason;
   #reasonWrittenAtMs = Number.NEGATIVE_INFINITY;
   #isBehindCommitted = false;
 
@@ -83,7 +83,7 @@ export class Sender {
   }
 
   /** Makes the next call to `step` start a round immediately. */
-  hurry(): void {
+  startRoundSoon(): void {
     this.#dueAtMs = 0;
   }
 
@@ -91,14 +91,16 @@ export class Sender {
   async step(members: readonly Member[], signal: AbortSignal): Promise<number> {
     const { clock } = this.#context;
     const isSwitching = members.every(({ record }) => record.state === "Switching");
-    const isFinal = isSwitching && (await this.#isUnused());
-    if (isFinal || clock.monotonicMs() >= this.#dueAtMs) await this.#attempt(members, isFinal, signal);
-    const isPromised = anyProtected(members) && !signal.aborted;
-    const isDated = members.every(({ record }) => record.copiedAt !== undefined);
-    if (isPromised && this.#untilBehindMs() <= 0) await this.#recordBehind(this.#lastError);
-    else if (isPromised && !isDated && this.#untilStalledMs() <= 0) await this.#recordStall();
+    const isFinalRound = isSwitching && (await this.#isUnused());
+    if (isFinalRound || clock.monotonicMs() >= this.#dueAtMs) await this.#attempt(members, isFinalRound, signal);
+    const isRecordedAsProtected = anyProtected(members) && !signal.aborted;
+    const hasCopyTime = members.every(({ record }) => record.copiedAt !== undefined);
+    if (isRecordedAsProtected && this.#untilBehindMs() <= 0) await this.#recordBehind(this.#lastError);
+    else if (isRecordedAsProtected && !hasCopyTime && this.#untilStalledMs() <= 0) await this.#recordStall();
     if (isSwitching) return stopPollMs;
-    const deadlines = isPromised ? [this.#untilBehindMs(), this.#untilStalledMs()].filter((ms) => ms > 0) : [];
+    const deadlines = isRecordedAsProtected
+      ? [this.#untilBehindMs(), this.#untilStalledMs()].filter((ms) => ms > 0)
+      : [];
     return Math.max(1, Math.min(this.#dueAtMs - clock.monotonicMs(), ...deadlines));
   }
 
@@ -127,7 +129,7 @@ export class Sender {
     return true;
   }
 
-  async #attempt(members: readonly Member[], isFinal: boolean, signal: AbortSignal): Promise<void> {
+  async #attempt(members: readonly Member[], isFinalRound: boolean, signal: AbortSignal): Promise<void> {
     const { clock } = this.#context;
     this.#dueAtMs = clock.monotonicMs() + copyIntervalMs;
     const scheduleStatusWrite = (delayMs: number, write: () => Promise<void>) =>
@@ -136,7 +138,7 @@ export class Sender {
         if (anyProtected(members)) write().catch(() => undefined);
       });
     const statusTimers = [
-      scheduleStatusWrite(this.#untilBehindMs(), () => this.#recordBehind(tooSlow)),
+      scheduleStatusWrite(this.#untilBehindMs(), () => this.#recordBehind(tooSlowReason)),
       scheduleStatusWrite(this.#untilStalledMs(), () => this.#recordStall()),
     ];
     let round: ConfirmedRound;
@@ -145,15 +147,15 @@ export class Sender {
       round = await this.#copier.run(this.#isHeld, signal);
       nestedSubvolumeProblem = await this.#nestedSubvolume();
     } catch (error) {
-      if (!signal.aborted) await this.#fail(error, members, isFinal);
+      if (!signal.aborted) await this.#fail(error, members, isFinalRound);
       return;
     } finally {
       for (const timer of statusTimers) timer.cancel();
     }
-    [this.#failures, this.#failedTransfers, this.#isStandbyFull, this.#lastError] = [0, 0, false, tooSlow];
+    [this.#failures, this.#failedTransfers, this.#isStandbyFull, this.#lastError] = [0, 0, false, tooSlowReason];
     if (nestedSubvolumeProblem !== undefined) return this.#recordBehind(nestedSubvolumeProblem, members);
     if (this.#untilBehindMs() <= 0) return;
-    await (isFinal ? this.#handOver(round) : this.#recordProtected(members, round));
+    await (isFinalRound ? this.#handOver(round) : this.#recordProtected(members, round));
   }
 
   async #nestedSubvolume(): Promise<string | undefined> {
@@ -166,13 +168,13 @@ export class Sender {
     return undefined;
   }
 
-  async #fail(error: unknown, members: readonly Member[], isFinal: boolean): Promise<void> {
+  async #fail(error: unknown, members: readonly Member[], isFinalRound: boolean): Promise<void> {
     const { clock, log } = this.#context;
     const volume = members.map(({ name }) => name).join(", ");
     this.#lastError = `cannot copy to node ${this.#standby}: ${describeError(error)}`;
     if (this.#failures++ === 0) log.warn("cannot copy a volume", { volume, error: this.#lastError });
     if (error instanceof OlderDataError) {
-      await this.#change((record, { name }) => conflicted(record, name, error.message));
+      await this.#change((record, { name }) => withConflict(record, name, error.message));
       return;
     }
     const code = error instanceof StatusError ? error.code : undefined;
@@ -184,13 +186,13 @@ export class Sender {
     const doublings = Math.max(0, this.#failedTransfers - (this.#isStandbyFull ? 1 : 4));
     const retryMs = isEarly ? quickRetryMs : copyIntervalMs * 2 ** doublings;
     this.#dueAtMs = clock.monotonicMs() + Math.min(retryMs, longestRetryMs);
-    if (isFinal || (!anyProtected(members) && !isEarly)) await this.#recordBehind(this.#lastError, members);
+    if (isFinalRound || (!anyProtected(members) && !isEarly)) await this.#recordBehind(this.#lastError, members);
   }
 
   async #recordProtected(members: readonly Member[], { copies }: ConfirmedRound): Promise<void> {
     const nowMs = this.#context.clock.now();
-    const fieldsOf = ({ group }: ReplicaRecord, { volume }: Member, at: number) => {
-      const copy = copies[at];
+    const fieldsOf = ({ group }: ReplicaRecord, { volume }: Member, index: number) => {
+      const copy = copies[index];
       // `idleCopy` tells the leader that an old snapshot is still current. Set it only when the snapshot's age nears
       // `maxLoss`. Before that, the timestamp in its name shows that it is recent enough.
       const isIdle = copy !== undefined && nowMs - copy.takenAtMs > this.#maxLossMs - commitMarginMs;
@@ -200,16 +202,16 @@ export class Sender {
         idleCopy: isIdle && replicationParameters(volume).failoverAfterMs !== undefined ? copy.name : undefined,
       };
     };
-    const isCurrent = members.every(({ record, ...member }, at) => {
-      const { copiedAt, copiedTogether, idleCopy } = fieldsOf(record, { ...member, record }, at);
+    const isCurrent = members.every(({ record, ...member }, index) => {
+      const { copiedAt, copiedTogether, idleCopy } = fieldsOf(record, { ...member, record }, index);
       const isSame = record.copiedAt === copiedAt && record.copiedTogether === copiedTogether;
       return isProtected(record) && isSame && record.idleCopy === idleCopy;
     });
     if ((isCurrent && !this.#isBehindCommitted) || members.some(({ record }) => record.state === "Fencing")) return;
     this.#isBehindCommitted = false;
-    await this.#change((record, member, at) => ({
+    await this.#change((record, member, index) => ({
       ...record,
-      ...fieldsOf(record, member, at),
+      ...fieldsOf(record, member, index),
       state: record.state === "Switching" ? record.state : "Protected",
       reason: undefined,
       noSpaceOn: undefined,
@@ -225,15 +227,20 @@ export class Sender {
     const before = await this.#change((record) => record);
     if (!before?.every(({ record }) => record.state === "Switching") || !(await this.#isUnused())) return;
     const snapshots = copies.map(({ name }) => name);
-    for (const [at, { name }] of before.entries()) if (await pool.hasChangedSince(name, snapshots[at] ?? "")) return;
-    const [commit, ...rest] = promoted(before, this.#standby, { kind: "switchover", nowMs: clock.now(), snapshots });
+    for (const [index, { name }] of before.entries())
+      if (await pool.hasChangedSince(name, snapshots[index] ?? "")) return;
+    const [commit, ...remainingChanges] = promotionRecords(before, this.#standby, {
+      kind: "switchover",
+      nowMs: clock.now(),
+      snapshots,
+    });
     if (commit === undefined) return;
-    const write = ({ name, record }: Change, isDue: (now: ReplicaRecord) => boolean) =>
+    const write = ({ name, record }: VolumeRecord, isDue: (now: ReplicaRecord) => boolean) =>
       changeRecord(client, name, clock.now(), (now) => (isDue(now) ? record : undefined));
     if ((await write(commit, ({ sequence }) => sequence === before[0]?.record.sequence)) === undefined) return;
     log.info("handed a volume over", { volume: before.map(({ name }) => name).join(", "), holder: this.#standby });
     // Write the other volumes' records. If this node fails first, the leader writes them.
-    for (const change of rest) await write(change, ({ epoch }) => epoch < commit.record.epoch);
+    for (const change of remainingChanges) await write(change, ({ epoch }) => epoch < commit.record.epoch);
   }
 
   /** Records the time of the last successful copy, for status reports. The volumes stay Protected. */
@@ -245,14 +252,14 @@ export class Sender {
     );
   }
 
-  async #recordBehind(reason: string, known?: readonly Member[]): Promise<void> {
+  async #recordBehind(reason: string, cachedMembers?: readonly Member[]): Promise<void> {
     const { clock, pool } = this.#context;
     const isRecent = clock.monotonicMs() - this.#reasonWrittenAtMs < reasonIntervalMs;
     const isNewlyFull = ({ noSpaceOn = [] }: ReplicaRecord) =>
       this.#isStandbyFull && !noSpaceOn.includes(this.#standby);
     const isRecorded = ({ record }: Member) =>
       record.state === "Behind" && !record.requested && !isNewlyFull(record) && (record.reason === reason || isRecent);
-    if (known?.every(isRecorded)) return;
+    if (cachedMembers?.every(isRecorded)) return;
     // Use the oldest local snapshot's time for the standby's copy, because that snapshot is deleted only after the
     // standby has confirmed a newer one.
     const [oldest] = await copiesOf(pool, this.#members[0]?.name ?? "").catch(() => []);
@@ -275,14 +282,15 @@ export class Sender {
    * Applies `change` to each volume's record in order. Stops and returns undefined at the first record that this sender
    * is no longer responsible for, or that is part of a promotion.
    */
-  async #change(change: (record: ReplicaRecord, member: Member, at: number) => ReplicaRecord) {
+  async #change(change: (record: ReplicaRecord, member: Member, index: number) => ReplicaRecord) {
     const { client, clock, nodeName } = this.#context;
-    const stored: Change[] = [];
-    for (const [at, member] of this.#members.entries()) {
+    const stored: VolumeRecord[] = [];
+    for (const [index, member] of this.#members.entries()) {
       const record = await changeRecord(client, member.name, clock.now(), (now) => {
-        const isOurs = now.holder === nodeName && now.epoch === member.record.epoch && now.standby === this.#standby;
-        const isOpen = now.state !== "Fencing" && now.state !== "Conflict" && now.requested?.action !== "promote";
-        return isOurs && isOpen ? change(now, member, at) : undefined;
+        const hasSameRoles =
+          now.holder === nodeName && now.epoch === member.record.epoch && now.standby === this.#standby;
+        const isChangeable = now.state !== "Fencing" && now.state !== "Conflict" && now.requested?.action !== "promote";
+        return hasSameRoles && isChangeable ? change(now, member, index) : undefined;
       });
       if (record === undefined) return undefined;
       stored.push({ name: member.name, record });

@@ -12,12 +12,12 @@ import { type PersistentVolume, persistentVolumeKind } from "../../../kinds/core
 import type { Observed } from "../../../kinds/kind.ts";
 import { type ReplicaRecord, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import { describeHold, holdOf } from "../../../kinds/storage/volume_hold.ts";
-import { needsRecreating, podsOfVolume, stopObstacle } from "../hold/volume_pods.ts";
+import { needsRecreating, podsOfVolume, whyNotStoppable } from "../hold/volume_pods.ts";
 import { changeRecord } from "./change_record.ts";
 import { checkStandby, type StatusReader } from "./copy_status.ts";
 import { type Member, memberOf, titleOf } from "./groups.ts";
 import { withStandby } from "./plan.ts";
-import { readReplicaGroup, whyNotOn } from "./read_group.ts";
+import { readReplicaGroup, whyCannotRunOn } from "./read_group.ts";
 
 export interface RecordReader {
   readonly client: Client;
@@ -35,7 +35,7 @@ export interface WaitOptions {
 const pollMs = 200;
 const firstCopyTimeoutMs = 86_400_000;
 
-function describe({ state, holder, standby, reason, requested }: ReplicaRecord): string | undefined {
+function describeProgress({ state, holder, standby, reason, requested }: ReplicaRecord): string | undefined {
   if ((state === "Copying" || state === "Behind") && requested?.action !== "promote")
     return `Copying the volume to ${standby}${reason ? ` (${reason})` : ""}`;
   if (state === "Switching") return `Stopping the pods on ${holder} and sending the last changes to ${standby}`;
@@ -54,7 +54,7 @@ export async function waitForNextEpoch(
   failure: (record: ReplicaRecord) => string | undefined,
   { signal, onProgress, timeoutMs }: WaitOptions,
 ): Promise<ReplicaRecord> {
-  let last: string | undefined;
+  let lastMessage: string | undefined;
   let sinceMs = clock.monotonicMs();
   for (;;) {
     signal?.throwIfAborted();
@@ -63,10 +63,10 @@ export async function waitForNextEpoch(
     if (record.epoch > epoch && record.state !== "Promoting") return record;
     const why = record.epoch > epoch ? record.reason : failure(record);
     if (why !== undefined) throw new Error(`volume ${name} is ${record.state} on node ${record.holder}: ${why}`);
-    const message = describe(record);
-    if (message !== last) {
+    const message = describeProgress(record);
+    if (message !== lastMessage) {
       if (message !== undefined) onProgress?.(message);
-      [last, sinceMs] = [message, clock.monotonicMs()];
+      [lastMessage, sinceMs] = [message, clock.monotonicMs()];
     }
     const limitMs = timeoutMs ?? (record.state === "Copying" ? firstCopyTimeoutMs : 300_000);
     if (clock.monotonicMs() - sinceMs > limitMs)
@@ -90,7 +90,7 @@ async function moveObstacle(
   const hold = holdOf(volume);
   if (hold !== undefined) return describeHold(hold);
   for (const pod of await podsOfVolume(client, volume)) {
-    const obstacle = stopObstacle(pod, volume.spec.claimRef?.name ?? "", force);
+    const obstacle = whyNotStoppable(pod, volume.spec.claimRef?.name ?? "", force);
     if (obstacle !== undefined) return obstacle;
     if (needsRecreating(pod) && !force)
       return `pod "${keyOf(pod)}" has no controller to re-create it. Delete it first, and create it again afterwards`;
@@ -120,10 +120,11 @@ export async function switchOver(
     const obstacle = await moveObstacle(client, volume, options);
     if (obstacle !== undefined) throw new Error(`cannot move volume ${name}: ${obstacle}`);
   }
-  const unfit = await whyNotOn(reader, group, toNode);
-  if (unfit !== undefined) throw new Error(`cannot move volume ${volumeName}: ${unfit}`);
-  const others = moving.filter(({ name }) => name !== volumeName).map(titleOf);
-  if (others.length > 0) options.onProgress?.(`Also moving ${others.join(", ")}, which the same workload uses`);
+  const placementProblem = await whyCannotRunOn(reader, group, toNode);
+  if (placementProblem !== undefined) throw new Error(`cannot move volume ${volumeName}: ${placementProblem}`);
+  const otherTitles = moving.filter(({ name }) => name !== volumeName).map(titleOf);
+  if (otherTitles.length > 0)
+    options.onProgress?.(`Also moving ${otherTitles.join(", ")}, which the same workload uses`);
   // One request moves all of the group's volumes on the same holder. The later iterations only wait, unless the group
   // is split across nodes.
   for (const member of moving) await moveMember(reader, member, toNode, options);

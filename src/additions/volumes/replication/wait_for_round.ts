@@ -73,9 +73,9 @@ export async function waitForReplacement(
   for (const name of record.group ?? [])
     if (name !== volumeName && (await read(name))?.holder === record.holder) names.push(name);
   const notCopied = await waitForRound(cluster, names);
-  const now = (await read(volumeName)) ?? record;
-  if (now.holder === holder || now.promotion?.kind === "switchover") return notCopied;
-  const message = `node ${now.holder} took over during the ${operation}, and may have the data from before it: check the data`;
+  const latestRecord = (await read(volumeName)) ?? record;
+  if (latestRecord.holder === holder || latestRecord.promotion?.kind === "switchover") return notCopied;
+  const message = `node ${latestRecord.holder} took over during the ${operation}, and may have the data from before it: check the data`;
   throw new StatusError(409, "Conflict", message);
 }
 

@@ -63,14 +63,14 @@ export async function chooseBackup(query: BackupQuery, reader: ArchiveReader): P
   };
 
   if (clusterUid !== undefined && backups.length > 1) {
-    const own = clusterTagOf(clusterUid);
+    const ownTag = clusterTagOf(clusterUid);
     for (const [index, { name }] of candidates.entries()) {
-      if ((await tagOf(name)) !== own) continue;
+      if ((await tagOf(name)) !== ownTag) continue;
       const newer = candidates.slice(0, index).map((each) => each.name);
       return { name, foreign: newer.filter((each) => tags.has(each)), locked: newer.filter((each) => !tags.has(each)) };
     }
     for (const later of backups.filter((each) => !isEarlyEnough(each)).reverse())
-      if ((await tagOf(later.name)) === own) throw noEarlyBackupError(later);
+      if ((await tagOf(later.name)) === ownTag) throw noEarlyBackupError(later);
   } else if (backups.length > 1) for (const { name } of candidates.slice(0, maxCompared)) await tagOf(name);
   if (new Set(tags.values()).size > 1)
     throw new BackupError(

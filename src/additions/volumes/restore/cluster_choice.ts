@@ -22,30 +22,32 @@ export interface UnsavedPath {
 }
 
 const isPath = ({ kind }: Item) => kind === "bind-mount" || kind === "host-path";
-const isOnNode = ({ volume }: Item) =>
+const isNodeLocalVolume = ({ volume }: Item) =>
   volume !== undefined &&
   (isReplicated(volume) || volume.spec.local !== undefined) &&
   volume.spec.volumeMode !== "Block";
-const isWanted = (item: Item) =>
+const isBackedUpPath = (item: Item) =>
   isPath(item) && (item.coverage.action === "save" || item.coverage.action === "invalid");
 
 export function chooseClusterData(input: InventoryInput, contents: BackupContents) {
   const items = takeInventory(input);
   const volumes: PendingVolume[] = [];
   const paths: PendingPath[] = [];
-  for (const { id: group, items: members } of groupsOf(items.filter((item) => isOnNode(item) || isWanted(item)))) {
+  for (const { id: group, items: members } of groupsOf(
+    items.filter((item) => isNodeLocalVolume(item) || isBackedUpPath(item)),
+  )) {
     const { chosen, missing } = contents.group(members);
-    for (const { id, title, namespace = "", node, volume, path, excludes: wanted } of members) {
-      const { snapshot, backup, time, warnings = [], excludes = wanted } = chosen.get(id) ?? {};
+    for (const { id, title, namespace = "", node, volume, path, excludes: defaultExcludes } of members) {
+      const { snapshot, backup, time, warnings = [], excludes = defaultExcludes } = chosen.get(id) ?? {};
       const oldNode = node ?? snapshot?.label.node;
       if (oldNode === undefined) continue;
       const common = { oldNode, group, snapshot, backup, time, warnings, missing: missing.get(id)?.reason };
       if (volume !== undefined) volumes.push({ ...common, volume });
       else if (path !== undefined) {
-        const others = items
+        const pathsOnNode = items
           .filter((other) => isPath(other) && other.node === node)
           .flatMap((other) => other.path ?? []);
-        const keep = others.filter((other) => other !== path && isWithin(other, path));
+        const keep = pathsOnNode.filter((other) => other !== path && isWithin(other, path));
         paths.push({ ...common, id, title, namespace, path, excludes, keep });
       }
     }
@@ -85,8 +87,10 @@ export function describeOrigins({ volumes, paths }: Pick<ClusterPlan, "volumes" 
  * and both are restored onto one node. The node that keeps its name wins the path, or else the first node does.
  */
 export function collidingPaths(paths: readonly PendingPath[], successorOf: (node: string) => string): PendingPath[] {
-  return [...Map.groupBy(paths, ({ oldNode, path }) => `${successorOf(oldNode)}:${path}`).values()].flatMap((same) => {
-    const winner = same.find(({ oldNode }) => successorOf(oldNode) === oldNode) ?? same[0];
-    return same.filter(({ oldNode }) => oldNode !== winner?.oldNode);
-  });
+  return [...Map.groupBy(paths, ({ oldNode, path }) => `${successorOf(oldNode)}:${path}`).values()].flatMap(
+    (colliding) => {
+      const winner = colliding.find(({ oldNode }) => successorOf(oldNode) === oldNode) ?? colliding[0];
+      return colliding.filter(({ oldNode }) => oldNode !== winner?.oldNode);
+    },
+  );
 }

@@ -20,7 +20,7 @@ import { inspectDirectory } from "../move/operations.ts";
 import { titleOf } from "./cluster_choice.ts";
 import { findMisplacement } from "./cluster_node.ts";
 import { type ClusterPlan, type PendingPath, type PendingVolume, successorOf, type Takeover } from "./cluster_plan.ts";
-import { fitsNowhere } from "./group_node.ts";
+import { noNodeFitsMessage } from "./group_node.ts";
 import { findLaterData, findMovedData, findTrashedData } from "./moved_data.ts";
 import { mappedNode } from "./node_map.ts";
 import { inspectTarget, type RestoreProgress } from "./operations.ts";
@@ -68,10 +68,10 @@ export interface GroupContext extends VolumeCluster {
 /**
  * Thrown for a problem that only a user can resolve. The step is retried, so it continues once the problem is fixed.
  */
-export class NeedsDecision extends Error {}
+export class NeedsDecisionError extends Error {}
 
 /** Thrown if the step has to wait for a node to become ready or for a pod to stop. */
-export class NotYet extends Error {}
+export class NotReadyError extends Error {}
 
 /** A volume or host path that the cluster restore has yet to finish, as seen on the node chosen for its group. */
 interface Member {
@@ -127,14 +127,14 @@ function oldNodeOf({ volumes, paths }: PendingGroup): string {
 }
 
 /** Restores the group. Returns the display names of the members that are left without data. */
-export async function bringBackGroup(context: GroupContext, group: PendingGroup): Promise<string[]> {
+export async function restorePendingGroup(context: GroupContext, group: PendingGroup): Promise<string[]> {
   const { plan, takeover, log } = context;
   const successor = successorOf(takeover, oldNodeOf(group));
   const volumes = await pendingVolumes(context, group, successor);
   const paths = await pendingPaths(context, group, successor);
   if (volumes.length === 0 && paths.length === 0) return [];
   const home = await context.readyNode(successor);
-  if (!(await claimPaths(context, group, paths, { successor, nodeName: home })))
+  if (!(await takeOverPaths(context, group, paths, { successor, nodeName: home })))
     return [...group.volumes, ...group.paths].map(titleOf);
   const mayHaveMoved = group.paths.length === 0 && !group.volumes.some((each) => context.hasBegun(keyOf(each)));
   const movedTo = mayHaveMoved
@@ -151,7 +151,7 @@ export async function bringBackGroup(context: GroupContext, group: PendingGroup)
     return found;
   };
   const isKept = ({ hasData, pending }: Member) => hasData && !context.hasBegun(keyOf(pending));
-  const decidedNode = movedTo ?? (await begunNode(context, group));
+  const decidedNode = movedTo ?? (await nodeOfInterruptedRestore(context, group));
   const found = await membersOn(decidedNode ?? home);
   const mayChooseNode =
     decidedNode === undefined && !found.some(isKept) && found.some(({ pending }) => pending.snapshot);
@@ -191,7 +191,10 @@ export async function bringBackGroup(context: GroupContext, group: PendingGroup)
 }
 
 /** Returns the node on which an interrupted attempt started restoring the group, unless that node was deleted. */
-async function begunNode(context: GroupContext, { volumes, paths }: PendingGroup): Promise<string | undefined> {
+async function nodeOfInterruptedRestore(
+  context: GroupContext,
+  { volumes, paths }: PendingGroup,
+): Promise<string | undefined> {
   const name = paths.length > 0 ? undefined : volumes.map((each) => context.begunOn(keyOf(each))).find(Boolean);
   return name && (await find(context.client, nodeKind, { name })) ? context.readyNode(name) : undefined;
 }
@@ -206,20 +209,20 @@ async function chooseNode(context: GroupContext, group: PendingGroup, members: r
   const misplacement = await findMisplacement(context, pending, home);
   if (misplacement === undefined) return home;
   const { reason, awaited, fitting } = misplacement;
-  if (awaited !== undefined) throw new NotYet(`${reason}, and node ${awaited} may be about to become ready`);
+  if (awaited !== undefined) throw new NotReadyError(`${reason}, and node ${awaited} may be about to become ready`);
   const items = pending.map(titleOf).join(", ");
   // Host paths cannot move to another node. Neither can a volume without a backup, because its data may still be found
   // on its original node.
-  const isTied = group.paths.length > 0 || pending.some(({ snapshot }) => snapshot === undefined);
-  if (fitting === undefined || isTied) {
-    const problem = `${reason}. ${fitting === undefined ? fitsNowhere : "The data belongs to that node, so fix that"}`;
+  const isPinnedToHome = group.paths.length > 0 || pending.some(({ snapshot }) => snapshot === undefined);
+  if (fitting === undefined || isPinnedToHome) {
+    const problem = `${reason}. ${fitting === undefined ? noNodeFitsMessage : "The data belongs to that node, so fix that"}`;
     log.warn("restoring data onto a node where its pods cannot run at present", { items, problem });
     return home;
   }
   const oldNode = oldNodeOf(group);
   if (oldNode !== home && mappedNode(plan.nodeMap, oldNode) === home) {
     const command = volumeCommand(plan.source, members[0]?.volume);
-    throw new NeedsDecision(
+    throw new NeedsDecisionError(
       `${reason}. Fix that, or use a node that fits: ${command} --map-node ${oldNode}=${fitting}`,
     );
   }
@@ -251,7 +254,7 @@ async function checkLaterDirectories(context: GroupContext, members: readonly Me
         `the claim of ${item} may have been re-created after the backup, with newer data in ${directories}. To use that data, move the directory to ${volume.spec.local?.path} on node ${nodeName}. To use the backup, add ".old" to the directory's name`,
       );
   }
-  if (problems.length > 0) throw new NeedsDecision(problems.join(". "));
+  if (problems.length > 0) throw new NeedsDecisionError(problems.join(". "));
 }
 
 /**
@@ -285,36 +288,38 @@ async function checkNoOrphans({ caller, signal }: GroupContext, nodeName: string
     if (!(error instanceof StatusError && error.code === 501)) throw error;
   });
   if (use?.orphaned !== undefined)
-    throw new NotYet(`pod ${use.orphaned}, which is newer than the backup, has not yet stopped on node ${nodeName}`);
+    throw new NotReadyError(
+      `pod ${use.orphaned}, which is newer than the backup, has not yet stopped on node ${nodeName}`,
+    );
 }
 
 /**
  * Takes over the host paths of a deleted node by putting holds on them on this server. Returns the paths of the groups
  * that cannot move to this server.
  */
-export async function claimPathsOf(context: GroupContext, groups: readonly PendingGroup[], deleted: string) {
+export async function takeOverPathsOf(context: GroupContext, groups: readonly PendingGroup[], deleted: string) {
   const { takeover } = context;
-  const taken: PendingPath[] = [];
+  const blockedPaths: PendingPath[] = [];
   for (const group of groups.filter((each) => successorOf(takeover, oldNodeOf(each)) === deleted)) {
     const paths = await pendingPaths(context, group, deleted);
-    if (!(await claimPaths(context, group, paths, { successor: deleted, nodeName: takeover.nodeName })))
-      taken.push(...group.paths.map((each) => ({ ...each, oldNode: deleted })));
+    if (!(await takeOverPaths(context, group, paths, { successor: deleted, nodeName: takeover.nodeName })))
+      blockedPaths.push(...group.paths.map((each) => ({ ...each, oldNode: deleted })));
   }
-  return taken;
+  return blockedPaths;
 }
 
 /** Writes the problem into the group's holds, so that `wherry why` and the pods' events show it. */
 export async function explainGroup(context: GroupContext, group: PendingGroup, problem: string): Promise<void> {
   const { client, takeover } = context;
   const reason = `the cluster was restored, and its data is not back yet: ${problem}`;
-  const explained = <Hold extends VolumeHold>(held: Hold | undefined) =>
+  const withReason = <Hold extends VolumeHold>(held: Hold | undefined) =>
     held && isClusterRestoreHold(held) ? { ...held, reason } : held;
   for (const { path, oldNode } of group.paths.filter(({ id }) => !takeover.collisions.includes(id)))
     for (const nodeName of new Set([successorOf(takeover, oldNode), takeover.nodeName]))
       await updatePathHold(client, { nodeName, path }, (held) =>
-        held?.data?.from === oldNode ? explained(held) : held,
+        held?.data?.from === oldNode ? withReason(held) : held,
       );
-  for (const { volume } of group.volumes) await updateHold(client, volume.metadata.name, explained);
+  for (const { volume } of group.volumes) await updateHold(client, volume.metadata.name, withReason);
 }
 
 /**
@@ -354,7 +359,7 @@ async function pendingPaths({ client, takeover }: GroupContext, { paths }: Pendi
  * its workloads to this server. Returns false, and leaves the group's volumes held, if one of the paths is already used
  * by a workload from another node.
  */
-async function claimPaths(
+async function takeOverPaths(
   context: GroupContext,
   group: PendingGroup,
   paths: readonly PendingPath[],
@@ -396,7 +401,7 @@ function rejectIfMixed(kept: readonly Member[], restored: readonly Member[], nod
   if (present.length === 0 || absent.length === 0) return;
   const names = (members: readonly Member[]) => members.map(({ pending }) => titleOf(pending)).join(", ");
   const commands = present.map((member) => member.releaseCommand).join("; ");
-  throw new NeedsDecision(
+  throw new NeedsDecisionError(
     `node ${nodeName} already has data for ${names(present)}, but none for ${names(absent)}, and one workload uses them together. Move the existing data away to restore all of them from the backup. To keep it and restore only the rest, run: ${commands}`,
   );
 }
@@ -533,7 +538,7 @@ async function requireClusterRestoreHold(
   pending: PendingVolume | PendingPath,
 ): Promise<false> {
   if (isClusterRestoreHold(await hold)) return false;
-  throw new NeedsDecision(`${titleOf(pending)} was released or restored by another command`);
+  throw new NeedsDecisionError(`${titleOf(pending)} was released or restored by another command`);
 }
 
 /**

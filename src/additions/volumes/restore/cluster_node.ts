@@ -53,11 +53,11 @@ export async function findMisplacement(
   const nodeNamed = (name: string) => nodes.find(({ metadata }) => metadata.name === name);
   const canStore = (name: string) =>
     !volumes.some(isReplicated) || nodeNamed(name)?.metadata.labels?.[controlPlaneLabel] !== undefined;
-  const others = (await readyNodes(cluster)).filter((name) => name !== home && canStore(name));
-  const reasons = await whyNotPlaceable(cluster, { items, workloads }, [home, ...others]);
+  const otherNodes = (await readyNodes(cluster)).filter((name) => name !== home && canStore(name));
+  const reasons = await whyNotPlaceable(cluster, { items, workloads }, [home, ...otherNodes]);
   const reason = reasons.get(home);
   if (reason === undefined) return undefined;
-  const fitting = others.find((name) => !reasons.has(name));
+  const fitting = otherNodes.find((name) => !reasons.has(name));
   const isRecent = ({ key, timeAdded }: DeepReadonly<Taint>) =>
     startupTaint.test(key) && cluster.clock.now() - (timeMs(timeAdded) ?? 0) < rejoinMs;
   const awaited = nodes.find(

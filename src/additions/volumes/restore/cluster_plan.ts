@@ -12,14 +12,14 @@ import { mappedNode } from "./node_map.ts";
 import { Snapshot } from "./operations.ts";
 import { Repin } from "./repin.ts";
 
-const Texts = z.record(z.string(), z.string());
+const StringMap = z.record(z.string(), z.string());
 const Manifests = z.array(z.record(z.string(), z.unknown()));
 
 /**
  * The fields shared by volumes and paths. In a plan written by an older Wherry release, `snapshot` is the only optional
  * field that is set.
  */
-const Pending = z.object({
+const PendingItem = z.object({
   oldNode: z.string(),
   /** The ID of the item's group: the volumes and paths that the same pods use. */
   group: z.string().optional(),
@@ -36,13 +36,13 @@ const Pending = z.object({
 });
 
 /** A volume that remains to be restored. `volume` is the PersistentVolume from the backup. */
-const PendingVolume = Pending.extend({ volume: TrashEntry.shape.volume });
+const PendingVolume = PendingItem.extend({ volume: TrashEntry.shape.volume });
 export type PendingVolume = z.infer<typeof PendingVolume>;
 
 /**
  * A bind mount or host path that remains to be restored. `id` and `title` come from the inventory of backed-up data.
  */
-const PendingPath = Pending.extend({
+const PendingPath = PendingItem.extend({
   id: z.string(),
   title: z.string(),
   namespace: z.string(),
@@ -54,7 +54,7 @@ const PendingPath = Pending.extend({
 export type PendingPath = z.infer<typeof PendingPath>;
 
 const ExpectedNode = z.object({
-  labels: Texts,
+  labels: StringMap,
   pods: Manifests,
   /** True if a workload selects the node by its name. */
   isNamed: z.boolean().optional(),
@@ -67,13 +67,13 @@ export const ClusterPlan = z.object({
   source: z.string(),
   repository: Repository.optional(),
   /** The user's `--map-node` values: the new node name for each old node name. */
-  nodeMap: Texts,
+  nodeMap: StringMap,
   volumes: z.array(PendingVolume),
   paths: z.array(PendingPath).default([]),
   /** The volumes (by name) and paths (by ID) whose restored data has started to be moved into place. */
   begun: z.array(z.string()).default([]),
   /** The node of each item in `begun`, so that a retry restores the rest of the item's group on the same node. */
-  begunOn: Texts.optional(),
+  begunOn: StringMap.optional(),
   /** The titles of the items that the restore has left without data. */
   unrestored: z.array(z.string()).optional(),
   images: z.array(z.object({ snapshot: Snapshot, image: z.string(), node: z.string() })),
@@ -84,9 +84,9 @@ export const ClusterPlan = z.object({
       nodeName: z.string(),
       isSameHost: z.boolean(),
       /** Maps every node of the backup to the node that takes its place. */
-      nodeMap: Texts,
+      nodeMap: StringMap,
       /** The labels of replaced nodes that still have to be applied, by the name of the replacement node. */
-      labels: z.record(z.string(), Texts),
+      labels: z.record(z.string(), StringMap),
       /** The manifests of pods that ran on replaced nodes and have no controller to re-create them. */
       pods: Manifests,
       /**

@@ -9,13 +9,13 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { titleOf } from "./cluster_choice.ts";
 import {
-  bringBackGroup,
-  claimPathsOf,
   explainGroup,
   type GroupContext,
   groupsIn,
-  NeedsDecision,
-  NotYet,
+  NeedsDecisionError,
+  NotReadyError,
+  restorePendingGroup,
+  takeOverPathsOf,
 } from "./cluster_group.ts";
 import { type ClusterPlan, successorOf, type Takeover } from "./cluster_plan.ts";
 import { loadImage } from "./operations.ts";
@@ -62,17 +62,17 @@ export async function completeClusterRestore(
   signal: AbortSignal,
 ): Promise<readonly string[] | undefined> {
   const { clock, log, save } = options;
-  const absent = new Set<string>();
+  const unreadyNodes = new Set<string>();
   let plan: ClusterPlan = { ...initial, takeover };
   const context: Context = {
-    ...{ ...options, plan: initial, takeover, absent, signal },
+    ...{ ...options, plan: initial, takeover, absent: unreadyNodes, signal },
     async readyNode(wanted) {
       const name = await readyNode(context, wanted);
       const { [wanted]: deleted, ...expected } = plan.takeover?.expected ?? {};
       if (name === wanted || deleted === undefined) return name;
       // Put holds on the host paths first, because the deleted node's workloads can start on this node once it is
       // replaced.
-      await replaceDeletedNode(context, takeover, wanted, await claimPathsOf(context, groupsIn(plan), wanted));
+      await replaceDeletedNode(context, takeover, wanted, await takeOverPathsOf(context, groupsIn(plan), wanted));
       plan = { ...plan, takeover: { ...takeover, ...plan.takeover, expected } };
       await save(plan);
       return name;
@@ -87,7 +87,7 @@ export async function completeClusterRestore(
   };
   const steps = new Set(stepsOf(context));
   for (let waitMs = firstRetryMs; ; waitMs = Math.min(waitMs * 1.5, longestRetryMs)) {
-    absent.clear();
+    unreadyNodes.clear();
     for (const step of steps) {
       if (signal.aborted) return undefined;
       if (clock.monotonicMs() < (step.notBeforeMs ?? 0)) continue;
@@ -101,8 +101,8 @@ export async function completeClusterRestore(
         const problem = describeError(error);
         // Treat 503 as waiting: a restored Node object looks ready before that node serves requests.
         const isUnavailable = error instanceof StatusError && error.code === 503;
-        if (isUnavailable && step.node !== undefined) absent.add(step.node);
-        const isWaiting = isUnavailable || error instanceof NotYet || error instanceof NeedsDecision;
+        if (isUnavailable && step.node !== undefined) unreadyNodes.add(step.node);
+        const isWaiting = isUnavailable || error instanceof NotReadyError || error instanceof NeedsDecisionError;
         if (!isWaiting) {
           step.failures = (step.failures ?? 0) + 1;
           step.notBeforeMs = clock.monotonicMs() + Math.min(firstRetryMs * 2 ** step.failures, longestFailureRetryMs);
@@ -140,9 +140,9 @@ function stepsOf(context: Context): Step[] {
       async run(): Promise<undefined> {
         await addLabels(client, await context.readyNode(node), wanted);
       },
-      without(rest) {
-        const { [node]: _, ...others } = rest.takeover?.labels ?? {};
-        return { ...rest, takeover: { ...takeover, ...rest.takeover, labels: others } };
+      without(currentPlan) {
+        const { [node]: _, ...otherLabels } = currentPlan.takeover?.labels ?? {};
+        return { ...currentPlan, takeover: { ...takeover, ...currentPlan.takeover, labels: otherLabels } };
       },
     }),
   );
@@ -158,17 +158,17 @@ function stepsOf(context: Context): Step[] {
         const { isLoaded } = await caller.call(node, loadImage, { repository, snapshot, image }, { signal });
         if (isLoaded) log.info("restored an image", { image, node });
       },
-      without: (rest) => ({ ...rest, images: rest.images.filter((each) => each !== pending) }),
+      without: (currentPlan) => ({ ...currentPlan, images: currentPlan.images.filter((each) => each !== pending) }),
     }),
   );
   const groups = groupsIn(plan).map(
     (group): Step => ({
       subject: { items: [...group.volumes, ...group.paths].map(titleOf).join(", ") },
-      run: () => bringBackGroup(context, group),
-      without: (rest) => ({
-        ...rest,
-        volumes: rest.volumes.filter((each) => !group.volumes.includes(each)),
-        paths: rest.paths.filter((each) => !group.paths.includes(each)),
+      run: () => restorePendingGroup(context, group),
+      without: (currentPlan) => ({
+        ...currentPlan,
+        volumes: currentPlan.volumes.filter((each) => !group.volumes.includes(each)),
+        paths: currentPlan.paths.filter((each) => !group.paths.includes(each)),
       }),
       explain: (problem) => explainGroup(context, group, problem),
     }),
@@ -180,7 +180,7 @@ function stepsOf(context: Context): Step[] {
       ([node]): Step => ({
         subject: { node },
         run: () => context.readyNode(node).then(() => undefined),
-        without: (rest) => rest,
+        without: (currentPlan) => currentPlan,
       }),
     );
   return [...labels, ...images, ...groups, ...nodes];
@@ -190,14 +190,14 @@ function stepsOf(context: Context): Step[] {
  * Returns the node to use for `wanted`. If the user has deleted a node that was expected to rejoin, this server takes
  * its place.
  */
-async function readyNode({ client, takeover, absent }: Context, wanted: string): Promise<string> {
-  const isGivenUp = Object.hasOwn(takeover.nodeMap, wanted) && !(await find(client, nodeKind, { name: wanted }));
-  const name = isGivenUp ? takeover.nodeName : wanted;
+async function readyNode({ client, takeover, absent: unreadyNodes }: Context, wanted: string): Promise<string> {
+  const wasDeleted = Object.hasOwn(takeover.nodeMap, wanted) && !(await find(client, nodeKind, { name: wanted }));
+  const name = wasDeleted ? takeover.nodeName : wanted;
   const node = await find(client, nodeKind, { name });
   const isReady = node?.status.conditions?.some(({ type, status }) => type === "Ready" && status === "True");
-  if (isReady && !absent.has(name)) return name;
-  absent.add(name);
+  if (isReady && !unreadyNodes.has(name)) return name;
+  unreadyNodes.add(name);
   const isExpected = node !== undefined && name !== takeover.nodeName;
   const advice = isExpected ? `. If that node is lost, run "wherry delete node ${name}"` : "";
-  throw new NotYet(`node ${name} is not ready${advice}`);
+  throw new NotReadyError(`node ${name} is not ready${advice}`);
 }

@@ -8,28 +8,35 @@ import { type Consistency, type SnapshotLabel, tagsOf } from "../backup/tags.ts"
 import { BackupContents, imageFilter, type Manifests } from "./contents.ts";
 import { joinGroups, matchMembers, slotFor } from "./members.ts";
 
-const day = (number: number) => `wherry-2026110${number}T030000Z.tar.gz.age`;
+const backupOnDay = (number: number) => `wherry-2026110${number}T030000Z.tar.gz.age`;
 const snapshot = (id: string, label: SnapshotLabel) => ({ id, time: "", root: "data", tags: tagsOf(label) });
-const volumeSnapshot = (name: string, number: number, consistency: Consistency = "frozen", more = {}) =>
+const volumeSnapshot = (name: string, number: number, consistency: Consistency = "frozen", overrides = {}) =>
   snapshot(`${name}${number}${consistency[0]}`, {
-    ...{ kind: "volume", backup: day(number), node: "n1", volume: `pv-${name}`, claim: `shop/${name}`, consistency },
-    ...more,
+    ...{
+      kind: "volume",
+      backup: backupOnDay(number),
+      node: "n1",
+      volume: `pv-${name}`,
+      claim: `shop/${name}`,
+      consistency,
+    },
+    ...overrides,
   });
 
 function contentsOf(number: number, snapshots: readonly Snapshot[], manifests?: Manifests, since = "2026-10-01") {
   const namespaces = [{ metadata: { name: "shop", creationTimestamp: since } }] as never;
-  const source = { path: `/b/${day(number)}`, backup: { manifest: { created: "" } }, manifests };
+  const source = { path: `/b/${backupOnDay(number)}`, backup: { manifest: { created: "" } }, manifests };
   return new BackupContents(source, snapshots, namespaces);
 }
 
-const itemsOf = (names: readonly string[], more = {}) =>
+const itemsOf = (names: readonly string[], overrides = {}) =>
   takeInventory({
     volumes: names.map((name) => volume(name)),
-    claims: names.map((name) => claim(name, more)),
+    claims: names.map((name) => claim(name, overrides)),
     pods: [pod("db", podSpec(names))],
   });
-const [alone, pair] = [itemsOf(["data"]), itemsOf(["data", "wal"])];
-const idsOf = (contents: BackupContents, items = pair) =>
+const [oneVolume, twoVolumes] = [itemsOf(["data"]), itemsOf(["data", "wal"])];
+const idsOf = (contents: BackupContents, items = twoVolumes) =>
   [...contents.group(items).chosen.values()].map(({ snapshot }) => snapshot.id);
 
 test("warns if the chosen snapshot is older than the backup or is inconsistent", () => {
@@ -40,11 +47,11 @@ test("warns if the chosen snapshot is older than the backup or is inconsistent",
     volumeSnapshot("data", 5, "inconsistent"),
   ];
   const chosen = (number: number) => {
-    const found = contentsOf(number, snapshots).group(alone).chosen.get("claim/shop/data");
+    const found = contentsOf(number, snapshots).group(oneVolume).chosen.get("claim/shop/data");
     return found && [found.snapshot.id, ...found.warnings];
   };
   expect([chosen(1), chosen(2), chosen(5)]).toEqual([undefined, ["data2f"], ["data5f"]]);
-  expect(chosen(3)).toEqual(["data2f", expect.stringContaining(`the older data of ${day(2)}`)]);
+  expect(chosen(3)).toEqual(["data2f", expect.stringContaining(`the older data of ${backupOnDay(2)}`)]);
   expect(chosen(4)).toEqual([
     "data4i",
     expect.stringMatching(/INCONSISTENT.*last consistent backup is wherry-20261102/),
@@ -62,31 +69,37 @@ test("restores volumes that are used together from a backup that saved them at t
   for (const number of [1, 2, 3, 4]) expect(idsOf(contentsOf(number, snapshots))).toEqual(["data1f", "wal1f"]);
   const apart = contentsOf(2, [volumeSnapshot("data", 1), volumeSnapshot("wal", 2)]);
   expect(idsOf(apart)).toEqual(["wal2f"]);
-  expect(apart.group(pair).missing.get("claim/shop/data")?.reason).toContain(day(1));
+  expect(apart.group(twoVolumes).missing.get("claim/shop/data")?.reason).toContain(backupOnDay(1));
 });
 
 test("a backup's manifest takes precedence over snapshot tags, and is checked only if needed", () => {
   const snapshots = [volumeSnapshot("data", 1), volumeSnapshot("data", 2)];
   const failed = { items: [{ id: "claim/shop/data", gap: { cause: "failed", reason: "full" } }] } as never;
-  expect(idsOf(contentsOf(2, snapshots, new Map([[day(2), failed]])), alone)).toEqual(["data1f"]);
-  const damaged = new Map([[day(1), new BackupError("damaged")]]);
-  expect(idsOf(contentsOf(2, snapshots, damaged), alone)).toEqual(["data2f"]);
-  expect(() => idsOf(contentsOf(2, snapshots.slice(0, 1), damaged), alone)).toThrow("damaged");
+  expect(idsOf(contentsOf(2, snapshots, new Map([[backupOnDay(2), failed]])), oneVolume)).toEqual(["data1f"]);
+  const damaged = new Map([[backupOnDay(1), new BackupError("damaged")]]);
+  expect(idsOf(contentsOf(2, snapshots, damaged), oneVolume)).toEqual(["data2f"]);
+  expect(() => idsOf(contentsOf(2, snapshots.slice(0, 1), damaged), oneVolume)).toThrow("damaged");
 });
 
 test("ignores snapshots from another PVC, an earlier namespace, or before the PVC was excluded", () => {
-  expect(idsOf(contentsOf(2, [volumeSnapshot("data", 1, "frozen", { claim: "bank/data" })]), alone)).toEqual([]);
+  expect(idsOf(contentsOf(2, [volumeSnapshot("data", 1, "frozen", { claim: "bank/data" })]), oneVolume)).toEqual([]);
   const earlier = [volumeSnapshot("data", 1, "frozen", { volume: "pv-deleted" })];
-  expect(idsOf(contentsOf(2, earlier), alone)).toEqual(["data1f"]);
-  expect(idsOf(contentsOf(2, earlier, undefined, "2026-11-02"), alone)).toEqual([]);
+  expect(idsOf(contentsOf(2, earlier), oneVolume)).toEqual(["data1f"]);
+  expect(idsOf(contentsOf(2, earlier, undefined, "2026-11-02"), oneVolume)).toEqual([]);
   const excluded = itemsOf(["data"], { annotations: { "wherry.io/backup": "false" } });
   expect(idsOf(contentsOf(2, [volumeSnapshot("data", 1)]), excluded)).toEqual([]);
 });
 
 test("falls back to earlier backups for images that are in use and for dumps of the same workload", () => {
   const image = (id: string, number: number, name: string) =>
-    snapshot(id, { kind: "image", backup: day(number), node: "n1", image: name, imageId: id });
-  const dump = snapshot("d", { kind: "dump", backup: day(1), node: "n1", pod: "shop/db-a", item: "dump/shop/db" });
+    snapshot(id, { kind: "image", backup: backupOnDay(number), node: "n1", image: name, imageId: id });
+  const dump = snapshot("d", {
+    kind: "dump",
+    backup: backupOnDay(1),
+    node: "n1",
+    pod: "shop/db-a",
+    item: "dump/shop/db",
+  });
   const contents = contentsOf(2, [
     image("a", 1, "shop:latest"),
     image("b", 1, "shop:old"),
@@ -95,7 +108,7 @@ test("falls back to earlier backups for images that are in use and for dumps of 
   ]);
   const isUsed = imageFilter(() => [{ spec: { containers: [{ image: "docker.io/library/shop" }] } }]);
   expect(contents.images(isUsed).map((each) => each.snapshot.id)).toEqual(["c", "a"]);
-  expect(contents.dump("shop/db-b", "dump/shop/db")?.warnings).toEqual([expect.stringContaining(day(1))]);
+  expect(contents.dump("shop/db-b", "dump/shop/db")?.warnings).toEqual([expect.stringContaining(backupOnDay(1))]);
   expect(contents.dump("shop/db-b")).toBeUndefined();
 });
 

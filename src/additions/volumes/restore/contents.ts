@@ -98,17 +98,19 @@ export class BackupContents {
    * is lost.
    */
   constructor(source: ContentsSource, snapshots: readonly Snapshot[], namespaces: InventoryInput["namespaces"]) {
-    const own = fileNameOf(source.path);
+    const requestedBackup = fileNameOf(source.path);
     const timeOf = (backup: string) => parseBackupName(backup)?.created ?? source.backup.manifest.created;
     const byBackup = Map.groupBy(labelSnapshots(snapshots), ({ label }) => label.backup);
-    if (source.lacksKeyFile && byBackup.has(own)) throw lostKeyFileError(source.path);
+    if (source.lacksKeyFile && byBackup.has(requestedBackup)) throw lostKeyFileError(source.path);
     const earlier = [...byBackup.keys()].filter(
-      (name) => name !== own && Date.parse(parseBackupName(name)?.created ?? "") <= Date.parse(timeOf(own)),
+      (name) =>
+        name !== requestedBackup &&
+        Date.parse(parseBackupName(name)?.created ?? "") <= Date.parse(timeOf(requestedBackup)),
     );
-    this.#backup = own;
+    this.#backup = requestedBackup;
     this.#manifests = source.manifests ?? new Map();
     this.#namespaces = namespaces;
-    this.#saved = [own, ...earlier.sort().reverse()].flatMap((backup) => {
+    this.#saved = [requestedBackup, ...earlier.sort().reverse()].flatMap((backup) => {
       const origin = { backup, time: timeOf(backup) };
       const all = byBackup.get(backup) ?? [];
       const entries = this.#entriesOf(backup);
@@ -173,7 +175,13 @@ export class BackupContents {
     if (saved === undefined) return undefined;
     this.#checkManifest(saved.backup);
     const { snapshot, backup, time } = saved;
-    return { snapshot, backup, time, excludes: [], warnings: backup === this.#backup ? [] : [olderData(backup)] };
+    return {
+      snapshot,
+      backup,
+      time,
+      excludes: [],
+      warnings: backup === this.#backup ? [] : [olderDataWarning(backup)],
+    };
   }
 
   /** The pods that have a dump, as "NAMESPACE/NAME". */
@@ -285,18 +293,18 @@ export class BackupContents {
       warnings.push(
         usable.some(isFromBackup(this.#backup))
           ? `this backup does not have all volumes of its workload at one instant, so the older data of ${backup} is used`
-          : olderData(backup),
+          : olderDataWarning(backup),
       );
     if (item.volume !== undefined && !isSameVolume(item, saved))
       warnings.push("that data is of an earlier volume of the same name");
     if (!isGood(saved)) {
       const good = usable.find(isGood)?.backup;
-      const instead =
+      const alternative =
         good === undefined ? "There is no earlier consistent backup" : `The last consistent backup is ${good}`;
       const cause = isConsistent(snapshot)
         ? entry?.gap?.reason
         : "pods wrote to the files while they were saved, so a database in it may be corrupt";
-      warnings.push(`its backup is INCONSISTENT: ${cause}. ${instead}`);
+      warnings.push(`its backup is INCONSISTENT: ${cause}. ${alternative}`);
     }
     return {
       snapshot,
@@ -310,7 +318,8 @@ export class BackupContents {
 }
 
 const isFromBackup = (name: string) => (each: Origin) => each.backup === name;
-const olderData = (backup: string) => `this backup does not have its data, so the older data of ${backup} is used`;
+const olderDataWarning = (backup: string) =>
+  `this backup does not have its data, so the older data of ${backup} is used`;
 
 /**
  * Whether the snapshot was taken of this volume while it was bound to the same PVC. If it was bound to another PVC at

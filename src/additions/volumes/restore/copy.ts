@@ -30,7 +30,7 @@ export function inNamespace({ plural, object }: RestorableObject, from: string, 
  * The keys of pod volumes that are private to the pod or its namespace. PVCs are included, because a copied PVC never
  * binds to the original's volume.
  */
-const ownSources = new Set([
+const privateSources = new Set([
   ...["name", "configMap", "secret", "downwardAPI", "projected", "image", "gitRepo"],
   ...["emptyDir", "ephemeral", "persistentVolumeClaim"],
 ]);
@@ -42,7 +42,7 @@ function sharedStorage({ volumes, containers, initContainers }: PodSpec): string
   const mounts = [...containers, ...(initContainers ?? [])].flatMap((container) => container?.volumeMounts ?? []);
   return (Array.isArray(volumes) ? volumes : []).flatMap((volume) => {
     const [kind, source]: [string?, unknown?] =
-      Object.entries(volume).find(([key, value]) => value && !ownSources.has(key)) ?? [];
+      Object.entries(volume).find(([key, value]) => value && !privateSources.has(key)) ?? [];
     const isWritable = mounts.some(({ name, readOnly }) => name === volume.name && readOnly !== true);
     if (!isRecord(source) || source.readOnly === true || !isWritable) return [];
     const { hostPath, nfs } = volume;
@@ -55,7 +55,7 @@ function sharedStorage({ volumes, containers, initContainers }: PodSpec): string
 /** No node has this label, so a DaemonSet that selects it has no pods. */
 const stoppedLabel = "wherry.io/stopped-copy";
 
-function stopped({
+function asStoppedWorkload({
   plural,
   object,
 }: RestorableObject): { readonly object: AnyRecord; readonly how: string } | undefined {
@@ -82,9 +82,9 @@ export interface CopiedObject {
 export function withoutSharedWrites(each: RestorableObject): CopiedObject {
   const shared = [...new Set(podSpecsOf(each.object).flatMap(sharedStorage))];
   if (shared.length === 0 || each.plural === "podtemplates") return { copy: each };
-  const { object, how = "is not restored" } = stopped(each) ?? {};
+  const { object, how: description = "is not restored" } = asStoppedWorkload(each) ?? {};
   return {
     copy: object && { plural: each.plural, object },
-    warning: `${how}, because it would write to the original's ${shared.join(", ")}. Give it other storage before you start it`,
+    warning: `${description}, because it would write to the original's ${shared.join(", ")}. Give it other storage before you start it`,
   };
 }

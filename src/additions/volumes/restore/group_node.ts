@@ -21,7 +21,7 @@ export interface GroupNode {
   readonly rejection?: string;
 }
 
-export const fitsNowhere = "No other node fits either, so the pods wait until you fix that or add a node";
+export const noNodeFitsMessage = "No other node fits either, so the pods wait until you fix that or add a node";
 
 /** Returns the ready nodes sorted by name, with cordoned nodes last. */
 export async function readyNodes({ client }: Pick<VolumeCluster, "client">): Promise<[string, ...string[]]> {
@@ -85,21 +85,22 @@ export class NodeChooser {
     const isPinned = workloads.some(({ spec }) => pinnedNodeOf(spec) === oldNode);
     const mapped = mappedNode(isPinned ? this.moves : this.#nodeMap, oldNode);
     const membersWithNode = members.filter((member) => this.fixedNodeOf(member) !== undefined);
-    const [anchor] = membersWithNode;
-    const fixed = anchor && this.fixedNodeOf(anchor);
+    const [pinnedMember] = membersWithNode;
+    const fixedNode = pinnedMember && this.fixedNodeOf(pinnedMember);
     const memberWithoutNode = members.find(
       (member) => member.data !== undefined && this.fixedNodeOf(member) === undefined,
     );
     const staysPut = membersWithNode.some(
       (member) => this.fixedNodeOf(member) === (member.live?.node ?? member.saved?.node),
     );
-    if (memberWithoutNode === undefined && (staysPut || fixed === undefined)) return { node: fixed ?? this.#ready[0] };
+    if (memberWithoutNode === undefined && (staysPut || fixedNode === undefined))
+      return { node: fixedNode ?? this.#ready[0] };
     const wanted = mappedNode(this.#nodeMap, memberWithoutNode?.data?.snapshot.label.node ?? "");
-    if (memberWithoutNode !== undefined && anchor !== undefined && wanted !== undefined && wanted !== fixed)
+    if (memberWithoutNode !== undefined && pinnedMember !== undefined && wanted !== undefined && wanted !== fixedNode)
       throw new BackupError(
-        `${labelOf(memberWithoutNode)} cannot go to node ${wanted}, because its workload also uses ${labelOf(anchor)} on node ${fixed}. Restore without --map-node, and then use "wherry volume move"`,
+        `${labelOf(memberWithoutNode)} cannot go to node ${wanted}, because its workload also uses ${labelOf(pinnedMember)} on node ${fixedNode}. Restore without --map-node, and then use "wherry volume move"`,
       );
-    const requiredNode = fixed ?? mapped;
+    const requiredNode = fixedNode ?? mapped;
     const first = requiredNode ?? oldNode;
     const candidates = [...new Set([requiredNode ?? [], this.#ready].flat())].sort(
       (a, b) => Number(b === first) - Number(a === first),
@@ -111,18 +112,18 @@ export class NodeChooser {
     };
     const isChecked = (this.#names.length > 1 || isMoved) && workloads.length > 0;
     const reasons = isChecked ? await whyNotPlaceable(this.#cluster, group, candidates) : new Map<string, string>();
-    const fitting = candidates.find((name) => !reasons.has(name));
+    const suitableNode = candidates.find((name) => !reasons.has(name));
     // Restore the data even if the pods cannot run on any node yet.
-    const node = requiredNode ?? fitting ?? candidates[0] ?? this.#ready[0];
+    const node = requiredNode ?? suitableNode ?? candidates[0] ?? this.#ready[0];
     if (isMoved && isPinned) this.moves[oldNode] = node;
     const reason = reasons.get(node);
     if (reason === undefined) return { node };
-    if (fitting === undefined) return { node, warning: `${reason}. ${fitsNowhere}` };
+    if (suitableNode === undefined) return { node, warning: `${reason}. ${noNodeFitsMessage}` };
     if (staysPut || mappedNode(this.#nodeMap, oldNode) !== node)
       return { node, warning: `${reason}. Fix that, or move the data afterwards with "wherry volume move"` };
     return {
       node,
-      rejection: `${reason}, so nothing was restored. Fix that, or use a node that fits: --map-node ${oldNode}=${fitting}`,
+      rejection: `${reason}, so nothing was restored. Fix that, or use a node that fits: --map-node ${oldNode}=${suitableNode}`,
     };
   }
 }

@@ -5,7 +5,7 @@
 import { describeError } from "../../../env/log.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { RestoreFiles } from "./files.ts";
-import { findKept } from "./paths/kept.ts";
+import { findExcluded } from "./paths/kept.ts";
 import { planSwap } from "./paths/swap.ts";
 import { unsafePathReason } from "./replace_path.ts";
 
@@ -24,7 +24,7 @@ export interface ExcludedFiles {
  */
 export async function planExcluded(files: RestoreFiles, { live, staged, excludes, path }: ExcludedFiles) {
   const kept: string[] = [];
-  for (const entry of await findKept(files, live, excludes)) {
+  for (const entry of await findExcluded(files, live, excludes)) {
     // Do not preserve an empty excluded directory if the backup has that path, because it would hide files that were
     // saved before the exclusion was added.
     const isEmpty =

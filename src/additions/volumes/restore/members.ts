@@ -66,7 +66,7 @@ export function matchMembers(saved: readonly Item[], state: LiveState): Member[]
  */
 export function joinGroups(members: readonly Member[], state: LiveState): Member[][] {
   const matched = new Set(members.map(({ live }) => live));
-  const others = groupsOf(state.items)
+  const liveOnlyMembers = groupsOf(state.items)
     .filter(({ items }) => items.some((item) => matched.has(item)))
     .flatMap(({ items }) => items.filter((item) => !matched.has(item)))
     .map((live): Member => ({ live, claim: live.claim, claimName: live.claim?.metadata.name }));
@@ -74,7 +74,7 @@ export function joinGroups(members: readonly Member[], state: LiveState): Member
     (a.saved !== undefined && a.saved.group === b.saved?.group) ||
     (a.live !== undefined && a.live.group === b.live?.group);
   let groups: Member[][] = [];
-  for (const member of [...members, ...others]) {
+  for (const member of [...members, ...liveOnlyMembers]) {
     const joined = groups.filter((group) => group.some((other) => areJoined(member, other)));
     groups = [...groups.filter((group) => !joined.includes(group)), [...joined.flat(), member]];
   }
@@ -108,5 +108,7 @@ export function slotFor(saved: Item, { namespace, items }: LiveState): string | 
     .map(({ slot }) => slot)
     .sort()
     .at(-1);
-  return slots.find(({ isOwn }) => isOwn)?.slot ?? (newest && `${newest}-${rank.padStart(3, "0")}`);
+  return (
+    slots.find(({ isOwn: isSameReplica }) => isSameReplica)?.slot ?? (newest && `${newest}-${rank.padStart(3, "0")}`)
+  );
 }

@@ -111,18 +111,18 @@ export async function findMovedData(
       }),
     );
   if (movable.length === 0 || (await statesOn(home)).some((state) => state !== "missing")) return undefined;
-  const absent: string[] = [];
+  const unreadyNodes: string[] = [];
   for (const node of (await client.list(nodeKind)).items) {
     const { name } = node.metadata;
     if (name === home) continue;
-    if (!isReady(node)) absent.push(name);
+    if (!isReady(node)) unreadyNodes.push(name);
     else if ((await statesOn(name)).includes("data")) return name;
   }
-  if (absent.length === 0) return undefined;
-  const atHome = movable.filter(({ oldNode }) => oldNode === home);
+  if (unreadyNodes.length === 0) return undefined;
+  const originallyOnHome = movable.filter(({ oldNode }) => oldNode === home);
   const wasMoved = async (pending: PendingVolume) =>
     context.takeover.isSameHost || (await findTrashedData(context, pending)).some(({ reason }) => reason === "moved");
-  if (!(await Promise.all(atHome.map(wasMoved))).includes(true)) return undefined;
-  for (const node of absent) if ((await statesOn(await context.readyNode(node))).includes("data")) return node;
+  if (!(await Promise.all(originallyOnHome.map(wasMoved))).includes(true)) return undefined;
+  for (const node of unreadyNodes) if ((await statesOn(await context.readyNode(node))).includes("data")) return node;
   return undefined;
 }

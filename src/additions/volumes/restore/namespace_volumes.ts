@@ -34,10 +34,10 @@ export interface BackedUpStorage {
 
 export async function readVolumeState(client: Client, namespace: string, { clusterUid, volumes }: BackedUpStorage) {
   const [present, existing, nodes, system] = await Promise.all([
-    client.listAll(persistentVolumeKind).catch(ifForbidden),
+    client.listAll(persistentVolumeKind).catch(ignoreForbidden),
     client.listAll(persistentVolumeClaimKind, { namespace }),
-    client.listAll(nodeKind).catch(ifForbidden),
-    client.get(namespaceKind, { name: "kube-system" }).catch(ifForbidden),
+    client.listAll(nodeKind).catch(ignoreForbidden),
+    client.get(namespaceKind, { name: "kube-system" }).catch(ignoreForbidden),
   ]);
   const state = {
     backedUp: volumes,
@@ -193,9 +193,9 @@ export class VolumeRestore {
     }
     for (const volume of this.#present) {
       const { metadata, spec, status } = volume;
-      const isLeft = status.phase === "Released" || status.phase === "Failed";
+      const isUnclaimed = status.phase === "Released" || status.phase === "Failed";
       if (
-        isLeft &&
+        isUnclaimed &&
         spec.claimRef?.namespace === this.#namespace &&
         !reserved.has(metadata.name) &&
         !metadata.deletionTimestamp
@@ -245,7 +245,7 @@ function isWaitingFor({ metadata, spec, status }: Claim, plan: ClaimPlan): boole
   return "volume" in plan && spec.volumeName === plan.volume.metadata.name;
 }
 
-function ifForbidden(error: unknown): undefined {
+function ignoreForbidden(error: unknown): undefined {
   if (error instanceof StatusError && error.code === 403) return undefined;
   throw error;
 }

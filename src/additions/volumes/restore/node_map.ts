@@ -7,17 +7,19 @@ const nodeName = "[a-z0-9](?:[-a-z0-9.]*[a-z0-9])?";
 const entryPattern = new RegExp(`^(${nodeName})=(${nodeName})$`);
 
 /**
- * Parses `--map-node`. `known` are the nodes in the backup. An unknown name is an error, because a typo would send
+ * Parses `--map-node`. `backupNodes` are the nodes in the backup. An unknown name is an error, because a typo would send
  * volumes to the wrong node.
  */
-export function parseNodeMap(entries: readonly string[], known: readonly string[]): NodeMap {
+export function parseNodeMap(entries: readonly string[], backupNodes: readonly string[]): NodeMap {
   const map = new Map<string, string>();
   for (const entry of entries) {
     const [, from, to] = entryPattern.exec(entry) ?? [];
     if (from === undefined || to === undefined)
       throw new BackupError(`the node mapping "${entry}" is invalid: use OLD=NEW, such as server2=spare`);
-    if (!known.includes(from))
-      throw new BackupError(`the backup has no node ${from} to map. Its nodes are: ${known.join(", ") || "none"}`);
+    if (!backupNodes.includes(from))
+      throw new BackupError(
+        `the backup has no node ${from} to map. Its nodes are: ${backupNodes.join(", ") || "none"}`,
+      );
     if ((map.get(from) ?? to) !== to)
       throw new BackupError(`node ${from} is mapped to both ${map.get(from)} and ${to}: choose one`);
     map.set(from, to);

@@ -18,8 +18,8 @@ import { realRestoreFiles } from "./real/files.ts";
 
 setDefaultTimeout(120_000);
 
-const top = fs.mkdtempSync(join(tmpdir(), "wherry-restore-"));
-afterAll(() => fs.rmSync(top, { recursive: true, force: true }));
+const testRoot = fs.mkdtempSync(join(tmpdir(), "wherry-restore-"));
+afterAll(() => fs.rmSync(testRoot, { recursive: true, force: true }));
 
 type Tree = Readonly<Record<string, string>>;
 const saved: Tree = { "orders/1": "saved 1", "orders/[2]*": "saved 2", "logo/big/a.png": "saved logo" };
@@ -44,7 +44,7 @@ function read(root: string, prefix = ""): Tree {
   return Object.fromEntries(entries);
 }
 
-const source = write(join(top, "source/data"), saved);
+const source = write(join(testRoot, "source/data"), saved);
 fs.chmodSync(source, 0o2750);
 fs.chmodSync(join(source, "logo"), 0o710);
 
@@ -53,15 +53,15 @@ const copyingRepository: Partial<ResticRepository> = {
   ls: async (_snapshot, path) => [{ path, type: "file", bytes: 100 }],
   restore: async (_snapshot, target) => void write(join(target, "data"), saved),
 };
-const copying: Restic = { version: async () => "0.14.0", open: () => copyingRepository as ResticRepository };
+const copyingRestic: Restic = { version: async () => "0.14.0", open: () => copyingRepository as ResticRepository };
 
-function host(changes: Partial<NodeRestoreOptions> = {}) {
-  const root = fs.mkdtempSync(join(top, "host-"));
+function createHost(changes: Partial<NodeRestoreOptions> = {}) {
+  const root = fs.mkdtempSync(join(testRoot, "host-"));
   const directory = write(join(root, "storage/pv"), live);
   const trashed: Tree[] = [];
   const claims: (string | undefined)[] = [];
   const options: NodeRestoreOptions = {
-    ...{ nodeName: "n1", clock: realClock, random: realRandom, log: silentLog, restic: copying },
+    ...{ nodeName: "n1", clock: realClock, random: realRandom, log: silentLog, restic: copyingRestic },
     // Skip syncing, because it takes seconds on a busy test host.
     files: { ...realRestoreFiles, sync: async () => {} },
     directories: { limit: async () => false },
@@ -101,15 +101,15 @@ test.each([
   ],
 ])("restoring %s loses no data after a crash at any step, and can be repeated", async (_, path, after, replaced) => {
   for (let steps = 0, hasCrashed = true; hasCrashed; steps++) {
-    const { directory, trashed, options, restore } = host();
-    let left = steps;
+    const { directory, trashed, options, restore } = createHost();
+    let stepsLeft = steps;
     hasCrashed = false;
     const crashing = <T extends object>(effects: T) =>
       new Proxy(effects, {
         get:
           (real, name) =>
           async (...args: unknown[]) => {
-            hasCrashed ||= left-- === 0;
+            hasCrashed ||= stepsLeft-- === 0;
             if (hasCrashed) throw new Error("power cut");
             return Reflect.apply(Reflect.get(real, name) as () => unknown, real, args);
           },
@@ -126,11 +126,11 @@ test("preserves files that backups exclude, even if the restore crashes at any s
   const excludes = ["/videos", "*.log"];
   const kept = { "videos/a": "film", "orders/x.log": "log", "new/deep/y.log": "log" };
   for (let steps = 0, hasCrashed = true; hasCrashed; steps++) {
-    const { directory, trashed, options, restore } = host();
+    const { directory, trashed, options, restore } = createHost();
     write(directory, kept);
-    let left = steps;
+    let stepsLeft = steps;
     const crash = async () => {
-      if (left-- <= 0) throw new Error("power cut");
+      if (stepsLeft-- <= 0) throw new Error("power cut");
     };
     const { files, trash } = options;
     const node = new NodeRestore({
@@ -149,7 +149,7 @@ test("preserves files that backups exclude, even if the restore crashes at any s
     ]);
     expect(fs.readdirSync(dirname(directory))).toEqual(["pv"]);
   }
-  const { directory, restore } = host();
+  const { directory, restore } = createHost();
   write(directory, kept);
   await restore({ excludes, path: "orders" });
   expect(read(directory)).toEqual({ "orders/1": "saved 1", "orders/[2]*": "saved 2", note: "live note", ...kept });
@@ -160,7 +160,7 @@ test("preserves files that backups exclude, even if the restore crashes at any s
 });
 
 test("restoring a path does not follow a symbolic link that a pod created", async () => {
-  const { root, directory, claims, restore } = host();
+  const { root, directory, claims, restore } = createHost();
   const outside = write(join(root, "outside"), { "big/a.png": "secret", "1": "secret" });
   for (const name of ["logo", ".wherry-restore"]) fs.symlinkSync(outside, join(directory, name));
   await expect(restore({ path: "logo/big/a.png" })).rejects.toThrow("logo is a symbolic link");
@@ -181,11 +181,11 @@ test("a request for a path outside the volume is invalid", () => {
 });
 
 test("leaves the volume unchanged if space is low, the volume is in use, or the node restarted", async () => {
-  const full = host({ files: { ...realRestoreFiles, freeBytes: async () => 1e6 } });
+  const full = createHost({ files: { ...realRestoreFiles, freeBytes: async () => 1e6 } });
   await expect(full.restore()).rejects.toThrow(/node n1 has 1.0 MB free in .*, and the restore needs 64 MB/);
   full.isUntouched();
 
-  const { options, target, stage, isUntouched } = host({ isInUse: async () => true });
+  const { options, target, stage, isUntouched } = createHost({ isInUse: async () => true });
   const node = new NodeRestore(options);
   const { stageId } = await stage(node);
   await expect(node.commit({ target, stageId, volume })).rejects.toThrow("is using volume pv");
@@ -195,14 +195,14 @@ test("leaves the volume unchanged if space is low, the volume is in use, or the 
 });
 
 test("without restic, the error says how to install it", async () => {
-  const { restore, isUntouched } = host({ restic: realRestic({ program: join(top, "no-restic") }) });
+  const { restore, isUntouched } = createHost({ restic: realRestic({ program: join(testRoot, "no-restic") }) });
   await expect(restore()).rejects.toThrow("apt install restic");
   isUntouched();
 });
 
 describe.skipIf(Bun.which("restic") === null)("from a repository (needs restic)", () => {
   const restic = realRestic();
-  const repository = { to: join(top, "backups"), password: "a password" };
+  const repository = { to: join(testRoot, "backups"), password: "a password" };
   let prepared: Promise<Snapshot> | undefined;
   const snapshotOfSource = () => {
     prepared ??= (async () => {
@@ -216,7 +216,7 @@ describe.skipIf(Bun.which("restic") === null)("from a repository (needs restic)"
 
   test("restores a volume or a single file with the original directory modes", async () => {
     const snapshot = await snapshotOfSource();
-    const { directory, trashed, restore } = host({ restic });
+    const { directory, trashed, restore } = createHost({ restic });
     const modeOf = (path: string) => fs.statSync(join(directory, path)).mode & 0o7777;
     await restore({ repository, snapshot, path: "logo/big/a.png" });
     expect([read(directory), modeOf("logo")]).toEqual([{ ...live, "logo/big/a.png": "saved logo" }, 0o710]);
@@ -226,7 +226,7 @@ describe.skipIf(Bun.which("restic") === null)("from a repository (needs restic)"
 
   test("leaves the volume unchanged if the password is wrong or the snapshot is missing or damaged", async () => {
     const snapshot = await snapshotOfSource();
-    const { root, restore, isUntouched } = host({ restic });
+    const { root, restore, isUntouched } = createHost({ restic });
     const copy = (password: string) => {
       const other = { to: root, password };
       fs.cpSync(repositoryLocation(repository), repositoryLocation(other), { recursive: true });

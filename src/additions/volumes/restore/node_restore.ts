@@ -177,17 +177,20 @@ export class NodeRestore {
       if (source !== stage.root) await files.rename(stage.root, source);
       // After an interrupted swap, the workload's original data is already in the trash, so do not record this
       // directory as the volume's data.
-      const owner = wasSwapped ? { volume: pathTrashVolume } : { volume, group };
-      const trashPath = isEmpty ? undefined : (await trash.put({ path: directory, ...trashFields, ...owner }))?.path;
+      const trashIdentity = wasSwapped ? { volume: pathTrashVolume } : { volume, group };
+      const trashPath = isEmpty
+        ? undefined
+        : (await trash.put({ path: directory, ...trashFields, ...trashIdentity }))?.path;
       await files.rename(source, directory);
       return { trashPath };
     }
-    const keep = async (old: string) => (await trash.put({ path: old, ...trashFields, volume: pathTrashVolume }))?.path;
+    const moveToTrash = async (old: string) =>
+      (await trash.put({ path: old, ...trashFields, volume: pathTrashVolume }))?.path;
     // Keep the replaced files outside the staging directory, so that cleaning up after a crash cannot delete them.
-    const aside = `${parentOf(directory)}/.replaced-${stage.target.volume}`;
-    await keep(aside);
-    await replacePath(files, { from: stage.root, to: directory, path, aside });
-    return { trashPath: await keep(aside) };
+    const replacedPath = `${parentOf(directory)}/.replaced-${stage.target.volume}`;
+    await moveToTrash(replacedPath);
+    await replacePath(files, { from: stage.root, to: directory, path, aside: replacedPath });
+    return { trashPath: await moveToTrash(replacedPath) };
   }
 
   /**
@@ -214,9 +217,9 @@ export class NodeRestore {
     const time = new Date(clock.now()).toISOString().replace(/\D/g, "").slice(0, 14);
     // Volumes that are restored together share the snapshot name, so that a rollback finds all of them. If a repeated
     // commit finds the name in use, it generates another.
-    const shared = `${snapshotPrefixes.kept}restore-${runId}`;
-    const isFree = runId !== undefined && !(await pool.snapshots(volume)).some(({ name }) => name === shared);
-    const keepAs = isFree ? shared : `${snapshotPrefixes.kept}restore-${time}-${stage.id.slice(0, 4)}`;
+    const sharedName = `${snapshotPrefixes.kept}restore-${runId}`;
+    const isFree = runId !== undefined && !(await pool.snapshots(volume)).some(({ name }) => name === sharedName);
+    const keepAs = isFree ? sharedName : `${snapshotPrefixes.kept}restore-${time}-${stage.id.slice(0, 4)}`;
     const hadData = await pool.hasData(volume);
     if (path === undefined) {
       await files.moveContents(stage.root, stage.directory);

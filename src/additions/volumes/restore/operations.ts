@@ -15,10 +15,10 @@ export const Snapshot = z.object({
   root: z.string().regex(/^(?!\.\.?$)[^/\0]+$/),
 });
 
-const isPlain = (path: string) =>
+const isNormalizedRelativePath = (path: string) =>
   path.split("/").every((part) => !["", ".", ".."].includes(part) && !part.includes("\0"));
 /** A path relative to a volume's root. */
-export const InnerPath = z.string().refine(isPlain, 'must be a relative path without "." or ".."');
+export const InnerPath = z.string().refine(isNormalizedRelativePath, 'must be a relative path without "." or ".."');
 
 const DockerVolumeName = z.string().regex(/^[a-zA-Z0-9][\w.-]*$/);
 
@@ -29,7 +29,10 @@ export const Target = z.object({
   /** Absent for a volume in the btrfs pool. */
   directory: z
     .string()
-    .refine((path) => path.startsWith("/") && isPlain(path.slice(1)), "must be a normalized absolute path")
+    .refine(
+      (path) => path.startsWith("/") && isNormalizedRelativePath(path.slice(1)),
+      "must be a normalized absolute path",
+    )
     .optional(),
   /** Set if the directory belongs to a Docker volume. */
   dockerVolume: DockerVolumeName.optional(),

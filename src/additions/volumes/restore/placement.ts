@@ -44,7 +44,7 @@ export const directoryName = ({ metadata, spec: { claimRef } }: Volume): string 
   `${metadata.name}_${claimRef?.namespace ?? ""}_${claimRef?.name ?? ""}`;
 
 /** Returns a copy of a `local` volume that points at the given node and path. */
-export function relocated(volume: Volume, nodeName: string, path: string): Volume {
+export function withLocation(volume: Volume, nodeName: string, path: string): Volume {
   const { metadata, spec } = volume;
   const nodeSelectorTerms = [{ matchExpressions: [{ key: hostName, operator: "In", values: [nodeName] }] }];
   const record = imageVolumeOf(volume);
@@ -74,7 +74,7 @@ export interface NewIdentity {
 }
 
 /** Returns a new volume with the settings of a volume from a backup. The caller must still place it on a node. */
-export function renamed(old: Volume, identity: NewIdentity): Volume {
+export function withIdentity(old: Volume, identity: NewIdentity): Volume {
   const { volumeName, namespace, claimName, claimUid, isDetached, slot } = identity;
   const record = imageVolumeOf(old);
   const isPlain = record !== undefined && isDetached;

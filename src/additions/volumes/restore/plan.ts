@@ -75,33 +75,35 @@ export function planGroup<T extends ChosenMember & { readonly presence: Presence
     return inPlace ? "replace" : "keep";
   };
   const planned = members.map((member) => ({ ...member, action: actionOf(member), warnings: [] as string[] }));
-  const written = planned.filter(isWritten);
+  const toWrite = planned.filter(isWritten);
   // Reject a host path without data, because its pod would start on an empty directory. A PVC without data is safe,
   // because its pod waits.
-  const empty = planned.find(
+  const pathWithoutData = planned.find(
     ({ claimName, missing, presence, live }) =>
       claimName === undefined &&
       missing?.isIntended === false &&
       presence === "absent" &&
-      (!live || written.length > 0),
+      (!live || toWrite.length > 0),
   );
-  if (empty !== undefined && !options.allowEmpty && !allowMixed)
+  if (pathWithoutData !== undefined && !options.allowEmpty && !allowMixed)
     throw new BackupError(
-      `the ${labelOf(empty)} is missing or empty, and has NO DATA in the backup, because ${empty.missing?.reason}. Nothing was restored. Put its files back, or use another backup. To start its workload without them, restore the namespace with --allow-empty`,
+      `the ${labelOf(pathWithoutData)} is missing or empty, and has NO DATA in the backup, because ${pathWithoutData.missing?.reason}. Nothing was restored. Put its files back, or use another backup. To start its workload without them, restore the namespace with --allow-empty`,
     );
-  if (written.length === 0) return planned;
+  if (toWrite.length === 0) return planned;
   const replaced = planned.filter(({ action }) => action === "replace");
   if (otherCluster !== undefined && replaced.length > 0 && !fromOtherCluster)
     throw new BackupError(
       `this backup is of ANOTHER CLUSTER (${otherCluster}), and would replace the data of ${listOf(replaced)}, so nothing was restored. Use a backup of this cluster, or restore with --new-name. If you mean to replace the data, add --from-other-cluster`,
     );
 
-  const newer = planned.filter((member) => member.presence === "present" && !isWritten(member));
-  const blocking = allowMixed || path !== undefined ? [] : newer.filter((member) => !isLeftOutOnPurpose(member));
-  if (blocking.length > 0) throw mixError(written, blocking);
-  for (const member of written) member.warnings.push(...(member.data?.warnings ?? []));
-  if (newer.length > 0)
-    written[0]?.warnings.push(`its workload also uses ${listOf(newer)}, whose present data is kept and may not match`);
+  const keptMembers = planned.filter((member) => member.presence === "present" && !isWritten(member));
+  const blocking = allowMixed || path !== undefined ? [] : keptMembers.filter((member) => !isLeftOutOnPurpose(member));
+  if (blocking.length > 0) throw mixError(toWrite, blocking);
+  for (const member of toWrite) member.warnings.push(...(member.data?.warnings ?? []));
+  if (keptMembers.length > 0)
+    toWrite[0]?.warnings.push(
+      `its workload also uses ${listOf(keptMembers)}, whose present data is kept and may not match`,
+    );
   return planned;
 }
 
@@ -113,15 +115,17 @@ function isLeftOutOnPurpose({ saved, live, missing }: ChosenMember): boolean {
 
 const listOf = (members: readonly Member[]): string => members.map(labelOf).join(", ");
 
-function mixError(written: readonly PlannedMember[], blocking: readonly PlannedMember[]): BackupError {
-  const lacking = blocking.filter(({ action }) => action === "none");
-  const causes = lacking.map(
+function mixError(toWrite: readonly PlannedMember[], blocking: readonly PlannedMember[]): BackupError {
+  const withoutBackup = blocking.filter(({ action }) => action === "none");
+  const causes = withoutBackup.map(
     (member) =>
       `${labelOf(member)} has no data in the backup, because ${member.missing?.reason ?? "it was not in use then"}. `,
   );
   const nextStep =
-    lacking.length === 0 ? "To restore all of them, add --in-place" : "Use another backup, or restore with --new-name";
+    withoutBackup.length === 0
+      ? "To restore all of them, add --in-place"
+      : "Use another backup, or restore with --new-name";
   return new BackupError(
-    `a workload uses ${listOf(written)} together with ${listOf(blocking)}, and would start on data of different times, so nothing was restored. ${causes.join("")}${nextStep}. If they need not match, add --allow-mixed`,
+    `a workload uses ${listOf(toWrite)} together with ${listOf(blocking)}, and would start on data of different times, so nothing was restored. ${causes.join("")}${nextStep}. If they need not match, add --allow-mixed`,
   );
 }

@@ -46,7 +46,7 @@ import { prepareClaim } from "./restore_claim.ts";
 import { type DataRestore, dataOf, type SavedNamespace } from "./restore_data.ts";
 import type { StagedMember } from "./restore_group.ts";
 import { find, type RestoreListener, restoreHoldOf } from "./restore_volume.ts";
-import { formerUserOf } from "./unused_data.ts";
+import { formerConsumerOf } from "./unused_data.ts";
 
 export interface DataRequest extends DataOptions {
   /** The namespace's name in the backup. */
@@ -89,7 +89,7 @@ export interface SavedClaims {
   readonly surviving: ReadonlySet<string>;
 }
 
-interface Planning {
+interface PlanningContext {
   readonly context: RestoreContext;
   readonly data: DataRestore;
   readonly request: DataRequest;
@@ -152,22 +152,22 @@ async function chooseForClaim(
 ): Promise<ChosenMember[]> {
   const { namespace, claim: name, newName, path, inPlace, allowMixed } = request;
   const matched = matchMembers(saved.items, live);
-  const own = matched.find(({ saved: item, claimName }) =>
+  const requested = matched.find(({ saved: item, claimName }) =>
     [item?.claim?.metadata.name, item?.volume?.metadata.name, claimName ?? item?.path].includes(name),
   );
   const subject = name?.startsWith("/") ? `${name} of ${namespace}` : `the claim ${namespace}/${name}`;
   const noData = (reason = "it was not bound to a volume") =>
     new BackupError(`${data.source.path} has no data for ${subject}, because ${reason}. Nothing was changed`);
-  if (own?.saved === undefined) {
+  if (requested?.saved === undefined) {
     const names = (saved.input.claims ?? []).map(({ metadata }) => metadata.name);
     throw names.includes(name ?? "") ? noData() : new UnknownClaimError(namespace, name ?? "", names);
   }
   if ((await find(client, namespaceKind, { name: namespace })) === undefined)
     throw new BackupError(`the namespace ${namespace} does not exist. Restore the namespace instead`);
-  if (own.claimName === undefined && (newName !== undefined || path !== undefined))
-    throw new BackupError(`the ${labelOf(own)} can only be restored entirely, without --new-name and --path`);
-  const isRenamed = newName !== undefined && newName !== own.claimName;
-  const target = isRenamed ? memberNamed(own.saved, newName, live) : own;
+  if (requested.claimName === undefined && (newName !== undefined || path !== undefined))
+    throw new BackupError(`the ${labelOf(requested)} can only be restored entirely, without --new-name and --path`);
+  const isRenamed = newName !== undefined && newName !== requested.claimName;
+  const target = isRenamed ? memberNamed(requested.saved, newName, live) : requested;
   const label = `${namespace}/${target.claimName}`;
   const isUnfinished = target.live?.volume !== undefined && restoreHoldOf(target.live.volume)?.isNew === true;
   if (target.claim !== undefined && !inPlace && !isUnfinished)
@@ -181,29 +181,29 @@ async function chooseForClaim(
 
   const group = joinGroups(isRenamed ? [target] : matched, live).find((members) => members.includes(target)) ?? [];
   const isAlone = isRenamed || path !== undefined || allowMixed;
-  const [alone = target] = isAlone ? chooseData([target], saved.contents) : [];
+  const [standalone = target] = isAlone ? chooseData([target], saved.contents) : [];
   const members: ChosenMember[] = !isAlone
     ? chooseData(group, saved.contents)
     : [
-        allowMixed ? alone : { ...alone, data: dataOf(saved, own.saved) },
+        allowMixed ? standalone : { ...standalone, data: dataOf(saved, requested.saved) },
         ...group.filter((member) => member !== target && member.live).map(({ saved: _, ...member }) => member),
       ];
-  const result = members.find(({ saved: item }) => item === own.saved);
+  const result = members.find(({ saved: item }) => item === requested.saved);
   if (result?.data === undefined) throw noData(result?.missing?.reason);
   if (path !== undefined) await data.list(result.data.snapshot, path);
   return members;
 }
 
 export class UnknownClaimError extends BackupError {
-  constructor(namespace: string, name: string, known: readonly string[]) {
+  constructor(namespace: string, name: string, claimNames: readonly string[]) {
     super(
-      `the backup has no claim ${name} in the namespace ${namespace}. Its claims there are: ${known.join(", ") || "none"}`,
+      `the backup has no claim ${name} in the namespace ${namespace}. Its claims there are: ${claimNames.join(", ") || "none"}`,
     );
   }
 }
 
 async function prepareGroup(
-  planning: Planning,
+  planning: PlanningContext,
   members: readonly ChosenMember[],
   otherCluster: string | undefined,
 ): Promise<ReadyMember[]> {
@@ -242,7 +242,11 @@ async function prepareGroup(
  * Sets `isEmpty` accurately for a host path's snapshot. A snapshot of zero bytes may still contain directories,
  * symbolic links and empty files.
  */
-async function withEmptinessChecked(planning: Planning, member: ChosenMember, nodeName: string): Promise<ChosenMember> {
+async function withEmptinessChecked(
+  planning: PlanningContext,
+  member: ChosenMember,
+  nodeName: string,
+): Promise<ChosenMember> {
   const { claimName, data } = member;
   if (claimName !== undefined || !data?.isEmpty || planning.request.inPlace) return member;
   const { path, keep = [] } = pathTarget(planning, member, nodeName);
@@ -259,22 +263,22 @@ async function withEmptinessChecked(planning: Planning, member: ChosenMember, no
  * Returns a warning if the member's workload no longer mounts it. Throws instead during an in-place restore of the
  * namespace, if the workload now mounts other storage and so would not get the restored data.
  */
-function checkUsed({ request, live }: Planning, member: PlannedMember): string[] {
-  const user = formerUserOf(member, workloadsOf(live.input));
-  if (user === undefined) return [];
-  const advice = `To run it on that data, delete ${user.name} and restore the namespace again`;
-  if (user.hasReplacedPath && request.inPlace && request.claim === undefined && !request.allowMixed)
+function checkUsed({ request, live }: PlanningContext, member: PlannedMember): string[] {
+  const usedBy = formerConsumerOf(member, workloadsOf(live.input));
+  if (usedBy === undefined) return [];
+  const advice = `To run it on that data, delete ${usedBy.name} and restore the namespace again`;
+  if (usedBy.hasReplacedPath && request.inPlace && request.claim === undefined && !request.allowMixed)
     throw new BackupError(
-      `${user.name} now mounts other storage in place of the ${labelOf(member)}, and would not use the restored data, so nothing was restored. ${advice}. To restore the files anyway and copy them yourself, add --allow-mixed`,
+      `${usedBy.name} now mounts other storage in place of the ${labelOf(member)}, and would not use the restored data, so nothing was restored. ${advice}. To restore the files anyway and copy them yourself, add --allow-mixed`,
     );
-  return [`${user.name} no longer mounts it, and keeps the data that it has. ${advice}`];
+  return [`${usedBy.name} no longer mounts it, and keeps the data that it has. ${advice}`];
 }
 
 /**
  * Warns or throws if the volume was last used with bind mounts that this backup lacks. That happens if its Compose
  * project was down during the backup.
  */
-function checkFormerPaths({ request, saved, live }: Planning, member: PlannedMember): string[] {
+function checkFormerPaths({ request, saved, live }: PlanningContext, member: PlannedMember): string[] {
   const isCopy = live.namespace !== request.namespace || member.claimName === request.newName;
   if (isCopy || request.path !== undefined || (member.live?.workloads.length ?? 0) > 0) return [];
   const former = member.saved && saved.contents.formerGroupOf(member.saved);
@@ -295,7 +299,7 @@ function checkFormerPaths({ request, saved, live }: Planning, member: PlannedMem
  * group. If not, most checks are skipped.
  */
 async function presenceOf(
-  planning: Planning,
+  planning: PlanningContext,
   member: ChosenMember,
   nodeName: string,
   hasData: boolean,
@@ -332,7 +336,7 @@ async function presenceOf(
 }
 
 type Prepare = (
-  planning: Planning,
+  planning: PlanningContext,
   member: PlannedMember,
   data: ChosenSnapshot,
   nodeName: string,
@@ -360,7 +364,7 @@ const prepareVolume: Prepare = async ({ context, data: { repository }, request, 
  * Throws if the service is running. Its container would keep the old volume, and switch to the restored one at its next
  * restart.
  */
-function checkServiceStopped(saved: Item, { namespace, input }: Planning["live"]): void {
+function checkServiceStopped(saved: Item, { namespace, input }: PlanningContext["live"]): void {
   const record = saved.volume && imageVolumeOf(saved.volume);
   if (record === undefined || idIn(saved, namespace).includes(`/${record.service}#`)) return;
   const isRunning = input.pods?.some(
@@ -373,13 +377,13 @@ function checkServiceStopped(saved: Item, { namespace, input }: Planning["live"]
 }
 
 /** The restore target for a path. Other workloads' paths inside it are listed in `keep`, so they are not replaced. */
-function pathTarget({ live, paths, saved }: Planning, member: ChosenMember, nodeName: string): PathTarget {
+function pathTarget({ live, paths, saved }: PlanningContext, member: ChosenMember, nodeName: string): PathTarget {
   const path = member.saved?.path ?? "";
-  const others = [
+  const otherPaths = [
     ...paths.filter(({ node }) => node === nodeName),
     ...saved.items.filter((item) => isPath(item) && item.node === member.saved?.node),
   ];
-  const keep = [...new Set(others.flatMap((item) => (item.path?.startsWith(`${path}/`) ? [item.path] : [])))];
+  const keep = [...new Set(otherPaths.flatMap((item) => (item.path?.startsWith(`${path}/`) ? [item.path] : [])))];
   return { nodeName, path, namespace: live.namespace, excludes: excludesOf(member), keep };
 }
 
@@ -387,16 +391,16 @@ const preparePath: Prepare = async (planning, member, { snapshot, time }, nodeNa
   const { context, data, request, paths } = planning;
   const target = pathTarget(planning, member, nodeName);
   const { namespace, path } = target;
-  const user = paths.find(
+  const usedBy = paths.find(
     (item) =>
       item.namespace !== namespace &&
       item.node === nodeName &&
       item.path === path &&
       item.workloads.some(({ isIdle }) => !isIdle),
   );
-  if (user !== undefined && member.action === "replace" && !request.allowMixed)
+  if (usedBy !== undefined && member.action === "replace" && !request.allowMixed)
     throw new BackupError(
-      `the namespace ${user.namespace} also writes to ${path} on node ${nodeName}, so nothing was restored. To replace that path for both namespaces, add --allow-mixed`,
+      `the namespace ${usedBy.namespace} also writes to ${path} on node ${nodeName}, so nothing was restored. To replace that path for both namespaces, add --allow-mixed`,
     );
   await inspectPath(context, target);
   const itemId = (member.live ?? member.saved)?.id ?? "";

@@ -30,6 +30,6 @@ export function podSpecsOf(object: AnyRecord): PodSpec[] {
 }
 
 /** Rewrites the node names in the object's pod specs according to `moves`, so that its pods follow their data. */
-export function followingData({ plural, object }: RestorableObject, moves: NodeMap): RestorableObject {
+export function withNodesRemapped({ plural, object }: RestorableObject, moves: NodeMap): RestorableObject {
   return { plural, object: withPodSpecs(object, (spec) => ({ ...spec, ...repinnedFields(spec, moves) }) as PodSpec) };
 }

@@ -34,7 +34,7 @@ async function visibleOrUndefined<T>(listing: Listing<T>): Promise<readonly T[] 
   }
 }
 
-const visible = async <T>(listing: Listing<T>): Promise<readonly T[]> => (await visibleOrUndefined(listing)) ?? [];
+const visibleItems = async <T>(listing: Listing<T>): Promise<readonly T[]> => (await visibleOrUndefined(listing)) ?? [];
 
 const subjectsOf = ({ metadata, subjects }: Observed<RoleBinding>): string[] =>
   (subjects ?? []).map(({ kind, namespace, name }) =>
@@ -70,29 +70,30 @@ export async function whyOtherUsers(
   if (present === undefined) return undefined;
   const added = subjectsOnlyIn(present, savedBindings);
   const ownAccount = `ServiceAccount ${namespace}/`;
-  const returning = subjectsOnlyIn(savedBindings, present).filter((subject) => !subject.startsWith(ownAccount));
-  const exposed = added.length === 0 && returning.length > 0 ? await newObject(client, namespace, saved) : undefined;
+  const formerSubjects = subjectsOnlyIn(savedBindings, present).filter((subject) => !subject.startsWith(ownAccount));
+  const exposed =
+    added.length === 0 && formerSubjects.length > 0 ? await findNewObject(client, namespace, saved) : undefined;
   if (added.length === 0 && exposed === undefined) return undefined;
   const { uid } = (await client.get(namespaceKind, { name: namespace })).metadata;
   if (ofKind(namespaceKind).some(({ object }) => metadataOf(object).uid === uid)) return undefined;
   const problem =
     exposed === undefined
       ? `has users that the old one did not have: ${added.join(", ")}. They would get the old Secrets and data, and the old users would get theirs`
-      : `has objects that the old one did not have, such as ${exposed}. These old users would get access to them: ${returning.join(", ")}`;
+      : `has objects that the old one did not have, such as ${exposed}. These old users would get access to them: ${formerSubjects.join(", ")}`;
   return `the namespace ${namespace} ${isCopy ? "already exists" : "was created again"}, and ${problem}. If that is intended, add --allow-new-users`;
 }
 
 /**
  * Finds an object that is not in the saved namespace. Such an object shows that the namespace was not just reinstalled.
  */
-async function newObject(client: Client, namespace: string, saved: readonly RestorableObject[]) {
+async function findNewObject(client: Client, namespace: string, saved: readonly RestorableObject[]) {
   const known = new Set(saved.map(({ plural, object }) => `${plural}/${metadataOf(object).name}`));
-  const claims = await visible(client.listAll(persistentVolumeClaimKind, { namespace }));
+  const claims = await visibleItems(client.listAll(persistentVolumeClaimKind, { namespace }));
   const present = {
-    secrets: await visible(client.listAll(secretKind, { namespace })),
+    secrets: await visibleItems(client.listAll(secretKind, { namespace })),
     // Ignore the PVCs for the VOLUME paths of container images, because they get a new name at every install.
     persistentvolumeclaims: claims.filter((claim) => imageVolumeOf(claim) === undefined),
-    deployments: await visible(client.listAll(deploymentKind, { namespace })),
+    deployments: await visibleItems(client.listAll(deploymentKind, { namespace })),
   };
   return Object.entries(present)
     .flatMap(([plural, items]) => items.map(({ metadata }) => `${plural}/${metadata.name}`))
@@ -102,22 +103,24 @@ async function newObject(client: Client, namespace: string, saved: readonly Rest
 /**
  * Returns a warning for each of the namespace's Ingress hosts and load balancer ports that another namespace now owns.
  */
-export async function describeTakenEntrances(client: Client, namespace: string): Promise<string[]> {
+export async function describeHostAndPortConflicts(client: Client, namespace: string): Promise<string[]> {
   return [...(await takenHosts(client, namespace)), ...(await takenPorts(client, namespace))];
 }
 
 async function takenHosts(client: Client, namespace: string): Promise<string[]> {
-  const ingresses = Map.groupBy(await visible(client.listAll(ingressKind)), ({ metadata }) => metadata.namespace);
-  const own = ingresses.get(namespace);
-  if (own === undefined) return [];
-  const namespaces = await visible(client.listAll(namespaceKind));
+  const ingresses = Map.groupBy(await visibleItems(client.listAll(ingressKind)), ({ metadata }) => metadata.namespace);
+  const namespaceIngresses = ingresses.get(namespace);
+  if (namespaceIngresses === undefined) return [];
+  const namespaces = await visibleItems(client.listAll(namespaceKind));
   const records = new Map(namespaces.map((each) => [each.metadata.name, recordedHosts(each)]));
   const isShared = (host: string, owner: string) =>
     ingresses.get(owner)?.some(({ metadata, spec }) => {
-      const guests = metadata.annotations?.[shareHostsAnnotation]?.split(/[\s,]+/) ?? [];
-      return spec.rules?.some((rule) => rule.host === host) && (guests.includes(namespace) || guests.includes("*"));
+      const sharedWith = metadata.annotations?.[shareHostsAnnotation]?.split(/[\s,]+/) ?? [];
+      return (
+        spec.rules?.some((rule) => rule.host === host) && (sharedWith.includes(namespace) || sharedWith.includes("*"))
+      );
     });
-  return own.flatMap(({ metadata, spec }) =>
+  return namespaceIngresses.flatMap(({ metadata, spec }) =>
     [...new Set(spec.rules?.flatMap(({ host }) => host ?? []))].flatMap((host) => {
       if ((records.get(namespace)?.get(host) ?? "fallback") !== "fallback") return [];
       const owner = [...records].find(([, roles]) => roles?.get(host) === "owner")?.[0];
@@ -128,7 +131,7 @@ async function takenHosts(client: Client, namespace: string): Promise<string[]> 
 }
 
 async function takenPorts(client: Client, namespace: string): Promise<string[]> {
-  const services = await visible(client.listAll(serviceKind));
+  const services = await visibleItems(client.listAll(serviceKind));
   const others = services.filter(({ metadata }) => metadata.namespace !== namespace);
   return services
     .filter(({ metadata, spec }) => metadata.namespace === namespace && spec.type === "LoadBalancer")

@@ -22,7 +22,7 @@ const hostName = "kubernetes.io/hostname";
 /** Returns the pod spec fields that must change to apply the node map. Empty if the spec selects no remapped node. */
 export function repinnedFields({ nodeName, nodeSelector, affinity }: Spec, map: NodeMap): Partial<Spec> {
   const mapped = (node: string) => mappedNode(map, node) ?? node;
-  const changes = (node: string | undefined): node is string => node !== undefined && mapped(node) !== node;
+  const isRemapped = (node: string | undefined): node is string => node !== undefined && mapped(node) !== node;
   const selected = nodeSelector?.[hostName];
   const terms = affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution?.nodeSelectorTerms ?? [];
   const nodeSelectorTerms = terms.map((term) => ({
@@ -33,11 +33,11 @@ export function repinnedFields({ nodeName, nodeSelector, affinity }: Spec, map: 
   }));
   const isAffected = terms
     .flatMap(({ matchExpressions = [] }) => matchExpressions)
-    .some(({ key, operator, values = [] }) => key === hostName && operator === "In" && values.some(changes));
+    .some(({ key, operator, values = [] }) => key === hostName && operator === "In" && values.some(isRemapped));
   const required = { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms } };
   return {
-    ...(changes(nodeName) && { nodeName: mapped(nodeName) }),
-    ...(changes(selected) && { nodeSelector: { ...nodeSelector, [hostName]: mapped(selected) } }),
+    ...(isRemapped(nodeName) && { nodeName: mapped(nodeName) }),
+    ...(isRemapped(selected) && { nodeSelector: { ...nodeSelector, [hostName]: mapped(selected) } }),
     ...(isAffected && { affinity: { ...affinity, nodeAffinity: { ...affinity?.nodeAffinity, ...required } } }),
   };
 }
@@ -73,13 +73,13 @@ export function planRepins(objects: WorkloadObjects, mapFor: (spec: Spec, namesp
 export async function applyRepin(client: Client, { resource, namespace, name, fields }: Repin): Promise<void> {
   const patch = { spec: { template: { spec: JSON.parse(JSON.stringify(fields)) } } };
   const [object, type] = [{ namespace, name }, "application/merge-patch+json"] as const;
-  const senders = {
+  const patchers = {
     deployments: () => client.patch(deploymentKind, object, type, patch),
     statefulSets: () => repinStatefulSet(client, object, patch),
     daemonSets: () => client.patch(daemonSetKind, object, type, patch),
     cronJobs: () => client.patch(cronJobKind, object, type, { spec: { jobTemplate: patch } }),
   };
-  await senders[resource]().catch((error: unknown) => {
+  await patchers[resource]().catch((error: unknown) => {
     if (!isNotFound(error)) throw error;
   });
 }

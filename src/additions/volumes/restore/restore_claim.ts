@@ -10,14 +10,14 @@ import { isAlreadyExists } from "../../../kinds/meta/status_error.ts";
 import { isReplicated, replicaRecordOf, whyNotMountable } from "../../../kinds/storage/replicated.ts";
 import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
 import { BackupError } from "../../backup/backup_error.ts";
-import { isOwner, isReservedFor } from "../../inventory/volume_items.ts";
+import { isBoundTo, isReservedFor } from "../../inventory/volume_items.ts";
 import { imageVolumeKey, imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import type { Snapshot } from "../backup/restic.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { listTrash } from "../trash/operations.ts";
 import { readyNodes } from "./group_node.ts";
 import { inspectTarget } from "./operations.ts";
-import { nodeOfVolume, renamed, targetOf, type Volume } from "./placement.ts";
+import { nodeOfVolume, targetOf, type Volume, withIdentity } from "./placement.ts";
 import type { StagedMember } from "./restore_group.ts";
 import {
   checkRestorable,
@@ -72,18 +72,18 @@ export async function prepareClaim(cluster: VolumeCluster, request: ClaimRestore
     throw new BackupError(`the claim ${label} is being deleted. Wait until it is gone, and restore again`);
   const volumeName = claim?.spec.volumeName;
   const current = volumeName ? await find(client, persistentVolumeKind, { name: volumeName }) : undefined;
-  if (claim !== undefined && current !== undefined && !isOwner(claim, current) && !isReservedFor(current, into))
+  if (claim !== undefined && current !== undefined && !isBoundTo(claim, current) && !isReservedFor(current, into))
     throw new BackupError(
       `the claim ${label} names the volume ${volumeName}, but is not bound to it. Delete the claim first`,
     );
   // An interrupted run may have created the volume, but not the claim.
   const existing = current ?? (volumeName ? undefined : await findUnclaimed(client, into));
-  const known = existing && (await placeExisting(cluster, request, existing));
+  const existingPlacement = existing && (await placeExisting(cluster, request, existing));
   return {
-    nodeName: known?.nodeName ?? request.nodeName,
+    nodeName: existingPlacement?.nodeName ?? request.nodeName,
     async stage(settings, listener) {
       const { needsDirectory, ...placement } =
-        known ?? placeNew(request, claim, volumeName || (await findVolumeName(cluster, request)));
+        existingPlacement ?? placeNew(request, claim, volumeName || (await findVolumeName(cluster, request)));
       const volume = needsDirectory
         ? await placeVolume(cluster, placement.volume, placement.nodeName)
         : placement.volume;
@@ -138,7 +138,7 @@ async function placeExisting(cluster: VolumeCluster, request: ClaimRestore, volu
 function placeNew(request: ClaimRestore, claim: Claim | undefined, volumeName: string): Placement {
   const { into, volume: old, nodeName, isDetached, slot } = request;
   const identity = { volumeName, namespace: into.namespace, claimName: into.name, claimUid: claim?.metadata.uid };
-  const volume = renamed(old, { ...identity, isDetached, slot });
+  const volume = withIdentity(old, { ...identity, isDetached, slot });
   return { volume, nodeName, needsDirectory: true, epoch: isReplicated(old) ? 1 : undefined };
 }
 
@@ -151,11 +151,11 @@ async function findVolumeName(cluster: VolumeCluster, { snapshot, into }: ClaimR
   const { uid } = (await client.get(namespaceKind, { name: into.namespace })).metadata;
   const listings = (await readyNodes(cluster)).map((node) => caller.call(node, listTrash, { sizes: false }));
   const entries = (await Promise.allSettled(listings)).flatMap((each) => ("value" in each ? each.value.entries : []));
-  const taken = new Set(entries.map(({ volume }) => volume.metadata.name));
+  const trashedNames = new Set(entries.map(({ volume }) => volume.metadata.name));
   for (let attempt = 0; ; attempt++) {
     const hash = createHash("sha256").update(`${snapshot.id}/${uid}/${into.name}/${attempt}`).digest("hex");
     const name = hash.replace(/^(.{8})(.{4})(.{4})(.{4})(.{12}).*/, "pvc-$1-$2-$3-$4-$5");
-    if (!taken.has(name) && (await find(client, persistentVolumeKind, { name })) === undefined) return name;
+    if (!trashedNames.has(name) && (await find(client, persistentVolumeKind, { name })) === undefined) return name;
   }
 }
 
@@ -165,24 +165,28 @@ async function findVolumeName(cluster: VolumeCluster, { snapshot, into }: ClaimR
 async function bindClaim({ client }: VolumeCluster, request: ClaimRestore, claim: Claim | undefined, volume: Volume) {
   const { into } = request;
   const volumeName = volume.metadata.name;
-  const bound = { [volumeAnnotations.boundByController]: "yes" };
+  const boundAnnotation = { [volumeAnnotations.boundByController]: "yes" };
   if (claim !== undefined) {
     // This fails if the claim got another volume in the meantime, because volumeName is immutable.
     await client.patch(persistentVolumeClaimKind, into, "application/merge-patch+json", { spec: { volumeName } });
     return;
   }
   const { metadata, spec } = editable(request.claim);
-  const { dataSource: _source, dataSourceRef: _reference, ...kept } = spec;
+  const { dataSource: _source, dataSourceRef: _reference, ...specWithoutSource } = spec;
   const keptAnnotations = Object.entries(metadata.annotations ?? {}).filter(
     ([key]) => key !== imageVolumeKey && !bindingAnnotation.test(key),
   );
   const record = volume.metadata.annotations?.[imageVolumeKey];
-  const annotations = { ...Object.fromEntries(keptAnnotations), ...bound, ...(record && { [imageVolumeKey]: record }) };
+  const annotations = {
+    ...Object.fromEntries(keptAnnotations),
+    ...boundAnnotation,
+    ...(record && { [imageVolumeKey]: record }),
+  };
   const isDetached = imageVolumeOf(request.claim) !== undefined && record === undefined;
   try {
     await client.create(persistentVolumeClaimKind, {
       metadata: { ...into, labels: isDetached ? {} : metadata.labels, annotations },
-      spec: { ...kept, volumeName },
+      spec: { ...specWithoutSource, volumeName },
     });
   } catch (error) {
     if (!isAlreadyExists(error)) throw error;

@@ -22,7 +22,7 @@ export interface SavedNamespace {
   readonly contents: BackupContents;
 }
 
-interface Opened {
+interface OpenRepository {
   readonly repository: Repository;
   readonly snapshots: readonly Snapshot[];
   /** A node that can read the repository. */
@@ -36,9 +36,9 @@ export class DataRestore {
   /** The backup's contents, without namespace information. To choose volumes, use the contents that `saved` returns. */
   readonly contents: BackupContents;
   readonly #context: RestoreContext;
-  readonly #opened: Opened;
+  readonly #opened: OpenRepository;
 
-  private constructor(context: RestoreContext, source: RestoreSource, nodeMap: NodeMap, opened: Opened) {
+  private constructor(context: RestoreContext, source: RestoreSource, nodeMap: NodeMap, opened: OpenRepository) {
     this.source = source;
     this.repository = opened.repository;
     this.nodeMap = nodeMap;
@@ -83,8 +83,8 @@ export class DataRestore {
     if (hasNamespace && claim?.startsWith("/"))
       return this.earlierPaths(namespace, revision).find(({ path }) => path === claim)?.backup;
     const claims = hasNamespace && claim !== undefined ? this.saved(namespace, revision).input.claims : [];
-    const isThere = claim === undefined ? hasNamespace : claims?.some(({ metadata }) => metadata.name === claim);
-    return isThere ? undefined : this.contents.earlierBackupWith(namespace, claim);
+    const isInBackup = claim === undefined ? hasNamespace : claims?.some(({ metadata }) => metadata.name === claim);
+    return isInBackup ? undefined : this.contents.earlierBackupWith(namespace, claim);
   }
 
   /**

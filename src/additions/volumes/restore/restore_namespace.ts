@@ -19,8 +19,8 @@ import { type BackedUpStorage, readVolumeState, VolumeRestore } from "./namespac
 import { loadImage } from "./operations.ts";
 import { type DataOptions, isWritten } from "./plan.ts";
 import { type DataPlan, planData } from "./plan_data.ts";
-import { followingData } from "./pod_specs.ts";
-import { describeTakenEntrances, whyOtherUsers } from "./present_owners.ts";
+import { withNodesRemapped } from "./pod_specs.ts";
+import { describeHostAndPortConflicts, whyOtherUsers } from "./present_owners.ts";
 import type { DataRestore } from "./restore_data.ts";
 import { find } from "./restore_volume.ts";
 import { planRestoredClaim } from "./restored_claims.ts";
@@ -87,7 +87,7 @@ export async function planNamespaceRestore(
   );
   const copies = moved
     .filter((each) => !(isClaim(each) && superseded.includes(nameOf(each))))
-    .map((each) => followingData(each, dataPlan?.nodes.moves ?? {}))
+    .map((each) => withNodesRemapped(each, dataPlan?.nodes.moves ?? {}))
     .map((each) => ({ label: labelOf(each), ...(isCopy ? withoutSharedWrites(each) : { copy: each }) }));
   const isUsed = imageFilter(() => originals);
   return {
@@ -167,12 +167,12 @@ export async function restoreNamespace(
   const plan = await planNamespaceRestore(context, backup, original, revision, options);
   const { namespace, restorable, dataPlan } = plan;
   for (const line of describeNamespacePlan(plan)) await context.warn(line);
-  const written = dataPlan?.groups.flat().filter(isWritten) ?? [];
-  const isRestored = (name: string) => written.some(({ claimName }) => claimName === name);
-  const objects = new ObjectCreator(context, written.length > 0);
+  const restoredMembers = dataPlan?.groups.flat().filter(isWritten) ?? [];
+  const isRestored = (name: string) => restoredMembers.some(({ claimName }) => claimName === name);
+  const objects = new ObjectCreator(context, restoredMembers.length > 0);
 
   // Restore the data before any workload, because a StatefulSet would create its missing PVC with an empty volume.
-  const [first, ...rest] = restorable;
+  const [first, ...remainingObjects] = restorable;
   if (first !== undefined && !(await objects.create(first)) && data !== undefined) return false;
   let failed = false;
   if (data !== undefined && dataPlan !== undefined) {
@@ -185,14 +185,15 @@ export async function restoreNamespace(
     .map((claim) => ({ ...claim, metadata: { ...claim.metadata, namespace } }));
   const storage = new VolumeRestore(context, namespace);
   await storage.reserve({ ...plan.storage, claims }, allowEmpty);
-  for (const each of rest) {
+  for (const each of remainingObjects) {
     if (isClaim(each) && isRestored(nameOf(each))) continue;
     const claim = isClaim(each) ? claims.find(({ metadata }) => metadata.name === nameOf(each)) : undefined;
     const object = claim === undefined ? each.object : storage.claimToCreate(each.object, claim);
     if (object !== undefined) await objects.create({ ...each, object });
   }
   await objects.restoreOwners(plan);
-  for (const line of await describeTakenEntrances(context.client, namespace)) await context.warn(`WARNING: ${line}`);
+  for (const line of await describeHostAndPortConflicts(context.client, namespace))
+    await context.warn(`WARNING: ${line}`);
   return (await storage.finish()) && objects.isComplete && !failed;
 }
 

@@ -43,9 +43,9 @@ import {
   displayName,
   manifestOfVolume,
   nodeOfVolume,
-  relocated,
   targetOf,
   type Volume,
+  withLocation,
 } from "./placement.ts";
 import type { StagedMember } from "./restore_group.ts";
 
@@ -110,8 +110,8 @@ export async function stageVolume(
   const target = targetOf(volume);
   const existing = await find(client, persistentVolumeKind, { name });
   if (existing !== undefined) await checkRestorable(client, existing, path);
-  const earlier = existing && holdOf(existing)?.data;
-  const isCommitted = earlier?.committed === `${snapshot.id}@${nodeName}` && earlier.path === path;
+  const earlierHoldData = existing && holdOf(existing)?.data;
+  const isCommitted = earlierHoldData?.committed === `${snapshot.id}@${nodeName}` && earlierHoldData.path === path;
   const excludes = existing === undefined || request.excludes?.length === 0 ? undefined : request.excludes;
   const options = { ...(signal && { signal }), ...(onProgress && { onProgress }) };
   const stage = isCommitted
@@ -128,12 +128,12 @@ export async function stageVolume(
       `node ${nodeName} runs an earlier release, which would remove the files of volume ${displayName(volume)} that backups exclude (${excludes.join(", ")}). Upgrade that node, or restore with --new-name`,
     );
   }
-  const bytes = stage?.bytes ?? Number(earlier?.bytes ?? 0);
-  const done = { committed: `${snapshot.id}@${nodeName}`, bytes: String(bytes) };
+  const bytes = stage?.bytes ?? Number(earlierHoldData?.bytes ?? 0);
+  const committedData = { committed: `${snapshot.id}@${nodeName}`, bytes: String(bytes) };
   return {
     bytes,
     discard,
-    hold: async () => existing !== undefined && hold(cluster, request, isCommitted ? done : undefined),
+    hold: async () => existing !== undefined && hold(cluster, request, isCommitted ? committedData : undefined),
     async stop() {
       if (existing === undefined) return;
       await checkUnmoved(client, existing);
@@ -146,12 +146,12 @@ export async function stageVolume(
       const replica = epoch === undefined ? undefined : { holder: nodeName, epoch };
       if (existing === undefined) {
         // Put a hold on a new volume too, so that its pods wait until their other volumes are restored.
-        const held = holdAnnotations(holdRequest(request, { ...done, isNew: "true" }), clock.now());
+        const held = holdAnnotations(holdRequest(request, { ...committedData, isNew: "true" }), clock.now());
         const metadata = { ...volume.metadata, annotations: { ...volume.metadata.annotations, ...held } };
         await publishVolume(cluster, { ...volume, metadata }, replica);
       } else {
         await publishVolume(cluster, volume, replica);
-        await updateHold(client, name, (held) => held && { ...held, data: { ...held.data, ...done } });
+        await updateHold(client, name, (held) => held && { ...held, data: { ...held.data, ...committedData } });
       }
       return committed;
     },
@@ -186,13 +186,13 @@ function holdRequest({ path, finish, runId }: VolumeRestore, data: Readonly<Reco
 }
 
 /**
- * Puts a hold on the volume. Returns false if an interrupted restore had already left one. `done` is set if this
+ * Puts a hold on the volume. Returns false if an interrupted restore had already left one. `committedData` is set if this
  * restore reuses the data that the interrupted restore committed.
  */
 async function hold(
   { client, clock }: VolumeCluster,
   request: VolumeRestore,
-  done: { readonly committed: string } | undefined,
+  committedData: { readonly committed: string } | undefined,
 ): Promise<boolean> {
   const { name } = request.volume.metadata;
   let isNew = false;
@@ -200,10 +200,10 @@ async function hold(
     isNew = held === undefined;
     checkHold(name, held, request.path);
     const { committed, path: _path, ...data } = held?.data ?? {};
-    if (done !== undefined && committed !== done.committed)
+    if (committedData !== undefined && committed !== committedData.committed)
       throw new StatusError(409, "RestoreFailed", `another restore has changed volume ${name}. Run the restore again`);
-    const own = holdRequest(request, { ...data, ...done });
-    return { version: 1, ...own, since: held?.since ?? rfc3339(clock.now()), pods: held?.pods };
+    const newHold = holdRequest(request, { ...data, ...committedData });
+    return { version: 1, ...newHold, since: held?.since ?? rfc3339(clock.now()), pods: held?.pods };
   });
   return isNew;
 }
@@ -211,8 +211,8 @@ async function hold(
 /** Throws if the volume was moved during staging, which can take hours and runs without a hold. */
 async function checkUnmoved(client: Client, before: Volume): Promise<void> {
   const { name, uid } = before.metadata;
-  const now = await client.get(persistentVolumeKind, { name });
-  if (now.metadata.uid !== uid || nodeOfVolume(now) !== nodeOfVolume(before))
+  const latest = await client.get(persistentVolumeKind, { name });
+  if (latest.metadata.uid !== uid || nodeOfVolume(latest) !== nodeOfVolume(before))
     throw new StatusError(409, "RestoreFailed", `volume ${name} was moved during the restore. Run the restore again`);
 }
 
@@ -229,12 +229,12 @@ export async function placeVolume(
   const record = imageVolumeOf(volume);
   if (record !== undefined) {
     const { directory } = await caller.call(nodeName, ensureDockerVolume, { name: record.dockerVolume });
-    return relocated(volume, nodeName, directory);
+    return withLocation(volume, nodeName, directory);
   }
   const name = volume.spec.storageClassName;
   const storageClass = name ? await find(client, storageClassKind, { name }) : undefined;
   const base = storageClass?.parameters?.nodePath ?? (await caller.call(nodeName, describeStorage, {})).baseDirectory;
-  return relocated(volume, nodeName, `${base.replace(/\/+$/, "")}/${directoryName(volume)}`);
+  return withLocation(volume, nodeName, `${base.replace(/\/+$/, "")}/${directoryName(volume)}`);
 }
 
 /**

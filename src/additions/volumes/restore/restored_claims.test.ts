@@ -7,15 +7,15 @@ import { volumeOfClaim } from "../../inventory/volume_items.ts";
 import { planRestoredClaim } from "./restored_claims.ts";
 
 const stored = { resourceVersion: "1", creationTimestamp: "2026-01-01T00:00:00Z" };
-const owner = { namespace: "shop", name: "data", uid: "1" };
+const boundClaimRef = { namespace: "shop", name: "data", uid: "1" };
 const volume: Observed<PersistentVolume> = {
   apiVersion: "v1",
   kind: "PersistentVolume",
   metadata: { ...stored, name: "pv", uid: "pv" },
-  spec: { claimRef: owner, persistentVolumeReclaimPolicy: "Retain", local: { path: "/data" } },
+  spec: { claimRef: boundClaimRef, persistentVolumeReclaimPolicy: "Retain", local: { path: "/data" } },
   status: { phase: "Released" },
 };
-const claimOf = (identity: typeof owner): Observed<PersistentVolumeClaim> => ({
+const claimOf = (identity: typeof boundClaimRef): Observed<PersistentVolumeClaim> => ({
   apiVersion: "v1",
   kind: "PersistentVolumeClaim",
   metadata: { ...stored, ...identity, annotations: { [volumeAnnotations.bindCompleted]: "yes" } },
@@ -25,10 +25,10 @@ const claimOf = (identity: typeof owner): Observed<PersistentVolumeClaim> => ({
 
 test("does not bind a PVC to a volume whose claimRef has a different UID", () => {
   const state = { backedUp: [volume], present: [volume], nodes: [], isSameCluster: true };
-  expect(planRestoredClaim(claimOf(owner), state)).toMatchObject({ volume });
-  expect(volumeOfClaim(claimOf(owner), [volume])).toBe(volume);
+  expect(planRestoredClaim(claimOf(boundClaimRef), state)).toMatchObject({ volume });
+  expect(volumeOfClaim(claimOf(boundClaimRef), [volume])).toBe(volume);
   for (const other of [{}, { name: "other" }, { namespace: "other" }]) {
-    const claim = claimOf({ ...owner, ...other, uid: "2" });
+    const claim = claimOf({ ...boundClaimRef, ...other, uid: "2" });
     expect([planRestoredClaim(claim, state), volumeOfClaim(claim, [volume])]).toEqual([{ action: "keep" }, undefined]);
   }
 });

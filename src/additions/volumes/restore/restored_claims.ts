@@ -8,7 +8,7 @@ import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts"
 import { type PersistentVolumeClaim, storageClassAnnotation } from "../../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
-import { isOwner, isReservedFor } from "../../inventory/volume_items.ts";
+import { isBoundTo, isReservedFor } from "../../inventory/volume_items.ts";
 import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { localPathLocation } from "../../wherry_api/storage/local_path.ts";
 
@@ -35,7 +35,8 @@ export interface VolumeState {
   readonly isSameCluster: boolean;
 }
 
-const has = ({ metadata }: Claim | Volume, annotation: string) => metadata.annotations?.[annotation] !== undefined;
+const hasAnnotation = ({ metadata }: Claim | Volume, annotation: string) =>
+  metadata.annotations?.[annotation] !== undefined;
 const classOf = ({ metadata, spec }: Claim | Volume) =>
   metadata.annotations?.[storageClassAnnotation] ?? spec.storageClassName ?? "";
 
@@ -47,11 +48,11 @@ export function planRestoredClaim(claim: Claim, state: VolumeState): ClaimPlan {
   if (volumeName === undefined) return { action: "keep" };
   if (present === undefined)
     return { action: "hold", volumeName, why: `you may not list volumes, so ${volumeName} could not be checked` };
-  const wasBound = has(claim, volumeAnnotations.bindCompleted) || boundLater !== undefined;
+  const wasBound = hasAnnotation(claim, volumeAnnotations.bindCompleted) || boundLater !== undefined;
   const old = backedUp.find(({ metadata }) => metadata.name === volumeName);
   const volume = present.find(({ metadata }) => metadata.name === volumeName);
   // Trust only the volume's claimRef, because any user can write a claim's volumeName and annotations.
-  const isForeign = old?.spec.claimRef !== undefined && !isOwner(claim, old) && !isReservedFor(old, claim.metadata);
+  const isForeign = old?.spec.claimRef !== undefined && !isBoundTo(claim, old) && !isReservedFor(old, claim.metadata);
   if (isForeign && boundLater === undefined) return { action: "keep" };
   if (!wasBound && (volume === undefined || !namesClaim(volume, claim))) return { action: "keep" };
   if (volume === undefined) return planWithoutVolume(claim, volumeName, old, { ...state, present });
@@ -81,28 +82,40 @@ function planWithoutVolume(
   old: Volume | undefined,
   { present, nodes, isSameCluster }: VolumeState & { readonly present: readonly Volume[] },
 ): ClaimPlan {
-  const gone = `its volume ${volumeName} no longer exists`;
-  if (old === undefined) return { action: "hold", volumeName, why: gone };
-  const twin = present.find((volume) => isSameStorage(old, volume));
-  if (twin !== undefined)
-    return { action: "hold", why: `${gone}, and its storage now belongs to the volume ${twin.metadata.name}` };
+  const goneMessage = `its volume ${volumeName} no longer exists`;
+  if (old === undefined) return { action: "hold", volumeName, why: goneMessage };
+  const sameStorageVolume = present.find((volume) => isSameStorage(old, volume));
+  if (sameStorageVolume !== undefined)
+    return {
+      action: "hold",
+      why: `${goneMessage}, and its storage now belongs to the volume ${sameStorageVolume.metadata.name}`,
+    };
   const node = localPathLocation(old)?.nodeName ?? imageVolumeOf(old)?.node;
   const isReachable = node === undefined || nodes.includes(node);
   const isRetained = old.spec.persistentVolumeReclaimPolicy === "Retain";
   // Re-create the volume only in the same cluster. Elsewhere, the original cluster may still use the storage.
   if (isRetained && isSameCluster && isReachable) return { action: "recreate", volume: old };
-  const why = `${isSameCluster ? gone : `its volume ${volumeName} is not in this cluster`} (it was ${locationOf(old)})`;
+  const why = `${isSameCluster ? goneMessage : `its volume ${volumeName} is not in this cluster`} (it was ${locationOf(old)})`;
   return planNewVolume(claim, old, why, present) ?? { action: "hold", volumeName, why };
 }
 
 /** Plans a new, empty volume for the claim. Returns undefined unless `old` was dynamically provisioned for it. */
 function planNewVolume(claim: Claim, old: Volume, why: string, present: readonly Volume[]): ClaimPlan | undefined {
   if (imageVolumeOf(claim) !== undefined) return { action: "provision", why };
-  if (!has(old, volumeAnnotations.provisionedBy) || !has(claim, volumeAnnotations.boundByController)) return undefined;
+  if (
+    !hasAnnotation(old, volumeAnnotations.provisionedBy) ||
+    !hasAnnotation(claim, volumeAnnotations.boundByController)
+  )
+    return undefined;
   // The binder prefers an existing unbound volume to provisioning a new one, and that volume may contain other data.
-  const free = present.find((volume) => volume.spec.claimRef === undefined && classOf(volume) === classOf(claim));
-  if (free === undefined) return { action: "provision", why };
-  return { action: "hold", why: `${why}, and a new claim could bind to the unrelated volume ${free.metadata.name}` };
+  const unboundVolume = present.find(
+    (volume) => volume.spec.claimRef === undefined && classOf(volume) === classOf(claim),
+  );
+  if (unboundVolume === undefined) return { action: "provision", why };
+  return {
+    action: "hold",
+    why: `${why}, and a new claim could bind to the unrelated volume ${unboundVolume.metadata.name}`,
+  };
 }
 
 function namesClaim({ spec: { claimRef } }: Volume, { metadata }: Claim): boolean {

@@ -81,14 +81,19 @@ export function describePlan(plan: DataPlan): string[] {
   ];
 }
 
-const quoted = (text: string) => (/^[\w./:=@-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
+const shellQuote = (text: string) => (/^[\w./:=@-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
 
 /** Returns the command that resumes the restore at this group. If possible, it skips the groups that are finished. */
-function finishCommand({ source, nodeMap }: DataRestore, plan: DataPlan, written: readonly ReadyMember[]): string {
+function finishCommand(
+  { source, nodeMap }: DataRestore,
+  plan: DataPlan,
+  restoredMembers: readonly ReadyMember[],
+): string {
   const { namespace, newName, path, revision, inPlace, allowMixed, fromOtherCluster } = plan.request;
   const isNarrowed = inPlace && !allowMixed && plan.namespace === namespace;
   const claim =
-    plan.request.claim ?? (isNarrowed ? (written.at(-1)?.claimName ?? written.at(-1)?.saved?.path) : undefined);
+    plan.request.claim ??
+    (isNarrowed ? (restoredMembers.at(-1)?.claimName ?? restoredMembers.at(-1)?.saved?.path) : undefined);
   const values = {
     namespace,
     volume: claim,
@@ -110,7 +115,7 @@ function finishCommand({ source, nodeMap }: DataRestore, plan: DataPlan, written
     ...Object.entries(nodeMap).flatMap(([from, to]) => ["--map-node", `${from}=${to}`]),
     ...Object.entries(switches).flatMap(([flag, isSet]) => (isSet ? [`--${flag}`] : [])),
   ]
-    .map(quoted)
+    .map(shellQuote)
     .join(" ");
 }
 
@@ -157,27 +162,27 @@ type GroupRun = Awaited<ReturnType<typeof prepareRun>>;
  * Whether two groups have overlapping host paths. Such groups cannot be staged at the same time, because a path can
  * have only one staging directory, which may be located inside the other group's path.
  */
-const sharePath = (one: GroupRun, other: GroupRun) =>
-  one.paths.some((a) => other.paths.some((b) => isWithin(a, b) || isWithin(b, a)));
+const sharePath = (first: GroupRun, second: GroupRun) =>
+  first.paths.some((a) => second.paths.some((b) => isWithin(a, b) || isWithin(b, a)));
 
 /** Stages all groups before it commits the first, so that damaged data or a full disk changes nothing. */
 export async function runPlan(context: RestoreContext, data: DataRestore, plan: DataPlan): Promise<void> {
   const runs: GroupRun[] = [];
   for (const group of plan.groups.filter((members) => members.some(({ write }) => write !== undefined)))
     runs.push(await prepareRun(context, data, plan, group));
-  let [done, begun] = [0, 0];
+  let [finishedCount, startedCount] = [0, 0];
   try {
     for (const [index, run] of runs.entries())
       if (!runs.slice(0, index).some((earlier) => sharePath(earlier, run)))
         for (const stage of run.stages) await stage();
     for (const { group, writes, finish, stages, labels } of runs) {
       const restored = await restoreGroup(stages, () => {
-        begun++;
+        startedCount++;
         return context.warn(
           `The restore of ${labels} is unfinished, and their pods stay stopped. To finish it, run: ${finish}`,
         );
       });
-      [done, begun] = [done + 1, begun + 1];
+      [finishedCount, startedCount] = [finishedCount + 1, startedCount + 1];
       for (const [index, member] of writes.entries())
         for (const line of describeResult(plan, member, restored[index] ?? { bytes: 0 })) await context.print(line);
       if (plan.request.path === undefined && !isUndoneTogether(group, restored))
@@ -186,16 +191,16 @@ export async function runPlan(context: RestoreContext, data: DataRestore, plan: 
         );
     }
   } catch (error) {
-    const untouched = runs.slice(begun);
+    const untouched = runs.slice(startedCount);
     // Ignore errors, because the next restore removes leftover staged data.
     for (const member of untouched.flatMap(({ staged }) => staged)) await member.discard().catch(() => undefined);
-    if (done > 0) {
-      const labels = runs.slice(0, done).map((run) => run.labels);
+    if (finishedCount > 0) {
+      const labels = runs.slice(0, finishedCount).map((run) => run.labels);
       await context.warn(
         `Restored before the failure: ${labels.join(", ")}. Replaced data is kept, as described above`,
       );
     }
-    for (const { labels, finish } of begun > 0 ? untouched : [])
+    for (const { labels, finish } of startedCount > 0 ? untouched : [])
       await context.warn(`Not restored: ${labels}. To continue, run: ${finish}`);
     throw error;
   }
@@ -224,7 +229,7 @@ function describeResult({ namespace, request }: DataPlan, member: ReadyMember, r
   const what = request.path ?? `its data (${formatBytes(bytes)})`;
   const lines = [`${labelOf(member)} restored with ${what} on node ${write?.nodeName}`];
   if (trashPath !== undefined) {
-    const subject = claimName === undefined ? `path ${quoted(saved?.path ?? "")}` : `pvc ${claimName}`;
+    const subject = claimName === undefined ? `path ${shellQuote(saved?.path ?? "")}` : `pvc ${claimName}`;
     lines.push(`The replaced data is in the trash of node ${write?.nodeName} until you purge it: ${trashPath}`);
     if (request.path === undefined)
       lines.push(`To get it back, run: wherry undelete ${subject} -n ${namespace} --replace`);

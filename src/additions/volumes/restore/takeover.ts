@@ -53,16 +53,16 @@ const hostLabel = /^(beta\.kubernetes\.io|kubernetes\.io|node\.kubernetes\.io|no
  * that the user did not map with --map-node.
  */
 export function planTakeover(
-  { nodeMap: given, paths }: Pick<ClusterPlan, "nodeMap" | "paths">,
+  { nodeMap: userNodeMap, paths }: Pick<ClusterPlan, "nodeMap" | "paths">,
   { nodeName, wasNode }: RestoredHost,
   nodes: readonly Observed<Node>[],
   objects: WorkloadObjects,
 ): Takeover {
   const names = nodes.map(({ metadata }) => metadata.name);
   const isSameHost = wasNode && names.includes(nodeName);
-  const isExpected = (name: string) => isSameHost || Object.values(given).includes(name);
+  const isExpected = (name: string) => isSameHost || Object.values(userNodeMap).includes(name);
   const nodeMap = Object.fromEntries(
-    names.map((name) => [name, mappedNode(given, name) ?? (isExpected(name) ? name : nodeName)]),
+    names.map((name) => [name, mappedNode(userNodeMap, name) ?? (isExpected(name) ? name : nodeName)]),
   );
   const replaced = replacedNodes({ nodeName, nodeMap });
   const colliding = collidingPaths(paths, (node) => successorOf({ nodeName, nodeMap }, node));
@@ -75,13 +75,13 @@ export function planTakeover(
     const userLabels = Object.fromEntries(
       Object.entries(metadata.labels ?? {}).filter(([key]) => !hostLabel.test(key)),
     );
-    const bare = barePodsOf(objects, name, paths);
+    const barePods = barePodsOf(objects, name, paths);
     const isNamed = planRepins(objects, () => ({ [name]: nodeName })).length > 0;
-    if (!replaced.includes(name)) expected[name] = { labels: userLabels, pods: bare, isNamed };
+    if (!replaced.includes(name)) expected[name] = { labels: userLabels, pods: barePods, isNamed };
     else {
       const successor = nodeMap[name] ?? nodeName;
       if (Object.keys(userLabels).length > 0) labels[successor] = { ...userLabels, ...labels[successor] };
-      pods.push(...bare.map((manifest) => repinnedPod(manifest, mapFor)));
+      pods.push(...barePods.map((manifest) => repinnedPod(manifest, mapFor)));
     }
   }
   const [repins, collisions] = [planRepins(objects, mapFor), colliding.map(({ id }) => id)];
@@ -92,13 +92,13 @@ type MapFor = (spec: DeepReadonly<PodSpec>) => NodeMap;
 type Manifest = Takeover["pods"][number];
 
 /**
- * Returns a function that gives the node map for a pod spec. Workloads that mount one of the `taken` paths are not
+ * Returns a function that gives the node map for a pod spec. Workloads that mount one of the `conflictingPaths` paths are not
  * remapped, because they would run on another workload's data.
  */
 const exceptPaths =
-  (nodeMap: NodeMap, taken: readonly PendingPath[]): MapFor =>
+  (nodeMap: NodeMap, conflictingPaths: readonly PendingPath[]): MapFor =>
   (spec) =>
-    taken.some((each) => each.oldNode === pinnedNodeOf(spec) && mountsPath(spec, each)) ? {} : nodeMap;
+    conflictingPaths.some((each) => each.oldNode === pinnedNodeOf(spec) && mountsPath(spec, each)) ? {} : nodeMap;
 
 /**
  * Returns manifests for a node's pods that have no controller. A pod that mounts a backed-up host path gets a node
@@ -127,8 +127,8 @@ export const mountsPath = ({ volumes = [] }: DeepReadonly<PodSpec>, { path }: Pe
 const hasFinished = ({ status }: Observed<Pod>) => status.phase === "Succeeded" || status.phase === "Failed";
 
 function replacedNodes({ nodeName, nodeMap }: Pick<Takeover, "nodeName" | "nodeMap">): string[] {
-  const staying = [nodeName, ...Object.values(nodeMap)];
-  return Object.keys(nodeMap).filter((name) => !staying.includes(name));
+  const remainingNodes = [nodeName, ...Object.values(nodeMap)];
+  return Object.keys(nodeMap).filter((name) => !remainingNodes.includes(name));
 }
 
 /** Identifies the holds that a cluster restore creates. A later restore of a single volume may take them over. */
@@ -214,18 +214,18 @@ export async function applyTakeover(options: TakeoverOptions, plan: ClusterPlan,
 
 /**
  * Gives this server the labels, workloads and pods of a node that was expected to rejoin, but that the user has
- * deleted. `taken` lists that node's host paths that already contain other data on this server. It is safe to repeat
+ * deleted. `conflictingPaths` lists that node's host paths that already contain other data on this server. It is safe to repeat
  * after a crash.
  */
 export async function replaceDeletedNode(
   options: Pick<TakeoverOptions, "client" | "log">,
   { nodeName, expected }: Takeover,
   deleted: string,
-  taken: readonly PendingPath[],
+  conflictingPaths: readonly PendingPath[],
 ): Promise<void> {
   const { client } = options;
   const { labels = {}, pods = [] } = expected[deleted] ?? {};
-  const mapFor = exceptPaths({ [deleted]: nodeName }, taken);
+  const mapFor = exceptPaths({ [deleted]: nodeName }, conflictingPaths);
   await addLabels(client, nodeName, labels);
   const objects = await readInventoryInput(client);
   await applyRepins(options, planRepins(objects, mapFor));

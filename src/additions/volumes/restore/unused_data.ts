@@ -7,7 +7,7 @@ import type { Workload } from "../../inventory/workloads.ts";
 import type { Member } from "./members.ts";
 
 /** A workload that mounted the data in the backup, but no longer does. */
-export interface FormerUser {
+export interface FormerConsumer {
   /** The workload's name. */
   readonly name: string;
   /** Whether the workload now mounts other storage at the mount path of this bind mount or host path. */
@@ -15,18 +15,18 @@ export interface FormerUser {
 }
 
 /** Finds a workload in `live` (the target namespace's workloads) that has stopped mounting the member's data. */
-export function formerUserOf({ saved, claimName }: Member, live: readonly Workload[]): FormerUser | undefined {
+export function formerConsumerOf({ saved, claimName }: Member, live: readonly Workload[]): FormerConsumer | undefined {
   // Skip a volume for an image's VOLUME path, which pod specs do not list, and a PVC restored under a new name.
   if (saved === undefined || saved.kind === "image-volume" || claimName !== saved.claim?.metadata.name)
     return undefined;
   const mountsOf = (workload: Workload) => writableMounts(workload).filter(({ path }) => path === saved.path);
-  const isUser = (workload: Workload) =>
+  const usesData = (workload: Workload) =>
     claimName === undefined ? mountsOf(workload).length > 0 : workload.claims.includes(claimName);
   for (const before of saved.workloads) {
-    const now = live.filter(({ name }) => name === before.name);
-    if (now.length === 0 || now.some(isUser)) continue;
+    const current = live.filter(({ name }) => name === before.name);
+    if (current.length === 0 || current.some(usesData)) continue;
     const targets = mountsOf(before).flatMap(({ names }) => names);
-    const mounts = now.flatMap(({ spec }) => spec.containers.flatMap(({ volumeMounts = [] }) => volumeMounts));
+    const mounts = current.flatMap(({ spec }) => spec.containers.flatMap(({ volumeMounts = [] }) => volumeMounts));
     return { name: before.name, hasReplacedPath: mounts.some(({ mountPath }) => targets.includes(mountPath)) };
   }
   return undefined;

@@ -6,12 +6,12 @@ import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import { originAnnotation, originOf } from "./marks.ts";
-import { orUndefined, type UndeleteContext, type UndeleteRequest } from "./undelete_context.ts";
+import { type UndeleteContext, type UndeleteRequest, undefinedIfNotFound } from "./undelete_context.ts";
 import type { PlannedClaim } from "./undelete_plan.ts";
 import { annotate, volumeNameOf } from "./undelete_steps.ts";
 
 /** Annotates the volumes that were undeleted together with the requested PVC. Call this after the undelete succeeds. */
-export async function markBroughtAlong(
+export async function markUndeletedTogether(
   context: UndeleteContext,
   claims: readonly PlannedClaim[],
   { kind, name }: UndeleteRequest,
@@ -26,13 +26,13 @@ export async function markBroughtAlong(
 }
 
 /** Returns whether the requested PVC was already undeleted together with another PVC, and if so prints a message. */
-export async function reportIfBroughtAlong(context: UndeleteContext, request: UndeleteRequest): Promise<boolean> {
+export async function reportIfUndeletedTogether(context: UndeleteContext, request: UndeleteRequest): Promise<boolean> {
   const { client } = context;
   const { kind, namespace, name, id } = request;
   if (kind !== "pvc") return false;
-  const claim = await orUndefined(client.get(persistentVolumeClaimKind, { namespace, name }));
+  const claim = await undefinedIfNotFound(client.get(persistentVolumeClaimKind, { namespace, name }));
   if (claim?.status.phase !== "Bound") return false;
-  const volume = await orUndefined(client.get(persistentVolumeKind, { name: claim.spec.volumeName ?? "" }));
+  const volume = await undefinedIfNotFound(client.get(persistentVolumeKind, { name: claim.spec.volumeName ?? "" }));
   const along = volume !== undefined && holdOf(volume) === undefined ? originOf(volume)?.along : undefined;
   if (along === undefined || (id ?? along.id) !== along.id) return false;
   await context.print(`persistentvolumeclaims/${name} was already undeleted together with ${along.name}`);

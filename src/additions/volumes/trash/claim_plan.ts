@@ -17,7 +17,7 @@ import { localPathLocation } from "../../wherry_api/storage/local_path.ts";
 import { parentOf } from "../paths.ts";
 import { parseCopyName, roundOf } from "../replication/snapshot_names.ts";
 import type { Deletion, NodeEntry, TrashContents } from "./deletions.ts";
-import { dataKeyOf, isPart } from "./keep.ts";
+import { dataKeyOf, isSecondaryCopy } from "./keep.ts";
 import {
   type Origin,
   originAnnotation,
@@ -33,7 +33,7 @@ import type { Claim } from "./undeleted_objects.ts";
 export type Volume = Observed<PersistentVolume>;
 
 /** A deleted claim that is to be restored. */
-export interface Wanted {
+export interface DeletedClaim {
   readonly deletion: Deletion;
   /** The claim as it was when it was deleted. */
   readonly claim: Claim;
@@ -44,7 +44,7 @@ export interface Wanted {
 }
 
 /** A copy or snapshot from which a replicated volume can be restored if its holder's data is lost. */
-export interface Spare {
+export interface FallbackCopy {
   readonly nodeName: string;
   readonly timeMs: number;
   /** The standby's copy to use (default: the newest). */
@@ -55,12 +55,12 @@ export interface Spare {
   readonly entry?: NodeEntry | undefined;
 }
 
-export interface ClaimState extends Wanted {
+export interface ClaimState extends DeletedClaim {
   /** The existing claim that has replaced the deleted claim, if any, and the volume that is bound to it. */
   readonly current: Claim | undefined;
   readonly currentVolume: Volume | undefined;
   /** The copies on nodes that missed the deletion. */
-  readonly poolCopies: readonly Spare[];
+  readonly poolCopies: readonly FallbackCopy[];
 }
 
 export interface PlanContext {
@@ -79,7 +79,7 @@ export type DataPlan =
       readonly recovery: Recovery | undefined;
       /** The other nodes' copies of a replicated volume. */
       readonly parts: readonly Recovery[];
-      readonly spare?: Spare | undefined;
+      readonly spare?: FallbackCopy | undefined;
     }
   /** Bind the claim to the existing PersistentVolume, which was retained or was created by an earlier undelete. */
   | { readonly action: "rebind"; readonly volume: Volume; readonly recovery: Recovery | undefined }
@@ -102,14 +102,14 @@ export const createdAtMsOf = (volume: Volume | undefined): number =>
 
 const maxOriginKeys = 8;
 
-export function originFor({ key, oldVolume, deletion }: Wanted): Origin {
+export function originFor({ key, oldVolume, deletion }: DeletedClaim): Origin {
   const earlier = (oldVolume && originOf(oldVolume)?.keys) ?? [];
   const keys = [...new Set([key, ...earlier])].slice(0, maxOriginKeys);
   return { keys, createdAtMs: createdAtMsOf(oldVolume), deletedAtMs: deletion.deletedAtMs };
 }
 
 /** Whether the volume has the deleted claim's data. A matching name is not enough, because a restore may reuse it. */
-export function hasDataOf(volume: Volume, { key, claim, oldVolume }: Wanted): boolean {
+export function hasDataOf(volume: Volume, { key, claim, oldVolume }: DeletedClaim): boolean {
   if (originOf(volume)?.keys[0] === key) return true;
   const hold = holdOf(volume);
   if (hold?.operation === undeleteOperation && hold.data?.key === key) return true;
@@ -127,11 +127,11 @@ export function planData(state: ClaimState, context: PlanContext): DataPlan {
   const { trash, volumes } = context;
   const { key, currentVolume } = state;
   const entries = trash.deletions.flatMap((each) => each.entries).filter((each) => dataKeyOf(each) === key);
-  const entry = entries.find((each) => !isPart(each));
-  const parts = entries.filter(isPart);
+  const entry = entries.find((each) => !isSecondaryCopy(each));
+  const parts = entries.filter(isSecondaryCopy);
   const present = volumes.find((volume) => hasDataOf(volume, state));
   if (present !== undefined && !isAbandoned(present, trash)) return planPresent(state, present, entry, trash);
-  if (entry === undefined) return planSpare(state, parts, context) ?? missing(state, trash);
+  if (entry === undefined) return planSpare(state, parts, context) ?? planMissing(state, trash);
   const isOwnDirectory = entry.storage === undefined && localPathLocation(entry.volume) !== undefined;
   if (isOwnDirectory || replicaRecordOf(entry.volume) !== undefined) return recover(state, entry, parts, context);
   const isImageVolume = imageVolumeOf(entry.volume) !== undefined && Boolean(entry.volume.spec.claimRef?.name);
@@ -184,15 +184,15 @@ function planPresent(state: ClaimState, present: Volume, entry: NodeEntry | unde
   // Only a cluster restore re-creates a claim with its old UID. Trash entries that the restore did not update, such as
   // those on other nodes, still have that UID as their key.
   const isRestored = current?.metadata.uid === state.key;
-  const left = entry ?? deletion.entries.find((each) => isRestored && dataKeyOf(each) === state.key);
-  if (left !== undefined && left.id !== recovery?.id)
+  const leftoverEntry = entry ?? deletion.entries.find((each) => isRestored && dataKeyOf(each) === state.key);
+  if (leftoverEntry !== undefined && leftoverEntry.id !== recovery?.id)
     return missingBecause(
-      `a cluster restore has given it other data. To use the deleted data, stop its pods, and copy the files from ${left.path} on node ${left.nodeName}`,
+      `a cluster restore has given it other data. To use the deleted data, stop its pods, and copy the files from ${leftoverEntry.path} on node ${leftoverEntry.nodeName}`,
     );
   return { action: "rebind", volume: present, recovery };
 }
 
-function missing({ claim, oldVolume }: ClaimState, trash: TrashContents): DataPlan {
+function planMissing({ claim, oldVolume }: ClaimState, trash: TrashContents): DataPlan {
   const volume = `its volume ${claim.spec.volumeName}`;
   const nodeName = oldVolume && nodeOf(oldVolume);
   if (oldVolume?.spec.persistentVolumeReclaimPolicy === "Retain")
@@ -252,7 +252,7 @@ function planSpare(state: ClaimState, parts: readonly NodeEntry[], context: Plan
   const { trash, nowMs, partial } = context;
   const old = parts[0]?.volume ?? state.oldVolume;
   const record = old && replicaRecordOf(old);
-  const spares = parts.flatMap((entry): Spare[] => {
+  const fallbacks = parts.flatMap((entry): FallbackCopy[] => {
     const { nodeName, trashedAtMs, pool } = entry;
     // Older Wherry releases did not record a part's contents, and trashed only the standby's copy.
     if (pool === undefined) return [{ nodeName, entry, timeMs: trashedAtMs }];
@@ -260,7 +260,7 @@ function planSpare(state: ClaimState, parts: readonly NodeEntry[], context: Plan
     if (copy !== undefined) return [{ nodeName, entry, copy, timeMs: parseCopyName(copy)?.takenAtMs ?? 0 }];
     return pool.snapshot ? [{ nodeName, entry, timeMs: pool.snapshot.createdAtMs, snapshot: pool.snapshot.name }] : [];
   });
-  const [spare] = [...spares, ...state.poolCopies].sort((a, b) => b.timeMs - a.timeMs);
+  const [spare] = [...fallbacks, ...state.poolCopies].sort((a, b) => b.timeMs - a.timeMs);
   if (old === undefined || record === undefined || spare === undefined) return undefined;
   const { holder } = record;
   const isProtected = record.state === "Protected" && record.copiedAt === undefined;
@@ -286,8 +286,8 @@ function planSpare(state: ClaimState, parts: readonly NodeEntry[], context: Plan
     },
   };
   const name = entry === undefined ? old.metadata.name : nameFor(entry, context.volumes);
-  const others = parts.filter((part) => part !== entry);
-  return { ...withRecovery(volumeFor(state, old, name, promoted, nowMs), entry, others), spare };
+  const otherParts = parts.filter((part) => part !== entry);
+  return { ...withRecovery(volumeFor(state, old, name, promoted, nowMs), entry, otherParts), spare };
 }
 
 /**
@@ -298,14 +298,14 @@ function newestOfGroup({ nodeName, volume, pool }: NodeEntry, { deletions }: Tra
   const group = replicaRecordOf(volume)?.group ?? [];
   const members = deletions
     .flatMap(({ entries }) => entries)
-    .filter((each) => isPart(each) && each.nodeName === nodeName && group.includes(each.volume.metadata.name));
+    .filter((each) => isSecondaryCopy(each) && each.nodeName === nodeName && group.includes(each.volume.metadata.name));
   const isComplete = (name: string) =>
     roundOf(name) !== undefined &&
     members.every((each) => each.pool?.copies.some((copy) => roundOf(copy) === roundOf(name)));
   return pool?.copies.findLast(isComplete) ?? pool?.copies.at(-1);
 }
 
-export const describeSpare = ({ nodeName, timeMs, snapshot }: Spare): string =>
+export const describeSpare = ({ nodeName, timeMs, snapshot }: FallbackCopy): string =>
   `${snapshot === undefined ? "the copy" : `the snapshot ${snapshot}`} of ${formatTime(timeMs)} on node ${nodeName}`;
 
 type RecoverPlan = Extract<DataPlan, { action: "recover" }>;
@@ -330,13 +330,13 @@ function withRecovery(
  */
 function nameFor(entry: NodeEntry, volumes: readonly Volume[]): string {
   const { name } = entry.volume.metadata;
-  const wasDeleted = entry.reason === "deleted" || isPart(entry);
+  const wasDeleted = entry.reason === "deleted" || isSecondaryCopy(entry);
   return wasDeleted && !volumes.some(({ metadata }) => metadata.name === name) ? name : `pvc-${entry.id}`;
 }
 
 /** The PersistentVolume to create, reserved for the claim's name. */
 function volumeFor(
-  wanted: Wanted,
+  wanted: DeletedClaim,
   old: Volume,
   volumeName: string,
   record: ReplicaRecord | undefined,
@@ -354,8 +354,8 @@ function volumeFor(
     // them again.
     const { version, sequence, epoch, holder, standby, state, reason } = record;
     const promotion = record.promotion && { ...record.promotion, followers: undefined };
-    const lasting = { version, sequence, epoch, holder, standby, state, reason, promotion };
-    annotations[replicaAnnotation] = JSON.stringify({ ...lasting, armed: false, since: formatTime(nowMs) });
+    const retainedFields = { version, sequence, epoch, holder, standby, state, reason, promotion };
+    annotations[replicaAnnotation] = JSON.stringify({ ...retainedFields, armed: false, since: formatTime(nowMs) });
     spec.csi.volumeHandle = volumeName;
   }
   return {
@@ -368,11 +368,11 @@ function volumeFor(
 export function claimFor({ volume }: NodeEntry): Claim {
   const { claimRef, accessModes, capacity, storageClassName = "", volumeMode } = volume.spec;
   const image = imageVolumeOf(volume);
-  const marks = image && {
+  const imageVolumeMetadata = image && {
     labels: { [composeProjectLabel]: image.project, [imageVolumeKey]: "true" },
     annotations: { [imageVolumeKey]: JSON.stringify(image) },
   };
-  const metadata = { namespace: claimRef?.namespace, name: claimRef?.name, uid: claimRef?.uid, ...marks };
+  const metadata = { namespace: claimRef?.namespace, name: claimRef?.name, uid: claimRef?.uid, ...imageVolumeMetadata };
   const resources = { requests: { storage: capacity?.storage } };
   const spec = { accessModes, resources, storageClassName, volumeMode, volumeName: volume.metadata.name };
   // Safe cast: only these fields of the claim are used.
@@ -380,7 +380,7 @@ export function claimFor({ volume }: NodeEntry): Claim {
 }
 
 /** Whether a claim like `current`, which a StatefulSet may create again, would bind to the volume. */
-export function fits(current: Claim, { spec }: PersistentVolume | Volume): boolean {
+export function wouldBind(current: Claim, { spec }: PersistentVolume | Volume): boolean {
   const requested = parseQuantity(current.spec.resources?.requests?.storage ?? "0");
   return (
     compareQuantities(requested, parseQuantity(spec?.capacity?.storage ?? "0")) <= 0 &&

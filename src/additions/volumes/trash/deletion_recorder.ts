@@ -17,7 +17,7 @@ import { KeyedMutex } from "../../../node/csi/keyed_mutex.ts";
 import { volumeOfClaim } from "../../inventory/volume_items.ts";
 import { Expiry } from "./expiry.ts";
 import { type KeptContents, type KeptSummary, listKept, packContents, removeKept, saveKept } from "./kept_objects.ts";
-import { claimsIn, type KeptObject, metadataOf, worthKeeping } from "./undeleted_objects.ts";
+import { claimsIn, type KeptObject, metadataOf, objectsToSave } from "./undeleted_objects.ts";
 
 export interface DeletionRecorderOptions {
   /** An API client whose writes succeed only while this server is the leader. */
@@ -41,7 +41,7 @@ const idOf = (uid: string) => createHash("sha256").update(uid).digest("hex").sli
 const hasCode = (error: unknown, ...codes: number[]) => error instanceof StatusError && codes.includes(error.code);
 
 type Subject = Pick<KeptSummary, "kind" | "namespace" | "name"> & { readonly uid: string };
-type Found = { readonly objects: readonly KeptObject[]; readonly omitted: readonly string[] };
+type CollectedObjects = { readonly objects: readonly KeptObject[]; readonly omitted: readonly string[] };
 
 export class DeletionRecorder {
   readonly #options: DeletionRecorderOptions;
@@ -106,7 +106,7 @@ export class DeletionRecorder {
     }
   }
 
-  async #keep({ uid, ...subject }: Subject, find: (isLastTry: boolean) => Promise<Found>): Promise<void> {
+  async #keep({ uid, ...subject }: Subject, find: (isLastTry: boolean) => Promise<CollectedObjects>): Promise<void> {
     const { client, clock, log, retentionMs } = this.#options;
     if (retentionMs === 0) return;
     const id = idOf(uid);
@@ -114,7 +114,7 @@ export class DeletionRecorder {
     const isLastTry = clock.monotonicMs() - since >= retryForMs;
     try {
       const found = await find(isLastTry);
-      const { objects, omitted } = withinLimit({ ...found, objects: worthKeeping(found.objects) });
+      const { objects, omitted } = withinLimit({ ...found, objects: objectsToSave(found.objects) });
       if (omitted.length > 0) log.warn("some deleted objects cannot be undeleted", { ...subject, first: omitted[0] });
       if (objects.some(({ plural }) => plural !== "namespaces")) {
         const claims = claimsIn(objects).flatMap(({ metadata: { name, uid }, spec: { volumeName } }) =>
@@ -122,16 +122,16 @@ export class DeletionRecorder {
         );
         const packed = packContents({ objects: [...objects], volumes: await this.#volumesOf(claimsIn(objects)) });
         const deletedAtMs = clock.now();
-        const about = { id, ...subject, deletedAtMs, retentionMs, objectCount: objects.length, claims };
+        const summary = { id, ...subject, deletedAtMs, retentionMs, objectCount: objects.length, claims };
         await this.#mutex.run("save", async () => {
           const { summaries } = await listKept(client);
           // Keep an earlier leader's record, because it was made before any object was removed.
           if (summaries.some((each) => each.id === id)) return;
-          for (const dropped of overflow(summaries, packed.length)) {
+          for (const dropped of recordsToDrop(summaries, packed.length)) {
             log.warn("dropping deleted objects early because too many are kept", { namespace: dropped.namespace });
             await removeKept(client, dropped.id);
           }
-          await saveKept(client, { ...about, omitted: [...omitted] }, packed);
+          await saveKept(client, { ...summary, omitted: [...omitted] }, packed);
           this.#expiry.isExpired(id, deletedAtMs);
         });
       }
@@ -167,7 +167,7 @@ export class DeletionRecorder {
 }
 
 /** Drops the largest objects until the record fits the size limit, but never drops a claim. */
-function withinLimit({ objects, omitted }: Found): Found {
+function withinLimit({ objects, omitted }: CollectedObjects): CollectedObjects {
   const sized = objects.map((each) => ({ each, bytes: stringifyJson(each.object).length }));
   let total = sized.reduce((sum, { bytes }) => sum + bytes, 0);
   const dropped = new Set<KeptObject>();
@@ -189,16 +189,16 @@ function withinLimit({ objects, omitted }: Found): Found {
  * Returns the records to drop to make space for a new record. PVC records are dropped first, because a PVC can be
  * reconstructed from its volume. Namespaces with volumes are dropped last. Within each class, the oldest goes first.
  */
-function overflow(summaries: readonly KeptSummary[], newBytes: number): KeptSummary[] {
+function recordsToDrop(summaries: readonly KeptSummary[], newBytes: number): KeptSummary[] {
   const rank = ({ kind, claims }: KeptSummary) => (kind === "pvc" ? 0 : claims.length === 0 ? 1 : 2);
-  const left = summaries.toSorted((a, b) => rank(a) - rank(b));
-  const totalBytes = () => left.reduce((sum, { bytes }) => sum + bytes, newBytes);
+  const remaining = summaries.toSorted((a, b) => rank(a) - rank(b));
+  const totalBytes = () => remaining.reduce((sum, { bytes }) => sum + bytes, newBytes);
   const dropped: KeptSummary[] = [];
-  while (left.length >= maxDeletions) dropped.push(...left.splice(0, 1));
-  while (left.length > 0 && totalBytes() > maxTotalBytes) {
+  while (remaining.length >= maxDeletions) dropped.push(...remaining.splice(0, 1));
+  while (remaining.length > 0 && totalBytes() > maxTotalBytes) {
     // Small records free almost nothing, so they are not dropped to make space for a large one.
-    const large = left.findIndex(({ bytes }) => bytes > maxTotalBytes / maxDeletions);
-    dropped.push(...left.splice(Math.max(large, 0), 1));
+    const large = remaining.findIndex(({ bytes }) => bytes > maxTotalBytes / maxDeletions);
+    dropped.push(...remaining.splice(Math.max(large, 0), 1));
   }
   return dropped;
 }

@@ -9,7 +9,7 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import type { KeepReason } from "../../inventory/gate.ts";
 import type { VolumeCluster } from "../cluster.ts";
-import { dataKeyOf, displacementOf, holderStateOf, isPart, whyKeepEntry } from "./keep.ts";
+import { dataKeyOf, displacementOf, holderStateOf, isSecondaryCopy, whyKeepEntry } from "./keep.ts";
 import { type KeptSummary, listKept, removeKept } from "./kept_objects.ts";
 import { listTrash, purgeFromTrash, type TrashListing } from "./operations.ts";
 import { separateDeletions } from "./repeated_deletions.ts";
@@ -89,32 +89,35 @@ export async function listDeletions(
     return { ...entry, keptBecause: outdated.has(entry.nodeName) ? undefined : whyKeepEntry(entry, evidence) };
   });
   const byKey = Map.groupBy(
-    entries.toSorted((a, b) => Number(isPart(a)) - Number(isPart(b))),
+    entries.toSorted((a, b) => Number(isSecondaryCopy(a)) - Number(isSecondaryCopy(b))),
     dataKeyOf,
   );
   const expiryOf = ({ trashedAtMs, nodeName }: NodeEntry) => trashedAtMs + (retentionMs.get(nodeName) ?? 0);
-  const common = (own: readonly NodeEntry[]) => ({
-    entries: own,
-    keptBecause: own.find(({ keptBecause }) => keptBecause)?.keptBecause,
-    group: own.map((entry) => displacementOf(entry).group).find((group) => group !== undefined),
+  const entryFields = (ownEntries: readonly NodeEntry[]) => ({
+    entries: ownEntries,
+    keptBecause: ownEntries.find(({ keptBecause }) => keptBecause)?.keptBecause,
+    group: ownEntries.map((entry) => displacementOf(entry).group).find((group) => group !== undefined),
   });
   const withObjects = summaries.map((kept): Deletion => {
     const { id, kind, namespace, name, deletedAtMs, claims } = kept;
-    const own = [
+    const ownEntries = [
       ...new Set([...claims.flatMap(({ uid }) => byKey.get(uid) ?? []), ...entries.filter((each) => each.id === id)]),
     ];
-    const expiresAtMs = Math.min(deletedAtMs + kept.retentionMs, ...own.filter((each) => !isPart(each)).map(expiryOf));
-    const { group = kept.group, ...data } = common(own);
+    const expiresAtMs = Math.min(
+      deletedAtMs + kept.retentionMs,
+      ...ownEntries.filter((each) => !isSecondaryCopy(each)).map(expiryOf),
+    );
+    const { group = kept.group, ...data } = entryFields(ownEntries);
     return { id, kind, namespace, name, reason: "deleted", deletedAtMs, expiresAtMs, kept, group, ...data };
   });
-  const claimed = new Set(withObjects.flatMap((deletion) => deletion.entries));
+  const entriesWithObjects = new Set(withObjects.flatMap((deletion) => deletion.entries));
   const dataOnly = [...byKey.values()].flatMap((all): Deletion[] => {
-    const own = all.filter((entry) => !claimed.has(entry));
-    const [entry] = own;
+    const ownEntries = all.filter((entry) => !entriesWithObjects.has(entry));
+    const [entry] = ownEntries;
     if (entry === undefined) return [];
     const times = { deletedAtMs: entry.trashedAtMs, expiresAtMs: expiryOf(entry) };
-    const reason = isPart(entry) ? "deleted" : entry.reason;
-    return [{ id: entry.id, ...subjectOf(entry), reason, ...times, kept: undefined, ...common(own) }];
+    const reason = isSecondaryCopy(entry) ? "deleted" : entry.reason;
+    return [{ id: entry.id, ...subjectOf(entry), reason, ...times, kept: undefined, ...entryFields(ownEntries) }];
   });
   const deletions = [...withObjects, ...dataOnly].sort((a, b) => b.deletedAtMs - a.deletedAtMs);
   return { deletions: deletions.map(ungroupedIfRepeated), retentionMs, outdated, unreachable };
@@ -141,12 +144,12 @@ function subjectOf({ volume, hostPath, originalPath }: NodeEntry): Pick<Deletion
 
 /** Returns one trash entry for each volume. For a replicated volume, it prefers the node that served the volume. */
 export function volumesIn({ entries }: Pick<Deletion, "entries">): NodeEntry[] {
-  return [...Map.groupBy(entries, dataKeyOf).values()].flatMap((own) => own.slice(0, 1));
+  return [...Map.groupBy(entries, dataKeyOf).values()].flatMap((ownEntries) => ownEntries.slice(0, 1));
 }
 
 /** Whether the primary data (as opposed to a replica) of any deleted claim is missing from the trash entries. */
 export const lacksData = ({ kept, entries }: Deletion): boolean =>
-  entries.filter((entry) => !isPart(entry)).length < (kept?.claims.length ?? 1);
+  entries.filter((entry) => !isSecondaryCopy(entry)).length < (kept?.claims.length ?? 1);
 
 /** Returns the command that undoes the deletion. */
 export const undeleteCommand = ({ kind, namespace, name, id }: Deletion): string =>

@@ -7,7 +7,7 @@ const graceMs = 12 * 3_600_000;
 export class Expiry {
   readonly #clock: Clock;
   readonly #retentionMs: number;
-  readonly #seen = new Map<string, { readonly monotonicMs: number; readonly remainingMs: number }>();
+  readonly #firstSeen = new Map<string, { readonly monotonicMs: number; readonly remainingMs: number }>();
 
   constructor(clock: Clock, retentionMs: number) {
     this.#clock = clock;
@@ -22,14 +22,14 @@ export class Expiry {
     const retentionMs = this.#retentionMs;
     const ageMs = this.#clock.now() - trashedAtMs;
     const monotonicMs = this.#clock.monotonicMs();
-    const seen = this.#seen.get(id) ?? { monotonicMs, remainingMs: Math.max(retentionMs - ageMs, graceMs) };
-    this.#seen.set(id, seen);
-    const elapsedMs = monotonicMs - seen.monotonicMs;
-    return elapsedMs >= retentionMs || (elapsedMs >= seen.remainingMs && ageMs >= retentionMs);
+    const firstSeen = this.#firstSeen.get(id) ?? { monotonicMs, remainingMs: Math.max(retentionMs - ageMs, graceMs) };
+    this.#firstSeen.set(id, firstSeen);
+    const elapsedMs = monotonicMs - firstSeen.monotonicMs;
+    return elapsedMs >= retentionMs || (elapsedMs >= firstSeen.remainingMs && ageMs >= retentionMs);
   }
 
   /** Forgets every item that is not in `ids`. */
   retain(ids: readonly string[]): void {
-    for (const id of this.#seen.keys()) if (!ids.includes(id)) this.#seen.delete(id);
+    for (const id of this.#firstSeen.keys()) if (!ids.includes(id)) this.#firstSeen.delete(id);
   }
 }

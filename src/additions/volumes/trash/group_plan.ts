@@ -5,21 +5,21 @@
  */
 import { type InventoryInput, takeInventory } from "../../inventory/inventory.ts";
 import type { Item } from "../../inventory/item.ts";
-import { isOwner } from "../../inventory/volume_items.ts";
+import { isBoundTo } from "../../inventory/volume_items.ts";
 import { type Workload, workloadsOf } from "../../inventory/workloads.ts";
 import { type ImageVolume, imageVolumeOf, isSameService } from "../../wherry_api/storage/image_volumes.ts";
-import { type ClaimState, createdAtMsOf, hasDataOf, type Volume, type Wanted } from "./claim_plan.ts";
+import { type ClaimState, createdAtMsOf, type DeletedClaim, hasDataOf, type Volume } from "./claim_plan.ts";
 import { type Deletion, volumesIn } from "./deletions.ts";
 import { originOf, usedWithOf } from "./marks.ts";
 
 /** The current state of one namespace. */
-export interface Present {
+export interface NamespaceState {
   readonly input: InventoryInput;
   readonly items: readonly Item[];
   readonly workloads: readonly Workload[];
 }
 
-export const presentOf = (input: InventoryInput): Present => ({
+export const namespaceStateOf = (input: InventoryInput): NamespaceState => ({
   input,
   items: takeInventory(input),
   workloads: workloadsOf(input),
@@ -36,35 +36,44 @@ const isSamePath = (a: ImageVolume | undefined, b: ImageVolume) => isSameService
  * Pairs each deleted claim with the existing claim that replaced it: by name, or for an image volume by service and
  * path.
  */
-export function withCurrent(wanted: readonly Wanted[], present: Present): Omit<ClaimState, "poolCopies">[] {
+export function withCurrent(
+  wanted: readonly DeletedClaim[],
+  present: NamespaceState,
+): Omit<ClaimState, "poolCopies">[] {
   const { claims = [], volumes = [] } = present.input;
-  const named = (one: Wanted) => claims.find(({ metadata }) => metadata.name === one.claim.metadata.name);
-  const own = (one: Wanted) => present.items.find(({ volume, claim }) => claim && volume && hasDataOf(volume, one));
-  const exact = wanted.map((one) => (imageOf(one.oldVolume) && own(one)?.claim) ?? named(one));
+  const claimWithSameName = (deleted: DeletedClaim) =>
+    claims.find(({ metadata }) => metadata.name === deleted.claim.metadata.name);
+  const itemWithData = (deleted: DeletedClaim) =>
+    present.items.find(({ volume, claim }) => claim && volume && hasDataOf(volume, deleted));
+  const exact = wanted.map(
+    (deleted) => (imageOf(deleted.oldVolume) && itemWithData(deleted)?.claim) ?? claimWithSameName(deleted),
+  );
   const taken = new Set(exact);
   // Replicas are paired in the order of their slots, so that the volumes of one replica stay together.
-  const slotOf = ({ oldVolume }: Wanted) => imageOf(oldVolume)?.slot ?? "";
+  const slotOf = ({ oldVolume }: DeletedClaim) => imageOf(oldVolume)?.slot ?? "";
   const successors = new Map(
     wanted
       .filter((_, index) => exact[index] === undefined)
       .sort((a, b) => slotOf(a).localeCompare(slotOf(b)))
-      .map((one) => {
-        const claim = successorsOf(one, present).find((item) => !taken.has(item.claim))?.claim;
+      .map((deleted) => {
+        const claim = successorsOf(deleted, present).find((item) => !taken.has(item.claim))?.claim;
         taken.add(claim);
-        return [one, claim];
+        return [deleted, claim];
       }),
   );
-  return wanted.map((one, index) => {
-    const current = exact[index] ?? successors.get(one);
-    return { ...one, current, currentVolume: current && volumes.find((volume) => isOwner(current, volume)) };
+  return wanted.map((deleted, index) => {
+    const current = exact[index] ?? successors.get(deleted);
+    return { ...deleted, current, currentVolume: current && volumes.find((volume) => isBoundTo(current, volume)) };
   });
 }
 
 /** The image volumes that may have taken the place of a deleted one, the most likely first. */
-function successorsOf({ oldVolume, deletion }: Wanted, { items, workloads }: Present): Item[] {
+function successorsOf({ oldVolume, deletion }: DeletedClaim, { items, workloads }: NamespaceState): Item[] {
   const image = imageOf(oldVolume);
   if (image === undefined) return [];
-  const same = items.filter(({ kind, volume }) => kind === "image-volume" && isSamePath(imageOf(volume), image));
+  const samePathVolumes = items.filter(
+    ({ kind, volume }) => kind === "image-volume" && isSamePath(imageOf(volume), image),
+  );
   const pods = workloads.filter(({ service, pod }) => pod !== undefined && isSameService(service, image)).length;
   /** Whether the volume belongs to another replica, and was in use at the same time as the deleted volume. */
   const isPeer = ({ volume }: Item) =>
@@ -75,7 +84,9 @@ function successorsOf({ oldVolume, deletion }: Wanted, { items, workloads }: Pre
   const rank = (item: Item) => (imageOf(item.volume)?.slot === image.slot ? 0 : isPeer(item) ? 2 : 1);
   // Include another replica's volume only if running pods use all existing volumes, because an additional volume would
   // then stay unused until a restart.
-  return same.filter((item) => (pods > 0 && same.length >= pods) || !isPeer(item)).sort((a, b) => rank(a) - rank(b));
+  return samePathVolumes
+    .filter((item) => (pods > 0 && samePathVolumes.length >= pods) || !isPeer(item))
+    .sort((a, b) => rank(a) - rank(b));
 }
 
 /** A deleted claim in the trash that is related to the claims being restored. */
@@ -105,7 +116,7 @@ interface Trashed extends Companion {
 export function planGroup(
   states: readonly Omit<ClaimState, "poolCopies">[],
   paths: readonly string[],
-  present: Present,
+  present: NamespaceState,
   deletions: readonly Deletion[],
 ): GroupPlan {
   const { items, input } = present;
@@ -122,8 +133,8 @@ export function planGroup(
       ),
     )
     .filter(({ name }) => name !== "" && !states.some(({ claim }) => claim.metadata.name === name));
-  const membersUsedBy = (users: readonly Workload[]) => {
-    const names = new Set(users.map(({ name }) => name));
+  const membersUsedBy = (consumers: readonly Workload[]) => {
+    const names = new Set(consumers.map(({ name }) => name));
     const used = items.filter((item) => isMember(item) && item.workloads.some(({ name }) => names.has(name)));
     return items.filter((item) => isMember(item) && !isCovered(item) && used.some(({ group }) => group === item.group));
   };
@@ -138,7 +149,7 @@ export function planGroup(
   for (const state of states) {
     const { claim, oldVolume, currentVolume, deletion } = state;
     const image = imageOf(oldVolume);
-    const users = workloads.filter(
+    const consumers = workloads.filter(
       ({ claims, service }) => claims.includes(claim.metadata.name) || (image && isSameService(service, image)),
     );
     const distance = (other: Trashed) => Math.abs(other.deletion.deletedAtMs - deletion.deletedAtMs);
@@ -157,7 +168,7 @@ export function planGroup(
       return overlap && (next === undefined || createdAtMsOf(next) >= last - sameMomentMs);
     };
 
-    for (const item of membersUsedBy(users)) {
+    for (const item of membersUsedBy(consumers)) {
       const { volume } = item;
       const other = imageOf(volume);
       const companion = nearest.find(
@@ -168,7 +179,7 @@ export function planGroup(
       if (companion !== undefined) along.add(companion);
       else if (successor !== undefined || (volume !== undefined && isFromAnotherTime(volume, state))) mixed.add(item);
     }
-    const recorded = users.length === 0 ? oldVolume && usedWithOf(oldVolume) : undefined;
+    const recorded = consumers.length === 0 ? oldVolume && usedWithOf(oldVolume) : undefined;
     for (const name of recorded ?? []) {
       if (states.some((each) => each.claim.metadata.name === name)) continue;
       const item = items.find((each) => each.claim?.metadata.name === name);
@@ -181,19 +192,19 @@ export function planGroup(
       const other = imageOf(each.volume);
       if (!isOfSameInstant(each, undefined) || input.claims?.some(({ metadata }) => metadata.name === each.name))
         continue;
-      if (users.length === 0 && recorded === undefined && distance(each) <= sameMomentMs) unrelated.add(each.name);
+      if (consumers.length === 0 && recorded === undefined && distance(each) <= sameMomentMs) unrelated.add(each.name);
       if (other === undefined) {
-        const isUsed = users.some(({ claims }) => claims.includes(each.name));
+        const isUsed = consumers.some(({ claims }) => claims.includes(each.name));
         if (!isUsed || [...along, ...awaited].some(({ name }) => name === each.name)) continue;
         // Also restore a claim from a volumeClaimTemplate, because the StatefulSet would otherwise create an empty one.
         (isFromTemplate(each.name, input) ? along : awaited).add(each);
         continue;
       }
       // Also restore an image volume, because the node would otherwise create an empty one.
-      const isTaken = [...items, ...along, ...states.map((one) => ({ volume: one.oldVolume }))].some(({ volume }) =>
-        isSamePath(imageOf(volume), other),
+      const isTaken = [...items, ...along, ...states.map((deleted) => ({ volume: deleted.oldVolume }))].some(
+        ({ volume }) => isSamePath(imageOf(volume), other),
       );
-      if (!isTaken && users.some(({ service }) => isSameService(service, other))) along.add(each);
+      if (!isTaken && consumers.some(({ service }) => isSameService(service, other))) along.add(each);
     }
   }
   return {
@@ -227,7 +238,7 @@ const isMember = ({ kind, coverage: { action } }: Item) =>
   kind !== "dump" && kind !== "image" && action !== "system" && action !== "on-request" && action !== "unsupported";
 
 /** Whether the volume was created after the deletion, and has data from a different period than the deleted volume. */
-function isFromAnotherTime(volume: Volume, { oldVolume, deletion }: Wanted): boolean {
+function isFromAnotherTime(volume: Volume, { oldVolume, deletion }: DeletedClaim): boolean {
   if (createdAtMsOf(volume) < deletion.deletedAtMs) return false;
   const origin = originOf(volume);
   return (

@@ -10,7 +10,7 @@ import { poolStorage, type TrashEntry } from "./trash.ts";
 
 export interface Evidence {
   readonly isEmpty?: boolean | undefined;
-  /** The state of the volume's holder. Set only for a copy on a node other than the holder (see `isPart`). */
+  /** The state of the volume's holder. Set only for a copy on a node other than the holder (see `isSecondaryCopy`). */
   readonly holder?: HolderState | undefined;
 }
 
@@ -20,14 +20,16 @@ type HolderState = "has the data" | "responds" | "lost";
  * Whether the entry is a secondary part of a deleted replicated volume: a copy or snapshots on a node other than the
  * holder.
  */
-export const isPart = ({ reason, storage }: TrashEntry): boolean => reason === "replaced" && storage === poolStorage;
+export const isSecondaryCopy = ({ reason, storage }: TrashEntry): boolean =>
+  reason === "replaced" && storage === poolStorage;
 
 /**
  * Returns a key that is shared by all entries of one volume's data: the deleted claim's UID, or else the entry's ID.
  * `ownKey` replaces the UID if the claim was deleted again later.
  */
 export const dataKeyOf = (entry: TrashEntry & { readonly ownKey?: string }): string =>
-  entry.ownKey ?? (((entry.reason === "deleted" || isPart(entry)) && entry.volume.spec.claimRef?.uid) || entry.id);
+  entry.ownKey ??
+  (((entry.reason === "deleted" || isSecondaryCopy(entry)) && entry.volume.spec.claimRef?.uid) || entry.id);
 
 /** The maximum difference between timestamps that belong to the same deletion. */
 export const sameDeletionMs = 60_000;
@@ -49,7 +51,7 @@ export function mayShareDeletion(a: TrashEntry, b: TrashEntry): boolean {
 export function holderStateOf(part: TrashEntry, onHolder: readonly TrashEntry[] | undefined): HolderState {
   if (onHolder === undefined) return "lost";
   const isData = (each: TrashEntry) =>
-    !isPart(each) && dataKeyOf(each) === dataKeyOf(part) && mayShareDeletion(each, part);
+    !isSecondaryCopy(each) && dataKeyOf(each) === dataKeyOf(part) && mayShareDeletion(each, part);
   return onHolder.some(isData) ? "has the data" : "responds";
 }
 
@@ -58,10 +60,10 @@ export function holderStateOf(part: TrashEntry, onHolder: readonly TrashEntry[] 
  * deleting its claim, so in that case both are read from the volume's annotation.
  */
 export function displacementOf(entry: TrashEntry): Pick<TrashEntry, "replacement" | "group"> {
-  return (entry.reason === "deleted" || isPart(entry) ? replacedOf(entry.volume) : undefined) ?? entry;
+  return (entry.reason === "deleted" || isSecondaryCopy(entry) ? replacedOf(entry.volume) : undefined) ?? entry;
 }
 
-function destructionOf(entry: TrashEntry, { isEmpty, holder }: Evidence): PlannedDeletion {
+function plannedDeletionOf(entry: TrashEntry, { isEmpty, holder }: Evidence): PlannedDeletion {
   const target = { timeMs: entry.trashedAtMs, isGood: true };
   const replacedBy = (timeMs: number, descends: boolean) => ({
     target,
@@ -73,9 +75,9 @@ function destructionOf(entry: TrashEntry, { isEmpty, holder }: Evidence): Planne
   const { replacement } = displacementOf(entry);
   if (replacement !== undefined) return replacedBy(replacement.timeMs, false);
   // This includes restores by older Wherry releases, which did not record the replacement.
-  if (entry.pool?.hasKeptData || (entry.reason !== "deleted" && !isPart(entry)))
+  if (entry.pool?.hasKeptData || (entry.reason !== "deleted" && !isSecondaryCopy(entry)))
     return replacedBy(target.timeMs, false);
-  if (!isPart(entry)) return { target, remaining: [], isReleased: true };
+  if (!isSecondaryCopy(entry)) return { target, remaining: [], isReleased: true };
   const isOnlyCopy = entry.pool?.snapshot === undefined;
   return { target, remaining: holder === "has the data" && isOnlyCopy ? [target] : [], isReleased: holder !== "lost" };
 }
@@ -85,15 +87,15 @@ function destructionOf(entry: TrashEntry, { isEmpty, holder }: Evidence): Planne
  * none.
  */
 export function whyKeepEntry(entry: TrashEntry, evidence: Evidence): KeepReason | undefined {
-  return whyKeep(destructionOf(entry, evidence));
+  return whyKeep(plannedDeletionOf(entry, evidence));
 }
 
 /**
  * Ranks an entry for purging under disk pressure, lowest first: 0 if there is another good copy, 1 if there is an older
  * backup, and 2 if there is nothing else. Returns undefined if the entry must be kept.
  */
-export function dispensability(entry: TrashEntry, evidence: Evidence): number | undefined {
-  const destruction = destructionOf(entry, evidence);
+export function purgeRank(entry: TrashEntry, evidence: Evidence): number | undefined {
+  const destruction = plannedDeletionOf(entry, evidence);
   if (whyKeep(destruction) !== undefined) return undefined;
   if (whyKeep({ ...destruction, isReleased: false }) === undefined) return 0;
   return backupStatusOf(entry.volume)?.lastGood === undefined ? 2 : 1;

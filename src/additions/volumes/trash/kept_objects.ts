@@ -61,15 +61,15 @@ export function packContents(contents: KeptContents): Uint8Array {
  */
 export async function saveKept(
   client: Client,
-  about: Omit<KeptSummary, "version" | "parts" | "bytes">,
+  summaryFields: Omit<KeptSummary, "version" | "parts" | "bytes">,
   packed: Uint8Array,
 ): Promise<void> {
   const parts = Math.ceil(packed.length / partBytes);
-  const summary: KeptSummary = { version: 1, ...about, parts, bytes: packed.length };
+  const summary: KeptSummary = { version: 1, ...summaryFields, parts, bytes: packed.length };
   for (let part = parts - 1; part >= 0; part--) {
     const contents = base64(packed.subarray(part * partBytes, (part + 1) * partBytes));
     const secret: Secret = {
-      metadata: { namespace, name: secretName(about.id, part), labels: { [idLabel]: about.id } },
+      metadata: { namespace, name: secretName(summaryFields.id, part), labels: { [idLabel]: summaryFields.id } },
       type: secretType,
       data: part === 0 ? { contents, summary: base64(JSON.stringify(summary)) } : { contents },
     };

@@ -79,15 +79,15 @@ test("purges only as many of the oldest entries as a nearly full disk needs", ()
     const { clock, diskStats, start, put, names } = await setUp(sim);
     const trash = start();
     for (const name of ["c", "a", "b"]) await put(trash, name, name === "c" ? "subvolume" : undefined);
-    const plenty = diskStats.stats;
+    const statsWithFreeSpace = diskStats.stats;
     const removed: string[] = [];
     trash.registerStorage("subvolume", {
       async remove(path) {
         removed.push(path);
-        diskStats.stats = plenty;
+        diskStats.stats = statsWithFreeSpace;
       },
     });
-    diskStats.stats = { ...plenty, availableBytes: 0 };
+    diskStats.stats = { ...statsWithFreeSpace, availableBytes: 0 };
     await clock.advance(3 * 60_000);
     expect(await names(trash)).toEqual(["a", "b"]);
     expect(removed[0]).toEndWith("_c.purging");
@@ -132,12 +132,12 @@ test("under disk pressure, purges redundant data first and never purges replaced
   simulate(1, async (sim) => {
     const { clock, now, files, directories, diskStats, start, names } = await setUp(sim, hourMs);
     const trash = start();
-    const put = async (name: string, about: Omit<TrashItem, "path">, isEmpty = false) => {
+    const put = async (name: string, item: Omit<TrashItem, "path">, isEmpty = false) => {
       await directories.create(`${base}/${name}`);
       if (!isEmpty) await files.writeFile(`${base}/${name}/file`, new TextEncoder().encode(name), 0o644);
       await clock.advance(1000);
       const volume = { metadata: { name }, spec: {} } as TrashItem["volume"];
-      await now(trash.put({ path: `${base}/${name}`, volume, ...about }));
+      await now(trash.put({ path: `${base}/${name}`, volume, ...item }));
     };
     await put("restored", { reason: "restored", replacement: { timeMs: 0 } });
     await put("legacy", { reason: "restored" });

@@ -21,11 +21,11 @@ import { parentOf } from "../paths.ts";
 import { Expiry } from "./expiry.ts";
 import {
   dataKeyOf,
-  dispensability,
   displacementOf,
   type Evidence,
   holderStateOf,
-  isPart,
+  isSecondaryCopy,
+  purgeRank,
   whyKeepEntry,
 } from "./keep.ts";
 import { dockerStorage, poolStorage, type Trash, TrashEntry, type TrashItem, type TrashStorage } from "./trash.ts";
@@ -57,7 +57,7 @@ export const TrashIndex = z.object({ version: z.literal(1), baseDirectories: z.a
 
 const checkEveryMs = 60_000;
 /** The threshold for purging that applies even if eviction is turned off. */
-const lastResort: Threshold = { signal: "nodefs.available", minAvailable: { percent: 1 }, graceMs: 0 };
+const fallbackThreshold: Threshold = { signal: "nodefs.available", minAvailable: { percent: 1 }, graceMs: 0 };
 
 const nameOf = (path: string) => path.slice(path.lastIndexOf("/") + 1);
 const recordOf = ({ path }: TrashEntry) => `${path}.json`;
@@ -115,7 +115,7 @@ export class NodeTrash implements Trash {
 
   async #put(item: TrashItem, baseDirectory: string): Promise<TrashEntry | undefined> {
     const { clock, random, disk, directories, log, retentionMs, onPurgedEarly } = this.#options;
-    const { path, volume = placeholderFor(path), baseDirectory: _base, ...about } = item;
+    const { path, volume = placeholderFor(path), baseDirectory: _base, ...itemFields } = item;
     if (!(await this.#exists(path))) return undefined;
     const id = Buffer.from(random.bytes(5)).toString("hex");
     const root = `${baseDirectory}/${trashDirectoryName}`;
@@ -123,7 +123,7 @@ export class NodeTrash implements Trash {
     const entry: TrashEntry = {
       version: 1,
       id,
-      ...about,
+      ...itemFields,
       originalPath: path,
       path: `${root}/${id}_${nameOf(path).slice(0, 200)}`,
       trashedAtMs: clock.now(),
@@ -169,7 +169,7 @@ export class NodeTrash implements Trash {
   }
 
   async #evidenceOf(entry: TrashEntry): Promise<Evidence> {
-    const holder = isPart(entry) ? replicaRecordOf(entry.volume)?.holder : undefined;
+    const holder = isSecondaryCopy(entry) ? replicaRecordOf(entry.volume)?.holder : undefined;
     if (holder === undefined) return { isEmpty: await this.isEmpty(entry) };
     return { holder: holderStateOf(entry, await this.#options.listOnNode?.(holder).catch(() => undefined)) };
   }
@@ -234,7 +234,9 @@ export class NodeTrash implements Trash {
   }
 
   async purgeOldest(directory: string): Promise<boolean> {
-    const [first] = await this.#dispensable((await this.list()).filter(({ path }) => path.startsWith(`${directory}/`)));
+    const [first] = await this.#purgeCandidates(
+      (await this.list()).filter(({ path }) => path.startsWith(`${directory}/`)),
+    );
     await first?.purge();
     return first !== undefined;
   }
@@ -246,19 +248,19 @@ export class NodeTrash implements Trash {
   async relieve(threshold: Threshold): Promise<void> {
     if (conditionOf(threshold.signal) !== "DiskPressure") return;
     await this.#logFailure(async () => {
-      const short: TrashEntry[] = [];
+      const lowOnSpace: TrashEntry[] = [];
       for (const entry of await this.#records())
         if (!(await this.#exists(entry.path))) await this.#logFailure(() => this.#purge(entry, "leftover"));
-        else if (await this.#isShort(entry, [threshold])) short.push(entry);
-      for (const { entry, purge } of await this.#dispensable(short))
-        if (await this.#isShort(entry, [threshold])) await this.#logFailure(purge);
+        else if (await this.#isLowOnSpace(entry, [threshold])) lowOnSpace.push(entry);
+      for (const { entry, purge } of await this.#purgeCandidates(lowOnSpace))
+        if (await this.#isLowOnSpace(entry, [threshold])) await this.#logFailure(purge);
     });
   }
 
   /** The entries that may be purged early, in the order in which to purge them. */
-  async #dispensable(entries: readonly TrashEntry[]) {
+  async #purgeCandidates(entries: readonly TrashEntry[]) {
     const ranked = entries.map(async (entry) => {
-      const rank = dispensability(entry, await this.#evidenceOf(entry));
+      const rank = purgeRank(entry, await this.#evidenceOf(entry));
       const purge = async () => {
         if (await this.#purge(entry, "disk pressure")) this.#options.onPurgedEarly?.(entry, rank === 0);
       };
@@ -270,7 +272,10 @@ export class NodeTrash implements Trash {
   /** Purges expired entries, and purges early if a disk that the kubelet does not monitor is low on space. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock } = this.#options;
-    const thresholds = [...this.#options.thresholds.filter((each) => each.signal.startsWith("nodefs.")), lastResort];
+    const thresholds = [
+      ...this.#options.thresholds.filter((each) => each.signal.startsWith("nodefs.")),
+      fallbackThreshold,
+    ];
     const wake = () => this.#added.abort();
     signal.addEventListener("abort", wake, { once: true });
     let wasShort = false;
@@ -290,7 +295,7 @@ export class NodeTrash implements Trash {
           if (!(await this.#exists(entry.path))) await this.#logFailure(() => this.#purge(entry, "leftover"));
           else if (isExpired && whyKeepEntry(entry, await this.#evidenceOf(entry)) === undefined)
             await this.#logFailure(() => this.#purge(entry, "expired"));
-          else isShort ||= await this.#isShort(entry, thresholds);
+          else isShort ||= await this.#isLowOnSpace(entry, thresholds);
         }
         // Wait for a second check before purging, so that the kubelet can first free space by removing unused images.
         if (isShort && wasShort) for (const threshold of thresholds) await this.relieve(threshold);
@@ -326,7 +331,7 @@ export class NodeTrash implements Trash {
     });
   }
 
-  async #isShort({ path }: TrashEntry, thresholds: readonly Threshold[]): Promise<boolean> {
+  async #isLowOnSpace({ path }: TrashEntry, thresholds: readonly Threshold[]): Promise<boolean> {
     const stats = await this.#options.diskStats.fileSystem(parentOf(path));
     if (stats === undefined) return false;
     const bytes = { available: stats.availableBytes, capacity: stats.sizeBytes };
@@ -387,9 +392,9 @@ export class NodeTrash implements Trash {
   #addToIndex(base: string): Promise<void> {
     const { disk, dataDir } = this.#options;
     return this.#mutex.run("index", async () => {
-      const known = await this.#indexed();
-      if (known.includes(base)) return;
-      const index = { version: 1, baseDirectories: [...known, base] };
+      const indexed = await this.#indexed();
+      if (indexed.includes(base)) return;
+      const index = { version: 1, baseDirectories: [...indexed, base] };
       await disk.writeFileAtomic(`${dataDir}/${trashIndexName}`, encode(index));
     });
   }

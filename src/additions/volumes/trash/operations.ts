@@ -82,13 +82,13 @@ export function serveTrash(
 ): void {
   handlers.handle(listTrash, async ({ sizes }) => {
     const entries = await trash.list();
-    const taken =
+    const usedBytes =
       sizes && entries.length > 0
         ? await diskStats.usedBytes(entries.map((entry) => trash.contentsOf(entry)))
         : undefined;
     const described = entries.map(async (entry) => ({
       ...entry,
-      bytes: taken?.get(trash.contentsOf(entry)),
+      bytes: usedBytes?.get(trash.contentsOf(entry)),
       disk: sizes ? await diskStats.fileSystem(parentOf(entry.path)) : undefined,
       isEmpty: await trash.isEmpty(entry),
     }));
@@ -96,12 +96,12 @@ export function serveTrash(
   });
   handlers.handle(recoverFromTrash, ({ id, path }) => trash.recover(id, path).then(() => ({})));
   handlers.handle(purgeFromTrash, ({ id }) => trash.purge(id).then(() => ({})));
-  handlers.handle(swapWithTrash, async ({ id, volumeName, ...about }) => {
+  handlers.handle(swapWithTrash, async ({ id, volumeName, ...replacementFields }) => {
     const volume = await client.get(persistentVolumeKind, { name: volumeName });
     const path = volume.spec.local?.path;
     if (path === undefined || nodeOfVolume(volume) !== nodeName || holdOf(volume)?.operation !== undeleteOperation)
       throw new StatusError(409, "Conflict", `volume ${volumeName} is not held for an undelete on node ${nodeName}`);
-    await trash.swap(id, { path, volume, reason: "replaced", ...about });
+    await trash.swap(id, { path, volume, reason: "replaced", ...replacementFields });
     return {};
   });
 }

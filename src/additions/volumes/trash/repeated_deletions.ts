@@ -1,5 +1,5 @@
 /** Separates the deletions of a claim that a cluster restore brought back with its UID. Pure. */
-import { dataKeyOf, isPart, mayShareDeletion, releasedAtMsOf, sameDeletionMs } from "./keep.ts";
+import { dataKeyOf, isSecondaryCopy, mayShareDeletion, releasedAtMsOf, sameDeletionMs } from "./keep.ts";
 import type { KeptSummary } from "./kept_objects.ts";
 import type { TrashEntry } from "./trash.ts";
 
@@ -21,14 +21,14 @@ export function separateDeletions<Entry extends TrashEntry>(
   );
   const ownKeys = new Map<Entry, string>();
   for (const [key, all] of Map.groupBy(entries, dataKeyOf)) {
-    const copies = all.filter((each) => !isPart(each)).sort((a, b) => timeOf(b) - timeOf(a));
+    const copies = all.filter((each) => !isSecondaryCopy(each)).sort((a, b) => timeOf(b) - timeOf(a));
     // The record also counts, because the latest deletion's entry may be missing or on an unreachable node.
     const latestMs = Math.max(recordedMs.get(key) ?? 0, ...copies.map((each) => releasedAtMsOf(each) ?? 0));
     const isEarlier = (timeMs: number) => timeMs <= latestMs - sameDeletionMs;
     // A deletion has only one authoritative copy.
     const earlier = copies.filter((each, index) => index > 0 || isEarlier(Math.max(timeOf(each), each.trashedAtMs)));
     for (const copy of earlier) ownKeys.set(copy, copy.id);
-    for (const part of all.filter((each) => isPart(each) && isEarlier(timeOf(each))))
+    for (const part of all.filter((each) => isSecondaryCopy(each) && isEarlier(timeOf(each))))
       ownKeys.set(part, (earlier.find((each) => mayShareDeletion(each, part)) ?? part).id);
   }
   return entries.map((entry) => {

@@ -19,16 +19,16 @@ import { checkStoppable, type HoldRequest, stopGroupPods } from "../hold/hold.ts
 import { waitForReplacements } from "../replication/wait_for_round.ts";
 import { releasePathHold } from "../restore/paths/path_hold.ts";
 import { stagePath } from "../restore/paths/restore_path.ts";
-import { describeTakenEntrances, whyOtherUsers } from "../restore/present_owners.ts";
+import { describeHostAndPortConflicts, whyOtherUsers } from "../restore/present_owners.ts";
 import { inventoryInputOf } from "../restore/saved_inventory.ts";
-import { markBroughtAlong, reportIfBroughtAlong } from "./brought_along.ts";
+import { markUndeletedTogether, reportIfUndeletedTogether } from "./brought_along.ts";
 import { createObjects } from "./create_objects.ts";
 import { undeleteCommand } from "./deletions.ts";
 import { packContents, removeKept, saveKept } from "./kept_objects.ts";
 import { type Replaced, replacedOf, undeleteOperation } from "./marks.ts";
 import { purgeFromTrash } from "./operations.ts";
 import { checkPlan, isConflict, problemsOf } from "./undelete_checks.ts";
-import { mustEnd, orUndefined, type UndeleteContext, type UndeleteRequest } from "./undelete_context.ts";
+import { type UndeleteContext, type UndeleteRequest, undefinedIfNotFound, waitOrThrow } from "./undelete_context.ts";
 import { NotInTrashError, type PlannedClaim, planUndelete, type Source, type UndeletePlan } from "./undelete_plan.ts";
 import {
   awaitBinding,
@@ -50,7 +50,7 @@ export async function undelete(context: UndeleteContext, request: UndeleteReques
   const { client } = context;
   await awaitDeletion(context, request);
   const plan = await planUndelete(context, request).catch(async (error: unknown) => {
-    if (error instanceof NotInTrashError && (await reportIfBroughtAlong(context, request))) return undefined;
+    if (error instanceof NotInTrashError && (await reportIfUndeletedTogether(context, request))) return undefined;
     throw error;
   });
   if (plan === undefined) return true;
@@ -69,15 +69,16 @@ export async function undelete(context: UndeleteContext, request: UndeleteReques
   }
   for (const warning of warnings) await context.warn(`warning: ${warning}`);
 
-  for (const source of sources) if (source.deletion.kept === undefined) await keepForRepetition(context, source);
-  const isCreated = await bringBack(context, plan, request);
+  for (const source of sources) if (source.deletion.kept === undefined) await saveResumeRecord(context, source);
+  const isCreated = await executePlan(context, plan, request);
   for (const each of available) await awaitHolder(context, each, plan.trash.retentionMs);
   const swapped = available.flatMap(({ plan }) =>
     plan.action === "swap" ? { volumeName: plan.volume.metadata.name, holder: nodeOfVolume(plan.volume) } : [],
   );
   for (const warning of await waitForReplacements(context, undeleteOperation, swapped)) await context.warn(warning);
   if (request.kind === "namespace")
-    for (const line of await describeTakenEntrances(client, request.namespace)) await context.warn(`warning: ${line}`);
+    for (const line of await describeHostAndPortConflicts(client, request.namespace))
+      await context.warn(`warning: ${line}`);
 
   const problems = problemsOf(plan);
   for (const problem of problems) await context.warn(`error: ${problem}`);
@@ -86,7 +87,7 @@ export async function undelete(context: UndeleteContext, request: UndeleteReques
       `A claim without its data stays Pending, and its pods wait. Run this command again if the data becomes available. To start with an empty volume instead, delete the claim (wherry delete pvc NAME -n ${request.namespace}) and create it again`,
     );
   if (!isCreated || problems.length > 0) return false;
-  await markBroughtAlong(context, available, request);
+  await markUndeletedTogether(context, available, request);
   for (const { deletion, isEntireDeletion } of sources.toReversed())
     if (isEntireDeletion) await removeKept(client, deletion.id);
   return true;
@@ -97,7 +98,7 @@ async function hasPendingClaim({ client }: UndeleteContext, claims: readonly Pla
   for (const { claim, plan } of claims) {
     if ("volume" in plan) continue;
     const { namespace = "", name } = claim.metadata;
-    const current = await orUndefined(client.get(persistentVolumeClaimKind, { namespace, name }));
+    const current = await undefinedIfNotFound(client.get(persistentVolumeClaimKind, { namespace, name }));
     if (current?.status.phase === "Pending") return true;
   }
   return false;
@@ -124,7 +125,7 @@ async function checkOnlyWriter({ client }: UndeleteContext, { deletion, objects 
 }
 
 /** Restores the data and re-creates the API objects. Returns whether all objects were created. */
-async function bringBack(context: UndeleteContext, plan: UndeletePlan, request: UndeleteRequest): Promise<boolean> {
+async function executePlan(context: UndeleteContext, plan: UndeletePlan, request: UndeleteRequest): Promise<boolean> {
   const { sources, claims } = plan;
   const [{ deletion }] = sources;
   const available = claims.filter((each) => "volume" in each.plan);
@@ -223,19 +224,21 @@ async function stagePaths(
 async function awaitDeletion(context: UndeleteContext, { kind, namespace, name }: UndeleteRequest): Promise<void> {
   const { client } = context;
   if (kind === "path") return;
-  await mustEnd(context, async () => {
-    const present = await orUndefined(client.get(namespaceKind, { name: namespace }));
+  await waitOrThrow(context, async () => {
+    const present = await undefinedIfNotFound(client.get(namespaceKind, { name: namespace }));
     if (present?.metadata.deletionTimestamp !== undefined) return `the namespace ${namespace} is still being deleted`;
     if (kind === "namespace") return undefined;
     if (present === undefined)
       throw new Error(
         `the namespace ${namespace} does not exist. Create it, or bring it back with: wherry undelete namespace ${namespace}`,
       );
-    const claim = await orUndefined(client.get(persistentVolumeClaimKind, { namespace, name }));
+    const claim = await undefinedIfNotFound(client.get(persistentVolumeClaimKind, { namespace, name }));
     if (claim?.metadata.deletionTimestamp === undefined) return undefined;
     // Do not wait if an interrupted undelete deleted this claim, because this undelete must stop the claim's pods.
     const { volumeName } = claim.spec;
-    const volume = volumeName ? await orUndefined(client.get(persistentVolumeKind, { name: volumeName })) : undefined;
+    const volume = volumeName
+      ? await undefinedIfNotFound(client.get(persistentVolumeKind, { name: volumeName }))
+      : undefined;
     if (volume !== undefined && replacedOf(volume) !== undefined) return undefined;
     return `the claim ${name} is still being deleted, which finishes when you delete the pods that use it`;
   });
@@ -245,14 +248,14 @@ async function awaitDeletion(context: UndeleteContext, { kind, namespace, name }
  * Saves a record that keeps the deletion listed until the undelete has finished, even after its data has left the
  * trash.
  */
-function keepForRepetition({ client }: UndeleteContext, { deletion, objects, wanted }: Source): Promise<void> {
+function saveResumeRecord({ client }: UndeleteContext, { deletion, objects, wanted }: Source): Promise<void> {
   const { id, kind, namespace, name, deletedAtMs, expiresAtMs, group, entries } = deletion;
   const claims = wanted.map(({ claim, key }) => ({ name, uid: key, volumeName: claim.spec.volumeName ?? "" }));
   const times = { deletedAtMs, retentionMs: expiresAtMs - deletedAtMs };
-  const about = { id, kind, namespace, name, ...times, objectCount: objects.length, claims, omitted: [] };
+  const summary = { id, kind, namespace, name, ...times, objectCount: objects.length, claims, omitted: [] };
   const volumes = wanted.map(({ oldVolume }) => ({ ...oldVolume }));
   const packed = packContents({ objects: [...objects], volumes });
-  return saveKept(client, { ...about, group, nodeName: entries[0]?.nodeName }, packed).catch((error: unknown) => {
+  return saveKept(client, { ...summary, group, nodeName: entries[0]?.nodeName }, packed).catch((error: unknown) => {
     // Continue the undelete even if a quota or an admission policy rejects the record.
     if (!(error instanceof StatusError && error.code < 500)) throw error;
   });
@@ -273,8 +276,11 @@ function objectsFor(objects: readonly KeptObject[], claims: readonly PlannedClai
 function withVolume({ plural, object }: KeptObject, planned: PlannedClaim): KeptObject {
   const { boundByController } = volumeAnnotations;
   const metadata = metadataOf(object);
-  const chosen = planned.claim.metadata.annotations?.[boundByController];
-  const annotations = { ...metadata.annotations, ...(chosen === undefined ? {} : { [boundByController]: chosen }) };
+  const boundByControllerValue = planned.claim.metadata.annotations?.[boundByController];
+  const annotations = {
+    ...metadata.annotations,
+    ...(boundByControllerValue === undefined ? {} : { [boundByController]: boundByControllerValue }),
+  };
   const spec = { ...(isRecord(object.spec) ? object.spec : {}), volumeName: volumeNameOf(planned) };
   return { plural, object: { ...object, metadata: { ...metadata, annotations }, spec } };
 }

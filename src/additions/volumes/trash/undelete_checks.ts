@@ -3,7 +3,7 @@
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import { workloadsOf } from "../../inventory/workloads.ts";
 import { heldError } from "../hold/hold.ts";
-import { describeSpare, fits, nodeOf } from "./claim_plan.ts";
+import { describeSpare, nodeOf, wouldBind } from "./claim_plan.ts";
 import { undeleteCommand } from "./deletions.ts";
 import { undeleteOperation } from "./marks.ts";
 import type { UndeleteRequest } from "./undelete_context.ts";
@@ -44,7 +44,7 @@ export function checkPlan(plan: UndeletePlan, request: UndeleteRequest): string[
   const members = plan.mixed.filter((item) => !skipped.includes(item));
   // Missing claims are safe when undeleting a namespace, because its re-created pods wait for them.
   const lost = request.kind === "namespace" ? [] : plan.lost.map((name) => `volume ${request.namespace}/${name}`);
-  const mixed = [...new Set([...members.map(({ title }) => title), ...lost, ...mixedWithSpares(plan)])];
+  const mixed = [...new Set([...members.map(({ title }) => title), ...lost, ...mixedWithFallbackCopies(plan)])];
   if (mixed.length > 0 && !request.allowMixed)
     throw new Error(
       `nothing was undeleted: the same pods also use ${mixed.join(" and ")}, and the trash has no data of it from the same instant. A database may not start on such a mix. Restore all of them from one backup with "wherry restore", or add --allow-mixed`,
@@ -81,10 +81,11 @@ function describeUnrelated(names: readonly string[]): string[] {
  * If a claim is restored from an older replica, returns the claims of the same workload whose data is from a different
  * time.
  */
-function mixedWithSpares({ claims, present, sources }: UndeletePlan): string[] {
+function mixedWithFallbackCopies({ claims, present, sources }: UndeletePlan): string[] {
   const objects = sources.flatMap((source) => source.objects);
   // Safe cast: the objects came from the API.
-  const all = (plural: string) => objects.filter((each) => each.plural === plural).map(({ object }) => object as never);
+  const objectsOfPlural = (plural: string) =>
+    objects.filter((each) => each.plural === plural).map(({ object }) => object as never);
   const timeOf = (name: string) => {
     const plan = claims.find(({ claim }) => claim.metadata.name === name)?.plan;
     if (plan?.action === "recover") return plan.spare?.timeMs ?? "latest";
@@ -92,13 +93,21 @@ function mixedWithSpares({ claims, present, sources }: UndeletePlan): string[] {
   };
   if (!claims.some(({ claim }) => typeof timeOf(claim.metadata.name) === "number")) return [];
   const deleted = workloadsOf({
-    ...{ pods: all("pods"), deployments: all("deployments"), statefulSets: all("statefulsets") },
-    ...{ daemonSets: all("daemonsets"), cronJobs: all("cronjobs"), claims: all("persistentvolumeclaims") },
+    ...{
+      pods: objectsOfPlural("pods"),
+      deployments: objectsOfPlural("deployments"),
+      statefulSets: objectsOfPlural("statefulsets"),
+    },
+    ...{
+      daemonSets: objectsOfPlural("daemonsets"),
+      cronJobs: objectsOfPlural("cronjobs"),
+      claims: objectsOfPlural("persistentvolumeclaims"),
+    },
   });
   return [...present.workloads, ...deleted].flatMap(({ namespace, claims: names }) => {
     const older = names.map(timeOf).find((time) => typeof time === "number");
-    const others = older === undefined ? [] : names.filter((name) => (timeOf(name) ?? older) !== older);
-    return others.map((name) => `volume ${namespace}/${name}`);
+    const mismatched = older === undefined ? [] : names.filter((name) => (timeOf(name) ?? older) !== older);
+    return mismatched.map((name) => `volume ${namespace}/${name}`);
   });
 }
 
@@ -125,14 +134,14 @@ function checkReplaceable(
   if (hold !== undefined && hold.operation !== undeleteOperation)
     throw heldError(currentVolume?.metadata.name ?? "", hold);
   if (isSwap) return [];
-  if (!fits(current, plan.volume))
+  if (!wouldBind(current, plan.volume))
     throw reject("and requests a size or mode that the old volume does not have. Delete it and its workload first");
   if (!current.spec.volumeName) return [];
-  const bare = present.workloads.find(
+  const barePodWorkload = present.workloads.find(
     ({ pod, claims }) => pod && !pod.metadata.ownerReferences?.length && claims.includes(name),
   );
-  if (bare !== undefined)
-    throw reject(`and the pod ${bare.pod?.metadata.name} would not be re-created. Delete that pod first`);
+  if (barePodWorkload !== undefined)
+    throw reject(`and the pod ${barePodWorkload.pod?.metadata.name} would not be re-created. Delete that pod first`);
   if (currentVolume?.spec.persistentVolumeReclaimPolicy !== "Delete") return [];
   const nodeName = nodeOf(currentVolume) ?? "";
   const retentionMs = trash.retentionMs.get(nodeName);

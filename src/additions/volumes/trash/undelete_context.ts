@@ -30,7 +30,7 @@ export interface UndeleteContext extends VolumeCluster {
 const waitLimitMs = 120_000;
 const pollMs = 500;
 
-export const orUndefined = <T>(work: Promise<T>) =>
+export const undefinedIfNotFound = <T>(work: Promise<T>) =>
   work.catch((error: unknown) => {
     if (isNotFound(error)) return undefined;
     throw error;
@@ -54,7 +54,7 @@ export async function waitWhile(context: UndeleteContext, check: () => Promise<s
 }
 
 /** Like `waitWhile`, but throws on a timeout. */
-export async function mustEnd(context: UndeleteContext, check: () => Promise<string | undefined>): Promise<void> {
+export async function waitOrThrow(context: UndeleteContext, check: () => Promise<string | undefined>): Promise<void> {
   const reason = await waitWhile(context, check);
   if (reason !== undefined) throw new Error(`${reason}. Run this command again when that has changed`);
 }

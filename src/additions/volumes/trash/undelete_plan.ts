@@ -14,13 +14,13 @@ import {
   type ClaimState,
   claimFor,
   type DataPlan,
+  type DeletedClaim,
+  type FallbackCopy,
   planData,
-  type Spare,
   type Volume,
-  type Wanted,
 } from "./claim_plan.ts";
 import { type Deletion, listDeletions, type TrashContents, undeleteCommand, volumesIn } from "./deletions.ts";
-import { type GroupPlan, type Present, planGroup, presentOf, withCurrent } from "./group_plan.ts";
+import { type GroupPlan, type NamespaceState, namespaceStateOf, planGroup, withCurrent } from "./group_plan.ts";
 import { dataKeyOf, displacementOf } from "./keep.ts";
 import { readKept } from "./kept_objects.ts";
 import { undeleteOperation } from "./marks.ts";
@@ -34,7 +34,7 @@ export interface Source {
   readonly deletion: Deletion;
   readonly isEntireDeletion: boolean;
   readonly objects: readonly KeptObject[];
-  readonly wanted: readonly Wanted[];
+  readonly wanted: readonly DeletedClaim[];
 }
 
 export interface UndeletePlan extends Omit<GroupPlan, "along"> {
@@ -42,7 +42,7 @@ export interface UndeletePlan extends Omit<GroupPlan, "along"> {
   readonly sources: readonly [Source, ...Source[]];
   readonly claims: readonly PlannedClaim[];
   readonly trash: TrashContents;
-  readonly present: Present;
+  readonly present: NamespaceState;
 }
 
 /** Thrown if the trash does not have the requested data. */
@@ -52,7 +52,7 @@ export async function planUndelete(context: UndeleteContext, request: UndeleteRe
   const { namespace } = request;
   const first = await readState(context, namespace);
   const deletions = first.trash.deletions.filter((each) => each.namespace === namespace);
-  const deletion = choose(first.trash, first.volumes, request, context.clock.now());
+  const deletion = chooseDeletion(first.trash, first.volumes, request, context.clock.now());
   const sources: [Source, ...Source[]] = [
     await readSource(context, deletion, request.kind === "pvc" ? request.name : undefined),
   ];
@@ -66,7 +66,7 @@ export async function planUndelete(context: UndeleteContext, request: UndeleteRe
     );
     if (other !== undefined && !isKnown) sources.push(await readSource(context, other, claim));
   }
-  const groupIn = (present: Present) => {
+  const groupIn = (present: NamespaceState) => {
     const states = withCurrent(
       sources.flatMap(({ wanted }) => wanted),
       present,
@@ -100,7 +100,7 @@ export async function planUndelete(context: UndeleteContext, request: UndeleteRe
 }
 
 async function readState(context: UndeleteContext, namespace: string) {
-  const present = presentOf(await readInventoryInput(context.client, namespace));
+  const present = namespaceStateOf(await readInventoryInput(context.client, namespace));
   // Read the volumes before the trash, so that the data of a volume that is already gone is listed in the trash.
   const { items: volumes } = await context.client.listAll(persistentVolumeKind);
   return { present, volumes, trash: await listDeletions(context) };
@@ -114,7 +114,12 @@ const heldFor = ({ id }: Deletion, volumes: readonly Volume[]) =>
     .map(holdOf)
     .flatMap((hold) => (hold?.operation === undeleteOperation && hold.data?.requested === id ? [hold.data] : []));
 
-function choose(trash: TrashContents, volumes: readonly Volume[], request: UndeleteRequest, nowMs: number): Deletion {
+function chooseDeletion(
+  trash: TrashContents,
+  volumes: readonly Volume[],
+  request: UndeleteRequest,
+  nowMs: number,
+): Deletion {
   const { deletions, unreachable } = trash;
   const { kind, namespace, name, id } = request;
   const matches = deletions.filter(
@@ -203,17 +208,17 @@ async function readSource(
 /** Finds the replicas on standby nodes that were down during the deletion, and have not moved them to the trash yet. */
 async function findPoolCopies(
   context: UndeleteContext,
-  { oldVolume, key }: Wanted,
+  { oldVolume, key }: DeletedClaim,
   { deletions, retentionMs }: TrashContents,
   volumes: readonly Volume[],
-): Promise<Spare[]> {
+): Promise<FallbackCopy[]> {
   const record = oldVolume && replicaRecordOf(oldVolume);
   const name = oldVolume?.metadata.name ?? "";
   const entries = deletions.flatMap((each) => each.entries).filter(({ volume }) => volume.metadata.name === name);
   // If a later volume has reused the name, the copies belong to that volume.
-  const isTaken =
+  const isNameReused =
     volumes.some(({ metadata }) => metadata.name === name) || entries.some((each) => dataKeyOf(each) !== key);
-  if (record === undefined || isTaken || entries.some(({ reason }) => reason === "deleted")) return [];
+  if (record === undefined || isNameReused || entries.some(({ reason }) => reason === "deleted")) return [];
   const statuses = await readCopyStatuses(context, [...retentionMs.keys()], name);
   return [...statuses].flatMap(([nodeName, { copies, epoch }]) => {
     const timeMs = parseCopyName(copies.at(-1)?.name ?? "")?.takenAtMs;

@@ -10,7 +10,7 @@ import { podsOfVolume } from "../hold/volume_pods.ts";
 import { originFor } from "./claim_plan.ts";
 import { originAnnotation, originOf, type Replaced, recoveryAnnotation, replacedAnnotation } from "./marks.ts";
 import { recoverFromTrash, swapWithTrash } from "./operations.ts";
-import { mustEnd, orUndefined, type UndeleteContext } from "./undelete_context.ts";
+import { type UndeleteContext, undefinedIfNotFound, waitOrThrow } from "./undelete_context.ts";
 import type { PlannedClaim } from "./undelete_plan.ts";
 
 const mergePatch = "application/merge-patch+json";
@@ -100,12 +100,14 @@ export async function removeCurrentClaims(
   // Wait until the binder has seen each reserved volume, so that it binds that volume if a StatefulSet re-creates the
   // claim.
   for (const conflict of conflicts)
-    await mustEnd(context, async () => {
+    await waitOrThrow(context, async () => {
       const { metadata, status } = await client.get(persistentVolumeKind, { name: volumeNameOf(conflict) });
       return status.phase === "Available" || status.phase === "Bound" ? undefined : `${metadata.name} is not available`;
     });
   // An unbound claim need not be deleted, because it binds to the reserved volume.
-  const bound = conflicts.flatMap(({ current, ...rest }) => (current?.spec.volumeName ? [{ ...rest, current }] : []));
+  const bound = conflicts.flatMap(({ current, ...conflictFields }) =>
+    current?.spec.volumeName ? [{ ...conflictFields, current }] : [],
+  );
   for (const conflict of bound) {
     const { current, currentVolume } = conflict;
     if (currentVolume !== undefined)
@@ -113,16 +115,16 @@ export async function removeCurrentClaims(
         [replacedAnnotation]: JSON.stringify(replacedFor(conflict)),
       });
     const preconditions = { uid: current.metadata.uid };
-    await orUndefined(client.delete(persistentVolumeClaimKind, current.metadata, { preconditions }));
+    await undefinedIfNotFound(client.delete(persistentVolumeClaimKind, current.metadata, { preconditions }));
   }
   for (const { current, currentVolume } of bound) {
     const { name, uid } = current.metadata;
-    await mustEnd(context, async () => {
+    await waitOrThrow(context, async () => {
       const pods = currentVolume === undefined ? [] : await podsOfVolume(client, currentVolume);
-      const latest = await orUndefined(client.get(persistentVolumeClaimKind, current.metadata));
+      const latest = await undefinedIfNotFound(client.get(persistentVolumeClaimKind, current.metadata));
       if (latest?.metadata.uid !== uid) return undefined;
       for (const { metadata } of pods)
-        if (metadata.deletionTimestamp === undefined) await orUndefined(client.delete(podKind, metadata));
+        if (metadata.deletionTimestamp === undefined) await undefinedIfNotFound(client.delete(podKind, metadata));
       return `the pods that use the claim ${name} are still stopping`;
     });
     await context.print(
@@ -135,7 +137,7 @@ export async function awaitBinding(context: UndeleteContext, planned: PlannedCla
   const { client } = context;
   const { metadata } = (planned.plan.action === "swap" && planned.current) || planned.claim;
   const volumeName = volumeNameOf(planned);
-  await mustEnd(context, async () => {
+  await waitOrThrow(context, async () => {
     const claim = await client.get(persistentVolumeClaimKind, metadata);
     if (claim.spec.volumeName && claim.spec.volumeName !== volumeName)
       throw new Error(
@@ -154,7 +156,7 @@ export async function awaitHolder(
 ) {
   const name = volumeNameOf(planned);
   const { namespace, name: claimName } = planned.claim.metadata;
-  await mustEnd(context, async () => {
+  await waitOrThrow(context, async () => {
     const record = replicaRecordOf(await context.client.get(persistentVolumeKind, { name }));
     if (record === undefined) return undefined;
     if (!responding.has(record.holder)) {

@@ -46,7 +46,7 @@ export function objectsToCreate(objects: readonly KeptObject[]): RestorableObjec
 }
 
 /** Returns the objects that an undelete would re-create, in their original form but without managedFields. */
-export function worthKeeping(objects: readonly KeptObject[]): KeptObject[] {
+export function objectsToSave(objects: readonly KeptObject[]): KeptObject[] {
   const keys = new Set(objectsToCreate(objects).map(keyOf));
   return objects.filter((each) => keys.has(keyOf(each))).map((each) => withoutMetadata(each, "managedFields"));
 }

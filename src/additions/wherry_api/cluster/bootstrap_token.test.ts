@@ -10,7 +10,7 @@ import {
 } from "./bootstrap_token.ts";
 
 const nowMs = Date.UTC(2026, 0, 1);
-const stored = (id: string, secret: string, expiresAt: string, change: Partial<Secret> = {}): Secret => {
+const tokenSecret = (id: string, secret: string, expiresAt: string, change: Partial<Secret> = {}): Secret => {
   const { stringData = {}, ...rest } = bootstrapTokenSecret(id, secret, expiresAt, "a test");
   return {
     ...rest,
@@ -30,14 +30,16 @@ test("a join token round-trips through its text form, and malformed text is reje
 
 test("accepts only an unexpired join token with the correct secret", () => {
   const secret = "0123456789abcdef";
-  const valid = stored("abc123", secret, "2026-01-02T00:00:00Z");
+  const valid = tokenSecret("abc123", secret, "2026-01-02T00:00:00Z");
   expect(joinTokenProblem(valid, secret, nowMs)).toBeUndefined();
   expect(joinTokenProblem(valid, "0123456789abcdee", nowMs)).toContain("is unknown");
   expect(joinTokenProblem(undefined, secret, nowMs)).toContain("is unknown");
   expect(joinTokenProblem(undefined, "", nowMs)).toContain("is unknown");
-  expect(joinTokenProblem(stored("abc123", secret, "2026-01-01T00:00:00Z"), secret, nowMs)).toContain("expired");
-  expect(joinTokenProblem(stored("abc123", secret, "soon"), secret, nowMs)).toContain("expired");
-  expect(joinTokenProblem(stored("abc123", secret, "", { type: "Opaque" }), secret, nowMs)).toContain("is unknown");
+  expect(joinTokenProblem(tokenSecret("abc123", secret, "2026-01-01T00:00:00Z"), secret, nowMs)).toContain("expired");
+  expect(joinTokenProblem(tokenSecret("abc123", secret, "soon"), secret, nowMs)).toContain("expired");
+  expect(joinTokenProblem(tokenSecret("abc123", secret, "", { type: "Opaque" }), secret, nowMs)).toContain(
+    "is unknown",
+  );
   const { "usage-bootstrap-wherry-join": _, ...data } = valid.data ?? {};
   expect(joinTokenProblem({ ...valid, data }, secret, nowMs)).toContain("not a join token");
 });

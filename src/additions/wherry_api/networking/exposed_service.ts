@@ -3,7 +3,7 @@ import type { NamedPort } from "./host_ingress.ts";
 
 type Labels = Readonly<Record<string, string>>;
 
-export interface Exposure {
+export interface ExposeOptions {
   readonly name: string;
   readonly labels: Labels | null | undefined;
   readonly selector: Labels;
@@ -11,7 +11,7 @@ export interface Exposure {
   readonly targetPort?: number | string | undefined;
 }
 
-export function exposedService({ name, labels, selector, ports, targetPort }: Exposure) {
+export function exposedService({ name, labels, selector, ports, targetPort }: ExposeOptions) {
   return {
     metadata: { name, ...(labels ? { labels } : {}) },
     spec: {
@@ -30,7 +30,7 @@ export function exposedService({ name, labels, selector, ports, targetPort }: Ex
  * Adds a TCP port to a Service's ports. A Compose service is reachable on all ports, but an Ingress can use only a port
  * that its Service lists.
  */
-export const withTcpPort = (listed: readonly NamedPort[], port: number) => [
-  ...listed,
+export const withTcpPort = (existingPorts: readonly NamedPort[], port: number) => [
+  ...existingPorts,
   { name: `tcp-${port}`, port, targetPort: port, protocol: "TCP" },
 ];

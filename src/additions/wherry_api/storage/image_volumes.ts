@@ -70,7 +70,7 @@ export function isClaimed({ metadata, spec, status }: Observed<PersistentVolume>
  * Whether the volume was created for a deleted namespace of the same name, and was never bound. The new namespace must
  * not get its data. A volume that was bound needs no such check, because it refers to its claim by UID.
  */
-export function isLeftBehind(
+export function isFromDeletedNamespace(
   { metadata, spec }: Observed<PersistentVolume>,
   namespace: { readonly metadata: { readonly creationTimestamp: string } },
 ): boolean {

@@ -31,7 +31,7 @@ export function deletableHostPath({ metadata, spec }: Observed<PersistentVolume>
   return isTemporary && !isProvisioned && spec.persistentVolumeReclaimPolicy === "Delete" ? path : undefined;
 }
 
-const hostName = "kubernetes.io/hostname";
+const hostnameLabel = "kubernetes.io/hostname";
 
 /**
  * Builds the volume for a claim, in a dedicated directory below `baseDirectory`. Its name is derived from the claim's
@@ -45,7 +45,7 @@ export function localPathVolume(
 ): PersistentVolume & { readonly metadata: { readonly name: string } } {
   const { namespace = "", name, uid, resourceVersion } = claim.metadata;
   const volumeName = `pvc-${uid}`;
-  const requirement = { key: hostName, operator: "In", values: [nodeName] };
+  const requirement = { key: hostnameLabel, operator: "In", values: [nodeName] };
   return {
     metadata: {
       name: volumeName,
@@ -78,7 +78,7 @@ export function localPathLocation({
   const { claimRef, local, nodeAffinity } = spec;
   if (metadata.annotations?.[volumeAnnotations.provisionedBy] !== localPathProvisioner) return undefined;
   const [term] = nodeAffinity?.required?.nodeSelectorTerms ?? [];
-  const nodeName = term?.matchExpressions?.find(({ key }) => key === hostName)?.values?.[0];
+  const nodeName = term?.matchExpressions?.find(({ key }) => key === hostnameLabel)?.values?.[0];
   const directory = directoryName(metadata.name, claimRef?.namespace ?? "", claimRef?.name ?? "");
   if (nodeName === undefined || !local?.path.endsWith(`/${directory}`)) return undefined;
   return { nodeName, path: local.path };

@@ -10,9 +10,9 @@ export const hostNamespaces: Check = ({ spec }) => {
 };
 
 export const privileged: Check = ({ spec }) => {
-  const bad = containersOf(spec).filter(({ securityContext }) => securityContext?.privileged);
-  if (bad.length === 0) return undefined;
-  return { reason: "privileged", detail: `${namesOf(bad)} must not set securityContext.privileged=true` };
+  const violators = containersOf(spec).filter(({ securityContext }) => securityContext?.privileged);
+  if (violators.length === 0) return undefined;
+  return { reason: "privileged", detail: `${namesOf(violators)} must not set securityContext.privileged=true` };
 };
 
 const defaultCapabilities = [
@@ -34,29 +34,32 @@ const defaultCapabilities = [
 export const capabilities: Check = ({ spec }) => {
   const nonDefaultCapabilitiesOf = (container: ReturnType<typeof containersOf>[number]) =>
     (container.securityContext?.capabilities?.add ?? []).filter((name) => !defaultCapabilities.includes(name));
-  const bad = containersOf(spec).filter((container) => nonDefaultCapabilitiesOf(container).length > 0);
-  if (bad.length === 0) return undefined;
-  const added = quoted(unique(bad.flatMap(nonDefaultCapabilitiesOf)));
+  const violators = containersOf(spec).filter((container) => nonDefaultCapabilitiesOf(container).length > 0);
+  if (violators.length === 0) return undefined;
+  const added = quoted(unique(violators.flatMap(nonDefaultCapabilitiesOf)));
   return {
     reason: "non-default capabilities",
-    detail: `${namesOf(bad)} must not include ${added} in securityContext.capabilities.add`,
+    detail: `${namesOf(violators)} must not include ${added} in securityContext.capabilities.add`,
   };
 };
 
 export const hostPathVolumes: Check = ({ spec }) => {
-  const bad = (spec.volumes ?? []).filter(({ hostPath }) => hostPath !== undefined).map(({ name }) => name);
-  if (bad.length === 0) return undefined;
-  return { reason: "hostPath volumes", detail: `${plural(bad.length, "volume", "volumes")} ${quoted(bad)}` };
+  const violators = (spec.volumes ?? []).filter(({ hostPath }) => hostPath !== undefined).map(({ name }) => name);
+  if (violators.length === 0) return undefined;
+  return {
+    reason: "hostPath volumes",
+    detail: `${plural(violators.length, "volume", "volumes")} ${quoted(violators)}`,
+  };
 };
 
 export const hostPorts: Check = ({ spec }) => {
   const portsOf = (container: ReturnType<typeof containersOf>[number]) =>
     (container.ports ?? []).flatMap(({ hostPort }) => (hostPort ? [String(hostPort)] : []));
-  const bad = containersOf(spec).filter((container) => portsOf(container).length > 0);
-  if (bad.length === 0) return undefined;
-  const ports = unique(bad.flatMap(portsOf));
-  const [uses, noun] = [plural(bad.length, "uses", "use"), plural(ports.length, "hostPort", "hostPorts")];
-  return { reason: "hostPort", detail: `${namesOf(bad)} ${uses} ${noun} ${ports.join(", ")}` };
+  const violators = containersOf(spec).filter((container) => portsOf(container).length > 0);
+  if (violators.length === 0) return undefined;
+  const ports = unique(violators.flatMap(portsOf));
+  const [uses, noun] = [plural(violators.length, "uses", "use"), plural(ports.length, "hostPort", "hostPorts")];
+  return { reason: "hostPort", detail: `${namesOf(violators)} ${uses} ${noun} ${ports.join(", ")}` };
 };
 
 export const hostProbes: Check = ({ spec }) => {
@@ -72,13 +75,13 @@ export const hostProbes: Check = ({ spec }) => {
         host && host !== "127.0.0.1" && host !== "::1" ? [host] : [],
       ),
     );
-  const bad = containersOf(spec).filter((container) => hostsOf(container).length > 0);
-  if (bad.length === 0) return undefined;
-  const hosts = unique(bad.flatMap(hostsOf));
+  const violators = containersOf(spec).filter((container) => hostsOf(container).length > 0);
+  if (violators.length === 0) return undefined;
+  const hosts = unique(violators.flatMap(hostsOf));
   const noun = plural(hosts.length, "hostProbeOrHostLifecycle", "hostProbesOrHostLifecycles");
   return {
     reason: "hostProbesOrHostLifecycle",
-    detail: `${namesOf(bad)} ${plural(bad.length, "uses", "use")} ${noun} ${quoted(hosts)}`,
+    detail: `${namesOf(violators)} ${plural(violators.length, "uses", "use")} ${noun} ${quoted(hosts)}`,
   };
 };
 
@@ -90,15 +93,15 @@ export const appArmorProfile: Check = ({ annotations, spec }) => {
     return type === undefined || type === "RuntimeDefault" || type === "Localhost" ? undefined : type;
   };
   const podProfileType = typeOf(spec.securityContext);
-  const bad = containersOf(spec).filter(({ securityContext }) => typeOf(securityContext) !== undefined);
-  const types = [podProfileType, ...bad.map(({ securityContext }) => typeOf(securityContext))].filter(
+  const violators = containersOf(spec).filter(({ securityContext }) => typeOf(securityContext) !== undefined);
+  const types = [podProfileType, ...violators.map(({ securityContext }) => typeOf(securityContext))].filter(
     (type) => type !== undefined,
   );
   const forbiddenAnnotations = Object.entries(annotations)
     .filter(([key, value]) => key.startsWith(appArmorAnnotation) && !/^$|^runtime\/default$|^localhost\//.test(value))
     .map(([key, value]) => `${key}=${JSON.stringify(value)}`);
   const setters = [
-    settersOf(podProfileType !== undefined, bad),
+    settersOf(podProfileType !== undefined, violators),
     forbiddenAnnotations.length === 0 ? undefined : plural(forbiddenAnnotations.length, "annotation", "annotations"),
   ].filter((each) => each !== undefined);
   if (setters.length === 0) return undefined;
@@ -119,15 +122,15 @@ export function seLinuxOptions(...allowedTypes: readonly string[]): Check {
       !["", ...allowedTypes].includes(type) || user !== "" || role !== "";
     const pod = spec.securityContext?.seLinuxOptions;
     const isPodViolating = pod !== undefined && isBad(pod);
-    const bad = containersOf(spec).filter(({ securityContext }) => {
+    const violators = containersOf(spec).filter(({ securityContext }) => {
       const options = securityContext?.seLinuxOptions;
       return options !== undefined && isBad(options);
     });
-    const setters = settersOf(isPodViolating, bad);
+    const setters = settersOf(isPodViolating, violators);
     if (setters === undefined) return undefined;
     const options = [
       isPodViolating ? pod : undefined,
-      ...bad.map(({ securityContext }) => securityContext?.seLinuxOptions),
+      ...violators.map(({ securityContext }) => securityContext?.seLinuxOptions),
     ];
     const types = unique(options.flatMap((each) => each?.type ?? [])).filter(
       (type) => !["", ...allowedTypes].includes(type),
@@ -145,34 +148,34 @@ export function seLinuxOptions(...allowedTypes: readonly string[]): Check {
 }
 
 export const procMount: Check = ({ spec }) => {
-  const bad = containersOf(spec).filter(
+  const violators = containersOf(spec).filter(
     ({ securityContext }) => (securityContext?.procMount ?? "Default") !== "Default",
   );
-  if (bad.length === 0) return undefined;
-  const types = quoted(unique(bad.map(({ securityContext }) => securityContext?.procMount ?? "")));
-  return { reason: "procMount", detail: `${namesOf(bad)} must not set securityContext.procMount to ${types}` };
+  if (violators.length === 0) return undefined;
+  const types = quoted(unique(violators.map(({ securityContext }) => securityContext?.procMount ?? "")));
+  return { reason: "procMount", detail: `${namesOf(violators)} must not set securityContext.procMount to ${types}` };
 };
 
 const seccompAnnotations = /^(seccomp|container\.seccomp)\.security\.alpha\.kubernetes\.io\//;
 
 /** Checks the seccomp annotations, which configured seccomp before Kubernetes 1.19. */
 export const seccompAnnotation: Check = ({ annotations }) => {
-  const bad = Object.entries(annotations)
+  const violators = Object.entries(annotations)
     .filter(([key, value]) => seccompAnnotations.test(key) && !/^(runtime|docker)\/default$|^localhost\//.test(value))
     .map(([key, value]) => `${key}=${JSON.stringify(value)}`)
     .sort();
-  if (bad.length === 0) return undefined;
-  const noun = plural(bad.length, "annotation", "annotations");
-  return { reason: "seccompProfile", detail: `forbidden ${noun} ${bad.join(", ")}` };
+  if (violators.length === 0) return undefined;
+  const noun = plural(violators.length, "annotation", "annotations");
+  return { reason: "seccompProfile", detail: `forbidden ${noun} ${violators.join(", ")}` };
 };
 
 export const seccompProfile: Check = ({ spec }) => {
   const badType = (type: string | undefined) => type !== undefined && type !== "RuntimeDefault" && type !== "Localhost";
   const podType = spec.securityContext?.seccompProfile?.type;
-  const bad = containersOf(spec).filter(({ securityContext }) => badType(securityContext?.seccompProfile?.type));
-  const setters = settersOf(badType(podType), bad);
+  const violators = containersOf(spec).filter(({ securityContext }) => badType(securityContext?.seccompProfile?.type));
+  const setters = settersOf(badType(podType), violators);
   if (setters === undefined) return undefined;
-  const types = [podType, ...bad.map(({ securityContext }) => securityContext?.seccompProfile?.type)];
+  const types = [podType, ...violators.map(({ securityContext }) => securityContext?.seccompProfile?.type)];
   const forbidden = quoted(unique(types.flatMap((type) => (badType(type) ? (type ?? []) : []))));
   return {
     reason: "seccompProfile",
@@ -182,14 +185,16 @@ export const seccompProfile: Check = ({ spec }) => {
 
 export function sysctls(...allowed: readonly string[]): Check {
   return ({ spec }) => {
-    const bad = (spec.securityContext?.sysctls ?? []).map(({ name }) => name).filter((name) => !allowed.includes(name));
-    return bad.length === 0 ? undefined : { reason: "forbidden sysctls", detail: bad.join(", ") };
+    const violators = (spec.securityContext?.sysctls ?? [])
+      .map(({ name }) => name)
+      .filter((name) => !allowed.includes(name));
+    return violators.length === 0 ? undefined : { reason: "forbidden sysctls", detail: violators.join(", ") };
   };
 }
 
 export const hostProcess: Check = ({ spec }) => {
-  const bad = containersOf(spec).filter(({ securityContext }) => securityContext?.windowsOptions?.hostProcess);
-  const setters = settersOf(spec.securityContext?.windowsOptions?.hostProcess === true, bad);
+  const violators = containersOf(spec).filter(({ securityContext }) => securityContext?.windowsOptions?.hostProcess);
+  const setters = settersOf(spec.securityContext?.windowsOptions?.hostProcess === true, violators);
   if (setters === undefined) return undefined;
   return { reason: "hostProcess", detail: `${setters} must not set securityContext.windowsOptions.hostProcess=true` };
 };

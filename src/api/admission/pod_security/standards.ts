@@ -17,7 +17,7 @@ export function standardText({ level, minor }: Standard): string {
   return `${level}:${minor === "latest" ? minor : `v1.${minor}`}`;
 }
 
-interface Entry {
+interface VersionedCheck {
   readonly level: Level;
   /** Since this minor version, the restricted level replaces this check with a stricter one. */
   readonly replacedSince?: number;
@@ -51,7 +51,7 @@ const seLinuxTypes = ["container_t", "container_init_t", "container_kvm_t"];
  * All checks, in the order in which violations are reported: first the Pod Security Standards up to Kubernetes 1.37,
  * then Wherry's checks of Docker Compose settings.
  */
-const standards: readonly Entry[] = [
+const allChecks: readonly VersionedCheck[] = [
   { level: "baseline", versions: [[0, baseline.appArmorProfile]] },
   { level: "baseline", replacedSince: 22, versions: [[0, baseline.capabilities]] },
   { level: "baseline", versions: [[0, baseline.hostNamespaces]] },
@@ -136,7 +136,7 @@ const standards: readonly Entry[] = [
 export function violationsOf({ level, minor }: Standard, pod: CheckedPod): Violation[] {
   if (level === "privileged") return [];
   const version = minor === "latest" ? Number.MAX_VALUE : minor;
-  return standards.flatMap(({ level: checkLevel, versions, replacedSince = Number.POSITIVE_INFINITY }) => {
+  return allChecks.flatMap(({ level: checkLevel, versions, replacedSince = Number.POSITIVE_INFINITY }) => {
     if (checkLevel === "restricted" && level === "baseline") return [];
     if (level === "restricted" && version >= replacedSince) return [];
     return versions.findLast(([since]) => since <= version)?.[1](pod) ?? [];

@@ -11,13 +11,13 @@ import { type CompiledValidatingPolicy, compileValidatingPolicy } from "./compil
 import { Budget, BudgetExceeded, type Expression, type RequestValues } from "./expressions.ts";
 import { type Invocation, invocationsFor, type PolicyOptions } from "./invocations.ts";
 import { allConditionsMatch, valuesFor } from "./match.ts";
-import type { Hook } from "./policy_source.ts";
+import type { BoundPolicy } from "./policy_source.ts";
 import { PolicyVariables } from "./policy_variables.ts";
 
 /** Evaluates ValidatingAdmissionPolicies. This module is loaded lazily, once a policy has a binding. */
 
 /** A policy together with its bindings. */
-export type ValidatingHook = Hook<ValidatingAdmissionPolicySpec, ValidatingAdmissionPolicyBindingSpec>;
+export type ValidatingHook = BoundPolicy<ValidatingAdmissionPolicySpec, ValidatingAdmissionPolicyBindingSpec>;
 type Call = Invocation<ValidatingAdmissionPolicySpec, ValidatingAdmissionPolicyBindingSpec>;
 
 /** Caches compiled policies by spec object. Each revision of a policy has a different spec object. */
@@ -44,17 +44,17 @@ export async function enforce(
   request: AdmissionRequest,
   options: PolicyOptions,
 ): Promise<void> {
-  const run = new Enforcement(request, options);
-  for await (const call of invocationsFor(hooks, request, options)) await run.evaluate(call);
-  run.finish();
+  const enforcement = new Enforcement(request, options);
+  for await (const call of invocationsFor(hooks, request, options)) await enforcement.evaluate(call);
+  enforcement.finish();
 }
 
 class Enforcement {
   readonly #request: AdmissionRequest;
   readonly #options: PolicyOptions;
   #values: RequestValues | undefined;
-  readonly #denied: { readonly text: string; readonly reason: string }[] = [];
-  readonly #audited: object[] = [];
+  readonly #denials: { readonly text: string; readonly reason: string }[] = [];
+  readonly #auditedFailures: object[] = [];
   /** The values of the audit annotations, keyed by "POLICY/KEY". */
   readonly #annotations = new Map<string, Set<string>>();
 
@@ -70,7 +70,7 @@ class Enforcement {
       if (!failsOpen) this.#deny(call, { message: problem ?? "", index: 0 });
       return;
     }
-    const values = await valuesFor(this.#request, call.seenAs, this.#values, this.#options);
+    const values = await valuesFor(this.#request, call.matchedKind, this.#values, this.#options);
     this.#values = values;
     const { decisions } = values;
     const program = compiled.get(policy.spec) ?? compileValidatingPolicy(policy.spec);
@@ -110,7 +110,7 @@ class Enforcement {
         `Validation failed for ValidatingAdmissionPolicy '${policy.name}' with binding '${binding?.name}': ${message}`,
       );
     if (validationActions.includes("Audit"))
-      this.#audited.push({
+      this.#auditedFailures.push({
         message,
         policy: policy.name,
         binding: binding?.name,
@@ -121,7 +121,7 @@ class Enforcement {
 
   #deny({ policy, binding }: Call, { message, reason = "Invalid" }: Failure): void {
     const bindingClause = binding === undefined ? "" : ` with binding '${binding.name}'`;
-    this.#denied.push({
+    this.#denials.push({
       text: `ValidatingAdmissionPolicy '${policy.name}'${bindingClause} denied request: ${message}`,
       reason,
     });
@@ -152,12 +152,12 @@ class Enforcement {
   finish(): void {
     const { auditAnnotations } = this.#request;
     for (const [key, values] of this.#annotations) auditAnnotations.set(key, [...values].join(", "));
-    if (this.#audited.length > 0)
+    if (this.#auditedFailures.length > 0)
       auditAnnotations.set(
         "validation.policy.admission.k8s.io/validation_failure",
-        JSON.stringify(this.#audited.slice(0, maxAuditedFailures)),
+        JSON.stringify(this.#auditedFailures.slice(0, maxAuditedFailures)),
       );
-    const [first] = this.#denied;
+    const [first] = this.#denials;
     if (first === undefined) return;
     const { message, details } = admissionForbidden(this.#request, first.text, [{ message: first.text }]);
     throw new StatusError(codes[first.reason] ?? 422, first.reason, message, details);

@@ -113,16 +113,22 @@ export interface Expression {
 }
 
 /**
- * Compiles an expression and checks its result type. `wanted` lists the allowed types, as `typeText` formats them. An
+ * Compiles an expression and checks its result type. `allowedTypes` lists the allowed types, as `typeText` formats them. An
  * empty list allows any type.
  */
-export function compileExpression(environment: Environment, source: string, wanted: readonly string[]): Expression {
+export function compileExpression(
+  environment: Environment,
+  source: string,
+  allowedTypes: readonly string[],
+): Expression {
   const compiled: Compiled = environment.compile(source);
   if ("problems" in compiled)
     return { source, program: undefined, problem: `compilation failed: ${compiled.problems}` };
   const actualType = typeText(compiled.program.type);
-  if (wanted.length === 0 || wanted.includes(actualType)) return { source, program: compiled.program, problem: "" };
-  const expected = wanted.length === 1 ? wanted[0] : `one of [${wanted.join(" ")}]`.replace("null", "null_type");
+  if (allowedTypes.length === 0 || allowedTypes.includes(actualType))
+    return { source, program: compiled.program, problem: "" };
+  const expected =
+    allowedTypes.length === 1 ? allowedTypes[0] : `one of [${allowedTypes.join(" ")}]`.replace("null", "null_type");
   return { source, program: undefined, problem: `must evaluate to ${expected} but got ${actualType}` };
 }
 

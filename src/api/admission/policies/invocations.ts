@@ -10,7 +10,7 @@ import type { ObjectStorage } from "../../registry/storage/object_storage.ts";
 import { converted } from "../../registry/versions.ts";
 import type { AdmissionRequest } from "../admission.ts";
 import { matchesResources } from "../matching.ts";
-import type { Hook, Named } from "./policy_source.ts";
+import type { BoundPolicy, Named } from "./policy_source.ts";
 
 export interface PolicyOptions {
   readonly storage: ObjectStorage;
@@ -22,7 +22,7 @@ export interface PolicyOptions {
 export interface Invocation<Policy, Binding> {
   readonly policy: Named<Policy>;
   /** The version of the resource that the policy matches. */
-  readonly seenAs: AnyKind;
+  readonly matchedKind: AnyKind;
   /** Absent if the policy itself is misconfigured. */
   readonly binding?: Named<Binding>;
   readonly params?: StoredObject | undefined;
@@ -32,7 +32,7 @@ export interface Invocation<Policy, Binding> {
 
 /** Yields the invocations sorted by policy name, then by binding name. */
 export async function* invocationsFor<Policy extends PolicySpec, Binding extends BindingSpec>(
-  hooks: readonly Hook<Policy, Binding>[],
+  hooks: readonly BoundPolicy<Policy, Binding>[],
   request: AdmissionRequest,
   options: PolicyOptions,
 ): AsyncGenerator<Invocation<Policy, Binding>> {
@@ -43,15 +43,15 @@ export async function* invocationsFor<Policy extends PolicySpec, Binding extends
     const kind = paramKind && options.kinds.byKind(paramKind.apiVersion ?? "", paramKind.kind ?? "");
     if (paramKind !== undefined && kind === undefined) {
       const problem = `failed to configure policy: failed to find resource referenced by paramKind: '${kindText(paramKind)}'`;
-      yield { policy, seenAs, problem };
+      yield { policy, matchedKind: seenAs, problem };
       continue;
     }
     for (const binding of bindings) {
       if ((await matchesResources(binding.spec.matchResources, request, options)) === undefined) continue;
       const paramsOrError = await paramsOf(kind, binding.spec.paramRef, request.namespace, options.storage);
       if (typeof paramsOrError === "string")
-        yield { policy, seenAs, binding, problem: `failed to configure binding: ${paramsOrError}` };
-      else for (const params of paramsOrError) yield { policy, seenAs, binding, params };
+        yield { policy, matchedKind: seenAs, binding, problem: `failed to configure binding: ${paramsOrError}` };
+      else for (const params of paramsOrError) yield { policy, matchedKind: seenAs, binding, params };
     }
   }
 }

@@ -18,13 +18,13 @@ import { Budget, type RequestValues } from "./expressions.ts";
 import { type Invocation, invocationsFor, type PolicyOptions } from "./invocations.ts";
 import { allConditionsMatch, valuesFor } from "./match.ts";
 import { misplacedType } from "./patch_types.ts";
-import type { Hook } from "./policy_source.ts";
+import type { BoundPolicy } from "./policy_source.ts";
 import { PolicyVariables } from "./policy_variables.ts";
 
 /** Applies MutatingAdmissionPolicies. This module is loaded lazily, once a policy has a binding. */
 
 /** A policy together with its bindings. */
-export type MutatingHook = Hook<MutatingAdmissionPolicySpec, MutatingAdmissionPolicyBindingSpec>;
+export type MutatingHook = BoundPolicy<MutatingAdmissionPolicySpec, MutatingAdmissionPolicyBindingSpec>;
 type Call = Invocation<MutatingAdmissionPolicySpec, MutatingAdmissionPolicyBindingSpec>;
 
 /** Caches compiled policies by spec object. Each revision of a policy has a different spec object. */
@@ -45,15 +45,20 @@ export async function mutateObject(
   const problems: string[] = [];
   let values: RequestValues | undefined;
   for await (const call of invocationsFor(hooks, request, options)) {
-    const { policy, seenAs, binding, params } = call;
-    const caller = JSON.stringify([policy.name, binding?.name, params?.metadata.namespace, params?.metadata.name]);
-    if (!round.isDue(caller)) continue;
+    const { policy, matchedKind: seenAs, binding, params } = call;
+    const invocationKey = JSON.stringify([
+      policy.name,
+      binding?.name,
+      params?.metadata.namespace,
+      params?.metadata.name,
+    ]);
+    if (!round.isDue(invocationKey)) continue;
     values = await valuesFor(request, seenAs, values, options);
     const before = problems.length;
     const changed = await applyPolicy(call, request, values, (text) => problems.push(text));
     // Discard this policy's errors.
     if (policy.spec.failurePolicy === "Ignore") problems.length = before;
-    round.called(caller, changed, policy.spec.reinvocationPolicy);
+    round.recordCall(invocationKey, changed, policy.spec.reinvocationPolicy);
   }
   round.end();
   const [first] = problems;
@@ -111,7 +116,7 @@ function patched({ object, kind }: AdmissionRequest, patchType: string, value: V
     const config = plainJson(value);
     const misplaced = misplacedType(value);
     if (misplaced !== undefined) throw new Error(`type mismatch: ${misplaced}`);
-    const atomic = atomicParts(kind, config);
+    const atomic = findAtomicPaths(kind, config);
     if (atomic.length > 0)
       throw new Error(
         `error applying patch: invalid ApplyConfiguration: may not mutate atomic arrays, maps or structs: ${atomic.join(", ")}`,
@@ -137,7 +142,7 @@ function plainJson(value: Value): unknown {
  * Returns the paths of atomic lists and maps in an apply configuration. The caller rejects them, because applying an
  * atomic value would silently drop its existing elements.
  */
-function atomicParts(kind: AnyKind, config: unknown): string[] {
+function findAtomicPaths(kind: AnyKind, config: unknown): string[] {
   const atomicPaths: string[] = [];
   const visit = (type: Type, value: unknown, path: string, field: Field | undefined) => {
     const { listType, mapType } = field?.options ?? {};

@@ -12,7 +12,7 @@ export interface Named<Spec> {
 }
 
 /** A policy and its bindings. */
-export interface Hook<Policy, Binding> {
+export interface BoundPolicy<Policy, Binding> {
   readonly policy: Named<Policy>;
   readonly bindings: readonly Named<Binding>[];
 }
@@ -26,7 +26,7 @@ type KindWith<Spec> = Kind<KubeObject & { spec?: Spec | undefined }>;
 export class PolicySource<Policy extends PolicySpec, Binding extends BindingSpec> {
   readonly #policies: Specs<Policy>;
   readonly #bindings: Specs<Binding>;
-  #hooks: readonly Hook<Policy, Binding>[] = [];
+  #hooks: readonly BoundPolicy<Policy, Binding>[] = [];
   #version = "";
 
   constructor(storage: ObjectStorage, hub: WatchHub, policies: KindWith<Policy>, bindings: KindWith<Binding>) {
@@ -44,7 +44,7 @@ export class PolicySource<Policy extends PolicySpec, Binding extends BindingSpec
    * Returns each policy with its bindings, sorted by name. The result is cached until a policy or binding changes. Call
    * `ready` first.
    */
-  hooks(): readonly Hook<Policy, Binding>[] {
+  hooks(): readonly BoundPolicy<Policy, Binding>[] {
     const version = `${this.#policies.objects.version} ${this.#bindings.objects.version}`;
     if (version === this.#version) return this.#hooks;
     this.#version = version;

@@ -45,13 +45,13 @@ export class PolicyVariables extends MapValue {
   #depth = 0;
 
   /**
-   * `others` contains the remaining CEL variables (`object`, `request` and so on), which the expressions can also use.
+   * `requestScope` contains the remaining CEL variables (`object`, `request` and so on), which the expressions can also use.
    */
-  constructor(compiled: CompiledVariables, others: Variables, budget: Budget) {
+  constructor(compiled: CompiledVariables, requestScope: Variables, budget: Budget) {
     super();
     this.#compiled = compiled;
     this.#budget = budget;
-    this.#scope = { ...others, variables: this };
+    this.#scope = { ...requestScope, variables: this };
   }
 
   get size(): number {

@@ -15,7 +15,7 @@ function outcome(read: (text: string) => unknown, text: string): string {
   }
 }
 
-const readLong = (text: string) => readYaml(text, true);
+const readWithFastParser = (text: string) => readYaml(text, true);
 
 const scalars = fc.constantFrom(
   ..."a|yes|No|null|~|1|010|0x1f|1_000|1.5|1e3|-.inf|12:30|2026-11-23|9007199254740993|-v|a: b|a #b|#|it's|'|\"|\\|x\\n|<<".split(
@@ -79,7 +79,7 @@ test("the fast parser yields the same value, duplicate keys and errors as the fu
         },
         stringify(value, style),
       );
-      expect(outcome(readLong, text)).toBe(outcome(parseAny, text));
+      expect(outcome(readWithFastParser, text)).toBe(outcome(parseAny, text));
     }),
     { numRuns: 1000 },
   );
@@ -87,7 +87,7 @@ test("the fast parser yields the same value, duplicate keys and errors as the fu
 
 test("the fast parser agrees with the full parser on document markers and on tabs in multi-line strings", () => {
   const texts = ["a: 'b\n  \tc'\n", 'a: "b\n  \tc"\n', "--- a: 1\n", "a: 1\n--- b: 2\n", "a: 1\n... b: 2\n"];
-  for (const text of texts) expect(outcome(readLong, text)).toBe(outcome(parseAny, text));
+  for (const text of texts) expect(outcome(readWithFastParser, text)).toBe(outcome(parseAny, text));
 });
 
 test("the fast parser handles typical Kubernetes manifests", () => {

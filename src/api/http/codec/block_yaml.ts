@@ -193,14 +193,14 @@ class BlockReader {
   }
 
   /**
-   * Parses the node at `#at`. `parent` is the parent node's column. The node must be indented further, unless it is a
+   * Parses the node at `#at`. `parentColumn` is the parent node's column. The node must be indented further, unless it is a
    * list.
    */
-  #node(parent: number, depth: number): unknown {
+  #node(parentColumn: number, depth: number): unknown {
     if (this.#isItem()) return this.#list(this.#column, depth + 1);
     const start = this.#text[this.#at] ?? "";
     if (!"[{|>&*!".includes(start) && this.#isKey()) return this.#map(this.#column, depth + 1);
-    return this.#scalar(this.#at, parent, depth);
+    return this.#scalar(this.#at, parentColumn, depth);
   }
 
   #list(column: number, depth: number): unknown {
@@ -222,12 +222,12 @@ class BlockReader {
     return list;
   }
 
-  /** Parses a scalar or a single-line flow collection. Continuation lines must be indented more than `parent`. */
-  #scalar(start: number, parent: number, depth: number): unknown {
+  /** Parses a scalar or a single-line flow collection. Continuation lines must be indented more than `parentColumn`. */
+  #scalar(start: number, parentColumn: number, depth: number): unknown {
     const first = this.#text[start] ?? "";
-    if (first === "|" || first === ">") return this.#blockText(start, parent);
+    if (first === "|" || first === ">") return this.#blockText(start, parentColumn);
     if (first === '"' || first === "'") {
-      const end = this.#endOfQuoted(start, parent);
+      const end = this.#endOfQuoted(start, parentColumn);
       const value = this.#quoted(start, end);
       this.#leaveLine(end);
       return value;
@@ -238,10 +238,10 @@ class BlockReader {
       this.#leaveLine(this.#at);
       return value;
     }
-    return this.#plain(start, parent);
+    return this.#plain(start, parentColumn);
   }
 
-  #plain(start: number, parent: number): unknown {
+  #plain(start: number, parentColumn: number): unknown {
     let end = this.#endOfPlain(start);
     let value = trimTrailingSpaces(this.#text.slice(start, end));
     let lines = 1;
@@ -251,7 +251,7 @@ class BlockReader {
       const commented = end < next - 1;
       this.#at = next;
       this.#enterLine();
-      if (this.#column <= parent) break;
+      if (this.#column <= parentColumn) break;
       // A plain scalar cannot continue after a comment.
       const between = this.#text.slice(next, this.#at);
       if (commented || between.includes("#")) throw new UnsupportedYaml();
@@ -278,10 +278,10 @@ class BlockReader {
   }
 
   /**
-   * Returns the offset after the closing quote. Continuation lines must be indented beyond `parent`, the parent node's
+   * Returns the offset after the closing quote. Continuation lines must be indented beyond `parentColumn`, the parent node's
    * column.
    */
-  #endOfQuoted(start: number, parent?: number): number {
+  #endOfQuoted(start: number, parentColumn?: number): number {
     const quote = this.#text.charCodeAt(start);
     const isDoubleQuoted = quote === 0x22;
     for (let at = start + 1; ; at++) {
@@ -290,7 +290,7 @@ class BlockReader {
       if (isDoubleQuoted && code === 0x5c && this.#text.charCodeAt(at + 1) !== lineEnd) at++;
       else if (code === lineEnd) {
         const token = this.#skipSpaces(at + 1);
-        if (parent === undefined || (token - at - 1 <= parent && this.#text.charCodeAt(token) !== lineEnd))
+        if (parentColumn === undefined || (token - at - 1 <= parentColumn && this.#text.charCodeAt(token) !== lineEnd))
           throw new UnsupportedYaml();
       } else if (code === quote) {
         if (isDoubleQuoted || this.#text.charCodeAt(at + 1) !== quote) return at + 1;
@@ -314,13 +314,13 @@ class BlockReader {
   }
 
   /** Parses a literal (`|`) or folded (`>`) block scalar. */
-  #blockText(start: number, parent: number): string {
+  #blockText(start: number, parentColumn: number): string {
     blockHeader.lastIndex = start;
     const [header = "", style, indentIndicator, chomp] = blockHeader.exec(this.#text) ?? [];
     if (header === "") throw new UnsupportedYaml();
     const text = this.#text;
     const lines: string[] = [];
-    let indent = indentIndicator ? Math.max(parent, 0) + Number(indentIndicator) : 0;
+    let indent = indentIndicator ? Math.max(parentColumn, 0) + Number(indentIndicator) : 0;
     let at = start + header.length;
     while (at < text.length) {
       const end = this.#endOfLine(at);
@@ -329,10 +329,10 @@ class BlockReader {
       if (token >= end) {
         // Leave a blank line with extra spaces to the full parser. Those spaces are content, or an error if they
         // precede the first text line.
-        if (column > indent && (indent === 0 ? column > parent + 1 : true)) throw new UnsupportedYaml();
+        if (column > indent && (indent === 0 ? column > parentColumn + 1 : true)) throw new UnsupportedYaml();
         lines.push("");
       } else {
-        if (column < (indent || parent + 1)) break;
+        if (column < (indent || parentColumn + 1)) break;
         if (indent === 0) indent = column;
         lines.push(text.slice(at + indent, end));
       }

@@ -8,9 +8,12 @@ const long = { text: "abc ".repeat(50_000) };
 test("a long response, buffered or streamed, is compressed if the client accepts gzip", async () => {
   const stream = streamResponse(new Response(JSON.stringify(long)).body ?? new ReadableStream());
   for (const response of [jsonResponse(200, long), stream]) {
-    const small = compressed(requestAccepting("deflate, gzip;q=0.5"), response);
-    expect([small.headers.get("content-encoding"), small.headers.get("content-length")]).toEqual(["gzip", null]);
-    const bytes = await small.arrayBuffer();
+    const compressedResponse = compressed(requestAccepting("deflate, gzip;q=0.5"), response);
+    expect([
+      compressedResponse.headers.get("content-encoding"),
+      compressedResponse.headers.get("content-length"),
+    ]).toEqual(["gzip", null]);
+    const bytes = await compressedResponse.arrayBuffer();
     expect(bytes.byteLength).toBeLessThan(5_000);
     expect(JSON.parse(new TextDecoder().decode(Bun.gunzipSync(bytes)))).toEqual(long);
   }

@@ -52,17 +52,19 @@ export function negotiate(accept: string | null, hasTable = true, isCustom = fal
   const ranges = parseAccept(accept);
   // Prefer JSON, because objects are stored as JSON and need no encoding. Protobuf is used only if the client accepts
   // nothing else.
-  const text = firstOf(ranges, hasTable);
+  const text = firstJsonOrYaml(ranges, hasTable);
   if (text !== undefined) return text;
   for (const range of ranges) {
-    const form = range.type === protobufType ? firstOf([{ ...range, type: "application/json" }], false) : undefined;
+    const representation =
+      range.type === protobufType ? firstJsonOrYaml([{ ...range, type: "application/json" }], false) : undefined;
     // As in Kubernetes, Tables cannot be sent as protobuf, and custom resources can be only as PartialObjectMetadata.
-    if (form !== undefined && (!isCustom || form.as === "partial")) return { ...form, format: "protobuf" };
+    if (representation !== undefined && (!isCustom || representation.as === "partial"))
+      return { ...representation, format: "protobuf" };
   }
   return undefined;
 }
 
-function firstOf(ranges: readonly MediaRange[], hasTable: boolean): Representation | undefined {
+function firstJsonOrYaml(ranges: readonly MediaRange[], hasTable: boolean): Representation | undefined {
   for (const range of ranges) {
     const format = formatOf(range.type);
     if (!format) continue;

@@ -9,8 +9,8 @@ export function wantsPretty(url: URL): boolean {
 }
 
 /** Indents a JSON response if the client requested it. Other responses are returned unchanged. */
-export async function prettyPrinted(url: URL, given: Response | Promise<Response>): Promise<Response> {
-  const response = await given;
+export async function prettyPrinted(url: URL, pendingResponse: Response | Promise<Response>): Promise<Response> {
+  const response = await pendingResponse;
   // Check this first, because reading `body` turns the bytes of a response into a stream.
   if (!wantsPretty(url)) return response;
   if (response.headers.get("content-type") !== "application/json" || response.body === null) return response;
@@ -23,7 +23,7 @@ export async function prettyPrinted(url: URL, given: Response | Promise<Response
     return new Response(bytes, { status, headers });
   }
   const indent = new TransformStream<Uint8Array, Uint8Array>({
-    transform: (piece, controller) => controller.enqueue(indenter.indent(piece)),
+    transform: (chunk, controller) => controller.enqueue(indenter.indent(chunk)),
   });
   return new Response(response.body.pipeThrough(indent), { status, headers });
 }
@@ -40,15 +40,15 @@ export class JsonIndenter {
   #isInString = false;
   #isEscaped = false;
 
-  indent(piece: Uint8Array): Uint8Array<ArrayBuffer> {
+  indent(chunk: Uint8Array): Uint8Array<ArrayBuffer> {
     // Each input byte produces at most two output bytes, not counting inserted line breaks. `startNewLine` grows the
     // buffer for those.
-    let output = new Uint8Array(piece.length * 3);
+    let output = new Uint8Array(chunk.length * 3);
     let outputOffset = 0;
     let inputOffset = 0;
     const startNewLine = () => {
       const end = outputOffset + 1 + 2 * this.#depth;
-      const needed = end + 2 * (piece.length - inputOffset);
+      const needed = end + 2 * (chunk.length - inputOffset);
       if (needed > output.length) {
         const larger = new Uint8Array(needed * 2);
         larger.set(output.subarray(0, outputOffset));
@@ -58,8 +58,8 @@ export class JsonIndenter {
       output.fill(space, outputOffset + 1, end);
       outputOffset = end;
     };
-    for (; inputOffset < piece.length; inputOffset += 1) {
-      const byte = piece[inputOffset] ?? 0;
+    for (; inputOffset < chunk.length; inputOffset += 1) {
+      const byte = chunk[inputOffset] ?? 0;
       if (this.#isInString) {
         output[outputOffset++] = byte;
         if (this.#isEscaped) this.#isEscaped = false;

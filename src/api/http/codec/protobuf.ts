@@ -91,7 +91,7 @@ class Decoder {
   #values = 0;
   #objects = 0;
 
-  message(plan: Plan, reader: WireReader, into: Record<string, unknown>, depth: number): Record<string, unknown> {
+  message(plan: Plan, reader: WireReader, target: Record<string, unknown>, depth: number): Record<string, unknown> {
     if (depth > maxDepth) throw new MalformedMessage(`messages are nested deeper than ${maxDepth}`);
     while (!reader.done) {
       const { number, wire } = reader.tag();
@@ -99,10 +99,10 @@ class Decoder {
       if (!entry) reader.skip(wire);
       else if ("inlined" in entry) {
         expectWire(wire, 2, plan.schema);
-        this.message(entry.inlined, new WireReader(reader.lengthDelimited()), into, depth + 1);
-      } else this.#field(plan, entry.name, entry.field, wire, reader, into, depth);
+        this.message(entry.inlined, new WireReader(reader.lengthDelimited()), target, depth + 1);
+      } else this.#field(plan, entry.name, entry.field, wire, reader, target, depth);
     }
-    return into;
+    return target;
   }
 
   #field(
@@ -111,31 +111,31 @@ class Decoder {
     field: Field,
     wire: WireType,
     reader: WireReader,
-    into: Record<string, unknown>,
+    target: Record<string, unknown>,
     depth: number,
   ): void {
     const type = fieldType(field);
-    const before = ownProperty(into, name);
+    const before = ownProperty(target, name);
     if (type.type === "list") {
       const items: unknown[] = Array.isArray(before) ? before : [];
       if (wire === 2 && isVarint(type.item)) {
         const packed = new WireReader(reader.lengthDelimited());
         while (!packed.done) items.push(this.#value(type.item, 0, packed, depth));
       } else items.push(this.#value(type.item, wire, reader, depth));
-      into[name] = items;
+      target[name] = items;
     } else if (type.type === "map") {
       expectWire(wire, 2, `${plan.schema}.${name}`);
       const entries = isRecord(before) ? before : {};
       this.#mapEntry(type.value, new WireReader(reader.lengthDelimited()), entries, depth);
-      into[name] = entries;
+      target[name] = entries;
     } else {
       const value = this.#value(type, wire, reader, depth);
       if (value !== undefined && !(isZero(value) && !field.required && omitsZero(plan.schema, name, type.type)))
-        setOwnProperty(into, name, value);
+        setOwnProperty(target, name, value);
     }
   }
 
-  #mapEntry(type: Type, reader: WireReader, into: Record<string, unknown>, depth: number): void {
+  #mapEntry(type: Type, reader: WireReader, target: Record<string, unknown>, depth: number): void {
     let key = "";
     let value: unknown = zeroOf(type);
     while (!reader.done) {
@@ -144,7 +144,7 @@ class Decoder {
       else if (number === 2) value = this.#value(type, wire, reader, depth) ?? null;
       else reader.skip(wire);
     }
-    setOwnProperty(into, key, value);
+    setOwnProperty(target, key, value);
   }
 
   /** Returns undefined if JSON would omit the value. */
@@ -217,23 +217,23 @@ function expectWire(wire: WireType, want: WireType, where: string): void {
   if (wire !== want) throw new MalformedMessage(`wrong wireType = ${wire} for field ${where}`);
 }
 
-function numberField(bytes: Uint8Array, wanted: number): number {
+function numberField(bytes: Uint8Array, fieldNumber: number): number {
   const reader = new WireReader(bytes);
   let value = 0;
   while (!reader.done) {
     const { number, wire } = reader.tag();
-    if (number === wanted && wire === 0) value = reader.int64();
+    if (number === fieldNumber && wire === 0) value = reader.int64();
     else reader.skip(wire);
   }
   return value;
 }
 
-function stringField(bytes: Uint8Array, wanted: number): string {
+function stringField(bytes: Uint8Array, fieldNumber: number): string {
   const reader = new WireReader(bytes);
   let value = "";
   while (!reader.done) {
     const { number, wire } = reader.tag();
-    if (number === wanted && wire === 2) value = reader.strictText();
+    if (number === fieldNumber && wire === 2) value = reader.strictText();
     else reader.skip(wire);
   }
   return value;
@@ -274,12 +274,12 @@ function embeddedJson(bytes: Uint8Array): unknown {
   return value;
 }
 
-function bytesField(bytes: Uint8Array, wanted: number): Uint8Array {
+function bytesField(bytes: Uint8Array, fieldNumber: number): Uint8Array {
   const reader = new WireReader(bytes);
   let value: Uint8Array = new Uint8Array(0);
   while (!reader.done) {
     const { number, wire } = reader.tag();
-    if (number === wanted && wire === 2) value = reader.lengthDelimited();
+    if (number === fieldNumber && wire === 2) value = reader.lengthDelimited();
     else reader.skip(wire);
   }
   return value;

@@ -38,12 +38,16 @@ describe("a body from Go's typed clients decodes the same from protobuf and JSON
     test(name, () => {
       if (schema === undefined) throw new Error(`${apiVersion} ${kind} is not served`);
       const decoded = { apiVersion, kind, ...decodeMessage(schema, raw) };
-      const [ours, theirs] = [decoded, object.json].map((body) => checkMessage(schema, body));
-      expect(withoutEmpty(ours?.object)).toEqual(withoutEmpty(theirs?.object));
-      expect([ours?.problems, theirs?.problems]).toEqual([[], []]);
+      const [fromProtobuf, fromJson] = [decoded, object.json].map((body) => checkMessage(schema, body));
+      expect(withoutEmpty(fromProtobuf?.object)).toEqual(withoutEmpty(fromJson?.object));
+      expect([fromProtobuf?.problems, fromJson?.problems]).toEqual([[], []]);
       const encoded = readEnvelope(encodeObject(kinds, object.json));
-      const again = { apiVersion: encoded.apiVersion, kind: encoded.kind, ...decodeMessage(schema, encoded.raw) };
-      expect(withoutEmpty(checkMessage(schema, again).object)).toEqual(withoutEmpty(theirs?.object));
+      const roundTripped = {
+        apiVersion: encoded.apiVersion,
+        kind: encoded.kind,
+        ...decodeMessage(schema, encoded.raw),
+      };
+      expect(withoutEmpty(checkMessage(schema, roundTripped).object)).toEqual(withoutEmpty(fromJson?.object));
     });
   }
 });

@@ -142,7 +142,7 @@ export function parseAny(text: string): ParsedYaml {
   const checker = new DocumentChecker((pair, key) => {
     if (problems.length < maxProblems) problems.push(duplicateKeyMessage(lineOf(pair), key));
   });
-  checker.at(document.contents, 0);
+  checker.check(document.contents, 0);
   try {
     const value: unknown = document.toJS({ maxAliasCount: 100 });
     return { value, problems };
@@ -198,19 +198,19 @@ class DocumentChecker {
     this.#onDuplicate = repeated;
   }
 
-  at(node: unknown, depth: number): void {
+  check(node: unknown, depth: number): void {
     if (depth > maxDepth) throw yamlError("exceeded max depth");
     this.#recordAnchor(node);
     if (!isCollection(node)) return;
     if (++this.#objects > maxJsonObjects) throw yamlError(tooManyObjects);
-    if (isSeq(node)) for (const item of node.items) this.at(item, depth + 1);
+    if (isSeq(node)) for (const item of node.items) this.check(item, depth + 1);
     if (!isMap(node)) return;
     const seen = new Set<unknown>();
     for (const pair of node.items) {
       const key = this.#keyOf(pair.key);
       if (seen.has(key) && key !== "<<") this.#onDuplicate(pair, key);
       seen.add(key);
-      this.at(pair.value, depth + 1);
+      this.check(pair.value, depth + 1);
     }
   }
 

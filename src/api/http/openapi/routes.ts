@@ -88,15 +88,15 @@ export class OpenApiRoutes {
     });
   }
 
-  /** Serves the v2 document in the format that the client accepts. `others` are the extension servers' definitions. */
-  async v2(request: Request, others: readonly AggregatedDefinitions[] = []): Promise<Response> {
-    const form = v2Form(request.headers.get("accept"));
-    const known = others.length === 0 ? this.#v2.knownHash(form) : undefined;
+  /** Serves the v2 document in the format that the client accepts. `extensionDefinitions` are the extension servers' definitions. */
+  async v2(request: Request, extensionDefinitions: readonly AggregatedDefinitions[] = []): Promise<Response> {
+    const encoding = negotiateV2Encoding(request.headers.get("accept"));
+    const known = extensionDefinitions.length === 0 ? this.#v2.knownHash(encoding) : undefined;
     if (known !== undefined && matchesEtag(request, known)) return notModified(known);
-    const { bytes, hash } = await this.#v2.document(form, others);
+    const { bytes, hash } = await this.#v2.document(encoding, extensionDefinitions);
     if (matchesEtag(request, hash)) return notModified(hash);
     const headers = { etag: `"${hash}"`, vary: "Accept" };
-    return buildResponse({ code: 200, contentType: form.contentType, bytes, headers });
+    return buildResponse({ code: 200, contentType: encoding.contentType, bytes, headers });
   }
 
   #groupVersions(): GroupVersion[] {
@@ -125,7 +125,7 @@ export class OpenApiRoutes {
   }
 }
 
-function v2Form(accept: string | null): DocumentEncoding {
+function negotiateV2Encoding(accept: string | null): DocumentEncoding {
   for (const { type } of parseAccept(accept)) {
     if (type === json || type === "*/*" || type === "application/*") return jsonEncoding;
     if (type === protobufAccept || type === protobufEncoding.contentType) return protobufEncoding;

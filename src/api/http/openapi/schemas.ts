@@ -16,7 +16,7 @@ const apimachinery = "io.k8s.apimachinery.pkg";
  * The definition from which custom resources copy the descriptions of apiVersion, kind and metadata. Any built-in kind
  * would do.
  */
-export const anyKind = "io.k8s.api.core.v1.ConfigMap";
+export const commonFieldsDefinition = "io.k8s.api.core.v1.ConfigMap";
 
 /** How an OpenAPI version refers to definitions and describes scalars that have several types. */
 export interface OpenApiDialect {
@@ -78,13 +78,13 @@ const plainScalars: Readonly<Record<string, JsonSchema>> = {
 };
 
 /** The enum values, by definition and field. */
-const valuesOf: Readonly<Record<string, Readonly<Record<string, readonly string[]>> | undefined>> = published.values;
+const enumValues: Readonly<Record<string, Readonly<Record<string, readonly string[]>> | undefined>> = published.values;
 
 /**
  * The fields that Kubernetes' OpenAPI marks as required, by definition name. This differs from the `required` flag in
  * Wherry's own schemas, which only means that Go always serializes the field.
  */
-const requiredOf: Readonly<Record<string, readonly string[] | undefined>> = published.required;
+const requiredFields: Readonly<Record<string, readonly string[] | undefined>> = published.required;
 
 /** Adds an `enum` keyword to a schema. For a list or a map, the keyword is added to the element schema. */
 function withValues(schema: JsonSchema, values: readonly string[]): JsonSchema {
@@ -135,16 +135,16 @@ export class SchemaCollection {
     return Object.fromEntries(Object.entries(this.#schemas).sort(([a], [b]) => (a < b ? -1 : 1)));
   }
 
-  /** Adds a message and returns a `$ref` to it. `identity` becomes its x-kubernetes-group-version-kind. */
-  add(message: Message, identity: readonly GroupVersionKind[] = []): JsonSchema {
+  /** Adds a message and returns a `$ref` to it. `gvk` becomes its x-kubernetes-group-version-kind. */
+  add(message: Message, gvk: readonly GroupVersionKind[] = []): JsonSchema {
     if (!(message.name in this.#schemas)) {
       // Register the name before visiting the fields, because a type may refer to itself.
       this.#schemas[message.name] = {};
       const properties: Record<string, JsonSchema> = {};
-      const required = requiredOf[message.name] ?? requiredFromDescriptors(message);
+      const required = requiredFields[message.name] ?? requiredFromDescriptors(message);
       for (const [name, field] of Object.entries(message.fields)) {
         const property = this.#property(field, this.#descriptions[message.name]?.[name]);
-        const values = valuesOf[message.name]?.[name];
+        const values = enumValues[message.name]?.[name];
         properties[name] = values === undefined ? property : withValues(property, values);
       }
       this.#schemas[message.name] = {
@@ -155,20 +155,20 @@ export class SchemaCollection {
         ...(message.mapType ? { "x-kubernetes-map-type": message.mapType } : {}),
       };
     }
-    if (identity.length > 0)
-      this.#schemas[message.name] = { ...this.#schemas[message.name], "x-kubernetes-group-version-kind": identity };
+    if (gvk.length > 0)
+      this.#schemas[message.name] = { ...this.#schemas[message.name], "x-kubernetes-group-version-kind": gvk };
     return this.#reference(message.name);
   }
 
   /** Adds a kind and returns a reference to its schema. */
   addKind(kind: AnyKind): JsonSchema {
     const { group, version, custom, schema } = kind;
-    const identity = [{ group, version, kind: kind.kind }];
-    if (custom === undefined) return this.add(schema, identity);
+    const gvk = [{ group, version, kind: kind.kind }];
+    if (custom === undefined) return this.add(schema, gvk);
     const name = definitionName(kind);
     this.#schemas[name] ??= {
       ...this.#dialect.custom(custom, this.#objectFields()),
-      "x-kubernetes-group-version-kind": identity,
+      "x-kubernetes-group-version-kind": gvk,
     };
     return this.#reference(name);
   }
@@ -176,7 +176,7 @@ export class SchemaCollection {
   /** Adds the kind's list type and returns a reference to it. */
   addList(kind: AnyKind): JsonSchema {
     const { group, version } = kind;
-    const identity: GroupVersionKind = { group, version, kind: listKindOf(kind) };
+    const gvk: GroupVersionKind = { group, version, kind: listKindOf(kind) };
     const list = `${definitionName(kind)}List`;
     const field = (name: string, schema: JsonSchema) => this.#withKeywords(schema, this.#descriptionOf(list, name));
     this.#schemas[list] = {
@@ -189,14 +189,15 @@ export class SchemaCollection {
         metadata: field("metadata", this.add(ListMeta)),
       },
       required: ["items"],
-      "x-kubernetes-group-version-kind": [identity],
+      "x-kubernetes-group-version-kind": [gvk],
     };
     return this.#reference(list);
   }
 
   /** The fields that every object has, with the published descriptions, which are the same for all kinds. */
   #objectFields(): JsonSchema {
-    const field = (name: string, schema: JsonSchema) => this.#withKeywords(schema, this.#descriptionOf(anyKind, name));
+    const field = (name: string, schema: JsonSchema) =>
+      this.#withKeywords(schema, this.#descriptionOf(commonFieldsDefinition, name));
     return {
       apiVersion: field("apiVersion", { type: "string" }),
       kind: field("kind", { type: "string" }),

@@ -30,7 +30,7 @@ export function definitionsOf(kinds: readonly AnyKind[], descriptions: Descripti
 export interface DocumentEncoding {
   readonly contentType: string;
   write(definitions: Definitions): Uint8Array;
-  document(productVersion: string, written: readonly Uint8Array[]): Uint8Array<ArrayBuffer>;
+  document(productVersion: string, encodedDefinitions: readonly Uint8Array[]): Uint8Array<ArrayBuffer>;
 }
 
 const encoder = new TextEncoder();
@@ -40,10 +40,12 @@ const title = "Kubernetes";
 export const jsonEncoding: DocumentEncoding = {
   contentType: "application/json",
   write: (definitions) => encoder.encode(stringifyJson(definitions).slice(1, -1)),
-  document(version, written) {
+  document(version, encodedDefinitions) {
     const head = JSON.stringify({ swagger, info: { title, version }, paths: {} }).slice(0, -1);
     const comma = encoder.encode(",");
-    const parts = written.filter(({ length }) => length > 0).flatMap((part, at) => (at === 0 ? [part] : [comma, part]));
+    const parts = encodedDefinitions
+      .filter(({ length }) => length > 0)
+      .flatMap((part, at) => (at === 0 ? [part] : [comma, part]));
     return concatBytes([encoder.encode(`${head},"definitions":{`), ...parts, encoder.encode("}}")]);
   },
 };
@@ -55,12 +57,12 @@ export const jsonEncoding: DocumentEncoding = {
 export const protobufEncoding: DocumentEncoding = {
   contentType: "application/com.github.proto-openapi.spec.v2.v1.0+protobuf",
   write: namedSchemas,
-  document: (version, written) =>
+  document: (version, encodedDefinitions) =>
     concatBytes([
       field(1, swagger),
       field(2, concatBytes([field(1, title), field(2, version)])),
       field(8, ""),
-      field(9, concatBytes(written)),
+      field(9, concatBytes(encodedDefinitions)),
     ]),
 };
 
@@ -126,7 +128,7 @@ const encodedKeywords: ReadonlySet<string> = new Set(
 );
 
 /** Whether both encodings accept a keyword. Used to filter the schemas of extension servers. */
-export function isWritable(keyword: string): boolean {
+export function isEncodable(keyword: string): boolean {
   return encodedKeywords.has(keyword) || validationKeywords.has(keyword) || keyword.startsWith("x-");
 }
 

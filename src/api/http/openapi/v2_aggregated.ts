@@ -3,7 +3,7 @@
 import { isRecord } from "../../../lib/record.ts";
 import { arrayAt, recordAt } from "../codec/json_value.ts";
 import type { JsonSchema } from "./schemas.ts";
-import { type Definitions, isWritable } from "./v2.ts";
+import { type Definitions, isEncodable } from "./v2.ts";
 
 const prefix = "#/definitions/";
 const kindsKey = "x-kubernetes-group-version-kind";
@@ -68,7 +68,7 @@ function renamed(schema: unknown, names: ReadonlyMap<string, string>, depth = 0)
   const renameChild = (value: unknown) => renamed(value, names, depth + 1);
   return Object.fromEntries(
     Object.entries(schema)
-      .filter(([keyword, value]) => isWritable(keyword) && (keyword !== "additionalProperties" || isRecord(value)))
+      .filter(([keyword, value]) => isEncodable(keyword) && (keyword !== "additionalProperties" || isRecord(value)))
       .map(([keyword, value]) => {
         if (keyword === "$ref") {
           const name = String(value).slice(prefix.length);

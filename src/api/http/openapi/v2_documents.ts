@@ -2,13 +2,13 @@ import type { Clock, Timer } from "../../../env/clock.ts";
 import type { KindRegistry } from "../../../kinds/registry.ts";
 import { hashOf } from "../etag.ts";
 import { type Descriptions, loadDescriptions } from "./descriptions.ts";
-import { anyKind } from "./schemas.ts";
+import { commonFieldsDefinition } from "./schemas.ts";
 import { type DocumentEncoding, definitionsOf } from "./v2.ts";
 import { type AggregatedDefinitions, withUniqueNames } from "./v2_aggregated.ts";
 
 /** The encoded definitions of the built-in kinds, and the data needed to encode other definitions. */
-interface BuiltIn {
-  readonly written: Uint8Array;
+interface EncodedBuiltInKinds {
+  readonly encoded: Uint8Array;
   readonly hash: string;
   readonly names: ReadonlySet<string>;
   readonly descriptions: Descriptions;
@@ -25,7 +25,7 @@ export class OpenApiV2Documents {
   readonly #kinds: KindRegistry;
   readonly #clock: Clock;
   readonly #version: string;
-  readonly #builtIn = new Map<DocumentEncoding, Promise<BuiltIn>>();
+  readonly #builtIn = new Map<DocumentEncoding, Promise<EncodedBuiltInKinds>>();
   #cacheExpiry: Timer | undefined;
   readonly #hashes = new Map<DocumentEncoding, string>();
   #generation = 0;
@@ -37,47 +37,50 @@ export class OpenApiV2Documents {
   }
 
   /** The hash of the current document, or undefined if it has not been requested yet. */
-  knownHash(form: DocumentEncoding): string | undefined {
+  knownHash(encoding: DocumentEncoding): string | undefined {
     if (this.#generation !== this.#kinds.generation) this.#hashes.clear();
     this.#generation = this.#kinds.generation;
-    return this.#hashes.get(form);
+    return this.#hashes.get(encoding);
   }
 
-  /** Builds the document and its hash. `others` has the definitions of each extension server. */
+  /** Builds the document and its hash. `extensionDefinitions` has the definitions of each extension server. */
   async document(
-    form: DocumentEncoding,
-    others: readonly AggregatedDefinitions[] = [],
+    encoding: DocumentEncoding,
+    extensionDefinitions: readonly AggregatedDefinitions[] = [],
   ): Promise<{ readonly bytes: Uint8Array<ArrayBuffer>; readonly hash: string }> {
-    const { written, hash: builtInHash, names, descriptions } = await this.#builtInAs(form);
+    const { encoded, hash: builtInHash, names, descriptions } = await this.#builtInAs(encoding);
     const { generation } = this.#kinds;
     const customKinds = this.#kinds.kinds.filter((kind) => kind.custom !== undefined);
     const all = Object.entries(definitionsOf(customKinds, descriptions));
     // Skip shared definitions such as ObjectMeta, which the built-in part already has.
     const custom = Object.fromEntries(all.filter(([name]) => !names.has(name)));
-    const foreign = others.length === 0 ? {} : withUniqueNames(new Set([...names, ...Object.keys(custom)]), others);
-    const added = form.write({ ...custom, ...foreign });
-    const hash = hashOf(form.document(`${this.#version} ${builtInHash}`, [added]));
-    if (generation === this.#generation && others.length === 0) this.#hashes.set(form, hash);
-    return { bytes: form.document(this.#version, [written, added]), hash };
+    const foreign =
+      extensionDefinitions.length === 0
+        ? {}
+        : withUniqueNames(new Set([...names, ...Object.keys(custom)]), extensionDefinitions);
+    const added = encoding.write({ ...custom, ...foreign });
+    const hash = hashOf(encoding.document(`${this.#version} ${builtInHash}`, [added]));
+    if (generation === this.#generation && extensionDefinitions.length === 0) this.#hashes.set(encoding, hash);
+    return { bytes: encoding.document(this.#version, [encoded, added]), hash };
   }
 
-  #builtInAs(form: DocumentEncoding): Promise<BuiltIn> {
+  #builtInAs(encoding: DocumentEncoding): Promise<EncodedBuiltInKinds> {
     this.#cacheExpiry?.cancel();
     this.#cacheExpiry = this.#clock.schedule(cacheTtlMs, () => this.#builtIn.clear());
-    const present = this.#builtIn.get(form);
+    const present = this.#builtIn.get(encoding);
     if (present) return present;
-    const pending = this.#generate(form);
-    this.#builtIn.set(form, pending);
-    pending.catch(() => this.#builtIn.delete(form));
+    const pending = this.#generate(encoding);
+    this.#builtIn.set(encoding, pending);
+    pending.catch(() => this.#builtIn.delete(encoding));
     return pending;
   }
 
-  async #generate(form: DocumentEncoding): Promise<BuiltIn> {
+  async #generate(encoding: DocumentEncoding): Promise<EncodedBuiltInKinds> {
     const all = await loadDescriptions();
     const builtIn = this.#kinds.kinds.filter((kind) => kind.custom === undefined);
     const definitions = definitionsOf(builtIn, all);
-    const written = form.write(definitions);
-    const descriptions = { [anyKind]: all[anyKind] };
-    return { written, hash: hashOf(written), names: new Set(Object.keys(definitions)), descriptions };
+    const encoded = encoding.write(definitions);
+    const descriptions = { [commonFieldsDefinition]: all[commonFieldsDefinition] };
+    return { encoded, hash: hashOf(encoded), names: new Set(Object.keys(definitions)), descriptions };
   }
 }

@@ -118,19 +118,19 @@ function operation({ verb, kind, schemas, schema }: OperationOptions): JsonSchem
   }
 }
 
-/** Generates the OpenAPI v3 document of one group version from the schemas of its kinds (`members`). */
+/** Generates the OpenAPI v3 document of one group version from the schemas of its kinds (`kindsInVersion`). */
 export function openApiDocument(
   kinds: KindRegistry,
   group: string,
   version: string,
-  members: readonly AnyKind[],
+  kindsInVersion: readonly AnyKind[],
   productVersion: string,
   descriptions?: Descriptions,
 ): JsonSchema {
   const schemas = new SchemaCollection(openApiDialect, descriptions);
   const paths: Record<string, JsonSchema> = {};
   const root = group === "" ? `/api/${version}` : `/apis/${group}/${version}`;
-  for (const kind of members) {
+  for (const kind of kindsInVersion) {
     const schema = schemas.addKind(kind);
     const verbs = verbsOf(kind);
     const listSchema = verbs.includes("list") ? schemas.addList(kind) : schema;

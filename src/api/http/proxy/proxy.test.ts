@@ -122,8 +122,8 @@ test("absolute redirects and links are rewritten to stay under the proxy path", 
   expect(rewriteLink("/a/?b=c#d", context)).toBe(`${prefix}/a/?b=c#d`);
   expect(rewriteLink(`http://${ip}:8080/a`, context)).toBe(`${prefix}/a`);
   expect(rewriteLink("https://localhost:6443/a", context)).toBe(`${prefix}/a`);
-  for (const kept of ["a/b", "https://example.com/a", "//example.com/a", `${prefix}/a`, "#x", "mailto:a@b.c"])
-    expect(rewriteLink(kept, context)).toBe(kept);
+  for (const unchangedLink of ["a/b", "https://example.com/a", "//example.com/a", `${prefix}/a`, "#x", "mailto:a@b.c"])
+    expect(rewriteLink(unchangedLink, context)).toBe(unchangedLink);
 
   const moved = proxyServer({ status: 302, headers: new Headers({ location: "/login" }) });
   const response = await moved.fetch(`${prefix}/`);

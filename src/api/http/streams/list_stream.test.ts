@@ -23,11 +23,11 @@ test("items of a built-in kind omit kind and apiVersion", async () => {
     ...listOf(0),
     items: [{ metadata: { name: "a" }, kind: "ConfigMap", apiVersion: "v1", data: {} }, {}],
   };
-  const form = { includesKinds: false };
-  const short = encodeList(list, createJsonBytes(), form);
+  const options = { includesKinds: false };
+  const short = encodeList(list, createJsonBytes(), options);
   expect(JSON.parse(Buffer.from(short).toString()).items).toEqual([{ metadata: { name: "a" }, data: {} }, {}]);
   const chunks: Uint8Array[] = [];
-  for await (const chunk of listStream(list, createJsonBytes(), form)) chunks.push(chunk);
+  for await (const chunk of listStream(list, createJsonBytes(), options)) chunks.push(chunk);
   expect(Buffer.concat(chunks)).toEqual(Buffer.from(short));
 });
 
@@ -46,9 +46,10 @@ test("additional pages are appended to the list, even after an empty page", asyn
     yield items.slice(200, 450);
     yield items.slice(450);
   };
-  const begun = { ...rest, items: items.slice(0, 200) };
+  const firstPage = { ...rest, items: items.slice(0, 200) };
   const chunks: Uint8Array[] = [];
-  for await (const chunk of listStream(begun, createJsonBytes(), { includesKinds: true }, more())) chunks.push(chunk);
+  for await (const chunk of listStream(firstPage, createJsonBytes(), { includesKinds: true }, more()))
+    chunks.push(chunk);
   expect(JSON.parse(Buffer.concat(chunks).toString())).toEqual({ ...rest, items });
 });
 

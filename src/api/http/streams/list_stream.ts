@@ -29,7 +29,7 @@ export function isLongList(object: unknown, hasMore = false): object is ItemList
 }
 
 /** Whether each item includes kind and apiVersion. Items of built-in kinds omit them. */
-export interface ListForm {
+export interface ListEncodingOptions {
   readonly includesKinds: boolean;
 }
 
@@ -37,10 +37,10 @@ export interface ListForm {
 export function encodeList(
   { items, ...rest }: ItemList,
   jsonBytes: JsonBytes,
-  form: ListForm,
+  options: ListEncodingOptions,
 ): Uint8Array<ArrayBuffer> {
-  const writer = new ListWriter(rest, form);
-  for (const one of items) writer.add(jsonBytes(one));
+  const writer = new ListWriter(rest, options);
+  for (const object of items) writer.add(jsonBytes(object));
   return writer.take(end);
 }
 
@@ -49,7 +49,7 @@ export function encodeList(
  * that would dominate the cost.
  */
 class ListWriter {
-  readonly #form: ListForm;
+  readonly #options: ListEncodingOptions;
   /** The JSON up to and including `"items":[`. It is emptied once the first chunk is taken. */
   #head: Uint8Array;
   #items: Uint8Array[] = [];
@@ -58,8 +58,8 @@ class ListWriter {
   /** The previous item's prefix: `{"kind":"...","apiVersion":"...",`. */
   #kindPrefix: Uint8Array | undefined;
 
-  constructor(withoutItems: object, form: ListForm) {
-    this.#form = form;
+  constructor(withoutItems: object, options: ListEncodingOptions) {
+    this.#options = options;
     this.#head = encoder.encode(`${stringifyJson(withoutItems).slice(0, -1)},"items":[`);
   }
 
@@ -82,7 +82,7 @@ class ListWriter {
       if (!this.#isFirst) chunk[at++] = comma;
       this.#isFirst = false;
       chunk.set(item, at);
-      const omitted = this.#form.includesKinds ? 0 : this.#kindBytes(item);
+      const omitted = this.#options.includesKinds ? 0 : this.#kindBytes(item);
       if (omitted > 0) chunk.copyWithin(at + 1, at + 1 + omitted, at + item.length);
       at += item.length - omitted;
     }
@@ -120,11 +120,11 @@ const kindAtStart = /^\{"kind":"[\w.-]*","apiVersion":"[\w./-]*",/;
 export function listStream(
   list: ItemList,
   jsonBytes: JsonBytes,
-  form: ListForm,
+  options: ListEncodingOptions,
   more: AsyncIterable<readonly unknown[]> = noPages(),
 ): ReadableStream<Uint8Array> {
   return pullStream<Uint8Array>({
-    source: chunksOf(list, jsonBytes, form, more),
+    source: chunksOf(list, jsonBytes, options, more),
     encode: (chunk) => chunk,
     release: () => undefined,
   });
@@ -135,13 +135,13 @@ async function* noPages(): AsyncGenerator<readonly unknown[]> {}
 async function* chunksOf(
   { items, ...rest }: ItemList,
   jsonBytes: JsonBytes,
-  form: ListForm,
+  options: ListEncodingOptions,
   more: AsyncIterable<readonly unknown[]>,
 ): AsyncGenerator<Uint8Array, undefined> {
-  const writer = new ListWriter(rest, form);
+  const writer = new ListWriter(rest, options);
   for await (const page of pagesOf(items, more))
-    for (const one of page) {
-      const item = jsonBytes(one);
+    for (const object of page) {
+      const item = jsonBytes(object);
       if (!writer.hasRoom(item)) yield writer.take();
       writer.add(item);
     }

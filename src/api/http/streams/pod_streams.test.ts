@@ -57,11 +57,11 @@ describe("channels", () => {
   test.each([
     [0, undefined],
     [3, "command terminated with non-zero exit code: exit status 3"],
-  ])("channel.k8s.io reports exit code %d on the error channel as %p", async (code, values) => {
+  ])("channel.k8s.io reports exit code %d on the error channel as %p", async (code, expectedError) => {
     const { connection, sent, closed } = connectionOf("channel.k8s.io", [framed(0, "x")], true);
     await serveChannels(connection, new EchoProcess(code), { stdin: true, stdout: true, stderr: false });
     const failure = sent.find((frame) => frame[0] === 3);
-    expect(failure && text(failure.subarray(1))).toBe(values);
+    expect(failure && text(failure.subarray(1))).toBe(expectedError);
     expect(await closed).toBe(1000);
   });
 

@@ -1,6 +1,6 @@
 import type { ProtocolSwitch, WebSocketAccept } from "../../../env/http.ts";
 import { badRequest, StatusError } from "../../../kinds/meta/status_error.ts";
-import { webSocketToken } from "../authentication.ts";
+import { webSocketTokenPrefix } from "../authentication.ts";
 import { protobufType } from "../codec/negotiate.ts";
 import type { HttpContext, HttpOptions } from "../options.ts";
 import { isTrue, type ResourceRequest, serveResource } from "../resource_routes.ts";
@@ -138,7 +138,7 @@ function offeredProtocols(request: Request): readonly string[] {
       `Cannot upgrade to ${JSON.stringify(request.headers.get("upgrade"))}: this stream requires WebSocket or SPDY/3.1`,
     );
   const values = (request.headers.get("sec-websocket-protocol") ?? "").split(",").map((offer) => offer.trim());
-  const offered = values.filter((offer) => offer !== "" && !offer.startsWith(webSocketToken));
+  const offered = values.filter((offer) => offer !== "" && !offer.startsWith(webSocketTokenPrefix));
   return offered.length === 0 ? [""] : offered;
 }
 

@@ -66,7 +66,8 @@ test("truncated and oversized blocks throw InflateError", async () => {
 function headerBlock(headers: Record<string, string>): Uint8Array {
   const entries = Object.entries(headers);
   const bytes = [...uint32(entries.length)];
-  for (const pair of entries) for (const word of pair) bytes.push(...uint32(word.length), ...text(word));
+  for (const pair of entries)
+    for (const nameOrValue of pair) bytes.push(...uint32(nameOrValue.length), ...text(nameOrValue));
   return Uint8Array.from(bytes);
 }
 const uint32 = (value: number) => [(value >>> 24) & 255, (value >>> 16) & 255, (value >>> 8) & 255, value & 255];

@@ -22,13 +22,13 @@ const digitZero = 0x30;
 export function bodyFrames(
   response: Response,
   protocol: string,
-  form: "bytes" | "text",
+  frameType: "bytes" | "text",
   skipBytes = 0,
 ): WebSocketAccept {
-  const isBase64 = form === "bytes" && protocol === base64Protocol;
+  const isBase64 = frameType === "bytes" && protocol === base64Protocol;
   return {
     protocol,
-    sendsText: isBase64 || form === "text",
+    sendsText: isBase64 || frameType === "text",
     async serve(connection) {
       setResponseAborter(response, () => connection.close(1013, "the client is not reading"));
       void drain(connection.messages);

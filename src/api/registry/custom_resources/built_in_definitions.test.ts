@@ -5,14 +5,14 @@ import type { Fields } from "../object.ts";
 
 const classOf = (name: string, controllerName: string) => ({ metadata: { name }, spec: { controllerName } });
 
-async function started(): Promise<TestCluster> {
+async function startCluster(): Promise<TestCluster> {
   const cluster = await TestCluster.started({ builtInDefinitions: loadGatewayDefinitions });
   await cluster.core.refreshKinds();
   return cluster;
 }
 
 test("a built-in CRD is served with its defaults and validation, although it is not stored", async () => {
-  const cluster = await started();
+  const cluster = await startCluster();
   const { items } = await cluster.get("customresourcedefinitions", "").catch(() => ({ items: [] }));
   expect(items).toEqual([]);
   const route = { metadata: { name: "web" }, spec: { rules: [{ backendRefs: [{ name: "web", port: 80 }] }] } };
@@ -26,7 +26,7 @@ test("a built-in CRD is served with its defaults and validation, although it is 
 });
 
 test("a stored CRD replaces the built-in CRD of the same name and serves the existing objects", async () => {
-  const cluster = await started();
+  const cluster = await startCluster();
   await cluster.create("gatewayclasses", classOf("mine", "example.com/x"));
   const published = (await loadGatewayDefinitions()).find(({ spec }) => spec.names.kind === "GatewayClass");
   if (published === undefined) throw new Error("no definitions");

@@ -16,7 +16,7 @@ const timeoutSeconds = 30;
  */
 const batchSize = 1 << 20;
 
-type Shared = DeepReadonly<KubeObject>;
+type ReadonlyObject = DeepReadonly<KubeObject>;
 
 /**
  * Returns a converter that calls the CRD's conversion webhook (ConversionReview, apiextensions.k8s.io/v1 or v1beta1),
@@ -32,7 +32,7 @@ export function conversionWebhook(
   const config = webhook?.clientConfig;
   const version = webhook?.conversionReviewVersions.find((each) => each === "v1" || each === "v1beta1");
   if (strategy !== "Webhook" || config === undefined || version === undefined) return undefined;
-  const convert = async (objects: readonly Shared[], desiredAPIVersion: string): Promise<Shared[]> => {
+  const convert = async (objects: readonly ReadonlyObject[], desiredAPIVersion: string): Promise<ReadonlyObject[]> => {
     const uid = uuid(random);
     const apiVersion = `apiextensions.k8s.io/${version}`;
     const review = { kind: "ConversionReview", apiVersion, request: { uid, desiredAPIVersion, objects } };
@@ -43,7 +43,7 @@ export function conversionWebhook(
     return objects.map((object, index) => validateConverted(object, converted[index], desiredAPIVersion, index));
   };
   return async (objects, apiVersion) => {
-    const results: Shared[] = [];
+    const results: ReadonlyObject[] = [];
     for (const batch of batches(objects))
       try {
         results.push(...(await convert(batch, apiVersion)));
@@ -62,8 +62,8 @@ class InvalidConversion extends Error {
   override readonly name = "InvalidConversion";
 }
 
-function* batches(objects: readonly Shared[]): Generator<readonly Shared[]> {
-  let batch: Shared[] = [];
+function* batches(objects: readonly ReadonlyObject[]): Generator<readonly ReadonlyObject[]> {
+  let batch: ReadonlyObject[] = [];
   let size = 0;
   for (const object of objects) {
     const length = stringifyJson(object).length;
@@ -99,7 +99,7 @@ function convertedObjects(body: unknown, expected: { readonly apiVersion: string
   return Array.isArray(response.convertedObjects) ? (response.convertedObjects satisfies unknown[]) : [];
 }
 
-function validateConverted(before: Shared, after: unknown, apiVersion: string, index: number): Shared {
+function validateConverted(before: ReadonlyObject, after: unknown, apiVersion: string, index: number): ReadonlyObject {
   const invalidObject = (why: string) =>
     new InvalidConversion(`returned invalid converted object at index ${index}: ${why}`);
   if (!isRecord(after) || !isRecord(after.metadata)) throw invalidObject("it has no metadata");

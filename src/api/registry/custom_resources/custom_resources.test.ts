@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { rejectionOf, TestCluster, valueAt } from "../cluster.test_support.ts";
 import type { Fields } from "../object.ts";
 
-const boats = (version: Fields = {}): Fields => ({
+const boatsDefinition = (version: Fields = {}): Fields => ({
   metadata: { name: "boats.example.com" },
   spec: {
     group: "example.com",
@@ -40,7 +40,7 @@ async function establish(cluster: TestCluster, name: string): Promise<void> {
 
 async function withBoats(version?: Fields): Promise<TestCluster> {
   const cluster = await TestCluster.started();
-  await cluster.create("customresourcedefinitions", boats(version));
+  await cluster.create("customresourcedefinitions", boatsDefinition(version));
   await establish(cluster, "boats.example.com");
   await cluster.core.refreshKinds();
   return cluster;
@@ -53,7 +53,7 @@ describe("a custom resource", () => {
       ...cluster.request("list", "pods"),
       resource: { group: "example.com", version: "v1", plural: "boats" },
     };
-    await cluster.create("customresourcedefinitions", boats());
+    await cluster.create("customresourcedefinitions", boatsDefinition());
     expect(await rejectionOf(cluster.core.call(list))).toMatchObject({ code: 404 });
     await establish(cluster, "boats.example.com");
     const { object } = await cluster.core.call(list);

@@ -44,8 +44,8 @@ export interface DefinitionsOptions {
  */
 export class Definitions {
   readonly #options: DefinitionsOptions;
-  #known = new Map<string, TrackedDefinition>();
-  /** The revision up to which `#known` is current. */
+  #definitions = new Map<string, TrackedDefinition>();
+  /** The revision up to which `#definitions` is current. */
   #revision = 0;
   #published: readonly AnyKind[] = [];
   #compiler: SchemaCompiler | undefined;
@@ -91,25 +91,29 @@ export class Definitions {
     this.#options.hub.open(prefix);
     const { entries, revision } = await this.#options.storage.list(prefix);
     if (revision >= this.#revision) {
-      const before = this.#known;
-      this.#known = new Map(
+      const before = this.#definitions;
+      this.#definitions = new Map(
         entries.map(({ key, object, modRevision }) => {
           const old = before.get(key);
-          return [key, old?.revision === modRevision ? old : knownOf(object, modRevision, old)];
+          return [key, old?.revision === modRevision ? old : trackDefinition(object, modRevision, old)];
         }),
       );
       this.#revision = revision;
     }
-    if (!this.#closed) this.#subscription ??= this.#follow(revision);
+    if (!this.#closed) this.#subscription ??= this.#watchDefinitions(revision);
     await this.#publish();
   }
 
-  #follow(revision: number): Subscription {
+  #watchDefinitions(revision: number): Subscription {
     return this.#options.hub.subscribe(prefix, revision, {
       event: (event) => {
         if (event.revision <= this.#revision) return;
-        if (event.type === "delete") this.#known.delete(event.key);
-        else this.#known.set(event.key, knownOf(event.object, event.revision, this.#known.get(event.key)));
+        if (event.type === "delete") this.#definitions.delete(event.key);
+        else
+          this.#definitions.set(
+            event.key,
+            trackDefinition(event.object, event.revision, this.#definitions.get(event.key)),
+          );
         this.#revision = event.revision;
         this.#publish().catch((error: unknown) => this.#logAndRetry(error));
       },
@@ -137,16 +141,16 @@ export class Definitions {
     const isNew = ({ kinds }: TrackedDefinition) => kinds === undefined;
     if (
       this.#compiler === undefined &&
-      [...this.#known.values()].some((one) => isNew(one) && needsCompiler(one.definition.spec))
+      [...this.#definitions.values()].some((one) => isNew(one) && needsCompiler(one.definition.spec))
     )
       this.#compiler = await loadSchemaCompiler();
     this.#builtIn ??= await this.#loadBuiltIn();
-    const stored = [...this.#known.values()].flatMap((one) => {
+    const stored = [...this.#definitions.values()].flatMap((one) => {
       one.kinds ??= this.#createKinds(one.definition);
       return one.kinds;
     });
     const builtInKinds = [...this.#builtIn].flatMap(([key, kinds]) =>
-      this.#known.get(key)?.kinds?.length ? [] : kinds,
+      this.#definitions.get(key)?.kinds?.length ? [] : kinds,
     );
     const kinds = [...stored, ...builtInKinds];
     const before = this.#published;
@@ -180,17 +184,21 @@ export class Definitions {
   }
 }
 
-function knownOf(object: StoredObject, revision: number, before: TrackedDefinition | undefined): TrackedDefinition {
+function trackDefinition(
+  object: StoredObject,
+  revision: number,
+  before: TrackedDefinition | undefined,
+): TrackedDefinition {
   // Safe cast: objects under this prefix were checked against the CustomResourceDefinition schema when they were
   // written.
   const definition = object as unknown as Observed<CustomResourceDefinition>;
   // Replacing a kind in the registry ends all watches on it. So reuse the existing kinds if the change to the CRD does
   // not affect what is served.
-  const kinds = before && servesSame(before.definition, definition) ? before.kinds : undefined;
+  const kinds = before && servesSameKinds(before.definition, definition) ? before.kinds : undefined;
   return { revision, definition, ...(kinds ? { kinds } : {}) };
 }
 
-function servesSame(a: Observed<CustomResourceDefinition>, b: Observed<CustomResourceDefinition>): boolean {
+function servesSameKinds(a: Observed<CustomResourceDefinition>, b: Observed<CustomResourceDefinition>): boolean {
   const relevant = ({ metadata, status }: typeof a) => [
     metadata.uid,
     metadata.generation,

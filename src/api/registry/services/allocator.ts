@@ -11,7 +11,7 @@ import { ipFamily } from "../../../lib/ip.ts";
 import { formatIpv4, parseIpv4 } from "../../../lib/ipv4.ts";
 import type { Compare, Operation, Store } from "../../../store/store.ts";
 import type { ApiObject, StoredObject } from "../object.ts";
-import type { ClaimPlan, Claims } from "../registry.ts";
+import type { AllocationPlan, ValueAllocator } from "../registry.ts";
 import { collectionPrefix, keyBytes, keyText, prefixEnd } from "../storage/keys.ts";
 import type { ObjectStorage } from "../storage/object_storage.ts";
 import { encodeStored } from "../storage/stored_value.ts";
@@ -47,7 +47,7 @@ type Spec = DeepReadonly<ServiceSpec>;
  * Returns errors for IP families other than IPv4, which is the only family of the Service network. Values that are
  * already stored are accepted, as are headless Services without a selector.
  */
-function unservedFamilies(spec: Spec, old: Spec | undefined): FieldError[] {
+function unsupportedFamilyErrors(spec: Spec, old: Spec | undefined): FieldError[] {
   const { type, clusterIP, clusterIPs = [], ipFamilies = [], ipFamilyPolicy, selector = {} } = spec;
   if (type === "ExternalName" || (clusterIP === "None" && Object.keys(selector).length === 0)) return [];
   if (clusterIP !== undefined && ipFamily(clusterIP) === "IPv6" && old === undefined)
@@ -68,7 +68,7 @@ function unservedFamilies(spec: Spec, old: Spec | undefined): FieldError[] {
  * that requested values are free. If a concurrent write takes a value first, the transaction fails and the caller calls
  * `plan` again.
  */
-export class ServiceAllocator implements Claims {
+export class ServiceAllocator implements ValueAllocator {
   readonly #store: Store;
   readonly #storage: ObjectStorage;
   readonly #clock: Clock;
@@ -94,7 +94,7 @@ export class ServiceAllocator implements Claims {
     this.#ports = nodePortRange;
   }
 
-  async plan(object: ApiObject | undefined, old: StoredObject | undefined): Promise<ClaimPlan> {
+  async plan(object: ApiObject | undefined, old: StoredObject | undefined): Promise<AllocationPlan> {
     const oldClaims = old === undefined ? new Set<string>() : claimsOf(specOf(old));
     const compare: Compare[] = [];
     const neededClaims =
@@ -125,14 +125,14 @@ export class ServiceAllocator implements Claims {
   /** Allocates unset values and validates requested values. Returns the claims that the Service needs. */
   async #allocate(
     object: ApiObject,
-    held: ReadonlySet<string>,
+    existingClaims: ReadonlySet<string>,
     old: StoredObject | undefined,
     compare: Compare[],
   ): Promise<Set<string>> {
     const spec = specOf(object);
-    const errors = unservedFamilies(spec, old && specOf(old));
-    if (errors.length === 0 && needsAddress(spec)) await this.#allocateAddress(spec, held, errors, compare);
-    if (usesNodePorts(spec)) await this.#allocatePorts(spec, held, errors);
+    const errors = unsupportedFamilyErrors(spec, old && specOf(old));
+    if (errors.length === 0 && needsAddress(spec)) await this.#allocateAddress(spec, existingClaims, errors, compare);
+    if (usesNodePorts(spec)) await this.#allocatePorts(spec, existingClaims, errors);
     if (errors.length > 0) throw invalid({ group: "", kind: "Service" }, object.metadata.name ?? "", errors);
     object.spec = spec;
     return claimsOf(spec);
@@ -140,7 +140,7 @@ export class ServiceAllocator implements Claims {
 
   async #allocateAddress(
     spec: ServiceSpec,
-    held: ReadonlySet<string>,
+    existingClaims: ReadonlySet<string>,
     errors: FieldError[],
     compare: Compare[],
   ): Promise<void> {
@@ -153,7 +153,7 @@ export class ServiceAllocator implements Claims {
     spec.clusterIPs = addresses;
     for (const address of addresses) {
       // A Service keeps its address even if the range is terminating.
-      if (held.has(addressPrefix + address)) continue;
+      if (existingClaims.has(addressPrefix + address)) continue;
       const number = parseIpv4(address);
       const isIn = ({ first, last }: NumberRange) => number !== undefined && number >= first && number <= last;
       const addError = (detail: string) =>
@@ -190,7 +190,7 @@ export class ServiceAllocator implements Claims {
     throw rangeIsFull("a serviceIP");
   }
 
-  async #allocatePorts(spec: ServiceSpec, held: ReadonlySet<string>, errors: FieldError[]): Promise<void> {
+  async #allocatePorts(spec: ServiceSpec, existingClaims: ReadonlySet<string>, errors: FieldError[]): Promise<void> {
     const { first, last } = this.#ports;
     const reserved = new Set<string>();
     const check = async (field: string, port: number) => {
@@ -203,7 +203,7 @@ export class ServiceAllocator implements Claims {
             `provided port is not in the valid range. The range of valid ports is ${first}-${last}`,
           ),
         );
-      else if (!held.has(claim) && !reserved.has(claim) && (await this.#isTaken(claim)))
+      else if (!existingClaims.has(claim) && !reserved.has(claim) && (await this.#isTaken(claim)))
         errors.push(invalidValue(field, port, "provided port is already allocated"));
       reserved.add(claim);
     };
@@ -237,18 +237,18 @@ export class ServiceAllocator implements Claims {
     range: NumberRange,
     band: NumberRange,
     reserved: ReadonlySet<string>,
-    text: (number: number) => string,
+    claimKeyFor: (number: number) => string,
   ): Promise<string | undefined> {
     const size = band.last - band.first + 1;
     for (let attempt = 0; attempt < randomAttempts; attempt++) {
-      const claim = text(band.first + Math.floor(this.#random.fraction() * size));
+      const claim = claimKeyFor(band.first + Math.floor(this.#random.fraction() * size));
       if (!reserved.has(claim) && !(await this.#isTaken(claim))) return claim;
     }
     const { kvs } = await this.#store.range({ key: keyBytes(prefix), end: prefixEnd(prefix), keysOnly: true });
     const taken = new Set(kvs.map(({ key }) => keyText(key)));
     for (const { first, last } of [band, range])
       for (let number = first; number <= last; number++) {
-        const claim = text(number);
+        const claim = claimKeyFor(number);
         if (!reserved.has(claim) && !taken.has(claim)) return claim;
       }
     return undefined;

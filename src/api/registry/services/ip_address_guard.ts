@@ -2,31 +2,31 @@ import type { KubeObject, Observed } from "../../../kinds/kind.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { isRecord } from "../../../lib/record.ts";
 import type { StoredObject } from "../object.ts";
-import type { ClaimPlan, Claims } from "../registry.ts";
+import type { AllocationPlan, ValueAllocator } from "../registry.ts";
 import { collectionPrefix } from "../storage/keys.ts";
 import type { ObjectStorage } from "../storage/object_storage.ts";
 
-const emptyPlan: ClaimPlan = { compare: [], also: [] };
+const emptyPlan: AllocationPlan = { compare: [], also: [] };
 
 /**
  * Prevents the deletion of an IPAddress while a Service uses the address, because that object is what reserves the
  * address (see DESIGN.md). Kubernetes allows the deletion and re-creates the object, but another Service could take the
  * address in the meantime.
  */
-export class IpAddressGuard implements Claims {
+export class IpAddressGuard implements ValueAllocator {
   readonly #storage: ObjectStorage;
 
   constructor(storage: ObjectStorage) {
     this.#storage = storage;
   }
 
-  async plan(object: unknown, old: StoredObject | undefined): Promise<ClaimPlan> {
+  async plan(object: unknown, old: StoredObject | undefined): Promise<AllocationPlan> {
     if (object !== undefined || old === undefined) return emptyPlan;
     const address = old.metadata.name;
     const service = serviceOf(old);
     if (service === undefined) return emptyPlan;
-    const holder = await this.#storage.get(collectionPrefix({ group: "", plural: "services" }) + service);
-    const spec = holder?.object.spec;
+    const serviceEntry = await this.#storage.get(collectionPrefix({ group: "", plural: "services" }) + service);
+    const spec = serviceEntry?.object.spec;
     if (!isRecord(spec) || !Array.isArray(spec.clusterIPs) || !spec.clusterIPs.includes(address)) return emptyPlan;
     throw new StatusError(
       403,

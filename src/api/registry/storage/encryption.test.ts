@@ -4,12 +4,12 @@ import { derivedKey, EncryptionError, ValueCipher } from "./encryption.ts";
 import { keyBytes } from "./keys.ts";
 
 const prefix = "/registry/core/secrets/";
-const [one, two] = [derivedKey("one"), derivedKey("two")];
+const [firstKey, secondKey] = [derivedKey("one"), derivedKey("two")];
 const bytes = (text: string) => new TextEncoder().encode(text);
 
 test("another server can decrypt a value, unless it was modified or moved to another store key", () => {
-  const value = new ValueCipher(new CountingRandom(), [one], [prefix]).encrypt(`${prefix}a`, bytes("word"));
-  const other = new ValueCipher(new CountingRandom(), [two, one], [prefix]);
+  const value = new ValueCipher(new CountingRandom(), [firstKey], [prefix]).encrypt(`${prefix}a`, bytes("word"));
+  const other = new ValueCipher(new CountingRandom(), [secondKey, firstKey], [prefix]);
   expect(other.decrypt(`${prefix}a`, value)).toEqual(bytes("word"));
   expect(() => other.decrypt(`${prefix}b`, value)).toThrow(/was copied from another store key/);
   for (let at = 1; at < value.length; at++) {
@@ -19,7 +19,7 @@ test("another server can decrypt a value, unless it was modified or moved to ano
   }
   for (let length = 1; length < value.length; length++)
     expect(() => other.decrypt(`${prefix}a`, value.slice(0, length))).toThrow(EncryptionError);
-  expect(() => new ValueCipher(new CountingRandom(), [two], [prefix]).decrypt(`${prefix}a`, value)).toThrow(
+  expect(() => new ValueCipher(new CountingRandom(), [secondKey], [prefix]).decrypt(`${prefix}a`, value)).toThrow(
     /not in .*keys/,
   );
 });
@@ -29,7 +29,7 @@ test("reencrypt encrypts plaintext Secrets once, and leaves other kinds unchange
   const { store } = plain;
   await plain.create("secrets", { metadata: { name: "old" }, stringData: { word: "sesame" } });
   await plain.create("configmaps", { metadata: { name: "old" }, data: { word: "sesame" } });
-  const cipher = new ValueCipher(new CountingRandom(), [one], [prefix]);
+  const cipher = new ValueCipher(new CountingRandom(), [firstKey], [prefix]);
   const cluster = new TestCluster({ store, cipher });
   const versionOf = async (key: string) => (await store.range({ key: keyBytes(key) })).kvs[0]?.value[0];
   expect(await versionOf(`${prefix}default/old`)).toBe(1);
@@ -42,12 +42,12 @@ test("reencrypt encrypts plaintext Secrets once, and leaves other kinds unchange
 });
 
 test("an empty patch rewrites a Secret only if it is encrypted with an outdated key", async () => {
-  const cipher = new ValueCipher(new CountingRandom(), [one], [prefix]);
+  const cipher = new ValueCipher(new CountingRandom(), [firstKey], [prefix]);
   const cluster = await TestCluster.started({ cipher });
   const created = await cluster.create("secrets", { metadata: { name: "a" }, stringData: { word: "sesame" } });
   const patch = () => cluster.patch("secrets", "a", "application/merge-patch+json", {});
   expect(await patch()).toEqual(created);
-  cipher.setKeys([two, one]);
+  cipher.setKeys([secondKey, firstKey]);
   const rewritten = await patch();
   expect(await patch()).toEqual(rewritten);
   expect(await cluster.core.reencrypt()).toBe(0);

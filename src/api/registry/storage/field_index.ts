@@ -56,7 +56,7 @@ export class FieldIndexes {
   }
 
   /** Called after a list without an index has scanned `scanned` objects. Creates the index if it is worthwhile. */
-  async searched(kind: AnyKind, { field }: IndexedTerm, scanned: number): Promise<void> {
+  async recordScan(kind: AnyKind, { field }: IndexedTerm, scanned: number): Promise<void> {
     const prefix = collectionPrefix(kind);
     const getter = kind.selectableFields?.[field];
     if (

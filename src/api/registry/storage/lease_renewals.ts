@@ -57,7 +57,7 @@ export class LeaseRenewals {
    * Keeps `desired` in memory and returns its entry if it differs from `stored` only in renewTime. Returns undefined if
    * it must be written to the store instead.
    */
-  take(stored: Entry, desired: StoredObject): Entry | undefined {
+  renewInMemory(stored: Entry, desired: StoredObject): Entry | undefined {
     if (!stored.key.startsWith(prefix)) return undefined;
     if (!equalJson(withoutRenewTime(stored.object), withoutRenewTime(desired))) return undefined;
     const now = this.#clock.monotonicMs();

@@ -50,7 +50,7 @@ export class MemoryStore implements Store {
     const hook = this.beforeTxn;
     this.beforeTxn = undefined;
     await hook?.(request);
-    const succeeded = request.compare.every((compare) => this.#holds(compare));
+    const succeeded = request.compare.every((compare) => this.#isSatisfied(compare));
     const events: WatchEvent[] = [];
     const results = (succeeded ? request.success : request.failure).map((operation) => this.#run(operation, events));
     if (events.length > 0) {
@@ -73,7 +73,7 @@ export class MemoryStore implements Store {
       for (const [key, versions] of this.#versions)
         for (const [at, version] of versions.entries())
           if (version.revision === revision) events.push(eventOf(key, version, versions[at - 1]));
-      const matching = events.filter(({ kv }) => inside(text(kv.key), request));
+      const matching = events.filter(({ kv }) => isInRange(text(kv.key), request));
       if (matching.length > 0) listener.events(revision, matching);
     }
     const watch = { request, listener };
@@ -153,7 +153,7 @@ export class MemoryStore implements Store {
     if (revision > this.revision) throw new StoreError("FutureRevision", `revision ${revision} is in the future`);
     const found: KeyValue[] = [];
     for (const key of [...this.#versions.keys()].sort()) {
-      if (!inside(key, request)) continue;
+      if (!isInRange(key, request)) continue;
       const kv = this.#versions.get(key)?.findLast((version) => version.revision <= revision)?.kv;
       if (kv) found.push(kv);
     }
@@ -161,7 +161,7 @@ export class MemoryStore implements Store {
     return { revision: this.revision, kvs: found.slice(0, limit), count: found.length, more: found.length > limit };
   }
 
-  #holds(compare: Compare): boolean {
+  #isSatisfied(compare: Compare): boolean {
     const { target, result, operand } = compare;
     if (target !== "mod" && target !== "create") throw new Error("not needed by these tests");
     const present = this.#range(compare).kvs.map((kv) => (target === "mod" ? kv.modRevision : kv.createRevision));
@@ -179,7 +179,7 @@ export class MemoryStore implements Store {
     if (operation.type === "deleteRange") {
       let deleted = 0;
       for (const [key, versions] of this.#versions) {
-        if (!inside(key, operation) || versions.at(-1)?.kv === undefined) continue;
+        if (!isInRange(key, operation) || versions.at(-1)?.kv === undefined) continue;
         this.#add(key, { revision, kv: undefined }, events);
         deleted++;
       }
@@ -209,7 +209,7 @@ export class MemoryStore implements Store {
 
   #notify(revision: number, events: readonly WatchEvent[]): void {
     for (const { request, listener } of [...this.#watches]) {
-      const matching = events.filter(({ kv }) => inside(text(kv.key), request));
+      const matching = events.filter(({ kv }) => isInRange(text(kv.key), request));
       if (matching.length > 0) listener.events(revision, matching);
     }
   }
@@ -231,7 +231,7 @@ function eventOf(key: string, { revision, kv }: Version, before: Version | undef
   };
 }
 
-function inside(key: string, range: KeyRange): boolean {
+function isInRange(key: string, range: KeyRange): boolean {
   const from = text(range.key);
   if (range.end === undefined) return key === from;
   const end = text(range.end);

@@ -6,7 +6,7 @@ import { type ApiObject, draftOf, type Fields, type StoredObject } from "../obje
  * Builds the object to store from the stored object and the one that the client sent, keeping only the permitted
  * changes.
  */
-type Limit = (old: StoredObject, desired: ApiObject) => ApiObject;
+type UpdateFilter = (old: StoredObject, desired: ApiObject) => ApiObject;
 
 const conditionsOf = ({ status }: Readonly<Fields>): Fields[] => {
   const list = isRecord(status) ? status.conditions : undefined;
@@ -15,16 +15,16 @@ const conditionsOf = ({ status }: Readonly<Fields>): Fields[] => {
 const isApproval = ({ type }: Fields) => typeof type === "string" && approvalTypes.includes(type);
 
 /** Handles certificatesigningrequests/approval, which changes only the conditions. `now` is an RFC 3339 time. */
-export function withApproval(now: string): Limit {
+export function withApproval(now: string): UpdateFilter {
   return (old, desired) => withConditions(old, desired, conditionsOf(desired), now, draftOf(old).status);
 }
 
 /** Handles certificatesigningrequests/status, which changes the status except for the approval conditions. */
-export function withCertificate(now: string): Limit {
+export function withCertificate(now: string): UpdateFilter {
   return (old, desired) => {
     const approvalConditions = conditionsOf(draftOf(old)).filter(isApproval);
-    const others = conditionsOf(desired).filter((condition) => !isApproval(condition));
-    return withConditions(old, desired, [...approvalConditions, ...others], now, desired.status);
+    const nonApprovalConditions = conditionsOf(desired).filter((condition) => !isApproval(condition));
+    return withConditions(old, desired, [...approvalConditions, ...nonApprovalConditions], now, desired.status);
   };
 }
 

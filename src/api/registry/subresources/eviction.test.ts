@@ -105,17 +105,17 @@ describe("an eviction", () => {
   });
 
   test("of an unready pod succeeds if enough pods are healthy or the policy is AlwaysAllow", async () => {
-    const spent = { disruptionsAllowed: 0, currentHealthy: 1, desiredHealthy: 1 };
-    const enough = await clusterWithBudget(spent);
-    await setPodStatus(enough, "a", { conditions: ready("False") });
-    await evict(enough, "a");
-    expect(valueAt(await enough.get("poddisruptionbudgets", "guard"), "status.disruptedPods")).toBeUndefined();
+    const exhaustedBudget = { disruptionsAllowed: 0, currentHealthy: 1, desiredHealthy: 1 };
+    const healthyCluster = await clusterWithBudget(exhaustedBudget);
+    await setPodStatus(healthyCluster, "a", { conditions: ready("False") });
+    await evict(healthyCluster, "a");
+    expect(valueAt(await healthyCluster.get("poddisruptionbudgets", "guard"), "status.disruptedPods")).toBeUndefined();
 
-    const few = { ...spent, desiredHealthy: 2 };
-    const strict = await clusterWithBudget(few);
+    const tooFewHealthy = { ...exhaustedBudget, desiredHealthy: 2 };
+    const strict = await clusterWithBudget(tooFewHealthy);
     await setPodStatus(strict, "a", { conditions: ready("False") });
     expect((await rejectionOf(evict(strict, "a"))).code).toBe(429);
-    const lenient = await clusterWithBudget(few, { unhealthyPodEvictionPolicy: "AlwaysAllow" });
+    const lenient = await clusterWithBudget(tooFewHealthy, { unhealthyPodEvictionPolicy: "AlwaysAllow" });
     await setPodStatus(lenient, "a", { conditions: ready("False") });
     await evict(lenient, "a");
     expect((await rejectionOf(evict(lenient, "b"))).code).toBe(429);

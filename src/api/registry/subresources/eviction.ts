@@ -41,23 +41,34 @@ export async function evictPod(registry: Registry, subject: Subject, request: Co
   if (!isRecord(metadata) || metadata.name !== name)
     throw badRequest("name in URL does not match name in Eviction object");
   const options = isRecord(deleteOptions) ? { ...deleteOptions, kind: undefined } : deleteOptions;
-  const removal = parseDeleteOptions(options, query);
+  const deleteRequest = parseDeleteOptions(options, query);
   const warnings: string[] = [];
-  await admitSubresource(registry, subject, { ...request, dryRun: removal.dryRun }, "CREATE", evictionKind, warnings);
+  await admitSubresource(
+    registry,
+    subject,
+    { ...request, dryRun: deleteRequest.dryRun },
+    "CREATE",
+    evictionKind,
+    warnings,
+  );
   for (let attempt = 1; ; attempt++) {
     const pod = await getObject(registry, subject, name, {});
-    const spent = !ignoresBudgets(pod) && (await spendDisruption(registry, subject, pod, removal));
+    const isBudgetDecremented = !ignoresBudgets(pod) && (await decrementBudget(registry, subject, pod, deleteRequest));
     // If the budget was not decremented, delete the pod only if it is unchanged. Otherwise it could become ready in the
     // meantime and then be evicted without counting against the budget.
-    const { resourceVersion = spent ? undefined : pod.metadata.resourceVersion } = removal;
+    const { resourceVersion = isBudgetDecremented ? undefined : pod.metadata.resourceVersion } = deleteRequest;
     try {
-      await disrupt(registry, subject, name, { ...removal, resourceVersion });
+      await markAndDelete(registry, subject, name, { ...deleteRequest, resourceVersion });
       return { code: 201, object: success(undefined, 201), warnings };
     } catch (error) {
-      const shouldRetry = isConflict(error) && !spent && removal.resourceVersion === undefined && attempt < maxAttempts;
+      const shouldRetry =
+        isConflict(error) &&
+        !isBudgetDecremented &&
+        deleteRequest.resourceVersion === undefined &&
+        attempt < maxAttempts;
       if (!shouldRetry) throw error;
       // Do not retry if the pod was replaced by another pod with the same name.
-      checkPreconditions(await getObject(registry, subject, name, {}), removal);
+      checkPreconditions(await getObject(registry, subject, name, {}), deleteRequest);
     }
   }
 }
@@ -72,11 +83,11 @@ function ignoresBudgets(pod: StoredObject): boolean {
  * Decrements the pod's budget. Returns true if it was decremented, and false if the eviction does not count against a
  * budget. Throws if the eviction is not allowed.
  */
-async function spendDisruption(
+async function decrementBudget(
   registry: Registry,
   { namespace, identity }: Subject,
   pod: StoredObject,
-  removal: DeleteRequest,
+  deleteRequest: DeleteRequest,
 ): Promise<boolean> {
   const subject: Subject = { kind: podDisruptionBudgetKind, namespace, identity };
   const { items } = await listObjects(registry, subject, {});
@@ -95,13 +106,13 @@ async function spendDisruption(
   await updateObject(registry, subject, {
     name: object.metadata.name,
     subresource: "status",
-    dryRun: removal.dryRun,
+    dryRun: deleteRequest.dryRun,
     part: "status",
     admitted: true,
     warnings: [],
     desiredFrom: (old) => {
       checkAllowed(old);
-      checkPreconditions(pod, removal);
+      checkPreconditions(pod, deleteRequest);
       const now = rfc3339(registry.clock.now());
       const before = budgetOf(old).status;
       const draft = draftOf(old);
@@ -166,16 +177,21 @@ function checkPreconditions({ metadata }: StoredObject, { uid, resourceVersion }
 }
 
 /** Sets the pod's DisruptionTarget condition, then deletes the pod. */
-async function disrupt(registry: Registry, subject: Subject, name: string, removal: DeleteRequest): Promise<void> {
+async function markAndDelete(
+  registry: Registry,
+  subject: Subject,
+  name: string,
+  deleteRequest: DeleteRequest,
+): Promise<void> {
   const { object } = await updateObject(registry, subject, {
     name,
     subresource: "status",
-    dryRun: removal.dryRun,
+    dryRun: deleteRequest.dryRun,
     part: "status",
     admitted: true,
     warnings: [],
     desiredFrom: (old) => {
-      checkPreconditions(old, removal);
+      checkPreconditions(old, deleteRequest);
       const draft = draftOf(old);
       const { status } = podOf(old);
       const now = rfc3339(registry.clock.now());
@@ -186,8 +202,8 @@ async function disrupt(registry: Registry, subject: Subject, name: string, remov
       return draft;
     },
   });
-  const resourceVersion = removal.resourceVersion === undefined ? undefined : object.metadata.resourceVersion;
-  await deleteObject(registry, subject, name, { ...removal, resourceVersion }, true);
+  const resourceVersion = deleteRequest.resourceVersion === undefined ? undefined : object.metadata.resourceVersion;
+  await deleteObject(registry, subject, name, { ...deleteRequest, resourceVersion }, true);
 }
 
 function podOf(object: StoredObject): Pod {

@@ -23,8 +23,8 @@ export async function bindPod(registry: Registry, subject: Subject, request: Cor
   const { name: node = "" } = binding.target;
   const errors = bindingKind.validate?.(binding, { nowMs: registry.clock.now() }) ?? [];
   if (errors.length > 0) throw invalid(bindingKind, name, errors);
-  const about = { name, subresource: "binding", body: binding, dryRun: options.dryRun };
-  await admitSubresource(registry, subject, about, "CREATE", bindingKind);
+  const admissionFields = { name, subresource: "binding", body: binding, dryRun: options.dryRun };
+  await admitSubresource(registry, subject, admissionFields, "CREATE", bindingKind);
   await updateObject(registry, subject, {
     name,
     subresource: "binding",
@@ -39,17 +39,17 @@ export async function bindPod(registry: Registry, subject: Subject, request: Cor
 
 function bindToNode(
   old: StoredObject,
-  wanted: ApiObject["metadata"] | undefined,
+  bindingMetadata: ApiObject["metadata"] | undefined,
   node: string,
   now: string,
 ): ApiObject {
   const draft = draftOf(old);
   const { name, uid, deletionTimestamp } = old.metadata;
-  if (wanted?.uid && wanted.uid !== uid)
+  if (bindingMetadata?.uid && bindingMetadata.uid !== uid)
     throw conflict(
       bindings,
       name,
-      `Precondition failed: UID in precondition: ${wanted.uid}, UID in object meta: ${uid}`,
+      `Precondition failed: UID in precondition: ${bindingMetadata.uid}, UID in object meta: ${uid}`,
     );
   if (deletionTimestamp !== undefined)
     throw conflict(bindings, name, `pod ${name} is being deleted, cannot be assigned to a host`);
@@ -57,16 +57,17 @@ function bindToNode(
   if (pod.spec === undefined) throw conflict(bindings, name, `pod ${name} has no spec`);
   if (pod.spec.nodeName)
     throw conflict(bindings, name, `pod ${name} is already assigned to node ${JSON.stringify(pod.spec.nodeName)}`);
-  const others = (pod.status?.conditions ?? []).filter(({ type }) => type !== "PodScheduled");
+  const otherConditions = (pod.status?.conditions ?? []).filter(({ type }) => type !== "PodScheduled");
   draft.spec = { ...pod.spec, nodeName: node };
   const { nominatedNodeName, ...status } = pod.status ?? {};
   draft.status = {
     ...status,
-    conditions: [...others, { type: "PodScheduled", status: "True", lastTransitionTime: now }],
+    conditions: [...otherConditions, { type: "PodScheduled", status: "True", lastTransitionTime: now }],
   };
-  if (wanted?.annotations) draft.metadata.annotations = { ...draft.metadata.annotations, ...wanted.annotations };
+  if (bindingMetadata?.annotations)
+    draft.metadata.annotations = { ...draft.metadata.annotations, ...bindingMetadata.annotations };
   // The resourceVersion is a precondition only if the Binding specifies it.
-  draft.metadata.resourceVersion = wanted?.resourceVersion;
+  draft.metadata.resourceVersion = bindingMetadata?.resourceVersion;
   return draft;
 }
 

@@ -35,8 +35,14 @@ export function scaleConfiguration(kind: AnyKind, access: ScaleAccess, body: unk
     );
   // Drop labels, annotations and similar fields. Otherwise the applier would conflict with the field managers of the
   // parent's metadata, or take over their fields.
-  const given = Object.entries(isRecord(metadata) ? metadata : {}).filter(([field]) => checkedMetadata.has(field));
-  const config: ApiObject = { apiVersion: kind.apiVersion, kind: kind.kind, metadata: Object.fromEntries(given) };
+  const keptMetadata = Object.entries(isRecord(metadata) ? metadata : {}).filter(([field]) =>
+    checkedMetadata.has(field),
+  );
+  const config: ApiObject = {
+    apiVersion: kind.apiVersion,
+    kind: kind.kind,
+    metadata: Object.fromEntries(keptMetadata),
+  };
   const replicas = isRecord(spec) ? spec.replicas : undefined;
   if (replicas === undefined || replicas === null) return config;
   if (typeof replicas !== "number" || !Number.isInteger(replicas) || replicas < 0)

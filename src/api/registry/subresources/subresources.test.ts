@@ -186,8 +186,8 @@ describe("pods", () => {
   test("are bound to a node once", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("pods", pod);
-    const kept = { status: { nominatedNodeName: "n1" } };
-    await cluster.patch("pods", "web", merge, kept, { subresource: "status" });
+    const nomination = { status: { nominatedNodeName: "n1" } };
+    await cluster.patch("pods", "web", merge, nomination, { subresource: "status" });
     const { code, object } = await cluster.send("create", "pods", { name: "web", subresource: "binding" }, bind("n1"));
     expect([code, object.status]).toEqual([201, "Success"]);
     const bound = await cluster.get("pods", "web");
@@ -209,19 +209,19 @@ describe("pods", () => {
     const cluster = await TestCluster.started();
     await cluster.create("pods", pod);
     await cluster.create("pods", bind("n1"), { name: "web", subresource: "binding" });
-    const waiting = await cluster.delete("pods", "web");
-    expect(waiting).toMatchObject({
+    const terminating = await cluster.delete("pods", "web");
+    expect(terminating).toMatchObject({
       kind: "Pod",
       metadata: { deletionTimestamp: "2026-01-02T03:04:35Z", deletionGracePeriodSeconds: 30 },
     });
-    expect(await cluster.delete("pods", "web")).toBe(waiting);
+    expect(await cluster.delete("pods", "web")).toBe(terminating);
     const shorter = await cluster.delete("pods", "web", { gracePeriodSeconds: 10 });
     expect(shorter).toMatchObject({
       metadata: { deletionTimestamp: "2026-01-02T03:04:15Z", deletionGracePeriodSeconds: 10 },
     });
     const longer = await cluster.delete("pods", "web", { gracePeriodSeconds: 60 });
     expect(valueAt(longer, "metadata.deletionGracePeriodSeconds")).toBe(10);
-    const preconditions = { uid: valueAt(waiting, "metadata.uid") };
+    const preconditions = { uid: valueAt(terminating, "metadata.uid") };
     const gone = await cluster.delete("pods", "web", { gracePeriodSeconds: 0, preconditions });
     expect(gone).toMatchObject({ kind: "Pod", metadata: preconditions });
     expect((await rejectionOf(cluster.get("pods", "web"))).code).toBe(404);
@@ -388,10 +388,10 @@ describe("a namespace", () => {
   test("is deleted when /finalize removes its last finalizer", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("namespaces", { metadata: { name: "shop" } });
-    const waiting = await cluster.delete("namespaces", "shop");
-    expect(waiting).toMatchObject({ spec: { finalizers: ["kubernetes"] }, status: { phase: "Terminating" } });
+    const terminating = await cluster.delete("namespaces", "shop");
+    expect(terminating).toMatchObject({ spec: { finalizers: ["kubernetes"] }, status: { phase: "Terminating" } });
     const where = { subresource: "finalize", namespace: undefined };
-    await cluster.update("namespaces", "shop", { ...waiting, spec: { finalizers: [] } }, where);
+    await cluster.update("namespaces", "shop", { ...terminating, spec: { finalizers: [] } }, where);
     expect((await rejectionOf(cluster.get("namespaces", "shop"))).code).toBe(404);
   });
 });

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { rejectionOf, TestCluster, valueAt } from "../cluster.test_support.ts";
 
-const type = "application/apply-patch+yaml";
+const applyPatchType = "application/apply-patch+yaml";
 const deployment = (spec: object = {}, metadata: object = {}) => ({
   apiVersion: "apps/v1",
   kind: "Deployment",
@@ -29,7 +29,7 @@ function apply(
   manager = "kubectl",
   query: Record<string, string> = {},
 ) {
-  const where = { name: "web", patchType: type, query: { fieldManager: manager, ...query } };
+  const where = { name: "web", patchType: applyPatchType, query: { fieldManager: manager, ...query } };
   return cluster.send("patch", plural, where, body);
 }
 
@@ -48,12 +48,14 @@ describe("apply", () => {
         versions: [{ name: "v1", served: true, storage: true, schema: { openAPIV3Schema: schema } }],
       },
     };
-    const odd = deployment();
-    Object.assign(odd.spec.template.spec, { nodeSelector: { "beta.kubernetes.io/os": "linux" } });
-    const where = (name: string) => ({ name, patchType: type, query: { fieldManager: "kubectl" } });
+    const deploymentWithDeprecatedLabel = deployment();
+    Object.assign(deploymentWithDeprecatedLabel.spec.template.spec, {
+      nodeSelector: { "beta.kubernetes.io/os": "linux" },
+    });
+    const where = (name: string) => ({ name, patchType: applyPatchType, query: { fieldManager: "kubectl" } });
     for (const [plural, name, body] of [
       ["customresourcedefinitions", "boats.example.com", definition],
-      ["deployments", "web", odd],
+      ["deployments", "web", deploymentWithDeprecatedLabel],
     ] as const) {
       const first = await cluster.send("patch", plural, where(name), body);
       const again = await cluster.send("patch", plural, where(name), body);
@@ -184,7 +186,7 @@ describe("apply", () => {
     );
     const twice = {
       name: "web",
-      patchType: type,
+      patchType: applyPatchType,
       query: { fieldManager: "kubectl", fieldValidation: "Strict" },
       decodeProblems: ['line 9: key "a" already set in map'],
     };
@@ -238,8 +240,10 @@ describe("apply", () => {
     expect((await rejectionOf(apply(cluster, "deployments", deployment({ replicas: 2 }), "flux"))).code).toBe(409);
     const { object } = await apply(cluster, "deployments", deployment({ replicas: 2 }));
     expect(valueAt(object, "spec.replicas")).toBe(2);
-    const kept: unknown = Object.values((object.metadata && valueAt(object, "metadata.annotations")) || {})[0];
-    expect(JSON.parse(String(kept))).toEqual(deployment({ replicas: 2 }));
+    const lastAppliedText: unknown = Object.values(
+      (object.metadata && valueAt(object, "metadata.annotations")) || {},
+    )[0];
+    expect(JSON.parse(String(lastAppliedText))).toEqual(deployment({ replicas: 2 }));
   });
 
   test("identifies list items by their defaulted keys, and rejects duplicate or missing keys", async () => {
@@ -319,7 +323,7 @@ describe("apply", () => {
     const where = (subresource: string, force = "false") => ({
       name: "web",
       subresource,
-      patchType: type,
+      patchType: applyPatchType,
       query: { fieldManager: "hpa", force },
     });
     const status = { apiVersion: "apps/v1", kind: "Deployment", spec: { replicas: 9 }, status: { replicas: 1 } };
@@ -343,12 +347,12 @@ describe("apply", () => {
 
   test("treats the configuration's uid and resourceVersion as preconditions", async () => {
     const cluster = await TestCluster.started();
-    const of = (metadata: object) => ({ ...configMap({ a: "2" }), metadata: { name: "web", ...metadata } });
-    expect((await rejectionOf(apply(cluster, "configmaps", of({ uid: "u" })))).message).toContain(
+    const configWith = (metadata: object) => ({ ...configMap({ a: "2" }), metadata: { name: "web", ...metadata } });
+    expect((await rejectionOf(apply(cluster, "configmaps", configWith({ uid: "u" })))).message).toContain(
       "uid mismatch: the provided object specified uid u, and no existing object was found",
     );
     await apply(cluster, "configmaps", configMap({ a: "1" }));
-    expect((await rejectionOf(apply(cluster, "configmaps", of({ uid: "u" })))).code).toBe(409);
-    expect((await rejectionOf(apply(cluster, "configmaps", of({ resourceVersion: "1" })))).code).toBe(409);
+    expect((await rejectionOf(apply(cluster, "configmaps", configWith({ uid: "u" })))).code).toBe(409);
+    expect((await rejectionOf(apply(cluster, "configmaps", configWith({ resourceVersion: "1" })))).code).toBe(409);
   });
 });

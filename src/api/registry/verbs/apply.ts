@@ -17,13 +17,13 @@ import { ApplyConflict, type ApplyRequest, serverSideApply } from "../../fields/
 import { changesOf } from "../../fields/changes.ts";
 import { ConfigurationError } from "../../fields/configuration.ts";
 import { difference, emptySet, type FieldSet, isEmptySet, member, pathsOf } from "../../fields/field_set.ts";
-import { isSameManager, type Manager, type Owned, readEntries, writeEntries } from "../../fields/managers.ts";
+import { isSameManager, type Manager, type ManagerEntry, readEntries, writeEntries } from "../../fields/managers.ts";
 import { type ApiObject, copyJson, type Fields, type StoredObject, setField } from "../object.ts";
 import type { Registry, Subject } from "../registry.ts";
 import { statusMetadataRule } from "../subresources/status_metadata.ts";
 import { createObject } from "./create.ts";
 import { checkedBody } from "./incoming.ts";
-import { lastAppliedOwns, withLastApplied } from "./last_applied.ts";
+import { conflictsNotInLastApplied, updateLastApplied } from "./last_applied.ts";
 import { entriesOf, ownedByCreator, statusField, versionsOf } from "./managed_fields.ts";
 import { isTrue, writeOptions } from "./query.ts";
 import { yamlDuplicateKeyError } from "./strict_decoding.ts";
@@ -54,7 +54,7 @@ export async function applyConfiguration(
       requiredValue("fieldManager", "is required for apply patch"),
     ]);
   const config = configurationOf(kind, request, options.fieldValidation, warnings);
-  const application: ObjectApplyRequest = {
+  const applyRequest: ObjectApplyRequest = {
     versions: versionsOf(registry, kind),
     by: { manager, operation: "Apply", apiVersion: kind.apiVersion, subresource },
     config,
@@ -74,10 +74,10 @@ export async function applyConfiguration(
         ...(view ? { view } : {}),
         warnings,
         desiredFrom: async (old) => {
-          const applied = await appliedTo(kind, application, old);
+          const applied = await applyToStored(kind, applyRequest, old);
           const desired = limit(old, applied);
           if (desired !== applied)
-            desired.metadata.managedFields = withoutDiscarded(kind, application.by, applied, desired);
+            desired.metadata.managedFields = withoutDiscarded(kind, applyRequest.by, applied, desired);
           return desired;
         },
       });
@@ -97,10 +97,10 @@ export async function applyConfiguration(
         `uid mismatch: the provided object specified uid ${uid}, and no existing object was found`,
       );
     try {
-      const { object, owned } = await apply(kind, application, { apiVersion: kind.apiVersion }, []);
+      const { object, owned: managerEntries } = await apply(kind, applyRequest, { apiVersion: kind.apiVersion }, []);
       const body = checkedBody(kind, copyJson(object), "Ignore", [], []);
       body.metadata.name = name;
-      body.metadata.managedFields = writeEntries(owned);
+      body.metadata.managedFields = writeEntries(managerEntries);
       return { object: await createObject(registry, subject, body, options, warnings, true), created: true };
     } catch (error) {
       // Another request created the object concurrently, so retry as an update.
@@ -115,10 +115,10 @@ export async function applyConfiguration(
  */
 function withoutDiscarded(kind: AnyKind, applier: Manager, applied: ApiObject, desired: ApiObject) {
   const { changed, removed } = changesOf(kind.schema, applied, desired);
-  const owned = (readEntries(applied.metadata.managedFields) ?? []).map((entry) =>
+  const managerEntries = (readEntries(applied.metadata.managedFields) ?? []).map((entry) =>
     isSameManager(entry, applier) ? { ...entry, set: difference(difference(entry.set, changed), removed) } : entry,
   );
-  return writeEntries(owned.filter(({ set }) => !isEmptySet(set)));
+  return writeEntries(managerEntries.filter(({ set }) => !isEmptySet(set)));
 }
 
 interface ObjectApplyRequest extends ApplyRequest {
@@ -149,10 +149,12 @@ function configurationOf(
     );
     throw typedPatchError(kind, namespace, name, unknown);
   }
-  const repeated = request.decodeProblems ?? [];
-  if (repeated.length > 0 && mode === "Strict")
-    throw badRequest(`error strict decoding YAML: error converting YAML to JSON: ${yamlDuplicateKeyError(repeated)}`);
-  if (mode === "Warn") warnings.push(...repeated);
+  const duplicateKeyProblems = request.decodeProblems ?? [];
+  if (duplicateKeyProblems.length > 0 && mode === "Strict")
+    throw badRequest(
+      `error strict decoding YAML: error converting YAML to JSON: ${yamlDuplicateKeyError(duplicateKeyProblems)}`,
+    );
+  if (mode === "Warn") warnings.push(...duplicateKeyProblems);
   warnings.push(...dropped);
   const metadata = { ...object.metadata };
   if (metadata.name !== undefined && metadata.name !== "" && metadata.name !== name)
@@ -200,47 +202,53 @@ function ignoredFields(kind: AnyKind, part: "main" | "status"): FieldSet {
   return { ...ignored, "f:metadata": Object.fromEntries(unownedMetadata.map((field) => [`f:${field}`, member])) };
 }
 
-async function appliedTo(kind: AnyKind, application: ObjectApplyRequest, old: StoredObject): Promise<ApiObject> {
-  const { by, config, ignored, time } = application;
-  let owned: readonly Owned[] = readEntries(entriesOf(old)) ?? [];
-  if (owned.length === 0) {
+async function applyToStored(kind: AnyKind, applyRequest: ObjectApplyRequest, old: StoredObject): Promise<ApiObject> {
+  const { by, config, ignored, time } = applyRequest;
+  let managerEntries: readonly ManagerEntry[] = readEntries(entriesOf(old)) ?? [];
+  if (managerEntries.length === 0) {
     // No managers are recorded, so a placeholder manager owns the existing fields.
     const before: Manager = { ...by, manager: "before-first-apply", operation: "Update" };
-    owned = ownedByCreator(kind, old, before, ignored, time);
+    managerEntries = ownedByCreator(kind, old, before, ignored, time);
   }
   const { managedFields: _, ...metadata } = old.metadata;
   const live = { ...old, metadata };
   let result: Awaited<ReturnType<typeof serverSideApply>>;
   try {
-    result = await apply(kind, application, live, owned);
+    result = await apply(kind, applyRequest, live, managerEntries);
   } catch (error) {
     if (!(error instanceof ApplyConflict)) throw error;
     // Fields from kubectl's client-side apply do not conflict with kubectl's server-side apply.
-    const conflicts = by.manager === "kubectl" ? lastAppliedOwns(kind, live, error.conflicts) : error.conflicts;
+    const conflicts =
+      by.manager === "kubectl" ? conflictsNotInLastApplied(kind, live, error.conflicts) : error.conflicts;
     if (conflicts.length > 0) throw conflictStatus(conflicts);
-    result = await apply(kind, { ...application, force: true }, live, owned);
+    result = await apply(kind, { ...applyRequest, force: true }, live, managerEntries);
   }
   const object = checkedBody(kind, copyJson(result.object), "Ignore", [], []);
-  if (by.manager === "kubectl") withLastApplied(object, config);
+  if (by.manager === "kubectl") updateLastApplied(object, config);
   object.metadata.managedFields = writeEntries(result.owned);
   // The configuration's resourceVersion, if any, is a precondition.
   object.metadata.resourceVersion = config.metadata.resourceVersion;
   return object;
 }
 
-async function apply(kind: AnyKind, application: ObjectApplyRequest, live: Readonly<Fields>, owned: readonly Owned[]) {
+async function apply(
+  kind: AnyKind,
+  applyRequest: ObjectApplyRequest,
+  live: Readonly<Fields>,
+  managerEntries: readonly ManagerEntry[],
+) {
   try {
-    return await serverSideApply(application, live, owned);
+    return await serverSideApply(applyRequest, live, managerEntries);
   } catch (error) {
     if (!(error instanceof ConfigurationError)) throw error;
-    const { namespace = "", name } = application.config.metadata;
+    const { namespace = "", name } = applyRequest.config.metadata;
     throw typedPatchError(kind, namespace, name, [error.message]);
   }
 }
 
 /** Builds the 409 for apply conflicts, with Kubernetes' message and one cause per field. */
-function conflictStatus(conflicts: readonly Owned[]): StatusError {
-  const conflictsByOwner = conflicts.map((entry) => ({ owner: describe(entry), paths: pathsOf(entry.set) }));
+function conflictStatus(conflicts: readonly ManagerEntry[]): StatusError {
+  const conflictsByOwner = conflicts.map((entry) => ({ owner: describeManager(entry), paths: pathsOf(entry.set) }));
   conflictsByOwner.sort((a, b) => (a.owner < b.owner ? -1 : 1));
   const causes = conflictsByOwner.flatMap(({ owner, paths }) =>
     paths.map((field) => ({ reason: "FieldManagerConflict", message: `conflict with ${owner}`, field })),
@@ -255,7 +263,7 @@ function conflictStatus(conflicts: readonly Owned[]): StatusError {
   return new StatusError(409, "Conflict", message, { causes });
 }
 
-function describe({ manager, operation, apiVersion, subresource }: Manager): string {
+function describeManager({ manager, operation, apiVersion, subresource }: Manager): string {
   const by = subresource === undefined ? "" : ` with subresource ${JSON.stringify(subresource)}`;
   return `${JSON.stringify(manager)}${by}${operation === "Update" ? ` using ${apiVersion}` : ""}`;
 }

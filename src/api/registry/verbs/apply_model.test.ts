@@ -27,22 +27,22 @@ class Model {
 
   /** Applies a write to the model. Returns false, and changes nothing, if there is a conflict. */
   write({ how, manager, data }: Write): boolean {
-    const me = `${manager} ${how === "update" ? "Update" : "Apply"}`;
+    const writer = `${manager} ${how === "update" ? "Update" : "Apply"}`;
     const ownersOf = (key: string) => this.owners.get(key) ?? new Set<string>();
     const changed = Object.keys(data).filter((key) => this.data[key] !== data[key]);
-    if (how === "apply" && changed.some((key) => [...ownersOf(key)].some((owner) => owner !== me))) return false;
-    for (const key of changed) this.owners.set(key, new Set([me]));
+    if (how === "apply" && changed.some((key) => [...ownersOf(key)].some((owner) => owner !== writer))) return false;
+    for (const key of changed) this.owners.set(key, new Set([writer]));
     for (const key of Object.keys(this.data)) {
       if (key in data) continue;
       const owners = ownersOf(key);
       if (how === "update") owners.clear();
-      else if (!owners.delete(me)) continue;
+      else if (!owners.delete(writer)) continue;
       if (owners.size === 0) {
         delete this.data[key];
         this.owners.delete(key);
       }
     }
-    if (how !== "update") for (const key of Object.keys(data)) this.owners.set(key, ownersOf(key).add(me));
+    if (how !== "update") for (const key of Object.keys(data)) this.owners.set(key, ownersOf(key).add(writer));
     Object.assign(this.data, data);
     return true;
   }

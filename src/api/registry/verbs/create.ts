@@ -5,21 +5,21 @@ import { metadataWarnings, validateMetadata } from "../../../kinds/meta/metadata
 import { alreadyExists, fieldErrors, invalid, StatusError } from "../../../kinds/meta/status_error.ts";
 import { admissionRequest, mutate, validate } from "../../admission/admission.ts";
 import { type ApiObject, copyJson, deepFreeze, type StoredObject } from "../object.ts";
-import { claimsOf, type Registry, type Subject } from "../registry.ts";
+import { allocatorFor, type Registry, type Subject } from "../registry.ts";
 import { objectKey } from "../storage/keys.ts";
 import { commitObject } from "./commit.ts";
 import { ensureSpecAndStatus, resolveNamespace } from "./incoming.ts";
-import { ownersOfNew } from "./managed_fields.ts";
+import { managedFieldsOfNew } from "./managed_fields.ts";
 import { admissionOptions, type WriteOptions } from "./query.ts";
 
 /** The maximum length of a generated name, including the random suffix, as in Kubernetes. */
 const generatedNameLength = 63;
-const attempts = 20;
+const maxAttempts = 20;
 /**
  * The resources that keep the client's status on creation, because a kubelet registers its Node with a status. For all
  * other resources, the status is cleared.
  */
-const keepsStatus: readonly string[] = ["nodes"];
+const resourcesKeepingStatus: readonly string[] = ["nodes"];
 
 /** Stores a new object. Throws AlreadyExists, Invalid, Forbidden, or an admission error. */
 export async function createObject(
@@ -45,20 +45,20 @@ export async function createObject(
   metadata.uid = uuid(registry.random);
   metadata.creationTimestamp = rfc3339(registry.clock.now());
   for (const field of ["deletionTimestamp", "deletionGracePeriodSeconds", "selfLink"] as const) delete metadata[field];
-  const appliers = setsManagedFields ? metadata.managedFields : undefined;
+  const presetManagedFields = setsManagedFields ? metadata.managedFields : undefined;
   delete metadata.managedFields;
   if (kind.status && kind.custom) delete body.status;
-  else if (kind.status && !keepsStatus.includes(kind.plural)) body.status = {};
+  else if (kind.status && !resourcesKeepingStatus.includes(kind.plural)) body.status = {};
   ensureSpecAndStatus(kind, body);
   kind.defaults?.(body);
   const manager = { name: options.fieldManager, subresource: undefined };
-  metadata.managedFields = appliers ?? ownersOfNew(kind, body, manager, registry.clock.now());
+  metadata.managedFields = presetManagedFields ?? managedFieldsOfNew(kind, body, manager, registry.clock.now());
 
-  const claims = claimsOf(registry, kind);
+  const allocator = allocatorFor(registry, kind);
   for (let attempt = 1; ; attempt++) {
     // If values such as a ClusterIP must be allocated, work on a copy of the body. If a concurrent request takes the
     // same value, the retry then starts from the unset fields again and picks new values.
-    const object = claims ? copyJson(body) : body;
+    const object = allocator ? copyJson(body) : body;
     const admission = admissionRequest(subject, {
       kind,
       operation: "CREATE",
@@ -84,7 +84,7 @@ export async function createObject(
     if (attempt === 1) warnings.push(...metadataWarnings(object.metadata), ...(kind.warnings?.(object) ?? []));
 
     const key = objectKey(kind, namespace, object.metadata.name ?? "");
-    const plan = await claims?.plan(object, undefined);
+    const plan = await allocator?.plan(object, undefined);
     if (options.dryRun) {
       if (await registry.storage.get(key)) {
         if (generateName === "") throw alreadyExists(kind, object.metadata.name ?? "");
@@ -109,13 +109,13 @@ export async function createObject(
       return outcome.entry.object;
     }
     if (!outcome.done && outcome.present) {
-      if (generateName === "" || attempt >= attempts) throw alreadyExists(kind, object.metadata.name ?? "");
+      if (generateName === "" || attempt >= maxAttempts) throw alreadyExists(kind, object.metadata.name ?? "");
       generate();
-    } else if (attempt >= attempts)
+    } else if (attempt >= maxAttempts)
       throw new StatusError(
         409,
         "Conflict",
-        `Cannot create ${kind.plural} ${JSON.stringify(metadata.name)}: objects that it depends on changed concurrently ${attempts} times; try again`,
+        `Cannot create ${kind.plural} ${JSON.stringify(metadata.name)}: objects that it depends on changed concurrently ${maxAttempts} times; try again`,
       );
   }
 }

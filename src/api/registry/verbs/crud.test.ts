@@ -79,11 +79,11 @@ describe("create", () => {
     const other = await rejectionOf(cluster.create("configmaps", { metadata: { name: "web", namespace: "other" } }));
     expect(other.code).toBe(400);
     expect(other.message).toBe("the namespace of the provided object does not match the namespace sent on the request");
-    const known = { metadata: { name: "web", resourceVersion: "5" } };
-    const old = await rejectionOf(cluster.create("configmaps", known));
+    const withResourceVersion = { metadata: { name: "web", resourceVersion: "5" } };
+    const old = await rejectionOf(cluster.create("configmaps", withResourceVersion));
     expect([old.code, old.message]).toEqual([500, "resourceVersion should not be set on objects to be created"]);
-    const shown = await cluster.create("configmaps", known, { query: { dryRun: "All" } });
-    expect(valueAt(shown, "metadata.resourceVersion")).toBe("5");
+    const result = await cluster.create("configmaps", withResourceVersion, { query: { dryRun: "All" } });
+    expect(valueAt(result, "metadata.resourceVersion")).toBe("5");
   });
 
   test("drops the namespace from a cluster-scoped object", async () => {
@@ -176,15 +176,15 @@ describe("a warning about a pod spec", () => {
     jobs: (image) => ({ spec: { ...job("a").spec, suspend: image === "b" } }),
     pods: (image) => ({ spec: podSpec(image) }),
   };
-  for (const [plural, of] of Object.entries(kinds))
+  for (const [plural, specWithImage] of Object.entries(kinds))
     test(`is returned for new ${plural}, ${plural === "pods" ? "and never again" : "and for a spec change, but not for a label change"}`, async () => {
       const cluster = await TestCluster.started();
       await cluster.create("serviceaccounts", { metadata: { name: "default" } });
       const where = { name: "web", patchType: "application/strategic-merge-patch+json" };
       const responses = [
-        await cluster.send("create", plural, {}, { metadata: { name: "web" }, ...of("a") }),
+        await cluster.send("create", plural, {}, { metadata: { name: "web" }, ...specWithImage("a") }),
         await cluster.send("patch", plural, where, { metadata: { labels: { team: "paint" } } }),
-        await cluster.send("patch", plural, where, of("b")),
+        await cluster.send("patch", plural, where, specWithImage("b")),
       ];
       expect(responses.map(({ warnings }) => warnings.length)).toEqual([1, 0, plural === "pods" ? 0 : 1]);
     });
@@ -334,10 +334,10 @@ describe("delete", () => {
       await cluster.create("storageclasses", { metadata: { name: "web" }, provisioner: "example.com/disk" }),
     ];
     for (const [index, plural] of ["pods", "services", "storageclasses"].entries()) {
-      const shown = await cluster.delete(plural, "web");
+      const result = await cluster.delete(plural, "web");
       const last = created[index];
-      expect(shown).toMatchObject({ kind: valueAt(last, "kind"), metadata: { uid: valueAt(last, "metadata.uid") } });
-      expect(Number(valueAt(shown, "metadata.resourceVersion"))).toBeGreaterThan(
+      expect(result).toMatchObject({ kind: valueAt(last, "kind"), metadata: { uid: valueAt(last, "metadata.uid") } });
+      expect(Number(valueAt(result, "metadata.resourceVersion"))).toBeGreaterThan(
         Number(valueAt(last, "metadata.resourceVersion")),
       );
       expect((await rejectionOf(cluster.get(plural, "web"))).code).toBe(404);
@@ -348,8 +348,8 @@ describe("delete", () => {
     const cluster = await TestCluster.started();
     const body = { metadata: { name: "web", finalizers: ["example.com/hold"] } };
     await cluster.create("configmaps", body);
-    const waiting = await cluster.delete("configmaps", "web");
-    expect(waiting).toMatchObject({ kind: "ConfigMap", metadata: { deletionTimestamp: "2026-01-02T03:04:05Z" } });
+    const terminating = await cluster.delete("configmaps", "web");
+    expect(terminating).toMatchObject({ kind: "ConfigMap", metadata: { deletionTimestamp: "2026-01-02T03:04:05Z" } });
     const more = { metadata: { name: "web", finalizers: ["example.com/hold", "example.com/more"] } };
     expect((await rejectionOf(cluster.update("configmaps", "web", more))).code).toBe(422);
     await cluster.update("configmaps", "web", { metadata: { name: "web", finalizers: [] } });
@@ -413,8 +413,8 @@ describe("delete", () => {
   test("marks a namespace as Terminating, and is rejected for a system namespace", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("namespaces", { metadata: { name: "shop" }, spec: { finalizers: ["kubernetes"] } });
-    const waiting = await cluster.delete("namespaces", "shop");
-    expect(waiting).toMatchObject({ status: { phase: "Terminating" }, spec: { finalizers: ["kubernetes"] } });
+    const terminating = await cluster.delete("namespaces", "shop");
+    expect(terminating).toMatchObject({ status: { phase: "Terminating" }, spec: { finalizers: ["kubernetes"] } });
     const error = await rejectionOf(cluster.delete("namespaces", "default"));
     expect([error.code, error.message]).toEqual([
       403,

@@ -16,7 +16,7 @@ import {
 import { isRecord } from "../../../lib/record.ts";
 import { admissionRequest, validate } from "../../admission/admission.ts";
 import { type ApiObject, deepFreeze, draftOf, equalJson, type StoredObject } from "../object.ts";
-import { claimsOf, type Registry, type Subject } from "../registry.ts";
+import { allocatorFor, type Registry, type Subject } from "../registry.ts";
 import { objectKey } from "../storage/keys.ts";
 import { commitObject, findObject } from "./commit.ts";
 import { isTrue, type Query } from "./query.ts";
@@ -109,7 +109,7 @@ export async function deleteObject(
   registry: Registry,
   subject: Subject,
   name: string,
-  removal: DeleteRequest,
+  deleteRequest: DeleteRequest,
   admitted = false,
 ): Promise<DeleteResult> {
   const { kind, namespace } = subject;
@@ -118,7 +118,7 @@ export async function deleteObject(
   for (let attempt = 1; ; attempt++) {
     if (stored === undefined) throw notFound(kind, name);
     const old = registry.renewals.current(stored).object;
-    checkPreconditions(subject, name, removal, old);
+    checkPreconditions(subject, name, deleteRequest, old);
     const forbiddenReason = kind.deleteForbiddenReason?.(old);
     if (forbiddenReason !== undefined)
       throw new StatusError(403, "Forbidden", `${qualifiedResource(kind)} "${name}" is forbidden: ${forbiddenReason}`, {
@@ -131,20 +131,20 @@ export async function deleteObject(
       operation: "DELETE",
       subresource: undefined,
       name,
-      dryRun: removal.dryRun,
-      options: admissionDeleteOptions(removal),
+      dryRun: deleteRequest.dryRun,
+      options: admissionDeleteOptions(deleteRequest),
       object: undefined,
       old,
     });
     if (!admitted) await validate(registry.admission, admission);
-    const marked = markForDeletion(registry, subject, removal, old);
+    const marked = markForDeletion(registry, subject, deleteRequest, old);
     const gone = marked === undefined || completesDeletion(kind, marked);
     if (!gone && equalJson(marked, old)) return { object: old, gone: false };
     // Safe cast: the identity fields were copied from the stored object.
     const result = marked as StoredObject | undefined;
-    if (removal.dryRun) return { object: deepFreeze(result ?? old), gone };
+    if (deleteRequest.dryRun) return { object: deepFreeze(result ?? old), gone };
 
-    const plan = await claimsOf(registry, kind)?.plan(gone ? undefined : marked, old);
+    const plan = await allocatorFor(registry, kind)?.plan(gone ? undefined : marked, old);
     const outcome = await commitObject(registry, kind, {
       key,
       basis: stored.modRevision,
@@ -173,14 +173,14 @@ function admissionDeleteOptions({
   dryRun,
   uid,
   resourceVersion,
-  ...removal
+  ...deleteRequest
 }: DeleteRequest): Readonly<Record<string, unknown>> {
   const preconditions = uid === undefined && resourceVersion === undefined ? undefined : { uid, resourceVersion };
-  return { ...removal, preconditions, ...(dryRun ? { dryRun: ["All"] } : {}) };
+  return { ...deleteRequest, preconditions, ...(dryRun ? { dryRun: ["All"] } : {}) };
 }
 
-function checkPreconditions({ kind }: Subject, name: string, removal: DeleteRequest, old: StoredObject): void {
-  const { uid, resourceVersion } = removal;
+function checkPreconditions({ kind }: Subject, name: string, deleteRequest: DeleteRequest, old: StoredObject): void {
+  const { uid, resourceVersion } = deleteRequest;
   const { metadata } = old;
   if (uid !== undefined && uid !== metadata.uid)
     throw conflict(kind, name, `Precondition failed: UID in precondition: ${uid}, UID in object meta: ${metadata.uid}`);
@@ -196,15 +196,15 @@ function checkPreconditions({ kind }: Subject, name: string, removal: DeleteRequ
 function markForDeletion(
   registry: Registry,
   { kind }: Subject,
-  removal: DeleteRequest,
+  deleteRequest: DeleteRequest,
   old: StoredObject,
 ): ApiObject | undefined {
   const draft = draftOf(old);
   const { metadata } = draft;
   const now = registry.clock.now();
-  setPropagationFinalizers(metadata, removal, kind);
+  setPropagationFinalizers(metadata, deleteRequest, kind);
   if (metadata.deletionTimestamp === undefined) kind.prepareForDelete?.(draft, now);
-  const waits = (metadata.finalizers ?? []).length > 0;
+  const hasFinalizers = (metadata.finalizers ?? []).length > 0;
   if (isNamespace(kind)) {
     if (metadata.deletionTimestamp !== undefined) return draft;
     metadata.deletionTimestamp = rfc3339(now);
@@ -214,24 +214,24 @@ function markForDeletion(
 
   const defaultGrace = kind.gracePeriodSeconds?.(old) ?? 0;
   // Kinds without graceful deletion, and pods that are not running on a node, ignore the requested grace period.
-  const grace = defaultGrace === 0 ? 0 : Math.min(removal.gracePeriodSeconds ?? defaultGrace, maxGraceSeconds);
-  const pending =
+  const grace = defaultGrace === 0 ? 0 : Math.min(deleteRequest.gracePeriodSeconds ?? defaultGrace, maxGraceSeconds);
+  const currentGraceSeconds =
     metadata.deletionTimestamp !== undefined ? Number(metadata.deletionGracePeriodSeconds ?? 0) : undefined;
-  if (pending === undefined) {
-    if (grace === 0 && !waits) return undefined;
+  if (currentGraceSeconds === undefined) {
+    if (grace === 0 && !hasFinalizers) return undefined;
     metadata.deletionTimestamp = rfc3339(now + grace * 1000);
     metadata.deletionGracePeriodSeconds = grace;
     if (metadata.generation !== undefined) metadata.generation++;
     return draft;
   }
   // The grace period of a deletion in progress can only be shortened.
-  const shorter = defaultGrace === 0 ? 0 : removal.gracePeriodSeconds;
-  if (shorter !== undefined && shorter < pending) {
-    const began = Date.parse(metadata.deletionTimestamp ?? "") - pending * 1000;
+  const shorter = defaultGrace === 0 ? 0 : deleteRequest.gracePeriodSeconds;
+  if (shorter !== undefined && shorter < currentGraceSeconds) {
+    const began = Date.parse(metadata.deletionTimestamp ?? "") - currentGraceSeconds * 1000;
     metadata.deletionTimestamp = rfc3339(began + shorter * 1000);
     metadata.deletionGracePeriodSeconds = shorter;
   }
-  if ((metadata.deletionGracePeriodSeconds ?? 0) === 0 && !waits) return undefined;
+  if ((metadata.deletionGracePeriodSeconds ?? 0) === 0 && !hasFinalizers) return undefined;
   return draft;
 }
 
@@ -245,12 +245,12 @@ function setPropagationFinalizers(
   kind: AnyKind,
 ): void {
   const present = metadata.finalizers ?? [];
-  const others = present.filter((finalizer) => finalizer !== orphan && finalizer !== foreground);
-  const skipsOrphanDefault = others.length < present.length || kind.leavesDependents === undefined;
+  const finalizers = present.filter((finalizer) => finalizer !== orphan && finalizer !== foreground);
+  const skipsOrphanDefault = finalizers.length < present.length || kind.orphanByDefaultWarning === undefined;
   const policy = propagationPolicy ?? (skipsOrphanDefault ? undefined : "Orphan");
   if (policy === undefined) return;
-  if (policy === "Orphan") others.push(orphan);
-  if (policy === "Foreground") others.push(foreground);
-  if (others.length > 0) metadata.finalizers = others;
+  if (policy === "Orphan") finalizers.push(orphan);
+  if (policy === "Foreground") finalizers.push(foreground);
+  if (finalizers.length > 0) metadata.finalizers = finalizers;
   else delete metadata.finalizers;
 }

@@ -20,7 +20,7 @@ import { applyPatch, type Patch, patchedObject } from "./patch.ts";
 import { type WriteOptions, writeOptions } from "./query.ts";
 import { getObject, listByPages, listObjects } from "./read.ts";
 import { success } from "./success.ts";
-import { type Change, copyPreconditions, updateObject } from "./update.ts";
+import { copyPreconditions, type UpdateRequest, updateObject } from "./update.ts";
 
 /** Executes an authorized request. Throws StatusError or StoreError. */
 export function dispatch(registry: Registry, subject: Subject, request: CoreRequest): Promise<CoreResponse> {
@@ -32,11 +32,11 @@ export function dispatch(registry: Registry, subject: Subject, request: CoreRequ
   }
   const { builtIn } = kind.custom ?? {};
   const isWrite = request.verb === "create" || request.verb === "update" || request.verb === "patch";
-  if (builtIn && isWrite) return builtIn.prepareValidation().then(() => onKind(registry, subject, request));
-  return onKind(registry, subject, request);
+  if (builtIn && isWrite) return builtIn.prepareValidation().then(() => handleResource(registry, subject, request));
+  return handleResource(registry, subject, request);
 }
 
-function onKind(registry: Registry, subject: Subject, request: CoreRequest): Promise<CoreResponse> {
+function handleResource(registry: Registry, subject: Subject, request: CoreRequest): Promise<CoreResponse> {
   const { kind } = subject;
   const call: Call = {
     registry,
@@ -45,9 +45,9 @@ function onKind(registry: Registry, subject: Subject, request: CoreRequest): Pro
     name: request.name ?? "",
     warnings: kind.deprecation ? [kind.deprecation] : [],
   };
-  if (request.subresource !== undefined) return onSubresource(call, request.subresource);
+  if (request.subresource !== undefined) return handleSubresource(call, request.subresource);
   if (kind.verbs && !kind.verbs.includes(request.verb)) throw methodNotAllowed();
-  return onObject(call);
+  return handleMainResource(call);
 }
 
 async function procedureResponse(procedure: Promise<object>): Promise<CoreResponse> {
@@ -62,7 +62,7 @@ interface Call {
   readonly warnings: string[];
 }
 
-async function onObject(call: Call): Promise<CoreResponse> {
+async function handleMainResource(call: Call): Promise<CoreResponse> {
   const { registry, subject, request, name, warnings } = call;
   const { kind } = subject;
   if (kind.group === "" && kind.plural === "componentstatuses")
@@ -87,9 +87,9 @@ async function onObject(call: Call): Promise<CoreResponse> {
     case "update":
     case "patch":
       if (isApply(request)) return apply(call, "main");
-      return respond(call, await change(call, "main"));
+      return respond(call, await updateOrPatch(call, "main"));
     case "delete": {
-      const removed = await deleteObject(registry, subject, name, removalOfCall(call));
+      const removed = await deleteObject(registry, subject, name, deleteRequestOf(call));
       if (!removed.gone || kind.deleteShowsObject) return respond(call, removed.object);
       const group = kind.group === "" ? {} : { group: kind.group };
       return respond(call, success({ name, ...group, kind: kind.plural, uid: removed.object.metadata.uid }));
@@ -99,20 +99,21 @@ async function onObject(call: Call): Promise<CoreResponse> {
   }
 }
 
-function onSubresource(call: Call, subresource: string): Promise<CoreResponse> {
+function handleSubresource(call: Call, subresource: string): Promise<CoreResponse> {
   const { registry, subject, request } = call;
   const { kind } = subject;
   const { verb } = request;
   const subresourceKey = `${kind.plural}.${kind.group}/${subresource}`;
   const certificates = "certificatesigningrequests.certificates.k8s.io";
   const now = rfc3339(registry.clock.now());
-  if (subresourceKey === `${certificates}/approval`) return onPart(call, "status", withApproval(now));
-  if (subresourceKey === `${certificates}/status`) return onPart(call, "status", withCertificate(now));
-  if (subresource === "status" && kind.status) return onPart(call, "status", (_, desired) => desired);
-  if (subresource === "scale" && kind.scale) return onScale(call, kind.scale);
-  if (subresourceKey === "pods./ephemeralcontainers") return onPart(call, "main", withEphemeralContainers);
-  if (subresourceKey === "pods./resize") return onPart(call, "main", withResources);
-  if (subresourceKey === "namespaces./finalize" && verb === "update") return onPart(call, "exact", withFinalizers);
+  if (subresourceKey === `${certificates}/approval`) return handlePartialUpdate(call, "status", withApproval(now));
+  if (subresourceKey === `${certificates}/status`) return handlePartialUpdate(call, "status", withCertificate(now));
+  if (subresource === "status" && kind.status) return handlePartialUpdate(call, "status", (_, desired) => desired);
+  if (subresource === "scale" && kind.scale) return handleScale(call, kind.scale);
+  if (subresourceKey === "pods./ephemeralcontainers") return handlePartialUpdate(call, "main", withEphemeralContainers);
+  if (subresourceKey === "pods./resize") return handlePartialUpdate(call, "main", withResources);
+  if (subresourceKey === "namespaces./finalize" && verb === "update")
+    return handlePartialUpdate(call, "exact", withFinalizers);
   if (subresourceKey === "pods./binding" && verb === "create") return bindPod(registry, subject, request);
   if (subresourceKey === "pods./eviction" && verb === "create") return evictPod(registry, subject, request);
   if (kind.subresources?.some(({ name }) => name === subresource)) throw methodNotAllowed();
@@ -123,16 +124,16 @@ function onSubresource(call: Call, subresource: string): Promise<CoreResponse> {
  * Handles a subresource that returns the full object but can change only a part of it. `limit` discards the changes
  * that the subresource does not allow.
  */
-async function onPart(
+async function handlePartialUpdate(
   call: Call,
-  part: Change["part"],
+  part: UpdateRequest["part"],
   limit: (old: StoredObject, desired: ApiObject) => ApiObject,
 ): Promise<CoreResponse> {
   const { registry, subject, request, name } = call;
   if (request.verb === "get") return respond(call, await getObject(registry, subject, name, request.query));
   if (request.verb !== "update" && request.verb !== "patch") throw methodNotAllowed();
   if (part !== "exact" && isApply(request)) return apply(call, part, limit);
-  return respond(call, await change(call, part, limit));
+  return respond(call, await updateOrPatch(call, part, limit));
 }
 
 function isApply({ verb, patchType }: CoreRequest): boolean {
@@ -149,9 +150,9 @@ async function apply(
   return respond(call, object, created ? 201 : 200);
 }
 
-async function change(
+async function updateOrPatch(
   call: Call,
-  part: Change["part"],
+  part: UpdateRequest["part"],
   limit: (old: StoredObject, desired: ApiObject) => ApiObject = (_, desired) => desired,
 ): Promise<StoredObject> {
   const { registry, subject, request, name, warnings } = call;
@@ -159,7 +160,7 @@ async function change(
   const { subresource } = request;
   const manager = { name: options.fieldManager, subresource };
   const common = { name, subresource, dryRun: options.dryRun, options, part, manager, warnings };
-  let desiredFrom: Change["desiredFrom"];
+  let desiredFrom: UpdateRequest["desiredFrom"];
   if (request.verb === "patch") {
     const patch = patchOf(request, options);
     desiredFrom = (old) => limit(old, patchedObject(subject.kind, old, patch, warnings));
@@ -171,7 +172,7 @@ async function change(
   return (await updateObject(registry, subject, { ...common, desiredFrom })).object;
 }
 
-async function onScale(call: Call, access: NonNullable<AnyKind["scale"]>): Promise<CoreResponse> {
+async function handleScale(call: Call, access: NonNullable<AnyKind["scale"]>): Promise<CoreResponse> {
   const { registry, subject, request, name, warnings } = call;
   if (request.verb === "get")
     return respond(call, scaleOf(access, await getObject(registry, subject, name, request.query)));
@@ -206,22 +207,22 @@ async function onScale(call: Call, access: NonNullable<AnyKind["scale"]>): Promi
   return respond(call, scaleOf(access, object));
 }
 
-function removalOfCall({ subject, request, warnings }: Call): DeleteRequest {
-  const removal = parseDeleteOptions(request.body, request.query);
-  const { leavesDependents } = subject.kind;
-  if (leavesDependents && removal.propagationPolicy === undefined) warnings.push(leavesDependents);
-  return removal;
+function deleteRequestOf({ subject, request, warnings }: Call): DeleteRequest {
+  const deleteRequest = parseDeleteOptions(request.body, request.query);
+  const { orphanByDefaultWarning: leavesDependents } = subject.kind;
+  if (leavesDependents && deleteRequest.propagationPolicy === undefined) warnings.push(leavesDependents);
+  return deleteRequest;
 }
 
 async function removeCollection(call: Call): Promise<unknown> {
   const { registry, subject, request } = call;
-  const removal = removalOfCall(call);
+  const deleteRequest = deleteRequestOf(call);
   const list = await listObjects(registry, subject, request.query);
   const items: StoredObject[] = [];
   for (const { metadata } of list.items) {
     const itemSubject = { ...subject, namespace: subject.kind.namespaced ? metadata.namespace : undefined };
     try {
-      items.push((await deleteObject(registry, itemSubject, metadata.name, removal)).object);
+      items.push((await deleteObject(registry, itemSubject, metadata.name, deleteRequest)).object);
     } catch (error) {
       // Another request deleted the object first.
       if (!isNotFound(error)) throw error;

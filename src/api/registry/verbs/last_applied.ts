@@ -4,7 +4,7 @@ import { isRecord } from "../../../lib/record.ts";
 import { changesOf } from "../../fields/changes.ts";
 import { fieldsOf } from "../../fields/configuration.ts";
 import { difference, isEmptySet } from "../../fields/field_set.ts";
-import type { Owned } from "../../fields/managers.ts";
+import type { ManagerEntry } from "../../fields/managers.ts";
 import { type ApiObject, copyJson, type Fields } from "../object.ts";
 
 /**
@@ -17,7 +17,11 @@ export const lastApplied = "kubectl.kubernetes.io/last-applied-configuration";
 const annotationsLimit = 256 * 1024;
 
 /** Returns the conflicts that remain after excluding the fields that match the annotation. */
-export function lastAppliedOwns(kind: AnyKind, live: Readonly<Fields>, conflicts: readonly Owned[]): readonly Owned[] {
+export function conflictsNotInLastApplied(
+  kind: AnyKind,
+  live: Readonly<Fields>,
+  conflicts: readonly ManagerEntry[],
+): readonly ManagerEntry[] {
   const config = configurationIn(live);
   if (config === undefined || config.apiVersion !== kind.apiVersion) return conflicts;
   const { changed, removed } = changesOf(kind.schema, config, live);
@@ -41,17 +45,18 @@ function configurationIn({ metadata }: Readonly<Fields>): Fields | undefined {
 }
 
 /** Updates the annotation, if the object has it, so that client-side `kubectl apply` can be used again. */
-export function withLastApplied(object: ApiObject, config: ApiObject): void {
+export function updateLastApplied(object: ApiObject, config: ApiObject): void {
   const { annotations } = object.metadata;
   if (annotations?.[lastApplied] === undefined) return;
   const applied = copyJson(config);
   delete applied.metadata.annotations?.[lastApplied];
-  const others = { ...annotations };
-  delete others[lastApplied];
+  const otherAnnotations = { ...annotations };
+  delete otherAnnotations[lastApplied];
   const text = `${stringifyJson(applied)}\n`;
-  const size = Object.entries({ ...others, [lastApplied]: text }).reduce(
+  const size = Object.entries({ ...otherAnnotations, [lastApplied]: text }).reduce(
     (sum, [key, value]) => sum + new TextEncoder().encode(key + value).length,
     0,
   );
-  object.metadata.annotations = size > annotationsLimit ? others : { ...others, [lastApplied]: text };
+  object.metadata.annotations =
+    size > annotationsLimit ? otherAnnotations : { ...otherAnnotations, [lastApplied]: text };
 }

@@ -17,9 +17,9 @@ export interface ListCursor {
   /** The first key, without the collection's prefix. */
   readonly start: string;
   /** The minimum revision of the list. */
-  readonly atLeast: number;
+  readonly minRevision: number;
   /** True if a stale read is acceptable (resourceVersion=0). */
-  readonly any: boolean;
+  readonly allowsStale: boolean;
   /**
    * When the first page was served, in seconds since the epoch. Set only for a continue token that refers to a fixed
    * revision.
@@ -64,26 +64,23 @@ export function parseListCursor(query: Query): ListCursor {
   const resourceVersion = revisionOf(query.resourceVersion) ?? 0;
   if (token !== "") {
     if (resourceVersion !== 0) throw badRequest("specifying resource version is not allowed when using continue");
-    return { ...readToken(token), atLeast: 0, any: false };
+    return { ...readToken(token), minRevision: 0, allowsStale: false };
   }
   // As in Kubernetes, a limit with a resourceVersion implies an exact match, so that the pages are consistent.
   const exact = match === "Exact" || (match === "" && resourceVersion > 0 && (integerOf(query, "limit") ?? 0) > 0);
-  if (exact) return { revision: resourceVersion, start: "", atLeast: 0, any: false };
-  return { revision: 0, start: "", atLeast: resourceVersion, any: query.resourceVersion === "0" };
+  if (exact) return { revision: resourceVersion, start: "", minRevision: 0, allowsStale: false };
+  return { revision: 0, start: "", minRevision: resourceVersion, allowsStale: query.resourceVersion === "0" };
 }
 
 /** Checks resourceVersionMatch and sendInitialEvents of a watch; throws StatusError 422. */
-export function checkWatchOptions({
-  resourceVersionMatch: match = "",
-  sendInitialEvents: sends,
-  ...query
-}: Query): void {
+export function checkWatchOptions({ resourceVersionMatch: match = "", sendInitialEvents, ...query }: Query): void {
   const errors: FieldError[] = [];
   const forbid = (detail: string) => errors.push(forbiddenValue("resourceVersionMatch", detail));
-  if (sends !== undefined && match !== "NotOlderThan")
+  if (sendInitialEvents !== undefined && match !== "NotOlderThan")
     forbid("sendInitialEvents requires setting resourceVersionMatch to NotOlderThan");
   if (match !== "") {
-    if (sends === undefined) forbid("resourceVersionMatch is forbidden for watch unless sendInitialEvents is provided");
+    if (sendInitialEvents === undefined)
+      forbid("resourceVersionMatch is forbidden for watch unless sendInitialEvents is provided");
     if (match !== "NotOlderThan") errors.push(notSupportedValue("resourceVersionMatch", match, ["NotOlderThan"]));
     if ((query.continue ?? "") !== "") forbid("resourceVersionMatch is forbidden when continue is provided");
   }
@@ -133,8 +130,8 @@ export function resourceVersionTooOld(cursor: ListCursor, cause?: unknown): Stat
  * Builds the error for a resourceVersion that the server has not reached yet. Clients conclude that the server is
  * lagging, and retry.
  */
-export function resourceVersionTooLarge(wanted: number, present: number): StatusError {
-  return new StatusError(504, "Timeout", `Too large resource version: ${wanted}, current: ${present}`, {
+export function resourceVersionTooLarge(requested: number, current: number): StatusError {
+  return new StatusError(504, "Timeout", `Too large resource version: ${requested}, current: ${current}`, {
     causes: [{ reason: "ResourceVersionTooLarge", message: "Too large resource version" }],
     retryAfterSeconds: 1,
   });

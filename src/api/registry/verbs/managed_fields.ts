@@ -7,7 +7,7 @@ import {
   afterUpdate,
   changesByVersion,
   type Manager,
-  type Owned,
+  type ManagerEntry,
   ownable,
   readEntries,
   type Versions,
@@ -41,21 +41,21 @@ export function updaterOf(kind: AnyKind, { name, subresource }: FieldManager): M
 }
 
 /** The managedFields of a new object. The creator owns all fields, including defaults. */
-export function ownersOfNew(kind: AnyKind, object: ApiObject, by: FieldManager, nowMs: number): Entries {
+export function managedFieldsOfNew(kind: AnyKind, object: ApiObject, writer: FieldManager, nowMs: number): Entries {
   const ignored = kind.status ? statusField : emptySet;
-  return writeEntries(ownedByCreator(kind, object, updaterOf(kind, by), ignored, rfc3339(nowMs)));
+  return writeEntries(ownedByCreator(kind, object, updaterOf(kind, writer), ignored, rfc3339(nowMs)));
 }
 
 export function ownedByCreator(
   kind: AnyKind,
   object: Readonly<Fields>,
-  by: Manager,
+  writer: Manager,
   ignored: FieldSet,
   time: string,
-): Owned[] {
+): ManagerEntry[] {
   const { changed } = ownable(changesOf(kind.schema, zeroObject(kind.schema), object));
   const set = difference(changed, ignored, true);
-  return isEmptySet(set) ? [] : [{ ...by, set, time }];
+  return isEmptySet(set) ? [] : [{ ...writer, set, time }];
 }
 
 /**
@@ -66,29 +66,29 @@ export function ownedByCreator(
  * Unchanged entries and field sets are reused, so a repeated update such as a heartbeat costs only a comparison and a
  * new timestamp.
  */
-export async function ownersAfter(
+export async function managedFieldsAfterUpdate(
   registry: Registry,
   kind: AnyKind,
   { old, desired, requested }: { readonly old: StoredObject; readonly desired: ApiObject; readonly requested: Entries },
-  by: FieldManager,
+  writer: FieldManager,
 ): Promise<Entries> {
   const present = entriesOf(old);
-  const isEdited = requested !== undefined && by.subresource === undefined && !equalJson(requested, present);
+  const isEdited = requested !== undefined && writer.subresource === undefined && !equalJson(requested, present);
   if (isEdited && isReset(requested)) return undefined;
   const sent = isEdited ? (readEntries(requested) ?? []) : [];
   const owned = sent.length > 0 ? sent : (readEntries(present) ?? []);
   if (owned.length === 0) return undefined;
 
-  const manager = updaterOf(kind, by);
+  const manager = updaterOf(kind, writer);
   // Most updates are status updates, which can change only status and metadata.
-  const isStatus = by.subresource === "status";
+  const isStatus = writer.subresource === "status";
   const unowned = Object.fromEntries(statusMetadataRule(kind).unowned.map((field) => [field, undefined]));
   const comparedPart = (object: ApiObject | StoredObject): Readonly<Fields> =>
     isStatus ? { metadata: { ...object.metadata, ...unowned }, status: object.status } : object;
   const changes = ownable(changesOf(kind.schema, comparedPart(old), comparedPart(desired)));
   if (isEmptySet(changes.changed) && isEmptySet(changes.removed)) return isEdited ? writeEntries(owned) : present;
-  const at = [kind.apiVersion, changes] as const;
-  const all = await changesByVersion(versionsOf(registry, kind), old, desired, at, owned);
+  const requestChanges = [kind.apiVersion, changes] as const;
+  const all = await changesByVersion(versionsOf(registry, kind), old, desired, requestChanges, owned);
   return writeEntries(afterUpdate(owned, all, manager, rfc3339(registry.clock.now())));
 }
 
@@ -104,10 +104,10 @@ export function entriesOf(object: StoredObject): Entries {
 
 /** Whether the update is a no-op. New timestamps in managedFields do not count as a change. */
 export function isUnchanged(desired: ApiObject, old: StoredObject): boolean {
-  const now = desired.metadata.managedFields;
-  const was = entriesOf(old);
-  if (now !== was && !equalJson(now?.map(withoutTime), was?.map(withoutTime))) return false;
-  return equalJson({ ...desired, metadata: { ...desired.metadata, managedFields: was } }, old);
+  const newEntries = desired.metadata.managedFields;
+  const oldEntries = entriesOf(old);
+  if (newEntries !== oldEntries && !equalJson(newEntries?.map(withoutTime), oldEntries?.map(withoutTime))) return false;
+  return equalJson({ ...desired, metadata: { ...desired.metadata, managedFields: oldEntries } }, old);
 }
 
 function withoutTime(entry: ManagedFieldsEntry): ManagedFieldsEntry {

@@ -28,7 +28,7 @@ export interface ObjectList {
 }
 
 /** The minimum number of objects per read for a list with both a selector and a limit. */
-const chunk = 500;
+const minReadSize = 500;
 
 export async function getObject(
   registry: Registry,
@@ -118,7 +118,7 @@ async function listAt(
   if (limit < 0) throw badRequest(`limit: ${limit} is negative`);
   const prefix = collectionPrefix(kind, namespace);
   const listOf = (items: readonly StoredObject[], revision: number, more: Partial<ObjectList["metadata"]> = {}) => {
-    if (cursor.atLeast > revision) throw resourceVersionTooLarge(cursor.atLeast, revision);
+    if (cursor.minRevision > revision) throw resourceVersionTooLarge(cursor.minRevision, revision);
     const metadata = { resourceVersion: String(revision), ...more };
     return { kind: listKindOf(kind), apiVersion: kind.apiVersion, metadata, items };
   };
@@ -145,9 +145,9 @@ async function listAt(
     );
     return { list: listOf(objects.filter(selection.matches), found.revision) };
   }
-  const { revision, start, any } = cursor;
+  const { revision, start, allowsStale: any } = cursor;
   const scan = await registry.storage.scan(prefix, { from: prefix + start, revision, serializable: any });
-  if (indexedTerm) await registry.indexes.searched(kind, indexedTerm, scan.count);
+  if (indexedTerm) await registry.indexes.recordScan(kind, indexedTerm, scan.count);
   const pages = selected(registry, kind, scan.pages, selection);
   if (scan.count > maxBuffered && kind.versions === undefined) {
     const first = await pages.next();
@@ -171,8 +171,8 @@ async function listWithLimit(
   let { revision } = cursor;
   let from = prefix + cursor.start;
   while (true) {
-    const size = selection.everything ? limit : Math.max(limit, chunk);
-    const page = await registry.storage.list(prefix, { from, revision, limit: size, serializable: cursor.any });
+    const size = selection.everything ? limit : Math.max(limit, minReadSize);
+    const page = await registry.storage.list(prefix, { from, revision, limit: size, serializable: cursor.allowsStale });
     revision = page.revision;
     const taken = collect(await servedObjects(registry, kind, page.entries), selection, items, limit);
     const last = page.entries[taken - 1];

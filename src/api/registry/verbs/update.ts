@@ -11,20 +11,21 @@ import {
   validate,
 } from "../../admission/admission.ts";
 import { type ApiObject, deepFreeze, draftOf, equalJson, type StoredObject } from "../object.ts";
-import { claimsOf, type Registry, type Subject } from "../registry.ts";
+import { allocatorFor, type Registry, type Subject } from "../registry.ts";
 import { objectKey } from "../storage/keys.ts";
 import type { Entry } from "../storage/object_storage.ts";
 import { copyMetadata, statusMetadataRule, writableMetadata } from "../subresources/status_metadata.ts";
 import { commitObject, findObject } from "./commit.ts";
 import { ensureSpecAndStatus, resolveNamespace } from "./incoming.ts";
-import { entriesOf, type FieldManager, isUnchanged, ownersAfter } from "./managed_fields.ts";
+import { entriesOf, type FieldManager, isUnchanged, managedFieldsAfterUpdate } from "./managed_fields.ts";
 import { admissionOptions, type WriteOptions } from "./query.ts";
 
 /** The maximum number of attempts for an update without a resourceVersion, which is retried after concurrent writes. */
 const maxAttempts = 50;
-export const modified = "the object has been modified; please apply your changes to the latest version and try again";
+export const objectModifiedMessage =
+  "the object has been modified; please apply your changes to the latest version and try again";
 
-export interface Change {
+export interface UpdateRequest {
   readonly name: string;
   readonly subresource: string | undefined;
   readonly dryRun: boolean;
@@ -62,7 +63,7 @@ export interface AdmissionView {
   take(object: ApiObject, shown: ApiObject): void;
 }
 
-export interface Changed {
+export interface UpdateResult {
   readonly object: StoredObject;
   /** True if the update removed the last finalizer and so completed a deletion. */
   readonly removed: boolean;
@@ -72,7 +73,7 @@ export interface Changed {
  * Updates an existing object. All updates and patches go through this function. Throws NotFound, Conflict, Invalid, or
  * an admission error.
  */
-export async function updateObject(registry: Registry, subject: Subject, change: Change): Promise<Changed> {
+export async function updateObject(registry: Registry, subject: Subject, change: UpdateRequest): Promise<UpdateResult> {
   const { kind, namespace } = subject;
   const key = objectKey(kind, namespace, change.name);
   let stored = await findObject(registry, kind, key);
@@ -80,7 +81,7 @@ export async function updateObject(registry: Registry, subject: Subject, change:
     if (stored === undefined) throw notFound(kind, change.name);
     const old = registry.renewals.current(stored).object;
     const object = await change.desiredFrom(old);
-    const versioned = checkPreconditions(kind, change.name, object, old);
+    const hasResourceVersion = checkPreconditions(kind, change.name, object, old);
     resolveNamespace(kind, object, namespace);
     if ((object.metadata.name ?? "") === "") object.metadata.name = change.name;
     if (object.metadata.name !== change.name)
@@ -100,10 +101,10 @@ export async function updateObject(registry: Registry, subject: Subject, change:
       await registry.quotas.check(kind, { key, put: desired, old });
       return { object: deepFreeze(result), removed };
     }
-    const renewal = removed ? undefined : registry.renewals.take(stored, result);
+    const renewal = removed ? undefined : registry.renewals.renewInMemory(stored, result);
     if (renewal) return { object: renewal.object, removed: false };
 
-    const plan = await claimsOf(registry, kind)?.plan(removed ? undefined : desired, old);
+    const plan = await allocatorFor(registry, kind)?.plan(removed ? undefined : desired, old);
     const outcome = await commitObject(registry, kind, {
       key,
       basis: stored.modRevision,
@@ -114,15 +115,16 @@ export async function updateObject(registry: Registry, subject: Subject, change:
     });
     if (outcome.done) {
       registry.changed?.(subject, old, result);
-      return settled(registry, key, outcome.entry, result);
+      return finishUpdate(registry, key, outcome.entry, result);
     }
     const objectChanged = outcome.present?.modRevision !== stored.modRevision;
     stored = outcome.present;
-    if (stored && ((versioned && objectChanged) || attempt >= maxAttempts)) throw conflict(kind, change.name, modified);
+    if (stored && ((hasResourceVersion && objectChanged) || attempt >= maxAttempts))
+      throw conflict(kind, change.name, objectModifiedMessage);
   }
 }
 
-function settled(registry: Registry, key: string, entry: Entry | undefined, last: StoredObject): Changed {
+function finishUpdate(registry: Registry, key: string, entry: Entry | undefined, last: StoredObject): UpdateResult {
   if (entry) {
     registry.renewals.persisted(entry);
     return { object: entry.object, removed: false };
@@ -150,7 +152,7 @@ function checkPreconditions(kind: AnyKind, name: string, object: ApiObject, old:
       `Precondition failed: UID in precondition: ${uid}, UID in object meta: ${old.metadata.uid}`,
     );
   if (resourceVersion === "" || resourceVersion === "0") return false;
-  if (resourceVersion !== old.metadata.resourceVersion) throw conflict(kind, name, modified);
+  if (resourceVersion !== old.metadata.resourceVersion) throw conflict(kind, name, objectModifiedMessage);
   return true;
 }
 
@@ -161,10 +163,10 @@ function checkPreconditions(kind: AnyKind, name: string, object: ApiObject, old:
 async function prepare(
   registry: Registry,
   subject: Subject,
-  change: Change,
+  change: UpdateRequest,
   desired: ApiObject,
   old: StoredObject,
-  first: boolean,
+  isFirstAttempt: boolean,
 ): Promise<AdmissionRequest["conditions"]> {
   const { kind } = subject;
   const { view } = change;
@@ -176,7 +178,12 @@ async function prepare(
   const { manager } = change;
   if (manager === "precomputed") desired.metadata.managedFields = requested;
   else if (manager)
-    desired.metadata.managedFields = await ownersAfter(registry, kind, { old, desired, requested }, manager);
+    desired.metadata.managedFields = await managedFieldsAfterUpdate(
+      registry,
+      kind,
+      { old, desired, requested },
+      manager,
+    );
   if (change.admitted) return [];
   const admission = admissionRequest(subject, {
     kind,
@@ -189,7 +196,7 @@ async function prepare(
     // Safe cast: the identity fields, which a StoredObject adds to an ApiObject, were restored above.
     object: view ? draftOf(view.show(desired as StoredObject)) : desired,
     old: view ? view.show(old) : old,
-    warnings: first ? change.warnings : [],
+    warnings: isFirstAttempt ? change.warnings : [],
   });
   await mutate(registry.admission, admission);
   if (view && admission.object) view.take(desired, admission.object);
@@ -210,12 +217,12 @@ async function prepare(
   const errors = errorsOfUpdate(errorsOf(desired), () => errorsOf(draftOf(old)));
   if (errors.length > 0) throw invalid(kind, change.name, errors);
   await validate(registry.admission, admission);
-  if (first && change.part === "main") {
+  if (isFirstAttempt && change.part === "main") {
     const warnings = metadataWarnings(desired.metadata);
     // Do not repeat the warnings for a no-op update.
     if (warnings.length > 0 && !isUnchanged(desired, old)) change.warnings.push(...warnings);
     // Some kinds return their warnings only if the update changes the generation, that is, the spec.
-    if (!kind.warnsOfNewGenerationsOnly || desired.metadata.generation !== old.metadata.generation)
+    if (!kind.warnsOnlyOnGenerationChange || desired.metadata.generation !== old.metadata.generation)
       change.warnings.push(...(kind.warnings?.(desired, old) ?? []));
   }
   return admission.conditions;

@@ -66,7 +66,7 @@ export class ChangeFeed implements PacedListener {
   }
 
   ended(reason: StoreError): void {
-    this.#queue.fail(endOf(reason, this.#from));
+    this.#queue.fail(watchErrorOf(reason, this.#from));
   }
 
   #converted(event: HubEvent): void {
@@ -77,8 +77,8 @@ export class ChangeFeed implements PacedListener {
   }
 
   #enqueue(event: HubEvent): void {
-    const shown = this.#filter.translate(event);
-    if (shown) this.#queue.push(shown, event.size);
+    const clientEvent = this.#filter.translate(event);
+    if (clientEvent) this.#queue.push(clientEvent, event.size);
   }
 }
 
@@ -87,7 +87,7 @@ function conversionFailed(error: unknown): StatusError {
   return new StatusError(500, "InternalError", `Internal error occurred: ${describeError(error)}`, undefined, error);
 }
 
-function endOf(reason: StoreError, from: number): StatusError {
+function watchErrorOf(reason: StoreError, from: number): StatusError {
   if (reason.code === "Compacted")
     return expired(`too old resource version: ${from} (${reason.compactRevision ?? "unknown"})`);
   return new StatusError(

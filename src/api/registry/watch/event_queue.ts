@@ -36,7 +36,7 @@ export class WatchEventQueue {
   #pendingBookmark: (() => CoreEvent) | undefined;
   #ended = false;
   #error: StatusError | undefined;
-  #last = false;
+  #isDraining = false;
   #reader: PromiseWithResolvers<IteratorResult<CoreEvent, undefined>> | undefined;
   readonly #options: WatchEventQueueOptions;
   readonly #timer: Timer | undefined;
@@ -80,18 +80,18 @@ export class WatchEventQueue {
   /** Calls `create` for a bookmark once the queue is empty, so that a bookmark never overtakes a change. */
   requestBookmark(create: () => CoreEvent): void {
     this.#pendingBookmark = create;
-    this.#serve();
+    this.#settleReader();
   }
 
   fail(error: StatusError): void {
     this.#error ??= error;
-    this.#serve();
+    this.#settleReader();
   }
 
   /** Stops accepting events. Queued events are still delivered. */
   finish(): void {
-    this.#last = true;
-    this.#serve();
+    this.#isDraining = true;
+    this.#settleReader();
   }
 
   /**
@@ -104,12 +104,12 @@ export class WatchEventQueue {
     if (this.#events.length === 0 && !this.#ended) this.#options.emptied();
     const reader = Promise.withResolvers<IteratorResult<CoreEvent, undefined>>();
     this.#reader = reader;
-    this.#serve();
+    this.#settleReader();
     return reader.promise;
   }
 
   /** Settles the pending `next`, if there is one and its result is known. */
-  #serve(): void {
+  #settleReader(): void {
     const reader = this.#reader;
     if (reader === undefined) return;
     const value = this.#take();
@@ -136,7 +136,7 @@ export class WatchEventQueue {
   }
 
   get #isClosing(): boolean {
-    return this.#ended || this.#error !== undefined || this.#last;
+    return this.#ended || this.#error !== undefined || this.#isDraining;
   }
 
   get ended(): boolean {
@@ -155,6 +155,6 @@ export class WatchEventQueue {
     this.#stallTimer?.cancel();
     this.#options.signal.removeEventListener("abort", this.#finish);
     this.#options.release();
-    this.#serve();
+    this.#settleReader();
   }
 }

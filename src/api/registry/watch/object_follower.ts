@@ -46,9 +46,9 @@ export class ObjectFollower {
   ) {
     this.#options = options;
     this.#follower = follower;
-    this.loaded = Promise.all(resources.map((resource) => this.#begin(collectionPrefix(resource), new Map()))).then(
-      () => undefined,
-    );
+    this.loaded = Promise.all(
+      resources.map((resource) => this.#listAndWatch(collectionPrefix(resource), new Map())),
+    ).then(() => undefined);
   }
 
   stop(): void {
@@ -61,7 +61,7 @@ export class ObjectFollower {
    * Lists the objects under `prefix` and then watches them. Retries instead of throwing. `known` has the last state of
    * each object that was passed to the follower.
    */
-  async #begin(prefix: string, known: Map<string, StoredObject>): Promise<void> {
+  async #listAndWatch(prefix: string, known: Map<string, StoredObject>): Promise<void> {
     const { storage, hub, clock, log } = this.#options;
     while (!this.#stopped)
       try {
@@ -119,7 +119,7 @@ export class ObjectFollower {
       ended: () => {
         this.#subscriptions.delete(subscription);
         // The last known state stays in effect until the relist, as in an informer.
-        if (!this.#stopped) this.#options.clock.schedule(retryMs, () => void this.#begin(prefix, known));
+        if (!this.#stopped) this.#options.clock.schedule(retryMs, () => void this.#listAndWatch(prefix, known));
       },
     });
     this.#subscriptions.add(subscription);

@@ -33,17 +33,17 @@ export function watchPlan(subject: Subject, query: Query): WatchPlan {
   // Rejects invalid selectors.
   selectionOf(subject.kind, query);
   const revision = revisionOf(query.resourceVersion);
-  const sends = query.sendInitialEvents;
+  const sendInitialEvents = query.sendInitialEvents;
   checkWatchOptions(query);
   const fromNow = revision === undefined || revision === 0;
-  const initial = sends === undefined ? fromNow : isTrue(sends);
+  const initial = sendInitialEvents === undefined ? fromNow : isTrue(sendInitialEvents);
   const bookmarks = isTrue(query.allowWatchBookmarks);
   const { labelSelector = "", fieldSelector = "" } = query;
   return {
     selectors: { labelSelector, fieldSelector },
     from: initial || fromNow ? undefined : revision,
     initial,
-    marksEnd: sends !== undefined && initial && bookmarks,
+    marksEnd: sendInitialEvents !== undefined && initial && bookmarks,
     atLeast: initial ? (revision ?? 0) : 0,
     bookmarks,
     timeoutMs: Math.max(0, integerOf(query, "timeoutSeconds") ?? 0) * 1000,
@@ -63,7 +63,7 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
   #sent = 0;
   #feed: ChangeFeed | undefined;
   #bookmarkTimer: Timer | undefined;
-  #unfollow: (() => void) | undefined;
+  #stopWatchingKinds: (() => void) | undefined;
 
   constructor(registry: Registry, subject: Subject, plan: WatchPlan, signal: AbortSignal, dropped?: () => void) {
     this.#registry = registry;
@@ -148,12 +148,12 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
     const checkKind = () => {
       if (kinds.byResource(kind.group, kind.version, kind.plural) !== kind) this.#queue.finish();
     };
-    this.#unfollow = kinds.onChange(checkKind);
+    this.#stopWatchingKinds = kinds.onChange(checkKind);
     checkKind();
   }
 
   #release(): void {
-    this.#unfollow?.();
+    this.#stopWatchingKinds?.();
     this.#bookmarkTimer?.cancel();
     this.#feed?.cancel();
     this.#initial = [];

@@ -18,27 +18,28 @@ export function define(cli: Cli) {
       const agents = await readAgents(api);
       // With an external etcd, the cluster has no Raft members, so the request fails with 409. List only the agents in
       // that case.
-      const found = await readMembers(api).catch((error: unknown) => {
+      const membership = await readMembers(api).catch((error: unknown) => {
         if (agents.length > 0 && isConflict(error)) return undefined;
         throw error;
       });
       if (output === "json")
-        return cli.print(JSON.stringify({ ...found, ...(agents.length === 0 ? {} : { agents }) }, null, 2));
-      const lines = (found?.members ?? []).map(({ name, id, role, isLeader, connected, peerAddresses, roundTripMs }) =>
-        [
-          name || "<not started>",
-          id,
-          isLeader ? `${role}, leader` : role,
-          connected ? "connected" : "lost",
-          roundTripMs === undefined ? "-" : `${roundTripMs.toFixed(1)} ms`,
-          peerAddresses.join(","),
-        ].join("\t"),
+        return cli.print(JSON.stringify({ ...membership, ...(agents.length === 0 ? {} : { agents }) }, null, 2));
+      const lines = (membership?.members ?? []).map(
+        ({ name, id, role, isLeader, connected, peerAddresses, roundTripMs }) =>
+          [
+            name || "<not started>",
+            id,
+            isLeader ? `${role}, leader` : role,
+            connected ? "connected" : "lost",
+            roundTripMs === undefined ? "-" : `${roundTripMs.toFixed(1)} ms`,
+            peerAddresses.join(","),
+          ].join("\t"),
       );
       for (const { name, servers } of agents)
         lines.push([name, "-", "agent", servers.length > 0 ? "connected" : "lost", "-", "-"].join("\t"));
       await cli.print(
         alignTabs(["NAME\tID\tROLE\tSTATE\tROUND TRIP\tPEER ADDRESS", ...lines].join("\n"), describeStops),
       );
-      if (found !== undefined) await cli.print(`\n${faultToleranceText(found)}`);
+      if (membership !== undefined) await cli.print(`\n${faultToleranceText(membership)}`);
     });
 }

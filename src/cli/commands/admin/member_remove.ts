@@ -50,12 +50,15 @@ async function volumeWarning(cli: Cli, node: string): Promise<string | undefined
     const input = await readInventoryInput(cluster.client);
     const volumesOnNode = (input.volumes ?? []).filter((volume) => replicaRecordOf(volume)?.holder === node);
     const nodes = volumesOnNode.length === 0 ? [] : (await cluster.client.list(nodeKind)).items;
-    const others = nodes.map(({ metadata }) => metadata.name).filter((name) => name !== node);
+    const otherNodes = nodes.map(({ metadata }) => metadata.name).filter((name) => name !== node);
     const copiesOn = async (other: string) =>
-      ((await readOtherCopies(cluster, other, others, volumesOnNode)) ?? []).flatMap(({ volume, ageMs, ownAgeMs }) =>
-        ownAgeMs === undefined ? [] : [{ node: other, volume, ageMs: ageMs ?? ownAgeMs, isMixed: ageMs === undefined }],
+      ((await readOtherCopies(cluster, other, otherNodes, volumesOnNode)) ?? []).flatMap(
+        ({ volume, ageMs, ownAgeMs }) =>
+          ownAgeMs === undefined
+            ? []
+            : [{ node: other, volume, ageMs: ageMs ?? ownAgeMs, isMixed: ageMs === undefined }],
       );
-    const copies = (await Promise.all(others.map(copiesOn))).flat();
+    const copies = (await Promise.all(otherNodes.map(copiesOn))).flat();
     return removalWarnings(takeInventory(input), node, copies).join("\n") || undefined;
   } catch (error) {
     return `Warning: cannot list the local volumes on ${node}: ${describeError(error)}. Check "wherry get pv" before you run wherry uninstall there.`;

@@ -13,7 +13,7 @@ import { findAlertReport } from "../../status/alerts.ts";
 const { namespace, name } = alertsObject;
 const [pollIntervalMs, timeoutMs] = [500, 60_000];
 
-const texts = (data: unknown) =>
+const toStringMap = (data: unknown) =>
   isRecord(data) ? Object.fromEntries(Object.entries(data).map(([key, value]) => [key, String(value)])) : {};
 
 export function define(cli: Cli) {
@@ -30,7 +30,7 @@ export function define(cli: Cli) {
           `alerts are not configured: there is no Secret ${name} in ${namespace}. Create alerts.yaml, for example:\n\n` +
             `  to:\n    - ntfy: https://ntfy.sh/YOUR-TOPIC\n\nThen run: wherry create secret generic ${name} -n ${namespace} --from-file=alerts.yaml`,
         );
-      const { to } = readSettings(texts(secret.data));
+      const { to } = readSettings(toStringMap(secret.data));
       if (to.length === 0)
         throw new Error(`the Secret ${name} has no alert targets: add one under "to" in alerts.yaml`);
       const requestedAt = new Date(clock.now()).toISOString();
@@ -39,11 +39,11 @@ export function define(cli: Cli) {
       // The annotation tells the leader to send the test message, just as it sends real alerts. Poll for the result.
       for (const sinceMs = clock.monotonicMs(); clock.monotonicMs() - sinceMs < timeoutMs; ) {
         await sleep(clock, pollIntervalMs);
-        const trial = (await findAlertReport(api))?.trial;
-        if (trial?.asked !== requestedAt) continue;
-        for (const { to: target, problem } of trial.results)
+        const testReport = (await findAlertReport(api))?.trial;
+        if (testReport?.asked !== requestedAt) continue;
+        for (const { to: target, problem } of testReport.results)
           await cli.print(problem === undefined ? `Sent: ${target}` : `NOT sent: ${target}: ${problem}`);
-        if (trial.results.some(({ problem }) => problem !== undefined)) throw new ExitError(1);
+        if (testReport.results.some(({ problem }) => problem !== undefined)) throw new ExitError(1);
         return;
       }
       throw new Error('the leader did not send the test message within a minute: check "wherry status"');

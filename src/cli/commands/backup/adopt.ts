@@ -11,7 +11,7 @@ import { UsageError } from "../../errors.ts";
  * The store's cluster ID from the members response. Every restore changes this ID, so an adoption that is recorded with
  * it does not apply to a restored cluster.
  */
-const Incarnation = z.object({ clusterId: z.string() });
+const ClusterIdResponse = z.object({ clusterId: z.string() });
 
 export function define(cli: Cli) {
   return new Command()
@@ -27,7 +27,7 @@ export function define(cli: Cli) {
       if (schedule === undefined)
         throw new UsageError("the cluster has no backup schedule: see wherry backup schedule --help");
       const files = fileArguments.map((file) => backupNameIn(cli, schedule.to, file));
-      const { clusterId: incarnation } = Incarnation.parse(
+      const { clusterId: incarnation } = ClusterIdResponse.parse(
         await api.json({ method: "GET", path: "/wherry/v1/members" }),
       );
       const previouslyAdopted = schedule.adopted?.incarnation === incarnation ? schedule.adopted : undefined;

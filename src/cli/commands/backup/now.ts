@@ -33,15 +33,15 @@ export function define(cli: Cli) {
     .addHelpText("after", `${bucketHelp}\n\nExample:\n  wherry backup now --to /mnt/backups`)
     .action(async ({ to, volumes, bindMounts, acceptMissing, ...flags }) => {
       const { memoryLimit: memoryLimitBytes, commandLimit: commandLimitMs, dumpLimit: dumpLimitBytes } = flags;
-      const [needsVolumes] =
+      const [volumeOnlyFlag] =
         Object.entries({
           "--memory-limit": memoryLimitBytes,
           "--command-limit": commandLimitMs,
           "--dump-limit": dumpLimitBytes,
           "--bind-mounts": bindMounts,
         }).find(([, value]) => value) ?? [];
-      if (volumes === false && needsVolumes !== undefined)
-        throw new UsageError(`${needsVolumes} has no effect with --no-volumes: remove one of them`);
+      if (volumes === false && volumeOnlyFlag !== undefined)
+        throw new UsageError(`${volumeOnlyFlag} has no effect with --no-volumes: remove one of them`);
       const { api } = await cli.session();
       const destination = await openDestination(cli, to);
       await destination.list();

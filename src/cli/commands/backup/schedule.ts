@@ -167,9 +167,14 @@ async function checkedBucketAccess(cli: Cli, to: string, previous: BackupSchedul
  * WHERRY_BACKUP_PASSPHRASE may have been set for other commands, so it replaces the key only if the current key is a
  * passphrase and `hasScheduleAndDestination` is true, meaning that the command line specifies both.
  */
-async function newKey(cli: Cli, flags: EncryptionFlags, previous: BackupSchedule | undefined, isRestated: boolean) {
+async function newKey(
+  cli: Cli,
+  flags: EncryptionFlags,
+  previous: BackupSchedule | undefined,
+  hasScheduleAndDestination: boolean,
+) {
   const hasFlag = flags.passphraseFile !== undefined || flags.recipient !== undefined;
-  const hasVariable = isRestated && Boolean(cli.env.environment[passphraseVariable]);
+  const hasVariable = hasScheduleAndDestination && Boolean(cli.env.environment[passphraseVariable]);
   if (previous !== undefined && !hasFlag && !(hasVariable && "passphrase" in previous.seal)) {
     if (hasVariable)
       await cli.warn(

@@ -26,7 +26,7 @@ const unsupported = {
  * A stub that reports every mounted file as existing, because `compose config` must work without those files and
  * without a cluster.
  */
-const anyFiles: LocalDirectories = {
+const stubDirectories: LocalDirectories = {
   read: async () => ({ kind: "file", files: [{ path: "", mode: 0o644, bytes: new Uint8Array() }] }),
   node: async () => "local",
 };
@@ -52,7 +52,8 @@ export function define(cli: Cli) {
         project,
         serviceArguments.length > 0 ? serviceArguments : Object.keys(project.services),
       );
-      if (names.length > 0) await composedObjects(project, { files, directories: anyFiles }, { isLenient: true });
+      if (names.length > 0)
+        await composedObjects(project, { files, directories: stubDirectories }, { isLenient: true });
       for (const note of project.notes) await cli.warn(`note: ${note}`);
       if (flags.quiet) return;
       const canonical = await canonicalForm(project, files, names);

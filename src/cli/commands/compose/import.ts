@@ -97,7 +97,7 @@ export function define(cli: Cli) {
         return cli.print(`the project ${name} is already imported into the namespace ${target.namespace}`);
       const isInterrupted = record?.phase === "copying" || record?.phase === "reverting";
       if (isInterrupted) {
-        await checkUnused(cli, target, record);
+        await throwIfServicesStarted(cli, target, record);
         if (
           !(await confirmPlan([
             `An import of ${name} was interrupted. Undo it, which starts the original containers, and import again.`,
@@ -178,7 +178,7 @@ async function finishImport(
  * Throws if services were started in Wherry while an interrupted import had copied their volumes only partly. This can
  * happen because `wherry apply` does not check for an unfinished import.
  */
-async function checkUnused(cli: Cli, target: Target, { phase }: ImportRecord): Promise<void> {
+async function throwIfServicesStarted(cli: Cli, target: Target, { phase }: ImportRecord): Promise<void> {
   if (phase === "copying" && (await listObjects(cli, target, workloadKinds)).length > 0)
     throw new Error(
       `${target.name} was started in Wherry after its import was interrupted, so its volumes may have newer data. To move them to the trash, run: wherry compose import --cancel ${target.name}`,

@@ -23,9 +23,9 @@ export function define(cli: Cli) {
       const all = publishersOf({ published }, container);
       const found = all.find(({ TargetPort, Protocol }) => TargetPort === port && Protocol === flags.protocol);
       if (found !== undefined) return cli.print(`${found.URL}:${found.PublishedPort}`);
-      const others = all.map(({ TargetPort, Protocol }) => `${TargetPort}/${Protocol}`).join(", ");
+      const publishedPorts = all.map(({ TargetPort, Protocol }) => `${TargetPort}/${Protocol}`).join(", ");
       throw new Error(
-        `no port ${port}/${flags.protocol} for container ${container.pod.metadata.name}: ${others || "it publishes none"}`,
+        `no port ${port}/${flags.protocol} for container ${container.pod.metadata.name}: ${publishedPorts || "it publishes none"}`,
       );
     });
 }

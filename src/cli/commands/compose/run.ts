@@ -139,7 +139,12 @@ export function define(cli: Cli) {
 }
 
 /** Runs the one-off pod. The pod is deleted if a signal arrives or if its container cannot start. */
-async function supervise(cli: Cli, oneOff: OneOff, attach: StreamOptions | undefined, removes: boolean): Promise<void> {
+async function supervise(
+  cli: Cli,
+  oneOff: OneOff,
+  attach: StreamOptions | undefined,
+  removeAfterExit: boolean,
+): Promise<void> {
   const interrupt = new AbortController();
   // Remove the handler on the first signal, so that a second Ctrl-C exits immediately.
   const stopListening = cli.env.onSignal?.(["SIGINT", "SIGTERM"], () => {
@@ -162,6 +167,6 @@ async function supervise(cli: Cli, oneOff: OneOff, attach: StreamOptions | undef
   } finally {
     stopListening?.();
   }
-  if (removes) await removeOneOff(cli, oneOff);
+  if (removeAfterExit) await removeOneOff(cli, oneOff);
   if (code !== 0) throw new ExitError(code);
 }

@@ -215,7 +215,7 @@ export function define(cli: Cli) {
       if (flags.wait) await awaitWorkloads(cli, target, names, { level: "healthy", timeoutMs });
       return;
     }
-    const isExit = flags.abortOnContainerExit || flags.exitCodeFrom !== undefined;
+    const abortsOnExit = flags.abortOnContainerExit || flags.exitCodeFrom !== undefined;
     const isShown = (name: string) => !unloggedServices.includes(name) && project.services[name]?.attach !== false;
     const hasColor = flags.color && flags.ansi !== "never" && terminal.outputIsTerminal && !environment.NO_COLOR;
     await runAttached(
@@ -227,7 +227,7 @@ export function define(cli: Cli) {
           objectName,
         ),
         logs: { hasPrefix: flags.logPrefix, hasColor, hasTimestamps: flags.timestamps === true },
-        abortOn: flags.abortOnContainerFailure ? "failure" : isExit ? "exit" : undefined,
+        abortOn: flags.abortOnContainerFailure ? "failure" : abortsOnExit ? "exit" : undefined,
         exitCodeFrom: flags.exitCodeFrom && objectName(flags.exitCodeFrom),
       },
       start,

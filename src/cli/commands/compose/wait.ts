@@ -54,20 +54,20 @@ export function define(cli: Cli) {
 }
 
 /** Waits for the container to exit. Resolves to undefined after the timeout. */
-async function exitOf(cli: Cli, { namespace }: Target, first: Container, timeoutMs: number) {
-  const { name, uid } = first.pod.metadata;
+async function exitOf(cli: Cli, { namespace }: Target, initial: Container, timeoutMs: number) {
+  const { name, uid } = initial.pod.metadata;
   const hasExited = ({ state, restarts, exitCode }: Container) =>
-    exitCode !== undefined && (state === "exited" || state === "restarting" || restarts > first.restarts);
-  let last = first;
+    exitCode !== undefined && (state === "exited" || state === "restarting" || restarts > initial.restarts);
+  let latest = initial;
   const isDone =
-    hasExited(first) ||
+    hasExited(initial) ||
     (await waitForObject(cli, { kind: podKind, namespace, name }, timeoutMs, (found) => {
       if (found?.metadata?.uid !== uid) return true;
       // Safe cast: the server has validated the pod.
-      last = containerOf(found as unknown as Container["pod"], first.name, first.index);
-      return hasExited(last);
+      latest = containerOf(found as unknown as Container["pod"], initial.name, initial.index);
+      return hasExited(latest);
     }));
   if (!isDone) return undefined;
-  if (!hasExited(last)) throw new Error(`the pod ${name} was deleted before it reported an exit code`);
-  return { id: first.id || last.id, code: last.exitCode ?? 0 };
+  if (!hasExited(latest)) throw new Error(`the pod ${name} was deleted before it reported an exit code`);
+  return { id: initial.id || latest.id, code: latest.exitCode ?? 0 };
 }

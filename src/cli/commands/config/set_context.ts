@@ -21,12 +21,12 @@ export function define(cli: Cli) {
       if (name === "") throw new Error("no current context is set");
       const before = opened.file.contexts.find((context) => context.name === name);
       const { namespace = before?.context.namespace } = cli.flags;
-      const { namespace: _, ...kept } = before?.context ?? { cluster: "", user: "" };
+      const { namespace: _, ...otherFields } = before?.context ?? { cluster: "", user: "" };
       const after: NamedContext = {
         ...before,
         name,
         context: {
-          ...kept,
+          ...otherFields,
           ...(cluster === undefined ? {} : { cluster }),
           ...(user === undefined ? {} : { user }),
           ...(namespace ? { namespace } : {}),

@@ -41,8 +41,8 @@ function minified(file: Kubeconfig): Kubeconfig {
 }
 
 async function flattened({ file, readText }: OpenKubeconfig): Promise<Kubeconfig> {
-  const embedFiles = async <T extends object>(part: T, ...names: string[]): Promise<T> => {
-    const fields = new Map(Object.entries(part));
+  const embedFiles = async <T extends object>(entry: T, ...names: string[]): Promise<T> => {
+    const fields = new Map(Object.entries(entry));
     for (const name of names) {
       const path: unknown = fields.get(name);
       if (typeof path !== "string" || path === "") continue;
@@ -70,8 +70,8 @@ async function flattened({ file, readText }: OpenKubeconfig): Promise<Kubeconfig
 }
 
 function withoutSecrets(file: Kubeconfig): Kubeconfig {
-  const redact = (part: object) =>
-    Object.entries(part).map(([name, value]): [string, unknown] => [
+  const redact = (entry: object) =>
+    Object.entries(entry).map(([name, value]): [string, unknown] => [
       name,
       name.endsWith("-data") ? "DATA+OMITTED" : name === "token" || name === "password" ? "REDACTED" : value,
     ]);

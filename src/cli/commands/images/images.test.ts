@@ -11,10 +11,10 @@ import { unusedImages } from "../../images/unused.ts";
 const bytes = (text: string) => new TextEncoder().encode(text);
 
 /** A `docker save` archive of an image with two layers. */
-const saved = (architecture = "amd64") => tarOf(classicFiles("shop:2", architecture, ["low", "top"]));
-const info = (ID: string, Architecture = "x86_64", driver = "extfs") =>
+const savedArchive = (architecture = "amd64") => tarOf(classicFiles("shop:2", architecture, ["low", "top"]));
+const dockerInfo = (ID: string, Architecture = "x86_64", driver = "extfs") =>
   JSON.stringify({ ID, Architecture, DriverStatus: [["driver-type", driver]] });
-const containerdInfo = info("node", "x86_64", "io.containerd.snapshotter.v1");
+const containerdInfo = dockerInfo("node", "x86_64", "io.containerd.snapshotter.v1");
 
 interface StartedCommand {
   readonly line: string;
@@ -38,10 +38,10 @@ function fakeDockers(overrides: readonly (readonly [RegExp, string | Uint8Array]
   const outputs: readonly (readonly [RegExp, string | Uint8Array])[] = [
     ...overrides,
     [/^ssh .*images endpoint/, ""],
-    [/^ssh .*'info'/, info("node")],
-    [/^docker info/, info("laptop")],
+    [/^ssh .*'info'/, dockerInfo("node")],
+    [/^docker info/, dockerInfo("laptop")],
     [/^docker image inspect -- shop/, JSON.stringify(image(["low", "top"]))],
-    [/^docker image save/, saved()],
+    [/^docker image save/, savedArchive()],
     [/^ssh .*image' 'ls'/, "sha256:a\n"],
     [/^ssh .*image' 'inspect' 'sha256:a'/, JSON.stringify(image(["low", "other"]))],
     [/^ssh .*image' 'load'/, "Loaded image: shop:2\n"],
@@ -149,7 +149,7 @@ test("push sends only the latest tag if the image name has no tag", async () => 
 });
 
 test.each([
-  ["is built for linux/arm64, but the node's architecture is linux/amd64", saved("arm64")],
+  ["is built for linux/arm64, but the node's architecture is linux/amd64", savedArchive("arm64")],
   ["lacks 1 of its 2 layers", tarOf(new Map([...classicFiles("shop:2", "amd64", ["low", "top"])].slice(1)))],
 ])("push loads nothing if the image %s", async (message, archive) => {
   const { started, programs } = fakeDockers([[/^docker image save/, archive]]);
@@ -290,7 +290,7 @@ test.each([
   };
   const compose = "name: shop\nservices: {web: {image: 'shop:2', build: app}}";
   const { code } = await wherry(["apply", "-f", "compose.yaml", "--build"], {
-    programs: fakeDockers([[/^docker info/, info("laptop", "aarch64")]]).programs,
+    programs: fakeDockers([[/^docker info/, dockerInfo("laptop", "aarch64")]]).programs,
     hostInspector: { inspect: () => Promise.reject(new Error("no host in this test")), run },
     respond: storedObjects({ "/api/v1/nodes/n1": { metadata: { name: "n1" } } }).respond,
     environment: { ...environment, ...extraEnvironment },

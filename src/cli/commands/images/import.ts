@@ -36,8 +36,8 @@ export function define(cli: Cli) {
             ? entry.size
             : [...contents.sizes.values()].reduce((sum, fileSize) => sum + fileSize, 0);
           const archive = canSendUnchanged ? entry.read() : verifiedArchive(read(), { architecture });
-          const sent = withProgress(cli, host.name, size, archive);
-          const output = await loadArchive(destination, sent, `import ${file} on ${host.name}`);
+          const upload = withProgress(cli, host.name, size, archive);
+          const output = await loadArchive(destination, upload, `import ${file} on ${host.name}`);
           for (const line of output.trim().split("\n")) await cli.print(`${host.name}: ${line}`);
         }
       }

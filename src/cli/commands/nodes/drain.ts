@@ -69,8 +69,8 @@ export function define(cli: Cli) {
           ignoreDaemonSets: flags.ignoreDaemonsets === true,
           deleteEmptyDirData: flags.deleteEmptydirData === true,
         });
-        const isChecked = suffix === "" && plan.errors.length === 0 && flags.allowDowntime !== true;
-        const { errors, staying } = isChecked
+        const shouldCheckVolumes = suffix === "" && plan.errors.length === 0 && flags.allowDowntime !== true;
+        const { errors, staying } = shouldCheckVolumes
           ? await prepareVolumesToLeave(cli, name, plan.toEvict, options.remainingMs)
           : { errors: plan.errors, staying: [] };
         let reasons = await drainNode(cli, name, { ...plan, errors }, options, suffix);

@@ -3,14 +3,14 @@ import { parse } from "yaml";
 import { type Responder, wherry } from "../../cluster.test_support.ts";
 import { storedObjects as cluster } from "../../compose/stored_objects.test_support.ts";
 
-const text = `
+const composeText = `
 name: shop
 services:
   web: {image: "shop:1", restart: always, depends_on: {db: {condition: service_healthy}}, logging: {driver: syslog}}
   db: {image: "db:1", restart: always, volumes: ["data:/data"]}
 volumes: {data: }
 `;
-const files = { "/home/me/compose.yaml": text };
+const files = { "/home/me/compose.yaml": composeText };
 const label = { "compose.wherry.io/project": "shop" };
 
 test("apply -f compose.yaml --dry-run=client prints the objects without a cluster", async () => {
@@ -101,7 +101,7 @@ test("a client dry run of ordinary manifests still requires a kubeconfig", async
 test("a Compose file in a directory of manifests is not deployed as a Compose project", async () => {
   const directoryFiles = {
     "/home/me/k8s/a.yaml": "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\n",
-    "/home/me/k8s/docker-compose.yml": text,
+    "/home/me/k8s/docker-compose.yml": composeText,
   };
   const { code, out, err } = await wherry(["apply", "-f", "k8s"], {
     files: directoryFiles,
@@ -169,7 +169,7 @@ test("a service keeps the Recreate strategy while it has volumes for its image's
     },
   });
   await wherry(["apply", "-f", "compose.yaml"], { files, respond: stored });
-  const changed = { "/home/me/compose.yaml": text.replace(', volumes: ["data:/data"]', "") };
+  const changed = { "/home/me/compose.yaml": composeText.replace(', volumes: ["data:/data"]', "") };
   const { requests, err } = await wherry(["apply", "-f", "compose.yaml", "--allow", "data:db:/data"], {
     files: changed,
     respond: stored,
@@ -191,7 +191,7 @@ test("a project deployed by compose or apply can be updated and removed by eithe
   for (const [first = "", second = ""] of [commands, commands.toReversed()])
     for (const removal of ["compose down -v", "delete -f compose.yaml --volumes"]) {
       const { respond, stored } = cluster();
-      const projectFiles = { "/home/me/compose.yaml": text.replace("name: shop", "name: My.Shop") };
+      const projectFiles = { "/home/me/compose.yaml": composeText.replace("name: shop", "name: My.Shop") };
       const run = async (line: string) => (await wherry(line.split(" "), { files: projectFiles, respond })).code;
       const databases = () => [...stored.keys()].filter((key) => /(deployments\/db|claims\/data)$/.test(key));
       expect([await run(first), await run(second), databases().length]).toEqual([0, 0, 2]);
@@ -215,7 +215,7 @@ test("a project with bind-mounted data keeps its namespace after down", async ()
 });
 
 test("up and apply reject a risky change until the suggested --allow flag is given", async () => {
-  const moved = { "/home/me/compose.yaml": text.replaceAll("data:", "other:") };
+  const moved = { "/home/me/compose.yaml": composeText.replaceAll("data:", "other:") };
   for (const [line, failure] of [
     ["compose up -d", 1],
     ["apply -f compose.yaml", 2],

@@ -12,15 +12,15 @@ const configMap = (name: string, metadata: object = {}) => ({
 });
 const configMaps = (namespace = "default") => `/api/v1/namespaces/${namespace}/configmaps`;
 /** Builds a stored object, keyed by its API path, as an earlier `apply` would have written it. */
-const applied = (collection: string, name: string, metadata: object = {}) => ({
+const appliedObject = (collection: string, name: string, metadata: object = {}) => ({
   [`${collection}/${name}`]: { metadata: { name, labels, annotations, ...metadata } },
 });
-const old = applied(configMaps(), "old");
+const staleObjects = appliedObject(configMaps(), "old");
 const yaml = (...objects: readonly object[]) => objects.map((object) => JSON.stringify(object)).join("\n---\n");
 
 async function apply(
   flags: string,
-  objects: Readonly<Record<string, object>> = old,
+  objects: Readonly<Record<string, object>> = staleObjects,
   input = yaml(configMap("kept")),
   override: Responder = () => undefined,
 ) {
@@ -34,23 +34,26 @@ async function apply(
 describe("apply -l", () => {
   test("applies only the matching objects", async () => {
     const input = yaml(configMap("kept"), configMap("other", { labels: undefined }));
-    expect(await apply("-l app=web", old, input)).toMatchObject({ out: "configmap/kept created\n", deleted: [] });
+    expect(await apply("-l app=web", staleObjects, input)).toMatchObject({
+      out: "configmap/kept created\n",
+      deleted: [],
+    });
   });
 
   test("fails, and prunes nothing, if no object matches", async () => {
-    const outcome = await apply("--prune -l app=web", old, yaml(configMap("other", { labels: {} })));
+    const outcome = await apply("--prune -l app=web", staleObjects, yaml(configMap("other", { labels: {} })));
     expect(outcome).toMatchObject({ code: 1, requests: [], err: expect.stringContaining("no objects passed") });
   });
 });
 
 describe("apply --prune", () => {
   const mixed = {
-    ...old,
-    ...applied(configMaps(), "kept"),
-    ...applied(configMaps(), "created", { annotations: {} }),
-    ...applied(configMaps(), "unlabelled", { labels: {} }),
-    ...applied(configMaps("other"), "elsewhere"),
-    ...applied("/api/v1/namespaces/default/serviceaccounts", "robot"),
+    ...staleObjects,
+    ...appliedObject(configMaps(), "kept"),
+    ...appliedObject(configMaps(), "created", { annotations: {} }),
+    ...appliedObject(configMaps(), "unlabelled", { labels: {} }),
+    ...appliedObject(configMaps("other"), "elsewhere"),
+    ...appliedObject("/api/v1/namespaces/default/serviceaccounts", "robot"),
   };
 
   test("deletes previously applied objects that match -l and are no longer in the files", async () => {
@@ -76,7 +79,7 @@ describe("apply --prune", () => {
   });
 
   test("limits pruning to cluster-scoped objects, the applied objects' namespaces and the -n namespace", async () => {
-    const objects = { ...mixed, ...applied("/api/v1/persistentvolumes", "disk") };
+    const objects = { ...mixed, ...appliedObject("/api/v1/persistentvolumes", "disk") };
     const inOther = yaml(configMap("kept", { namespace: "other" }));
     expect((await apply("--prune --all", objects, inOther)).deleted).toEqual(["elsewhere", "disk"]);
     const clusterScoped = yaml({ ...configMap("new"), kind: "Namespace" });
@@ -101,19 +104,23 @@ describe("apply --prune", () => {
 
   test("deletes nothing if a document or an object fails, or if the input is empty", async () => {
     for (const broken of ["a: [", yaml({ ...configMap("x"), kind: "Unknown" })])
-      expect(await apply("--prune --all", old, `${yaml(configMap("kept"))}\n---\n${broken}`)).toMatchObject({
+      expect(await apply("--prune --all", staleObjects, `${yaml(configMap("kept"))}\n---\n${broken}`)).toMatchObject({
         code: 1,
         deleted: [],
       });
     const deny: Responder = ({ method }) => (method === "POST" ? new Response("", { status: 403 }) : undefined);
-    expect(await apply("--prune --all", old, undefined, deny)).toMatchObject({ code: 1, deleted: [] });
-    expect(await apply("--prune --all -n default", old, "")).toMatchObject({ code: 2, deleted: [] });
+    expect(await apply("--prune --all", staleObjects, undefined, deny)).toMatchObject({ code: 1, deleted: [] });
+    expect(await apply("--prune --all -n default", staleObjects, "")).toMatchObject({ code: 2, deleted: [] });
   });
 
   test.each([{ labels: { app: 1 } }, { labels: ["app=web"] }, { labels: {}, annotations: { a: true } }])(
     "deletes nothing if an object has the malformed metadata %j",
     async (metadata) => {
-      const outcome = await apply("--prune -l app=web", old, yaml(configMap("kept"), configMap("old", metadata)));
+      const outcome = await apply(
+        "--prune -l app=web",
+        staleObjects,
+        yaml(configMap("kept"), configMap("old", metadata)),
+      );
       expect(outcome).toMatchObject({ code: 1, deleted: [], err: expect.stringContaining("must be a map of strings") });
     },
   );
@@ -129,10 +136,10 @@ describe("apply --prune", () => {
     ["the Git source or console deployment shop", { annotations: { ...annotations, "wherry.io/applied-by": "shop" } }],
   ])("does not prune objects that belong to %s, or their namespace", async (owner, metadata) => {
     const { code, err, deleted } = await apply("--prune --all", {
-      ...applied(configMaps(), "owned", metadata),
-      ...applied(configMaps("shop"), "owned", metadata),
-      ...applied("/api/v1/namespaces", "shop"),
-      ...applied("/api/v1/namespaces", "empty"),
+      ...appliedObject(configMaps(), "owned", metadata),
+      ...appliedObject(configMaps("shop"), "owned", metadata),
+      ...appliedObject("/api/v1/namespaces", "shop"),
+      ...appliedObject("/api/v1/namespaces", "empty"),
     });
     expect([code, deleted]).toEqual([0, ["empty"]]);
     expect(err).toContain(`configmap/owned in the namespace default is not pruned, because it belongs to ${owner}`);
@@ -140,7 +147,7 @@ describe("apply --prune", () => {
   });
 
   test("skips the namespace of an object that was just applied", async () => {
-    const { err, deleted } = await apply("--prune --all -n shop", applied("/api/v1/namespaces", "shop"));
+    const { err, deleted } = await apply("--prune --all -n shop", appliedObject("/api/v1/namespaces", "shop"));
     expect([deleted, err]).toEqual([[], expect.stringContaining("it contains objects from these files")]);
   });
 
@@ -165,14 +172,17 @@ describe("apply --prune", () => {
   });
 
   test.each(["--prune --all", "-l app=web"])("rejects %s with a Compose file", async (flags) => {
-    const outcome = await apply(flags, old, "services:\n  web: {image: nginx}\n");
+    const outcome = await apply(flags, staleObjects, "services:\n  web: {image: nginx}\n");
     expect(outcome).toMatchObject({ code: 2, requests: [], err: expect.stringContaining("is a Compose file") });
   });
 });
 
 test.each(["apply", "diff"])("%s warns about --force-conflicts without --server-side, and continues", async (verb) => {
   const run = (...flags: string[]) =>
-    wherry([verb, "-f", "-", ...flags], { input: yaml(configMap("kept")), respond: storedObjects(old).respond });
+    wherry([verb, "-f", "-", ...flags], {
+      input: yaml(configMap("kept")),
+      respond: storedObjects(staleObjects).respond,
+    });
   const [plain, forced] = [await run(), await run("--force-conflicts")];
   expect(plain.requests).not.toEqual([]);
   expect([forced.code, forced.out, forced.requests]).toEqual([plain.code, plain.out, plain.requests]);
@@ -184,7 +194,7 @@ test.each(["--build", "--profile=debug", "--allow=x"])(
   "apply warns about %s only without a Compose file",
   async (flag) => {
     const run = (input: string, ...flags: string[]) =>
-      wherry(["apply", "-f", "-", ...flags], { input, respond: storedObjects(old).respond });
+      wherry(["apply", "-f", "-", ...flags], { input, respond: storedObjects(staleObjects).respond });
     const [plain, flagged] = [await run(yaml(configMap("kept"))), await run(yaml(configMap("kept")), flag)];
     expect([flagged.code, flagged.out, flagged.requests]).toEqual([0, plain.out, plain.requests]);
     expect(flagged.err).toContain(`${flag.split("=")[0]} has no effect without a Compose file`);
@@ -197,7 +207,7 @@ test("prunes nothing if a manifest has items but its kind is not List", async ()
   const list = { ...configMap("list", { labels: {} }), items: [configMap("old")] };
   const { code, err, requests } = await wherry(["apply", "-f", "-", "--prune", "-l", "app=web"], {
     input: yaml(configMap("kept"), list),
-    respond: storedObjects(old).respond,
+    respond: storedObjects(staleObjects).respond,
   });
   expect([code, requests.filter(({ method }) => method === "DELETE")]).toEqual([1, []]);
   expect(err).toContain("kind: List");
@@ -206,7 +216,7 @@ test("prunes nothing if a manifest has items but its kind is not List", async ()
 test("diff supports -l and --prune, and masks Secrets", async () => {
   const secret = "/api/v1/namespaces/default/secrets/key";
   const { respond } = storedObjects({
-    ...old,
+    ...staleObjects,
     [secret]: { metadata: { name: "key", labels, annotations }, data: { password: "c2VjcmV0" } },
   });
   const diff = async (...flags: readonly string[]) => {

@@ -55,7 +55,7 @@ function describeConsequences(
   nowMs: number,
 ): string[] {
   const { holder, armed, state, reason } = record;
-  const others = members.slice(1).map(titleOf).join(", ");
+  const otherVolumes = members.slice(1).map(titleOf).join(", ");
   const lines = [
     ...(mixing === undefined
       ? members.slice(0, 1).map((member) => describeSource(member, node, nowMs))
@@ -64,7 +64,8 @@ function describeConsequences(
     "Pods that use the replaced data are deleted.",
   ];
   if (mixing !== undefined) lines.push(`Warning: ${mixing}. Check the application's data afterwards.`);
-  else if (others !== "") lines.push(`Also promoting ${others} from the same instant, which the same workload uses.`);
+  else if (otherVolumes !== "")
+    lines.push(`Also promoting ${otherVolumes} from the same instant, which the same workload uses.`);
   if (node !== holder && members.some((member) => holdOf(member.volume)?.operation === "rollback"))
     lines.push("The unfinished rollback is cancelled.");
   if (state === "Behind" && reason !== undefined) lines.push(`The volume is Behind: ${reason}`);

@@ -49,7 +49,7 @@ export function planCopies(
     );
     const spec = workload && containersIn(workload).find((container) => container.name === containerName);
     if (workload === undefined || spec === undefined) continue;
-    const owner = workload.metadata?.name ?? "";
+    const workloadName = workload.metadata?.name ?? "";
     for (const { Type: type, Name: volume = "", Source: source, Destination: destination } of mounts) {
       const path = normalizePath(destination);
       const mount = spec.volumeMounts?.find(({ mountPath }) => normalizePath(mountPath) === path);
@@ -67,7 +67,11 @@ export function planCopies(
       else if (mount === undefined && isAnonymous)
         copies.push({
           volume,
-          to: { workload: owner, path: owner === containerName ? path : `${containerName}:${path}`, replica: number },
+          to: {
+            workload: workloadName,
+            path: workloadName === containerName ? path : `${containerName}:${path}`,
+            replica: number,
+          },
         });
       else if (!isAnonymous && (podVolume?.hostPath ?? podVolume?.nfs) !== undefined) shared.add(volume);
       else mismatch(`the volume ${volume}`);

@@ -8,8 +8,8 @@ import { projectLabel } from "../../../additions/compose/context.ts";
 import { objectName } from "../../../additions/compose/names.ts";
 import type { Project } from "../../../additions/compose/project.ts";
 import { withDependencies } from "../../../additions/compose/selection.ts";
-import { bytes } from "../../../additions/compose/units.ts";
-import { givenName } from "../../../additions/compose/volumes/identity.ts";
+import { sizeQuantity } from "../../../additions/compose/units.ts";
+import { explicitNameOrKey } from "../../../additions/compose/volumes/identity.ts";
 import { listRecords } from "../../../additions/deploy/record/store.ts";
 import { localPathProvisioner } from "../../../additions/wherry_api/storage/local_path.ts";
 import { resourcePath } from "../../../client/rest/api_connection.ts";
@@ -202,7 +202,7 @@ const updateFirstHint = 'Run "docker compose up -d" first, or undo the change';
 function namedVolumes(fullProject: Project) {
   return Object.entries(fullProject.volumes).map(([key, entry]) => ({
     volume: dockerName(fullProject, key, entry),
-    to: { claim: objectName(givenName(entry, key)) },
+    to: { claim: objectName(explicitNameOrKey(entry, key)) },
     isExternal: Boolean(entry.external),
     size: fieldOf(entry, "driver_opts", "size"),
   }));
@@ -273,11 +273,11 @@ async function checkSettings(
     const imageVariables = image.Env ?? [];
     const entries = wanted.flatMap(([key, value]) => (value === null ? [] : `${key}=${value}`));
     // Ignore variables that come from the image, and the proxy settings that the Docker CLI adds.
-    const isExplained = (item: string) =>
+    const isIgnored = (item: string) =>
       !item.includes("=") || imageVariables.includes(item) || /^\w+_proxy=/i.test(item);
     const differing = [
       ...entries.filter((item) => !variables.includes(item)),
-      ...variables.filter((item) => !entries.includes(item) && !isExplained(item)),
+      ...variables.filter((item) => !entries.includes(item) && !isIgnored(item)),
     ].map((item) => item.split("=")[0]);
     if (differing.length > 0)
       problems.push(
@@ -304,12 +304,12 @@ async function checkNetworks(cli: Cli, project: Project, containers: readonly Do
         id: `changed:network:${network}`,
         text: `the network ${network} is internal, but not in the files, so its services could reach other hosts. Set internal: true`,
       });
-    const others = (await dockerContainers(cli, `network=${network}`)).filter(
+    const otherContainers = (await dockerContainers(cli, `network=${network}`)).filter(
       (item) => item.isRunning && item.project !== name,
     );
-    if (others.length > 0)
+    if (otherContainers.length > 0)
       notes.push(
-        `${others.map((item) => item.name).join(", ")} on the network ${network} and the imported services will no longer reach each other by name`,
+        `${otherContainers.map((item) => item.name).join(", ")} on the network ${network} and the imported services will no longer reach each other by name`,
       );
   }
 }
@@ -322,14 +322,16 @@ async function checkSharedVolumes(cli: Cli, target: DefinedTarget, copies: reado
   const { api } = await cli.session();
   const records = (await listRecords(api)).filter(({ id }) => id.name !== target.name);
   for (const { volume } of copies) {
-    const others = (await dockerContainers(cli, `volume=${volume}`)).filter(({ project }) => project !== target.name);
+    const otherContainers = (await dockerContainers(cli, `volume=${volume}`)).filter(
+      ({ project }) => project !== target.name,
+    );
     const recorded = records.filter(({ services }) =>
       services.some(({ mounts }) =>
         mounts.some(({ identity }) => identity?.type === "volume" && identity.name === volume),
       ),
     );
     const users = new Set([
-      ...others.map(({ project, name }) => project ?? name),
+      ...otherContainers.map(({ project, name }) => project ?? name),
       ...recorded.map(({ id }) => id.name),
     ]);
     if (users.size > 0)
@@ -424,7 +426,10 @@ async function checkClaims(
       apiVersion: "v1",
       kind: "PersistentVolumeClaim",
       metadata: { name: to.claim, labels },
-      spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: bytes(String(size), to.claim) } } },
+      spec: {
+        accessModes: ["ReadWriteOnce"],
+        resources: { requests: { storage: sizeQuantity(String(size), to.claim) } },
+      },
     };
     const className = fieldOf(claim, "spec", "storageClassName");
     const storageClass = classes.find((item) => (className ? item.metadata.name === className : isDefault(item)));

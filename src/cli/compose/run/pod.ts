@@ -1,6 +1,6 @@
 /** Builds the pod and NetworkPolicy for `compose run` from a service's workload. Does no I/O. */
 
-import { literal } from "../../../additions/compose/environment.ts";
+import { escapeVariableReferences } from "../../../additions/compose/environment.ts";
 import type { PortSpec } from "../../../additions/compose/service_spec.ts";
 import { podTemplateOf } from "../../../additions/deploy/plan/usage.ts";
 import { oneOffCopyLabel, oneOffLabel } from "../../../additions/wherry_api/deploy/compose_label.ts";
@@ -60,12 +60,12 @@ export function oneOffPod(workload: AnyObject, service: string, overrides: Overr
   const { readinessProbe: _ready, startupProbe: _startup, restartPolicy: _sidecar, ...container } = serviceContainer;
   const { runAsUser, runAsGroup, capabilities, ...security } = container.securityContext ?? {};
 
-  const command = overrides.command.map(literal);
+  const command = overrides.command.map(escapeVariableReferences);
   const lacksEntrypoint = overrides.entrypoint ? overrides.entrypoint.length === 0 : overrides.hasNoEntrypoint;
   const isOverridden = overrides.entrypoint !== undefined || command.length > 0;
   const invocation = lacksEntrypoint
     ? { command, args: undefined }
-    : { command: overrides.entrypoint?.map(literal) ?? container.command, args: command };
+    : { command: overrides.entrypoint?.map(escapeVariableReferences) ?? container.command, args: command };
   const runsServiceCommand =
     !isOverridden ||
     equalJson([invocation.command ?? [], invocation.args ?? []], [container.command ?? [], container.args ?? []]);
@@ -126,7 +126,10 @@ export function oneOffPod(workload: AnyObject, service: string, overrides: Overr
           workingDir: overrides.workdir ?? container.workingDir,
           env: [
             ...(container.env ?? []).filter(({ name }) => !Object.hasOwn(overrides.variables, name)),
-            ...Object.entries(overrides.variables).map(([name, value]) => ({ name, value: literal(value) })),
+            ...Object.entries(overrides.variables).map(([name, value]) => ({
+              name,
+              value: escapeVariableReferences(value),
+            })),
           ],
           ports: overrides.ports.map(({ target, published, host_ip: hostIP, protocol }) => ({
             ...{ containerPort: target, hostPort: published, hostIP },

@@ -116,8 +116,14 @@ export async function prepareRun(cli: Cli, target: DefinedTarget, project: Proje
     const level = conditionLevels[condition] ?? "started";
     await awaitWorkloads(cli, target, [dependency], { level, timeoutMs: dependencyTimeoutMs });
   }
-  const kept = emptyMounts.filter(({ path }) => !requestedMounts.some((item) => item.path === path));
-  return { workload: workload.object, policy: policy?.object, mounts: [...kept, ...requestedMounts], node, ports };
+  const remainingEmptyMounts = emptyMounts.filter(({ path }) => !requestedMounts.some((item) => item.path === path));
+  return {
+    workload: workload.object,
+    policy: policy?.object,
+    mounts: [...remainingEmptyMounts, ...requestedMounts],
+    node,
+    ports,
+  };
 }
 
 const secondWriterHazard = (service: string, path: string): Hazard => ({

@@ -37,7 +37,7 @@ export interface ChallengeOptions extends Pick<ControlContext, "client" | "clock
  * The result of requesting a challenge from one address: "served", "unreachable", or the HTTP status of a wrong
  * response.
  */
-type Probe = "served" | "unreachable" | number;
+type ProbeResult = "served" | "unreachable" | number;
 
 const propagationTimeoutMs = 20_000;
 const probeTimeoutMs = 3000;
@@ -141,7 +141,7 @@ async function probe(
   { http, clock }: ChallengeOptions,
   address: string,
   { host, token, keyAuthorization }: Challenge,
-): Promise<Probe> {
+): Promise<ProbeResult> {
   const timeout = abortAfter(clock, probeTimeoutMs);
   const url = `http://${isIpv6(address) ? `[${address}]` : address}${challengePath}${token}`;
   try {

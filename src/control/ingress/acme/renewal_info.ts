@@ -53,9 +53,9 @@ export class RenewalAdvisor {
   }
 
   async #fetch(id: string, nowMs: number): Promise<RenewalAdvice> {
-    const none = { renewAtMs: never, nextCheckMs: nowMs + 6 * hourMs };
+    const withoutWindow = { renewAtMs: never, nextCheckMs: nowMs + 6 * hourMs };
     const { renewalInfo } = await this.#session.directory();
-    if (renewalInfo === undefined) return { result: "unsupported", ...none };
+    if (renewalInfo === undefined) return { result: "unsupported", ...withoutWindow };
     try {
       const response = await this.#session.get(`${renewalInfo.replace(/\/$/, "")}/${id}`);
       const { start, end } = parseResponse(RenewalInfo, response).suggestedWindow;
@@ -66,7 +66,7 @@ export class RenewalAdvisor {
       return { result: "window", renewAtMs: start + (end - start) * fraction, nextCheckMs: nowMs + intervalMs };
     } catch (error) {
       if (error instanceof AcmeError && (error.status === 400 || error.status === 404))
-        return { result: "unknown", ...none };
+        return { result: "unknown", ...withoutWindow };
       throw error;
     }
   }

@@ -62,7 +62,7 @@ async function startCluster(sim: Simulation, nodeNames: readonly string[], optio
   };
 }
 
-const image = (tag: number) => (spec: NonNullable<DaemonSet["spec"]>) => {
+const setImageTag = (tag: number) => (spec: NonNullable<DaemonSet["spec"]>) => {
   for (const container of spec.template.spec?.containers ?? []) container.image = `nginx:${tag}`;
 };
 
@@ -151,10 +151,10 @@ test("a rollback recovers from an update whose pods never become ready", () =>
     });
     await client.create(daemonSetKind, daemonSetOf("agent"));
     await rolledOut();
-    await change(image(2));
+    await change(setImageTag(2));
     await clock.advance(60_000);
     expect(placements().filter((placement) => placement.endsWith("nginx:2"))).toHaveLength(1);
-    await change(image(1));
+    await change(setImageTag(1));
     await rolledOut();
     expect(placements().sort()).toEqual(["a nginx:1", "b nginx:1", "c nginx:1"]);
     expect(
@@ -170,7 +170,7 @@ test("with OnDelete, a pod is updated only after it is deleted", () =>
     const { client, clock, pods, placements, change, rolledOut } = await startCluster(sim, ["a", "b"]);
     await client.create(daemonSetKind, daemonSetOf("agent", { updateStrategy: { type: "OnDelete" } }));
     await rolledOut();
-    await change(image(2));
+    await change(setImageTag(2));
     await clock.advance(20_000);
     expect(placements().sort()).toEqual(["a nginx:1", "b nginx:1"]);
     const onA = pods.list().find(({ spec }) => spec.nodeName === "a");
@@ -230,7 +230,7 @@ test("an update stays within maxUnavailable and maxSurge, despite failures", asy
         if (working < minPods) violations.push(`${working} work of ${names.length}`);
         if (active.length > maxPods) violations.push(`${active.length} for ${names.length} nodes`);
       };
-      await change(image(2));
+      await change(setImageTag(2));
       const stopFaultsAgain = injectFaults(base);
       await rolledOut(900_000);
       stopFaultsAgain();

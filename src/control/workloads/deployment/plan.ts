@@ -85,19 +85,19 @@ export function planDeployment({ deployment, replicaSets, pods, nowMs }: Deploym
   const rollout = !deleting && !paused && !scaling;
 
   let create: ReplicaSet | undefined;
-  let clean = paused && !deleting;
+  let mayTrimHistory = paused && !deleting;
   if (!deleting && (paused || scaling)) scaleInProportion(deployment, newDraft, old);
   else if (rollout && isRollingUpdate(deployment)) {
     if (newDraft === undefined)
       create = newReplicaSet(deployment, newReplicaSetSize(deployment, 0, totalReplicas(old)), old);
-    else if (!growNew(deployment, newDraft, drafts) && !shrinkOld(deployment, newDraft, old)) clean = true;
+    else if (!growNew(deployment, newDraft, drafts) && !shrinkOld(deployment, newDraft, old)) mayTrimHistory = true;
   } else if (rollout) {
     const shrinks = totalReplicas(old) > 0;
     for (const draft of old) draft.replicas = 0;
     if (!shrinks && !anyOldPodRuns(old, newDraft, pods)) {
       if (newDraft === undefined) create = newReplicaSet(deployment, desiredReplicasOf(deployment), old);
       else if (newDraft.replicas !== desiredReplicasOf(deployment)) newDraft.replicas = desiredReplicasOf(deployment);
-      else clean = true;
+      else mayTrimHistory = true;
     }
   }
 
@@ -114,13 +114,13 @@ export function planDeployment({ deployment, replicaSets, pods, nowMs }: Deploym
     }
     if (create === undefined) updateProgress(deployment, status, drafts, newDraft, nowMs);
   }
-  const mayClean = clean && (paused || isComplete(deployment, status));
+  const trimsHistory = mayTrimHistory && (paused || isComplete(deployment, status));
   const requeueAfterMs = rollout ? untilDeadlineMs(deployment, status, nowMs) : undefined;
   const deploymentRevision = create === undefined ? revision : create.metadata?.annotations?.[revisionAnnotation];
   return {
     ...(create === undefined ? {} : { create }),
     updates: drafts.flatMap((draft) => updateOf(deployment, draft, draft === newDraft ? revision : undefined, scaling)),
-    remove: mayClean ? replicaSetsOverHistoryLimit(deployment, old) : [],
+    remove: trimsHistory ? replicaSetsOverHistoryLimit(deployment, old) : [],
     ...(deploymentRevision === undefined || deploymentRevision === deployment.metadata.annotations?.[revisionAnnotation]
       ? {}
       : { revision: deploymentRevision }),

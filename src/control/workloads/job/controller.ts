@@ -73,9 +73,9 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
     const job = await client.get(jobKind, { namespace, name });
     if (job.metadata.uid !== cached.metadata.uid || isFinished(job) || !isManagedByJobController(job)) return;
     const before = claims.owned.map(withPendingWrites);
-    const inARow = consecutiveFailures(job, failures.get(key) ?? [], before);
-    failures.set(key, inARow);
-    const plan = planJob({ job, pods: before, isSettled, failures: inARow, nowMs: clock.now() });
+    const recentFailures = consecutiveFailures(job, failures.get(key) ?? [], before);
+    failures.set(key, recentFailures);
+    const plan = planJob({ job, pods: before, isSettled, failures: recentFailures, nowMs: clock.now() });
     const { created, error } = await execute(job, plan);
 
     const { verdict } = plan;

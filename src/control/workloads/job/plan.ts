@@ -74,8 +74,8 @@ export function planJob({ job, pods, isSettled, failures, nowMs }: JobView): Job
   if (dismiss.length > 0 || missing <= 0) return { ...emptyPlan, dismiss, track, ...earliestRequeue(untilDeadline) };
 
   const hasPerIndexLimit = job.spec.backoffLimitPerIndex !== undefined;
-  const inARow = consecutiveFailures(job, failures, pods);
-  const delayMs = hasPerIndexLimit ? 0 : untilRetryMs(inARow.length, inARow.at(-1)?.atMs ?? 0, nowMs);
+  const recentFailures = consecutiveFailures(job, failures, pods);
+  const delayMs = hasPerIndexLimit ? 0 : untilRetryMs(recentFailures.length, recentFailures.at(-1)?.atMs ?? 0, nowMs);
   if (delayMs > 0) return { ...emptyPlan, track, ...earliestRequeue(untilDeadline, delayMs) };
   if (!isIndexed(job))
     return {

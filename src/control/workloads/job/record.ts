@@ -15,7 +15,7 @@ import { tallyJob } from "./tally.ts";
 const maxUncountedPods = 500;
 
 /** The state of a Job after one reconcile has created and deleted its pods. */
-export interface JobOutcome {
+export interface ReconciledJob {
   readonly job: Observed<Job>;
   /** The pods after the plan was executed. */
   readonly pods: readonly ObservedPod[];
@@ -49,7 +49,7 @@ export interface JobRecord {
  *
  * The Job finishes when no pod is uncounted, active or terminating.
  */
-export function recordJob({ job, pods, created, verdict, isSettled, nowMs }: JobOutcome): JobRecord {
+export function recordJob({ job, pods, created, verdict, isSettled, nowMs }: ReconciledJob): JobRecord {
   const { spec, status: before, metadata } = job;
   const tally = tallyJob(job, pods);
   const trackedUids = new Set(pods.filter(isTracked).map((pod) => pod.metadata.uid));

@@ -64,18 +64,18 @@ export async function unmountAll(path: string, lazily = false): Promise<void> {
 }
 
 /** Caches whether this process runs in Wherry's container image. */
-let isInOwnImage: Promise<boolean> | undefined;
+let isInWherryImage: Promise<boolean> | undefined;
 
 /**
  * Throws if Docker would not see a mount at `target`. When Wherry runs in a container, its mounts are visible to Docker
  * only if the data directory is a shared mount.
  */
 async function checkVisibleToDocker(target: string): Promise<void> {
-  isInOwnImage ??= readFile("/etc/os-release", "utf8").then(
+  isInWherryImage ??= readFile("/etc/os-release", "utf8").then(
     (text) => /^ID=wherry$/m.test(text),
     () => false,
   );
-  if ((await isInOwnImage) && !(await isSharedMount(target)))
+  if ((await isInWherryImage) && !(await isSharedMount(target)))
     throw new Error(
       `Cannot mount ${target}: Docker would not see it. Start Wherry's container with ":rshared" on the data directory`,
     );

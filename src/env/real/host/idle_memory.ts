@@ -36,7 +36,7 @@ const maxHeapBytes = 192 * 2 ** 20;
  * times, every `idleChecksBetweenRepeats` checks (2.5 minutes).
  */
 const heavyWorkMs = 5000;
-const repeats = 5;
+const extraReleases = 5;
 const idleChecksBetweenRepeats = 30;
 
 /**
@@ -64,7 +64,7 @@ export function releaseMemoryWhenIdle(clock: Clock, memory = processMemory): voi
       ++idleChecks >= requiredIdleChecks &&
       (workedMs >= workMs || (repeatsLeft > 0 && idleChecks >= idleChecksBetweenRepeats))
     ) {
-      repeatsLeft = workedMs >= heavyWorkMs ? repeats : Math.max(0, repeatsLeft - 1);
+      repeatsLeft = workedMs >= heavyWorkMs ? extraReleases : Math.max(0, repeatsLeft - 1);
       workedMs = 0;
       idleChecks = 0;
       requiredIdleChecks = idleChecksAfterWork;

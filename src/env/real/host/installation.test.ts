@@ -79,8 +79,8 @@ test("install.sh installs the archive after confirmation, and removeInstallation
 test("install.sh stops on a failed host check or an unknown flag", () => {
   const archive = join(directory, "wherry.tar.xz");
   const other = join(directory, "other");
-  const refused = install(["--yes", "--root", other, archive], { FOUND: "1" });
-  expect(refused).toMatchObject({ status: 1, err: expect.stringContaining("use --force") });
+  const failedCheck = install(["--yes", "--root", other, archive], { FOUND: "1" });
+  expect(failedCheck).toMatchObject({ status: 1, err: expect.stringContaining("use --force") });
   expect(existsSync(other)).toBe(false);
   expect(install(["--yes", "--force", "--root", other, archive], { FOUND: "1" }).status).toBe(0);
   expect(install(["--rooot", other])).toMatchObject({

@@ -4,7 +4,7 @@ import type { Clock } from "../../clock.ts";
  * How long JIT compilation is delayed. This covers the process's startup, which takes a fraction of a second including
  * the start of pods, or longer on a slow host.
  */
-const startMs = 3000;
+const jitDelayMs = 3000;
 /**
  * The factor by which the JIT's execution-count thresholds are raised. Very little startup code reaches the raised
  * thresholds.
@@ -18,5 +18,5 @@ const jitThresholdFactor = 20;
 export function delayJitDuringStartup(clock: Clock): void {
   if (typeof Bun === "undefined") return;
   Bun.unsafe.setJITPolicy(jitThresholdFactor);
-  clock.schedule(startMs, () => Bun.unsafe.setJITPolicy(1));
+  clock.schedule(jitDelayMs, () => Bun.unsafe.setJITPolicy(1));
 }

@@ -45,7 +45,7 @@ const noBytes = new Uint8Array();
  * Chunks of a request body are merged up to this size, because a smaller chunk uses more memory for its object than for
  * its data.
  */
-const smallBytes = 256;
+const maxMergedChunkBytes = 256;
 
 /** Serves the requests of one connection until it ends. */
 export class Http2Session implements Http2ConnectionOwner {
@@ -252,7 +252,7 @@ class IncomingBody {
   #append(chunk: Uint8Array): void {
     const last = this.#chunks.length - 1;
     const before = this.#chunks[last];
-    if (before === undefined || before.length + chunk.length > smallBytes) this.#chunks.push(chunk);
+    if (before === undefined || before.length + chunk.length > maxMergedChunkBytes) this.#chunks.push(chunk);
     else this.#chunks[last] = Buffer.concat([before, chunk]);
   }
 

@@ -575,15 +575,15 @@ async function startResponse(url: string, protocol: (typeof protocols)[number]):
 }
 
 test.each(protocols)("a long response over %s yields to the event loop between chunks", async (protocol) => {
-  let pieces = 0;
+  let chunksProduced = 0;
   const long = () =>
     new ReadableStream({
-      pull: (controller) => (++pieces > 500 ? controller.close() : controller.enqueue(new Uint8Array(65_536))),
+      pull: (controller) => (++chunksProduced > 500 ? controller.close() : controller.enqueue(new Uint8Array(65_536))),
     });
   const url = await start({ fetch: async () => new Response(long()) });
   const reader = await startResponse(url, protocol);
   // Client and server share this process, so the client sees the first chunk only when the server yields.
-  expect(pieces).toBeLessThan(20);
+  expect(chunksProduced).toBeLessThan(20);
   reader.destroy();
 });
 

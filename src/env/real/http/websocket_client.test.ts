@@ -78,17 +78,17 @@ test.each(headerSets)(
     const { port } = http.address() as AddressInfo;
     const { messages } = await realWebSocketClient.connect(`ws://127.0.0.1:${port}/`, { protocols: [], headers });
     let read = 0;
-    let ahead = 0;
+    let maxUnreadFrames = 0;
     for await (const message of messages) {
       expect(message.length).toBe(frame.length);
       read++;
-      ahead = Math.max(ahead, written - read);
+      maxUnreadFrames = Math.max(maxUnreadFrames, written - read);
       await new Promise<void>((resolve) => realClock.schedule(1, resolve));
     }
     http.close();
     expect(read).toBe(frames);
     // The server is ahead only by the kernel's socket buffers and a small queue.
-    expect(ahead).toBeLessThan(frames / 2);
+    expect(maxUnreadFrames).toBeLessThan(frames / 2);
   },
   30_000,
 );

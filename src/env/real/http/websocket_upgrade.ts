@@ -53,7 +53,7 @@ export async function upgradedWebSocket(
 }
 
 /** The number of unread bytes above which reading pauses. */
-const waitingLimit = 1 << 20;
+const maxUnreadBytes = 1 << 20;
 
 function connectionOver(raw: RawConnection, protocol: string): WebSocketClientConnection {
   const waiting: Uint8Array[] = [];
@@ -76,7 +76,7 @@ function connectionOver(raw: RawConnection, protocol: string): WebSocketClientCo
    * Reassembles and queues messages. Resolves to the peer's close code and reason, or to 1006 if the connection broke.
    */
   const listen = async () => {
-    let parts: Uint8Array[] = [];
+    let fragments: Uint8Array[] = [];
     for await (const { opcode, isLast, payload } of serverFrames(raw.input)) {
       if (opcode === opcodes.ping) await send(opcodes.pong, payload);
       else if (opcode === opcodes.close) {
@@ -84,13 +84,13 @@ function connectionOver(raw: RawConnection, protocol: string): WebSocketClientCo
         const code = payload.length < 2 ? 1005 : new DataView(payload.buffer, payload.byteOffset).getUint16(0);
         return { code, reason: new TextDecoder().decode(payload.subarray(2)) };
       } else if (opcode !== opcodes.pong) {
-        parts.push(payload);
+        fragments.push(payload);
         if (!isLast) continue;
-        waiting.push(parts.length === 1 ? payload : new Uint8Array(Buffer.concat(parts)));
+        waiting.push(fragments.length === 1 ? payload : new Uint8Array(Buffer.concat(fragments)));
         waitingBytes += waiting.at(-1)?.length ?? 0;
-        parts = [];
+        fragments = [];
         wakeReader();
-        if (waitingBytes > waitingLimit && !isClosing)
+        if (waitingBytes > maxUnreadBytes && !isClosing)
           await new Promise<void>((resolve) => {
             resumeReading = resolve;
           });
@@ -111,7 +111,7 @@ function connectionOver(raw: RawConnection, protocol: string): WebSocketClientCo
       const message = waiting.shift();
       if (message !== undefined) {
         waitingBytes -= message.length;
-        if (waitingBytes <= waitingLimit / 2) resumeReading();
+        if (waitingBytes <= maxUnreadBytes / 2) resumeReading();
         yield message;
       } else if (hasEnded) return;
       else

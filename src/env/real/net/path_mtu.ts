@@ -62,17 +62,17 @@ export async function measurePathMtu(address: string, linkMtu: number): Promise<
     // Never fragment, and ignore the cached path MTU.
     libc.setsockopt(fd, abi.IPPROTO_IP, abi.IP_MTU_DISCOVER, Uint8Array.from([abi.IP_PMTUDISC_PROBE, 0, 0, 0]), 4);
     const arrives = (size: number) => probeSize(libc, fd, address, size);
-    let [good, bad] = [minMtu, linkMtu + 1];
-    for (let next = linkMtu; bad - good > 1; ) {
+    let [largestArrived, smallestLost] = [minMtu, linkMtu + 1];
+    for (let next = linkMtu; smallestLost - largestArrived > 1; ) {
       const result = await arrives(next);
-      if (result === true) good = next;
+      if (result === true) largestArrived = next;
       // If a router reported an MTU, try it next instead of bisecting.
-      else bad = typeof result === "number" && result > good && result < next ? result + 1 : next;
+      else smallestLost = typeof result === "number" && result > largestArrived && result < next ? result + 1 : next;
       // If the host ignores even the smallest probe, the path MTU cannot be measured.
       if (next === linkMtu && result === false && (await arrives(minMtu)) !== true) return undefined;
-      next = typeof result === "number" ? bad - 1 : Math.floor((good + bad) / 2);
+      next = typeof result === "number" ? smallestLost - 1 : Math.floor((largestArrived + smallestLost) / 2);
     }
-    return good;
+    return largestArrived;
   } finally {
     libc.close(fd);
   }

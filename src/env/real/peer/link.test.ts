@@ -16,11 +16,11 @@ import {
   type Node,
   openNode,
   rawPeer,
-  refused,
   startForger,
   tickedClock,
   twoIdentities,
   Wire,
+  wasForgerRejected,
 } from "./link.test_support.ts";
 import { realPeerLink } from "./link.ts";
 
@@ -116,7 +116,7 @@ describe("the real link", () => {
       const forger = await startForger(highKeyIdentity, a.network.port);
       closers.push(() => forger.stop());
       a.network.setPeers([{ publicKey: highKeyIdentity.publicKeySha256, addresses: [forger.address] }]);
-      await until(() => refused("client", forger) && refused("server", forger), "both refusals");
+      await until(() => wasForgerRejected("client", forger) && wasForgerRejected("server", forger), "both refusals");
       expect(forger.output()).not.toContain("believed");
       expect(a.events).toEqual([]);
       const member = await open(highKeyIdentity, [lowKeyIdentity.publicKeySha256]);

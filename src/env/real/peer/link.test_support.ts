@@ -224,7 +224,7 @@ export async function startForger(victim: KeyPair, port: number) {
 }
 
 /** Whether TLS rejected the forger because its signature did not match the certificate's key. */
-export function refused(side: "client" | "server", forger: { output(): string }): boolean {
+export function wasForgerRejected(side: "client" | "server", forger: { output(): string }): boolean {
   return new RegExp(`^${side}: .*decrypt error`, "m").test(forger.output());
 }
 

@@ -8,23 +8,23 @@ import { Pair } from "./pair.ts";
  */
 function pair(decides: boolean) {
   const actions: string[] = [];
-  const make = (name: string, instance = "i1", host = "h1") => ({
+  const createConnection = (name: string, instance = "i1", host = "h1") => ({
     name,
     instance,
     host,
     probe: () => void actions.push(`probe ${name}`),
   });
-  const created = new Pair<ReturnType<typeof make>>(decides, {
+  const created = new Pair<ReturnType<typeof createConnection>>(decides, {
     use: ({ name }) => void actions.push(`use ${name}`),
     drop: ({ name }, reason) => void actions.push(`drop ${name}: ${reason}`),
     cloned: ({ name }) => void actions.push(`cloned ${name}`),
   });
-  return { actions, make, pair: created };
+  return { actions, make: createConnection, pair: created };
 }
 
 test("the deciding side uses the first connection, and drops a second if the first responds", () => {
-  const { actions, make, pair: localPair } = pair(true);
-  const [firstConnection, secondConnection] = [make("c1"), make("c2")];
+  const { actions, make: createConnection, pair: localPair } = pair(true);
+  const [firstConnection, secondConnection] = [createConnection("c1"), createConnection("c2")];
   localPair.helloReceived(firstConnection);
   localPair.helloReceived(secondConnection);
   expect(localPair.connections()).toEqual([firstConnection, secondConnection]);
@@ -35,9 +35,9 @@ test("the deciding side uses the first connection, and drops a second if the fir
 });
 
 test("an unresponsive connection is replaced by the waiting one after three ticks", () => {
-  const { actions, make, pair: localPair } = pair(true);
-  localPair.helloReceived(make("c1"));
-  localPair.helloReceived(make("c2"));
+  const { actions, make: createConnection, pair: localPair } = pair(true);
+  localPair.helloReceived(createConnection("c1"));
+  localPair.helloReceived(createConnection("c2"));
   localPair.tick();
   localPair.tick();
   expect(actions).toEqual(["use c1", "probe c1"]);
@@ -46,35 +46,39 @@ test("an unresponsive connection is replaced by the waiting one after three tick
 });
 
 test("a waiting connection takes over at once when the one in use closes", () => {
-  const { actions, make, pair: localPair } = pair(true);
-  const firstConnection = make("c1");
+  const { actions, make: createConnection, pair: localPair } = pair(true);
+  const firstConnection = createConnection("c1");
   localPair.helloReceived(firstConnection);
-  localPair.helloReceived(make("c2"));
+  localPair.helloReceived(createConnection("c2"));
   localPair.lost(firstConnection);
   expect(actions).toEqual(["use c1", "probe c1", "use c2"]);
 });
 
 test("only the newer of two waiting connections is kept", () => {
-  const { actions, make, pair: localPair } = pair(true);
-  localPair.helloReceived(make("c1"));
-  localPair.helloReceived(make("c2"));
-  localPair.helloReceived(make("c3"));
+  const { actions, make: createConnection, pair: localPair } = pair(true);
+  localPair.helloReceived(createConnection("c1"));
+  localPair.helloReceived(createConnection("c2"));
+  localPair.helloReceived(createConnection("c3"));
   expect(actions).toEqual(["use c1", "probe c1", "drop c2: replaced by a newer connection", "probe c1"]);
 });
 
 test("a restarted peer replaces its old connection without a probe", () => {
-  const { actions, make, pair: localPair } = pair(true);
-  localPair.helloReceived(make("c1"));
-  localPair.helloReceived(make("c2", "i2"));
+  const { actions, make: createConnection, pair: localPair } = pair(true);
+  localPair.helloReceived(createConnection("c1"));
+  localPair.helloReceived(createConnection("c2", "i2"));
   expect(actions).toEqual(["use c1", "drop c1: the peer reconnected", "use c2"]);
 });
 
 test.each([true, false])(
   "a clone is reported and does not displace the live peer (this side decides: %p)",
   (decides) => {
-    const { actions, make, pair: localPair } = pair(decides);
-    const firstConnection = make("c1");
-    for (const connection of [firstConnection, make("c2", "i2", "h2"), make("c3", "i2", "h2")]) {
+    const { actions, make: createConnection, pair: localPair } = pair(decides);
+    const firstConnection = createConnection("c1");
+    for (const connection of [
+      firstConnection,
+      createConnection("c2", "i2", "h2"),
+      createConnection("c3", "i2", "h2"),
+    ]) {
       localPair.helloReceived(connection);
       if (!decides) localPair.chosen(connection);
       localPair.probeSucceeded(firstConnection);
@@ -88,9 +92,9 @@ test.each([true, false])(
 test.each([true, false])(
   "a peer that moved is used once its old connection ends (this side decides: %p)",
   (decides) => {
-    const { actions, make, pair: localPair } = pair(decides);
-    const [firstConnection, thirdConnection] = [make("c1"), make("c3", "i2", "h2")];
-    for (const connection of [firstConnection, make("c2", "i2", "h2"), thirdConnection]) {
+    const { actions, make: createConnection, pair: localPair } = pair(decides);
+    const [firstConnection, thirdConnection] = [createConnection("c1"), createConnection("c3", "i2", "h2")];
+    for (const connection of [firstConnection, createConnection("c2", "i2", "h2"), thirdConnection]) {
       if (connection === thirdConnection) localPair.lost(firstConnection);
       localPair.helloReceived(connection);
       if (!decides) localPair.chosen(connection);
@@ -101,8 +105,8 @@ test.each([true, false])(
 );
 
 test("the non-deciding side uses a connection only after the peer chooses it", () => {
-  const { actions, make, pair: followerPair } = pair(false);
-  const [firstConnection, secondConnection] = [make("c1"), make("c2")];
+  const { actions, make: createConnection, pair: followerPair } = pair(false);
+  const [firstConnection, secondConnection] = [createConnection("c1"), createConnection("c2")];
   expect(followerPair.isAlone).toBe(true);
   followerPair.helloReceived(firstConnection);
   followerPair.helloReceived(secondConnection);
@@ -113,7 +117,7 @@ test("the non-deciding side uses a connection only after the peer chooses it", (
   followerPair.chosen(secondConnection);
   followerPair.lost(firstConnection);
   expect(actions).toEqual(["use c2"]);
-  const thirdConnection = make("c3");
+  const thirdConnection = createConnection("c3");
   followerPair.helloReceived(thirdConnection);
   followerPair.chosen(thirdConnection);
   expect(actions.slice(1)).toEqual(["drop c2: the peer reconnected", "use c3"]);

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { z } from "zod";
 import type { PeerIdentity } from "../../pki.ts";
 import { pki, until } from "../real.test_support.ts";
-import { canForge, openNode, refused, startForger } from "./link.test_support.ts";
+import { canForge, openNode, startForger, wasForgerRejected } from "./link.test_support.ts";
 
 setDefaultTimeout(60_000);
 
@@ -79,11 +79,11 @@ describe.skipIf(!existsSync(deno))("on Deno (needs Deno)", () => {
   test.skipIf(!canForge)("a certificate without its private key is rejected (needs node)", async () => {
     const client = await startForger(bunIdentity, (await start([])).port);
     closers.push(() => client.stop());
-    await until(() => refused("client", client), "the refusal of a client");
+    await until(() => wasForgerRejected("client", client), "the refusal of a client");
     const server = await startForger(bunIdentity, 1);
     closers.push(() => server.stop());
     await start([server.address]);
-    await until(() => refused("server", server), "the refusal of a server");
+    await until(() => wasForgerRejected("server", server), "the refusal of a server");
     expect(client.output() + server.output()).not.toContain("believed");
   });
 });

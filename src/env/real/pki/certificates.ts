@@ -9,7 +9,7 @@ const skewMs = 5 * 60_000;
 const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 
 /** The notBefore date of every CA. It is earlier than the creation of any Wherry CA. */
-const longAgo = new Date(Date.UTC(2025, 0, 1));
+const caNotBefore = new Date(Date.UTC(2025, 0, 1));
 
 /** A validity period that never expires. In RFC 5280, 4.1.2.5, 99991231235959Z means that there is no expiry date. */
 const unlimitedValidity = { notBefore: new Date(0), notAfter: new Date("9999-12-31T23:59:59Z") };
@@ -65,7 +65,7 @@ export function certificateIssuer(clock: Clock, random: Random): CertificateIssu
       const certificate = await x509.X509CertificateGenerator.createSelfSigned({
         serialNumber: serialNumber(),
         name: distinguishedName(commonName, []),
-        notBefore: longAgo,
+        notBefore: caNotBefore,
         notAfter: validity(validDays).notAfter,
         signingAlgorithm: algorithm,
         keys,

@@ -66,7 +66,7 @@ export function preparePodUpdate(
   pod.spec.preemptionPolicy ??= old.spec.preemptionPolicy;
   // A re-applied manifest lacks the pod-level resources that were defaulted at creation, so keep the stored values.
   const { resources } = pod.spec;
-  if (old.spec.resources !== undefined && isPartOf(resources, old.spec.resources))
+  if (old.spec.resources !== undefined && isSubsetOf(resources, old.spec.resources))
     pod.spec.resources = editable(old.spec.resources);
   // Reuse the toleration durations that the pod got at creation, because they depend on the server's settings.
   const previousSeconds = (key: string) =>
@@ -80,7 +80,7 @@ export function preparePodUpdate(
   });
 }
 
-function isPartOf(part: ResourceRequirements | undefined, full: DeepReadonly<ResourceRequirements>): boolean {
+function isSubsetOf(part: ResourceRequirements | undefined, full: DeepReadonly<ResourceRequirements>): boolean {
   const requests = { ...full.requests, ...part?.requests };
   return sameValue({ ...part, requests, limits: { ...full.limits, ...part?.limits } }, full);
 }

@@ -7,7 +7,7 @@ import type { ResourceRequirements } from "./container.ts";
 
 const standardResources = new Set(["cpu", "memory", "ephemeral-storage"]);
 /** The resources that a node can overcommit. All others are allocated exclusively. */
-const overcommitted = new Set(["cpu", "memory", "ephemeral-storage"]);
+const overcommittableResources = new Set(["cpu", "memory", "ephemeral-storage"]);
 
 function isHugePages(name: string): boolean {
   return name.startsWith("hugepages-");
@@ -23,8 +23,8 @@ export function isExtendedResource(name: string): boolean {
   );
 }
 
-export function isOvercommitted(name: string): boolean {
-  return overcommitted.has(name);
+export function isOvercommittable(name: string): boolean {
+  return overcommittableResources.has(name);
 }
 
 export function validateContainerResourceName(name: string, path: string): Errors {
@@ -42,7 +42,7 @@ export function validateContainerResourceName(name: string, path: string): Error
 function validateAmount(name: string, quantity: Quantity, text: string, path: string): Errors {
   const errors: Errors = [];
   if (quantity.nanos < 0n) errors.push(invalidValue(path, text, "must be greater than or equal to 0"));
-  if (!overcommitted.has(name) && quantity.nanos % 1_000_000_000n !== 0n)
+  if (!overcommittableResources.has(name) && quantity.nanos % 1_000_000_000n !== 0n)
     errors.push(invalidValue(path, text, "must be an integer"));
   if (isHugePages(name)) {
     const page = tryParseQuantity(name.slice("hugepages-".length))?.nanos ?? 0n;
@@ -72,12 +72,12 @@ export function validateResources(
     // The name is untrusted and may be "__proto__".
     const limit = Object.hasOwn(limits, name) ? limits[name] : undefined;
     if (limit === undefined) {
-      if (!overcommitted.has(name))
+      if (!overcommittableResources.has(name))
         errors.push(requiredValue(`${path}.limits`, "Limit must be set for non overcommitable resources"));
       continue;
     }
     const order = compareQuantities(quantity, parseQuantity(limit));
-    if (order !== 0 && !overcommitted.has(name))
+    if (order !== 0 && !overcommittableResources.has(name))
       errors.push(invalidValue(`${path}.requests`, text, `must be equal to ${name} limit of ${limit}`));
     else if (order > 0)
       errors.push(invalidValue(`${path}.requests`, text, `must be less than or equal to ${name} limit of ${limit}`));

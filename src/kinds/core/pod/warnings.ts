@@ -41,7 +41,7 @@ export function hostNameWarnings({ metadata }: Named, old: unknown, usage = "Pod
       ];
 }
 
-const annotationTexts: Readonly<Record<string, string>> = {
+const deprecatedAnnotationMessages: Readonly<Record<string, string>> = {
   "scheduler.alpha.kubernetes.io/critical-pod": 'non-functional in v1.16+; use the "priorityClassName" field instead',
   "security.alpha.kubernetes.io/sysctls": 'non-functional in v1.11+; use the "sysctls" field instead',
   "security.alpha.kubernetes.io/unsafe-sysctls": 'non-functional in v1.11+; use the "sysctls" field instead',
@@ -50,7 +50,7 @@ const seccompText = 'non-functional in v1.27+; use the "seccompProfile" field in
 const podSeccomp = "seccomp.security.alpha.kubernetes.io/pod";
 const containerSeccomp = "container.seccomp.security.alpha.kubernetes.io/";
 
-const volumeTexts: readonly (readonly [keyof Volume, string])[] = [
+const deprecatedVolumeMessages: readonly (readonly [keyof Volume, string])[] = [
   ["photonPersistentDisk", "deprecated in v1.11, non-functional in v1.16+"],
   ["gitRepo", "deprecated in v1.11, and disabled by default in v1.33+"],
   ["scaleIO", "deprecated in v1.16, non-functional in v1.22+"],
@@ -74,7 +74,7 @@ export function podTemplateWarnings({ metadata, spec }: PodOrTemplate, path: str
     Object.hasOwn(annotations, key) ? [`${path}metadata.annotations[${key}]: ${text}`] : [];
   const warnings = [
     ...placementWarnings(spec, at),
-    ...Object.entries(annotationTexts).flatMap(([key, text]) => annotationWarnings(key, text)),
+    ...Object.entries(deprecatedAnnotationMessages).flatMap(([key, text]) => annotationWarnings(key, text)),
     ...(spec.volumes ?? []).flatMap((volume, index) => volumeWarnings(volume, `${at}.volumes[${index}]`)),
     ...duplicateWarnings(spec.hostAliases ?? [], ({ ip }) => ip, `${at}.hostAliases`, "ip"),
     ...duplicateWarnings(spec.imagePullSecrets ?? [], ({ name = "" }) => name, `${at}.imagePullSecrets`, "name"),
@@ -107,7 +107,7 @@ export function podTemplateWarnings({ metadata, spec }: PodOrTemplate, path: str
   return [...warnings, ...podAffinityWarnings(spec, at)];
 }
 
-const matchesNothing = "a null labelSelector results in matching no pod";
+const nullSelectorMessage = "a null labelSelector results in matching no pod";
 
 /** Warns about deprecated node labels, and about topology spread constraints without a selector. */
 function placementWarnings({ nodeSelector, affinity, topologySpreadConstraints = [] }: PodSpec, at: string): string[] {
@@ -131,7 +131,7 @@ function placementWarnings({ nodeSelector, affinity, topologySpreadConstraints =
       const constraint = `${at}.topologySpreadConstraints[${index}]`;
       return [
         ...nodeLabelWarnings(topologyKey, `${constraint}.topologyKey`, true),
-        ...(labelSelector === undefined ? [`${constraint}.labelSelector: ${matchesNothing}`] : []),
+        ...(labelSelector === undefined ? [`${constraint}.labelSelector: ${nullSelectorMessage}`] : []),
       ];
     }),
   ];
@@ -147,13 +147,13 @@ function podAffinityWarnings({ affinity }: PodSpec, at: string): string[] {
     return [
       ...required.flatMap(({ labelSelector }, index) =>
         labelSelector === undefined
-          ? [`${path}.requiredDuringSchedulingIgnoredDuringExecution[${index}].labelSelector: ${matchesNothing}`]
+          ? [`${path}.requiredDuringSchedulingIgnoredDuringExecution[${index}].labelSelector: ${nullSelectorMessage}`]
           : [],
       ),
       ...preferred.flatMap(({ podAffinityTerm }, index) =>
         podAffinityTerm.labelSelector === undefined
           ? [
-              `${path}.preferredDuringSchedulingIgnoredDuringExecution[${index}].podAffinityTerm.labelSelector: ${matchesNothing}`,
+              `${path}.preferredDuringSchedulingIgnoredDuringExecution[${index}].podAffinityTerm.labelSelector: ${nullSelectorMessage}`,
             ]
           : [],
       ),
@@ -164,7 +164,9 @@ function podAffinityWarnings({ affinity }: PodSpec, at: string): string[] {
 function volumeWarnings(volume: Volume, path: string): string[] {
   const claim = volume.ephemeral?.volumeClaimTemplate;
   return [
-    ...volumeTexts.flatMap(([field, text]) => (volume[field] === undefined ? [] : [`${path}.${field}: ${text}`])),
+    ...deprecatedVolumeMessages.flatMap(([field, text]) =>
+      volume[field] === undefined ? [] : [`${path}.${field}: ${text}`],
+    ),
     ...(claim === undefined ? [] : claimWarnings(claim.spec, `${path}.ephemeral.volumeClaimTemplate.spec`)),
   ];
 }

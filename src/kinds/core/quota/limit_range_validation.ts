@@ -2,7 +2,7 @@ import { compareQuantities, parseQuantity } from "../../machinery/quantity.ts";
 import { checkQualifiedName, type Errors } from "../../machinery/validation.ts";
 import { duplicateValue, forbiddenValue, invalidValue, requiredValue } from "../../meta/status_error.ts";
 import type { DeepReadonly } from "../../schema.ts";
-import { isOvercommitted, validateContainerResourceName } from "../pod/resource_validation.ts";
+import { isOvercommittable, validateContainerResourceName } from "../pod/resource_validation.ts";
 import { validateResourceName } from "../resource_names.ts";
 import type { LimitRangeItem } from "./limit_range_spec.ts";
 
@@ -94,7 +94,7 @@ function checkOrder(item: Item, name: string, path: string): Errors {
     ),
   );
   const [limit, request] = [quantityIn("default"), quantityIn("defaultRequest")];
-  if (limit !== undefined && request !== undefined && limit !== request && !isOvercommitted(name))
+  if (limit !== undefined && request !== undefined && limit !== request && !isOvercommittable(name))
     errors.push(
       invalidValue(
         `${path}.defaultRequest[${name}]`,

@@ -8,8 +8,8 @@ import type { ResourceQuotaSpec } from "./resource_quota_spec.ts";
 
 type Spec = DeepReadonly<ResourceQuotaSpec>;
 
-const compute = ["cpu", "memory", "limits.cpu", "limits.memory", "requests.cpu", "requests.memory"];
-const podResources = ["pods", ...compute];
+const computeResources = ["cpu", "memory", "limits.cpu", "limits.memory", "requests.cpu", "requests.memory"];
+const podResources = ["pods", ...computeResources];
 /** The standard resources that a quota of each scope may limit. */
 const scopes: ReadonlyMap<string, readonly string[]> = new Map([
   ["Terminating", podResources],

@@ -220,14 +220,14 @@ function reachesOtherNamespaces({ affinity }: DeepReadonly<PodSpec>): boolean {
   );
 }
 
-const compute = ["cpu", "limits.cpu", "limits.memory", "memory", "requests.cpu", "requests.memory"];
+const computeResources = ["cpu", "limits.cpu", "limits.memory", "memory", "requests.cpu", "requests.memory"];
 
 /**
  * Checks that every container specifies the CPU and memory values that the quota limits. Returns the error message, if
  * any.
  */
 export function missingQuotaResources(names: readonly string[], spec: DeepReadonly<PodSpec>): string | undefined {
-  const missing = compute.flatMap((name) => {
+  const missing = computeResources.flatMap((name) => {
     if (!names.includes(name)) return [];
     const part = name.startsWith("limits.") ? "limits" : "requests";
     const resource = name.slice(name.indexOf(".") + 1);

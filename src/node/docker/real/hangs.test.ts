@@ -41,7 +41,7 @@ afterEach(async () => {
   await rm(directory, { recursive: true, force: true });
 });
 
-const runtime = () =>
+const createRuntime = () =>
   createDockerRuntime({
     dockerHost: `unix://${join(directory, "engine.sock")}`,
     clusterUid: "cluster",
@@ -78,7 +78,7 @@ test("an exec is no longer polled after its client closes the stream", async () 
     }
     return { Id: "e" };
   };
-  const stream = await runtime().exec("c", { command: ["sleep", "infinity"], stdin: false, tty: false });
+  const stream = await createRuntime().exec("c", { command: ["sleep", "infinity"], stdin: false, tty: false });
   stream.close();
   expect(await stream.exitCode).toBeUndefined();
   expect(polls).toBeLessThan(3);
@@ -101,7 +101,7 @@ test("a container whose start hangs delays only the first list, and is listed as
       ];
     return url.includes("/containers/good/json") ? inspected("good") : undefined;
   };
-  const dockerClient = runtime();
+  const dockerClient = createRuntime();
   for (let round = 0; round < 3; round++) {
     const { containers } = await dockerClient.list();
     expect(containers.map(({ id, state }) => `${id} ${state}`)).toEqual(["good running", "stuck created"]);
@@ -119,18 +119,18 @@ test("an image's origin is read with the newest API version that Docker supports
   const digest = { RepoTags: ["app:latest"], RepoDigests: ["app@sha256:2"], Id: "sha256:2", Size: 1 };
   // Like Docker, omit the fields that an older API version does not have. Since API 1.52, Docker also omits unset
   // fields.
-  const identity = (origin: object) => (request: IncomingMessage) =>
+  const imageResponder = (origin: object) => (request: IncomingMessage) =>
     Number(/^\/v1\.(\d+)\//.exec(request.url ?? "")?.[1]) >= 53 ? { ...digest, Config: {}, ...origin } : digest;
   apiVersion = "1.55";
-  respond = identity({ Identity: { Build: [{ Ref: "b" }] } });
-  const sources = async () => (await runtime().imageStatus("app"))?.sources;
+  respond = imageResponder({ Identity: { Build: [{ Ref: "b" }] } });
+  const sources = async () => (await createRuntime().imageStatus("app"))?.sources;
   expect(await sources()).toEqual([]);
-  respond = identity({ Identity: { Pull: [{ Repository: "docker.io/library/app" }] } });
+  respond = imageResponder({ Identity: { Pull: [{ Repository: "docker.io/library/app" }] } });
   expect(await sources()).toEqual(["docker.io/library/app"]);
-  respond = identity({ Descriptor: { digest: "sha256:2" } });
+  respond = imageResponder({ Descriptor: { digest: "sha256:2" } });
   expect(await sources()).toEqual([]);
   // In the classic image store, the image ID differs from the manifest's digest, and only pulled images have a digest.
-  respond = identity({ Id: "sha256:1" });
+  respond = imageResponder({ Id: "sha256:1" });
   expect(await sources()).toEqual(["app"]);
   apiVersion = "1.47";
   expect(await sources()).toBeUndefined();
@@ -141,7 +141,7 @@ test("SELinux options are rejected if Docker has no SELinux, unless they only di
   const info = { ServerVersion: "28", OperatingSystem: "", KernelVersion: "" };
   respond = ({ url = "" }) => (url.includes("/info") ? { ...info, SecurityOptions } : inspected("created"));
   const create = (...seLinuxLabel: string[]) =>
-    runtime().createContainer("sandbox", {
+    createRuntime().createContainer("sandbox", {
       ...{ pod: { namespace: "n", name: "p", uid: "u" }, name: "c", attempt: 0, image: "nginx", labels: {} },
       ...{ env: [], mounts: [], stdin: false, stdinOnce: false, tty: false, resources: { oomScoreAdjust: 0 } },
       security: {
@@ -163,7 +163,7 @@ test("SELinux options are rejected if Docker has no SELinux, unless they only di
 test("an old Docker version is rejected until it is upgraded", async () => {
   apiVersion = "1.40";
   respond = () => [];
-  const docker = runtime();
+  const docker = createRuntime();
   await expect(docker.list()).rejects.toThrow(/is too old: Wherry requires 20\.10 or later\. Upgrade Docker/);
   expect(requests).toEqual(["GET /version"]);
   apiVersion = "1.41";
@@ -173,7 +173,7 @@ test("an old Docker version is rejected until it is upgraded", async () => {
 test("Docker measures a writable layer if its directory is unknown", async () => {
   let size: object = { SizeRw: 4096 };
   respond = ({ url }) => ({ State: { Pid: 0 }, GraphDriver: { Data: null }, ...(url?.includes("size=") && size) });
-  expect(await runtime().writableLayer("c")).toEqual({ bytes: 4096 });
+  expect(await createRuntime().writableLayer("c")).toEqual({ bytes: 4096 });
   size = { SizeRw: -1 };
-  await expect(runtime().writableLayer("c")).rejects.toThrow("Docker does not report the size");
+  await expect(createRuntime().writableLayer("c")).rejects.toThrow("Docker does not report the size");
 });

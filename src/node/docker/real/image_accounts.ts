@@ -46,7 +46,7 @@ export class DockerAccounts {
   readonly #cache = new Map<string, Promise<ImageAccounts>>();
   /** The `imageReader` label values of the reader containers that are in use. */
   readonly #inFlight = new Set<string>();
-  #readers = 0;
+  #nextReaderId = 0;
   /** Serialises copies into the same directory, because two services may share a volume. */
   readonly #copies = new KeyedMutex();
 
@@ -127,7 +127,7 @@ export class DockerAccounts {
 
   async #withReader<T>(imageId: string, readTimeoutMs: number, read: (id: string, signal: AbortSignal) => Promise<T>) {
     const { connection, clock, clusterUid, remove } = this.#options;
-    const reader = `${clock.now()} ${this.#readers++} ${imageId}`;
+    const reader = `${clock.now()} ${this.#nextReaderId++} ${imageId}`;
     const body = {
       Image: imageId,
       Entrypoint: ["/never-started"],

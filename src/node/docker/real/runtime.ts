@@ -152,11 +152,11 @@ class DockerRuntime implements ContainerRuntime {
     const driver = await this.#cgroupDriver();
     const parent = (await this.#limitPods()) || config.limits ? podCgroup(driver, config.pod.uid) : undefined;
     const sharedShim = sharedShimOf(config);
-    const labelled = {
+    const labelledConfig = {
       ...config,
       labels: { ...config.labels, ...(sharedShim && { [labels.sharedShim]: sharedShim }) },
     };
-    const baseBody = sandboxBody(labelled, this.#options.clusterUid, await this.#dockerLimits(), parent);
+    const baseBody = sandboxBody(labelledConfig, this.#options.clusterUid, await this.#dockerLimits(), parent);
     const body = withShimGroup(baseBody, await this.#shimGroup(sharedShim ?? config.pod.uid));
     const create = () => this.#create(name, body, { [labels.podAddress]: config.podAddress });
     let id: string;

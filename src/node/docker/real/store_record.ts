@@ -10,17 +10,17 @@ import { describeError, type Log } from "../../../env/log.ts";
 import { type ImageStore, storeSwitchMessage } from "../image_store.ts";
 
 const Store = z.enum(["classic", "containerd"]);
-const Stored = z.object({ store: Store, switched: z.object({ from: Store, atMs: z.number() }).optional() });
-type Stored = z.infer<typeof Stored>;
+const StoreFile = z.object({ store: Store, switched: z.object({ from: Store, atMs: z.number() }).optional() });
+type StoreFile = z.infer<typeof StoreFile>;
 
 /** After the image store is switched, errors about missing images mention the switch for this long. */
-const relevantMs = 7 * 24 * 3_600_000;
+const mentionSwitchForMs = 7 * 24 * 3_600_000;
 
 export class StoreRecord {
   readonly #path: string;
   readonly #clock: Clock;
   readonly #log: Log;
-  #stored: Promise<Stored | undefined> | undefined;
+  #stored: Promise<StoreFile | undefined> | undefined;
 
   constructor(dataDir: string, clock: Clock, log: Log) {
     this.#path = join(dataDir, "docker-store.json");
@@ -35,17 +35,17 @@ export class StoreRecord {
     const updated = (this.#stored ?? this.#read()).then((before) => this.#update(before, store));
     this.#stored = updated;
     const { switched } = await updated;
-    if (switched === undefined || this.#clock.now() - switched.atMs > relevantMs) return undefined;
+    if (switched === undefined || this.#clock.now() - switched.atMs > mentionSwitchForMs) return undefined;
     return storeSwitchMessage({ from: switched.from, to: store });
   }
 
-  #read(): Promise<Stored | undefined> {
+  #read(): Promise<StoreFile | undefined> {
     return readFile(this.#path, "utf8")
-      .then((text) => Stored.parse(JSON.parse(text)))
+      .then((text) => StoreFile.parse(JSON.parse(text)))
       .catch(() => undefined);
   }
 
-  async #update(before: Stored | undefined, store: ImageStore): Promise<Stored> {
+  async #update(before: StoreFile | undefined, store: ImageStore): Promise<StoreFile> {
     if (before?.store === store) return before;
     const stored = { store, ...(before && { switched: { from: before.store, atMs: this.#clock.now() } }) };
     if (before)

@@ -8,7 +8,7 @@ import { run } from "../../../env/real/host/run_tool.ts";
 export const firewalldTable = "firewalld";
 
 /** Rich rules cannot have a comment, so Wherry's rules are identified by their priority. */
-const ownRule = 'rule priority="-10043"';
+const wherryRulePrefix = 'rule priority="-10043"';
 
 /**
  * Runs firewall-cmd and returns its output. Returns undefined if firewalld is not installed, is not running, or rejects
@@ -38,22 +38,22 @@ async function zones(): Promise<string[]> {
 export async function admitUdp(from: readonly { readonly address: string; readonly port: number }[]): Promise<boolean> {
   const rules = from.map(
     ({ address, port }) =>
-      `--add-rich-rule=${ownRule} family="ipv4" source address="${address}" port port="${port}" protocol="udp" accept`,
+      `--add-rich-rule=${wherryRulePrefix} family="ipv4" source address="${address}" port port="${port}" protocol="udp" accept`,
   );
   const done: boolean[] = [];
   for (const zone of await zones()) done.push((await firewallCmd(`--zone=${zone}`, ...rules)) !== undefined);
   return done.length > 0 && done.every(Boolean);
 }
 
-const ipv6Rule = 'rule priority="-10044"';
+const ipv6RulePrefix = 'rule priority="-10044"';
 
 /** Opens exactly these TCP ports for IPv6. Returns true if any port had to be added. */
 export async function admitIpv6(ports: readonly number[]): Promise<boolean> {
-  const wanted = ports.map((port) => `${ipv6Rule} family="ipv6" port port="${port}" protocol="tcp" accept`);
+  const wanted = ports.map((port) => `${ipv6RulePrefix} family="ipv6" port port="${port}" protocol="tcp" accept`);
   let added = false;
   for (const zone of await zones()) {
     const rules = ((await firewallCmd(`--zone=${zone}`, "--list-rich-rules")) ?? "").split("\n");
-    const remove = rules.filter((rule) => rule.startsWith(ipv6Rule) && !wanted.includes(rule));
+    const remove = rules.filter((rule) => rule.startsWith(ipv6RulePrefix) && !wanted.includes(rule));
     const add = wanted.filter((rule) => !rules.includes(rule));
     if (remove.length > 0) await firewallCmd(`--zone=${zone}`, ...remove.map((rule) => `--remove-rich-rule=${rule}`));
     if (
@@ -79,7 +79,9 @@ export function admittedIpv6(listing: string): number[] {
 export async function removeAdmitted(): Promise<void> {
   for (const zone of await zones()) {
     const rules = ((await firewallCmd(`--zone=${zone}`, "--list-rich-rules")) ?? "").split("\n");
-    const removeArgs = rules.filter((rule) => rule.startsWith(ownRule)).map((rule) => `--remove-rich-rule=${rule}`);
+    const removeArgs = rules
+      .filter((rule) => rule.startsWith(wherryRulePrefix))
+      .map((rule) => `--remove-rich-rule=${rule}`);
     if (removeArgs.length > 0) await firewallCmd(`--zone=${zone}`, ...removeArgs);
   }
 }

@@ -127,7 +127,7 @@ async function areLegacyTablesUnreadable(): Promise<boolean> {
 }
 
 const listSourceFilter = async () => (await run("nft", ["list", "chain", "ip", sourceTable, "prerouting"])).stdout;
-const exists = (listing: string) => listing.includes("ct mark set");
+const hasMarkRule = (listing: string) => listing.includes("ct mark set");
 
 function rulesFor(sources: Omit<Sources, "dockerBridges">) {
   return sourceRules({ ...sources, dockerBridges: dockerBridgesIn(readFileSync("/proc/net/dev", "utf8")) });
@@ -140,7 +140,7 @@ function rulesFor(sources: Omit<Sources, "dockerBridges">) {
 export async function ensureSourceFilter(
   sources: Pick<Sources, "clusterCidr" | "serviceCidr" | "nodes">,
 ): Promise<void> {
-  if (!exists(await listSourceFilter()))
+  if (!hasMarkRule(await listSourceFilter()))
     await runOrThrow("nft", ["-f", "-"], rulesFor({ ...sources, acceptsAllDnat: false }).script);
 }
 
@@ -149,7 +149,7 @@ export async function updateSourceFilter(sources: Omit<Sources, "dockerBridges">
   const { script, digest } = rulesFor(sources);
   const listing = await listSourceFilter();
   if (!listing.includes(digest)) await runOrThrow("nft", ["-f", "-"], script);
-  return !exists(listing);
+  return !hasMarkRule(listing);
 }
 
 /** Removes everything that this file's functions have created. `networks` must include the cluster CIDR. */

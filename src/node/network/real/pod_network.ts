@@ -62,7 +62,7 @@ class LinuxPodNetwork implements PodNetwork {
   readonly #log: Log;
   #mtu: number | undefined;
   /** The configuration from `prepareNode`, for `restore`. */
-  #node: NodeNetworkConfig | undefined;
+  #nodeConfig: NodeNetworkConfig | undefined;
   #nodeIp: string | undefined;
   readonly #routes: PodRoutes;
   readonly #keyFile: string;
@@ -70,7 +70,7 @@ class LinuxPodNetwork implements PodNetwork {
   /** The sysctls that this host does not let Wherry set. `restore` does not report them as missing. */
   readonly #unwritableSysctls = new Set<string>();
   #rules: Promise<RulesGeneration | RulesMonitor> | undefined;
-  #round = 0;
+  #restoreCount = 0;
   #opening: Promise<string[]> = Promise.resolve([]);
   #firewallProblems: readonly string[] = [];
   #bridgeProblems: readonly string[] = [];
@@ -92,7 +92,7 @@ class LinuxPodNetwork implements PodNetwork {
       const firewall = ensureSourceFilter({ clusterCidr, serviceCidr, nodes }).then(openForward);
       await Promise.all([this.#prepareBridge(config), rules, this.#applyBridgeRules(config), firewall]);
       await this.#applySysctls();
-      this.#node = config;
+      this.#nodeConfig = config;
     } catch (error) {
       throw new Error("Cannot prepare the pod network of this node", { cause: error });
     }
@@ -145,9 +145,9 @@ class LinuxPodNetwork implements PodNetwork {
   }
 
   async restore(): Promise<NetworkRepairResult> {
-    const config = this.#node;
+    const config = this.#nodeConfig;
     if (config === undefined) return { restored: [], problems: [] };
-    const round = this.#round++;
+    const round = this.#restoreCount++;
     // Detect rule changes through netlink if possible. The fallback, RulesMonitor, runs a separate process that uses 7
     // MB.
     this.#rules ??= openNetlink().then((netlink) => (netlink ? new RulesGeneration(netlink) : new RulesMonitor()));
@@ -230,7 +230,7 @@ class LinuxPodNetwork implements PodNetwork {
       await this.#routes.set(routes, own);
     } finally {
       const { neighbours } = this.#routes;
-      const config = this.#node;
+      const config = this.#nodeConfig;
       if (config !== undefined && [own.nodeIp, ...neighbours].join() !== before) {
         await runOrThrow("nft", ["-f", "-"], addressRules(config, neighbours, own.nodeIp));
         const opened = await this.#openForPods(config);
@@ -319,7 +319,7 @@ class LinuxPodNetwork implements PodNetwork {
   }
 
   async removeNode(): Promise<void> {
-    this.#node = undefined;
+    this.#nodeConfig = undefined;
     this.#pods.clear();
     const links = await run("ip", ["-o", "link", "show", "type", "veth"]);
     const veths = [...links.stdout.matchAll(/^\d+: (whr[0-9a-f]{12})@/gm)].map((match) => match[1] ?? "");

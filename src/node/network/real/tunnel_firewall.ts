@@ -16,19 +16,19 @@ const tableName = "wherry_tunnel";
 const comment = "wherry tunnel";
 const anyAddress = "0.0.0.0/0";
 
-interface Entry {
+interface TunnelSource {
   readonly address: string;
   readonly port: number;
 }
 
-const entriesOf = (nodePaths: readonly NodePath[]): Entry[] =>
+const entriesOf = (nodePaths: readonly NodePath[]): TunnelSource[] =>
   // If a peer may be behind NAT, its address is unknown, so allow WireGuard from any address. This is safe because
   // WireGuard ignores packets that are not from a known peer.
   nodePaths.some(({ kind, mayRoam }) => kind === "wireguard" && mayRoam)
     ? [{ address: anyAddress, port: wireguard.port }, ...byAddress(nodePaths.filter(({ kind }) => kind === "vxlan"))]
     : byAddress(nodePaths);
 
-const byAddress = (nodePaths: readonly NodePath[]): Entry[] =>
+const byAddress = (nodePaths: readonly NodePath[]): TunnelSource[] =>
   nodePaths.flatMap(({ kind, via }) =>
     kind === "direct" ? [] : [{ address: via, port: { vxlan, wireguard }[kind].port }],
   );
@@ -110,15 +110,15 @@ export async function openForTunnels(
 }
 
 /** Whether the table's owner already allows these packets in any of its chains. */
-async function admitsAll({ family, table }: FirewallChain, entries: readonly Entry[]): Promise<boolean> {
+async function admitsAll({ family, table }: FirewallChain, entries: readonly TunnelSource[]): Promise<boolean> {
   const { stdout: listing } = await run("nft", ["list", "table", family, table]);
   return entries.every(({ address, port }) => listing.includes(`ip saddr ${address} udp dport ${port} `));
 }
 
-const matchOf = ({ address, port }: Entry) =>
+const matchOf = ({ address, port }: TunnelSource) =>
   `INPUT ${address === anyAddress ? "" : `-s ${address}/32 `}-p udp -m udp --dport ${port} -m comment --comment "${comment}" -j ACCEPT`;
 
-async function openIptables(tool: IptablesTool, entries: readonly Entry[]): Promise<boolean> {
+async function openIptables(tool: IptablesTool, entries: readonly TunnelSource[]): Promise<boolean> {
   const saved = (await savedRules(tool)) ?? "";
   const isClosed = /^:INPUT DROP/m.test(saved) || /^-A INPUT (?!.*(wherry|-j ACCEPT))/m.test(saved);
   const missing = entries.map(matchOf).filter((match) => !saved.includes(`-A ${match}`));

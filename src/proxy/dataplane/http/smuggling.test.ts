@@ -28,9 +28,9 @@ beforeAll(async () => {
 afterAll(() => bench.close());
 
 /** Sends bytes to the proxy. The backend responds to its nth complete request with `respond(n)`. */
-async function run(input: string, sizes: readonly number[], respond = (_: number) => "HTTP/1.1 204 OK\r\n\r\n") {
+async function run(input: string, chunkSizes: readonly number[], respond = (_: number) => "HTTP/1.1 204 OK\r\n\r\n") {
   const client = wires.dial();
-  client.feed(input, sizes);
+  client.feed(input, chunkSizes);
   const progressByBackend = new Map<MemoryWire, { bytes: number; count: number }>();
   let responses = 0;
   try {
@@ -61,7 +61,7 @@ const fragments = [
 const hostileText = fc
   .array(fc.constantFrom(...fragments), { minLength: 1, maxLength: 3 })
   .map((parts) => parts.join(""));
-const sizes = fc.array(fc.integer({ min: 1, max: 200 }), { maxLength: 4 });
+const chunkSizes = fc.array(fc.integer({ min: 1, max: 200 }), { maxLength: 4 });
 const requests = fc.array(
   fc.record({
     method: fc.constantFrom("GET", "POST", "PUT", "DELETE"),
@@ -127,7 +127,7 @@ function applyEdits(original: string, requestList: readonly Edit[]): string {
 }
 
 const summary = ({ line, body }: Pick<StrictMessage, "line" | "body">) => `${line} ${body}`;
-const expected = (requestList: readonly Request[]) =>
+const expectedSummaries = (requestList: readonly Request[]) =>
   requestList.flatMap((request, index) =>
     isAuthorised(request) ? [`${request.method} ${pathOf(request, index)} HTTP/1.1 ${request.chunks.join("")}`] : [],
   );
@@ -145,14 +145,14 @@ function expectAuthorised(seen: readonly StrictMessage[]): void {
 }
 
 test("forwards exactly the authorised HTTP/1.1 requests, however the bytes are split", async () => {
-  const property = fc.asyncProperty(requests, sizes, async (requestList, sizes) => {
+  const property = fc.asyncProperty(requests, chunkSizes, async (requestList, chunkSizes) => {
     // The connection closes after a request with a body is denied.
     const last = requestList.findIndex(
       (request) => !isAuthorised(request) && (request.isChunked || request.chunks.length > 0),
     );
     const sent = last < 0 ? requestList : requestList.slice(0, last + 1);
-    const { client, seen } = await run(sent.map(asHttp1).join(""), sizes);
-    expect(seen.map(summary)).toEqual(expected(sent));
+    const { client, seen } = await run(sent.map(asHttp1).join(""), chunkSizes);
+    expect(seen.map(summary)).toEqual(expectedSummaries(sent));
     const statuses = readStrictly(client.output, "response").map(({ line }) => line.split(" ")[1]);
     expect(statuses).toEqual(sent.map((request) => (isAuthorised(request) ? "204" : "401")));
   });
@@ -160,17 +160,17 @@ test("forwards exactly the authorised HTTP/1.1 requests, however the bytes are s
 });
 
 test("forwards exactly the authorised HTTP/2 requests, however the bytes are split", async () => {
-  const property = fc.asyncProperty(requests, sizes, async (requestList, sizes) => {
-    const { seen } = await run(asHttp2(requestList), sizes);
-    expect(seen.map(summary).sort()).toEqual(expected(requestList).sort());
+  const property = fc.asyncProperty(requests, chunkSizes, async (requestList, chunkSizes) => {
+    const { seen } = await run(asHttp2(requestList), chunkSizes);
+    expect(seen.map(summary).sort()).toEqual(expectedSummaries(requestList).sort());
   });
   await fc.assert(property, parameters);
 });
 
 test("forwards only authorised requests from corrupted HTTP/1.1 input", async () => {
-  const property = fc.asyncProperty(requests, edits, sizes, async (requestList, edits, sizes) => {
+  const property = fc.asyncProperty(requests, edits, chunkSizes, async (requestList, edits, chunkSizes) => {
     const input = applyEdits(requestList.map(asHttp1).join(""), edits);
-    const [whole, split] = [await run(input, []), await run(input, sizes)];
+    const [whole, split] = [await run(input, []), await run(input, chunkSizes)];
     expectAuthorised([...whole.seen, ...split.seen]);
     const complete = ({ seen }: typeof whole) => seen.filter(({ isComplete }) => isComplete).map(summary);
     // A response that is sent before the request is complete closes the connection. Whether that happens can depend on
@@ -189,14 +189,14 @@ test("forwards only authorised requests when HTTP/2 fields are corrupted", async
     minLength: 1,
     maxLength: 3,
   });
-  const property = fc.asyncProperty(requests, changes, sizes, async (requestList, changes, sizes) => {
+  const property = fc.asyncProperty(requests, changes, chunkSizes, async (requestList, changes, chunkSizes) => {
     let count = 0;
     const change = (original: string) => {
       const { text, where = 0 } = changes.find(({ at }) => at === count) ?? {};
       count++;
       return text === undefined ? original : ([text, original + text, text + original][where] ?? "");
     };
-    const { seen } = await run(asHttp2(requestList, change), sizes);
+    const { seen } = await run(asHttp2(requestList, change), chunkSizes);
     expectAuthorised(seen);
     expect(seen.length).toBeLessThanOrEqual(requestList.length);
   });

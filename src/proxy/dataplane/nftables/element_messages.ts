@@ -36,8 +36,8 @@ export function elementBatch(
         [3, elements.map((element): Attribute => [1, elementOf(element, type === newElements)])],
       ]),
     );
-  const edge = (type: number) => netlinkMessage({ type, flags: 0, family: 0, resource: nfTables });
-  return concatBytes([edge(batchBegin), ...messages, edge(batchEnd)]);
+  const boundary = (type: number) => netlinkMessage({ type, flags: 0, family: 0, resource: nfTables });
+  return concatBytes([boundary(batchBegin), ...messages, boundary(batchEnd)]);
 }
 
 interface ElementList {
@@ -75,7 +75,7 @@ function elementOf({ setName, key, value }: Element, withValue: boolean): Attrib
  * Encodes a concatenated key. Each part takes four bytes. Addresses and ports are in network byte order, and indexes
  * are in host byte order.
  */
-function keyBytes(key: string, edge?: "first" | "last" | "", isPortless = false): Uint8Array {
+function keyBytes(key: string, boundary?: "first" | "last" | "", isPortless = false): Uint8Array {
   const parts = key.split(" . ");
   const bytes = new Uint8Array(parts.length * 4);
   const view = new DataView(bytes.buffer);
@@ -83,7 +83,7 @@ function keyBytes(key: string, edge?: "first" | "last" | "", isPortless = false)
   for (const [at, part] of parts.entries()) {
     const protocol = protocols[part];
     if (protocol !== undefined) bytes[at * 4] = protocol;
-    else if (part.includes(".")) view.setUint32(at * 4, edge ? rangeBoundary(part, edge) : ipv4ToNumber(part));
+    else if (part.includes(".")) view.setUint32(at * 4, boundary ? rangeBoundary(part, boundary) : ipv4ToNumber(part));
     else if (hasPort) view.setUint32(at * 4, Number(part), true);
     else {
       view.setUint16(at * 4, Number(part));
@@ -93,11 +93,11 @@ function keyBytes(key: string, edge?: "first" | "last" | "", isPortless = false)
   return bytes;
 }
 
-function rangeBoundary(network: string, edge: "first" | "last"): number {
+function rangeBoundary(network: string, boundary: "first" | "last"): number {
   const [address = "", bits] = network.split("/");
   const size = bits === undefined ? 1 : 2 ** (32 - Number(bits));
   const first = Math.floor(ipv4ToNumber(address) / size) * size;
-  return edge === "first" ? first : first + size - 1;
+  return boundary === "first" ? first : first + size - 1;
 }
 
 /** Encodes an element's value: "goto cluster_3", "drop", "10.42.0.5 . 8080" or "40001". */

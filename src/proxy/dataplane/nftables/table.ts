@@ -117,8 +117,8 @@ export function fullTable(view: KernelView): string {
   const rejectRules = `    ip daddr ${cidr} jump refuse\n    ip daddr @cluster_ips jump refuse\n    ct state new ${frontendKey} @closed jump refuse`;
   // This rule uses `ip protocol` instead of `meta l4proto`. For an interval set, nft 1.0 byte-swaps `meta l4proto` as
   // if it had two bytes, and Linux 7.3 rejects that.
-  const guard = `    ct state new ${frontendKey} @guarded ip daddr . ip protocol . th dport . ip saddr != @sources drop`;
-  const remember = ["tcp", "udp"].flatMap((protocol) => [
+  const sourceRangeRule = `    ct state new ${frontendKey} @guarded ip daddr . ip protocol . th dport . ip saddr != @sources drop`;
+  const affinityRules = ["tcp", "udp"].flatMap((protocol) => [
     `    meta l4proto ${protocol} ct original ip daddr . meta l4proto . ct original proto-dst vmap @sticky`,
     `    meta l4proto ${protocol} meta l4proto . ct original proto-dst vmap @sticky_node_ports`,
   ]);
@@ -136,7 +136,7 @@ export function fullTable(view: KernelView): string {
     dnat to ip daddr . numgen random mod ${otherPortsSlots} map @other_ports_targets
   }
   chain remember {
-${remember.join("\n")}
+${affinityRules.join("\n")}
   }
   chain outsiders {
     type filter hook prerouting priority mangle; policy accept;
@@ -180,7 +180,7 @@ ${view.kernelForwards ? "    ip daddr vmap @other_ports\n" : ""}    fib daddr ty
   }
   chain guard_sources {
     type filter hook prerouting priority dstnat - 10; policy accept;
-${guard}
+${sourceRangeRule}
   }
   chain prerouting {
     type nat hook prerouting priority dstnat - 5; policy accept;

@@ -78,19 +78,19 @@ export function udpContract(name: string, sockets: UdpSockets): void {
   describe(name, () => {
     test("each client gets its own replies, from the address that it sent to", async () => {
       const server = await echo("");
-      const subject = await proxy([server.endpoint]);
+      const udpProxy = await proxy([server.endpoint]);
       const clients = await Promise.all(Array.from({ length: 20 }, () => client()));
-      const replies = await Promise.all(clients.map((sender, n) => sender.request(subject.port, `I am ${n}`)));
+      const replies = await Promise.all(clients.map((sender, n) => sender.request(udpProxy.port, `I am ${n}`)));
       expect(replies).toEqual(clients.map((_, n) => `I am ${n}`));
-      expect(subject.listener.flows).toBe(20);
+      expect(udpProxy.listener.flows).toBe(20);
       expect(server.clients.size).toBe(20);
     });
 
     test("datagrams that arrive before the flow's socket is open are forwarded in order", async () => {
       const server = await echo("");
-      const subject = await proxy([server.endpoint]);
+      const udpProxy = await proxy([server.endpoint]);
       const sender = await client();
-      for (let n = 0; n < 10; n++) sender.send(subject.port, `${n}`);
+      for (let n = 0; n < 10; n++) sender.send(udpProxy.port, `${n}`);
       await until(() => sender.replies.length === 10);
       expect(sender.replies.map(String)).toEqual(Array.from({ length: 10 }, (_, n) => `${n}`));
       expect(server.clients.size).toBe(1);
@@ -98,30 +98,30 @@ export function udpContract(name: string, sockets: UdpSockets): void {
 
     test("an empty datagram and one of 60,000 bytes pass unchanged", async () => {
       const server = await echo("");
-      const subject = await proxy([server.endpoint]);
+      const udpProxy = await proxy([server.endpoint]);
       const sender = await client();
-      expect(await sender.request(subject.port, "")).toBe("");
+      expect(await sender.request(udpProxy.port, "")).toBe("");
       const big = "wherry".repeat(10_000);
-      expect(await sender.request(subject.port, big)).toBe(big);
+      expect(await sender.request(udpProxy.port, big)).toBe(big);
     });
 
     test("a client keeps its endpoint, and new clients are distributed round robin", async () => {
       const [a, b] = [await echo("a"), await echo("b")];
-      const subject = await proxy([a.endpoint, b.endpoint]);
+      const udpProxy = await proxy([a.endpoint, b.endpoint]);
       const [sender, secondSender] = [await client(), await client()];
-      const first = await sender.request(subject.port, "");
-      expect(await secondSender.request(subject.port, "")).not.toBe(first);
-      for (let n = 0; n < 5; n++) expect(await sender.request(subject.port, "")).toBe(first);
+      const first = await sender.request(udpProxy.port, "");
+      expect(await secondSender.request(udpProxy.port, "")).not.toBe(first);
+      for (let n = 0; n < 5; n++) expect(await sender.request(udpProxy.port, "")).toBe(first);
     });
 
     test("after its endpoint is removed, a client's next datagram goes to another endpoint", async () => {
       const [a, b] = [await echo("a"), await echo("b")];
-      const subject = await proxy([a.endpoint]);
+      const udpProxy = await proxy([a.endpoint]);
       const sender = await client();
-      expect(await sender.request(subject.port, "")).toBe("a");
-      subject.balancer.replace([b.endpoint]);
-      subject.listener.endpointsChanged();
-      expect(await sender.request(subject.port, "")).toBe("b");
+      expect(await sender.request(udpProxy.port, "")).toBe("a");
+      udpProxy.balancer.replace([b.endpoint]);
+      udpProxy.listener.endpointsChanged();
+      expect(await sender.request(udpProxy.port, "")).toBe("b");
     });
 
     test("a client moves to another endpoint after sending to a dead endpoint", async () => {
@@ -129,12 +129,12 @@ export function udpContract(name: string, sockets: UdpSockets): void {
       // Use a port below the ephemeral range. A freed ephemeral port could be assigned to the flow's own socket, which
       // would then send datagrams to itself.
       const dead = { ...alive.endpoint, port: 4 };
-      const subject = await proxy([dead, alive.endpoint]);
+      const udpProxy = await proxy([dead, alive.endpoint]);
       const sender = await client();
       let sent = 0;
       await until(() => {
         if (sender.replies.length === 0) {
-          sender.send(subject.port, " and well");
+          sender.send(udpProxy.port, " and well");
           sent++;
         }
         return sender.replies.length > 0;
@@ -151,41 +151,41 @@ export function udpContract(name: string, sockets: UdpSockets): void {
         if (String(text) === "later") pending.push(reply);
         else reply();
       });
-      const subject = await proxy([{ address, port: slow.port }]);
+      const udpProxy = await proxy([{ address, port: slow.port }]);
       const [closing, remaining] = [await client(), await client()];
-      for (let n = 0; n < 5; n++) closing.send(subject.port, "later");
+      for (let n = 0; n < 5; n++) closing.send(udpProxy.port, "later");
       await until(() => pending.length === 5);
       closing.close();
       for (const reply of pending) reply();
-      for (let n = 0; n < 20; n++) expect(await remaining.request(subject.port, `${n}`)).toBe(`${n}`);
+      for (let n = 0; n < 20; n++) expect(await remaining.request(udpProxy.port, `${n}`)).toBe(`${n}`);
     });
 
     test("without an endpoint, a datagram is dropped and no flow is created", async () => {
       const server = await echo("");
-      const subject = await proxy([]);
+      const udpProxy = await proxy([]);
       const sender = await client();
-      sender.send(subject.port, "first");
-      subject.balancer.replace([server.endpoint]);
+      sender.send(udpProxy.port, "first");
+      udpProxy.balancer.replace([server.endpoint]);
       // The first datagram may arrive after the endpoint was added, and then gets a reply too.
-      sender.send(subject.port, "second");
+      sender.send(udpProxy.port, "second");
       await until(() => sender.replies.some((reply) => String(reply) === "second"));
-      expect(subject.listener.flows).toBe(1);
+      expect(udpProxy.listener.flows).toBe(1);
     });
 
     test("a flow expires a minute after the last datagram in either direction", async () => {
       const clock = new VirtualClock();
       const server = await echo("");
-      const subject = await proxy([server.endpoint], { clock });
+      const udpProxy = await proxy([server.endpoint], { clock });
       const [idle, active] = [await client(), await client()];
-      await idle.request(subject.port, "once");
-      await active.request(subject.port, "1");
+      await idle.request(udpProxy.port, "once");
+      await active.request(udpProxy.port, "1");
       await clock.advance(45_000);
-      await active.request(subject.port, "2");
+      await active.request(udpProxy.port, "2");
       await clock.advance(45_000);
-      expect(subject.listener.flows).toBe(1);
+      expect(udpProxy.listener.flows).toBe(1);
       await clock.advance(60_000);
-      expect(subject.listener.flows).toBe(0);
-      expect(await idle.request(subject.port, "again")).toBe("again");
+      expect(udpProxy.listener.flows).toBe(0);
+      expect(await idle.request(udpProxy.port, "again")).toBe("again");
     });
 
     test("listeners share a flow limit but evict only their own flows", async () => {
@@ -208,20 +208,20 @@ export function udpContract(name: string, sockets: UdpSockets): void {
     test("at the limit, the flow that has been idle longest is evicted", async () => {
       const clock = new VirtualClock();
       const server = await echo("");
-      const subject = await proxy([server.endpoint], { clock, maxFlows: 2 });
+      const udpProxy = await proxy([server.endpoint], { clock, maxFlows: 2 });
       const [a, b, c] = [await client(), await client(), await client()];
-      await a.request(subject.port, "1");
+      await a.request(udpProxy.port, "1");
       await clock.advance(10);
-      await b.request(subject.port, "1");
+      await b.request(udpProxy.port, "1");
       await clock.advance(10);
-      await a.request(subject.port, "2");
+      await a.request(udpProxy.port, "2");
       await clock.advance(10);
-      expect(await c.request(subject.port, "1")).toBe("1");
-      expect(subject.listener.flows).toBe(2);
-      await a.request(subject.port, "3");
+      expect(await c.request(udpProxy.port, "1")).toBe("1");
+      expect(udpProxy.listener.flows).toBe(2);
+      await a.request(udpProxy.port, "3");
       // Only b's flow was evicted. So far, a, b and c have used one socket each.
       expect(server.clients.size).toBe(3);
-      await b.request(subject.port, "2");
+      await b.request(udpProxy.port, "2");
       expect(server.clients.size).toBe(4);
     });
   });

@@ -118,8 +118,8 @@ export class DataService {
   }
 
   #visibility(identity: Identity): IsVisible {
-    const claims = { identity, verb: "list", group: "", resource: "persistentvolumeclaims" };
-    return (namespace) => this.#options.authorizer.decide({ ...claims, namespace }).allowed;
+    const listPvcs = { identity, verb: "list", group: "", resource: "persistentvolumeclaims" };
+    return (namespace) => this.#options.authorizer.decide({ ...listPvcs, namespace }).allowed;
   }
 
   #checkBackupRights(identity: Identity): void {

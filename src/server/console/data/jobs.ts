@@ -56,7 +56,8 @@ export class Jobs {
   /** Starts a job, and returns once it is recorded in the store. Throws 409 if a job of the same kind is running. */
   async start(jobInfo: Pick<DataJob, "kind" | "subject" | "user">, work: JobWork): Promise<DataJob> {
     const { clock, random, nodeName: server } = this.#options;
-    const busy = (which: string) => new StatusError(409, "Conflict", `${which} is running. Wait until it has finished`);
+    const busy = (jobDescription: string) =>
+      new StatusError(409, "Conflict", `${jobDescription} is running. Wait until it has finished`);
     const { job: last, revision } = await this.#load(jobInfo.kind);
     if (last?.state === "running") throw busy(`another ${last.kind} (${last.subject}, started by ${last.user})`);
     const startedAt = rfc3339(clock.now());

@@ -67,8 +67,8 @@ export async function prepareRestore(
     await runPlan(contextWithOutput, planned.data, planned.plan);
     return true;
   };
-  const what = claimName === undefined ? `namespace ${namespace}` : `volume ${namespace}/${claimName}`;
-  return { subject: `${path ? `${path} in ` : ""}${what}${newName ? ` as ${newName}` : ""}`, work };
+  const target = claimName === undefined ? `namespace ${namespace}` : `volume ${namespace}/${claimName}`;
+  return { subject: `${path ? `${path} in ` : ""}${target}${newName ? ` as ${newName}` : ""}`, work };
 }
 
 async function planClaim(

@@ -39,7 +39,7 @@ const needsKey = (message: string) => new StatusError(422, "Invalid", message);
 export function restoreContext(context: BackupContext, { print, warn, showProgress } = silent): RestoreContext {
   return {
     ...{ ...context, print, warn },
-    formatError: (error, doing) => `${doing === undefined ? "" : `${doing}: `}${describeError(error)}`,
+    formatError: (error, action) => `${action === undefined ? "" : `${action}: `}${describeError(error)}`,
     progress: (label) => ({
       show: (progress) =>
         showProgress({

@@ -84,8 +84,8 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
  */
 async function gapsOf(client: Client, backups: Backups, nowMs: number): Promise<Finding[]> {
   if (scheduleOf(backups)?.volumes !== "on") return [];
-  const { volumes, claims, pods, ...known } = await readInventoryInput(client);
-  const input = { volumes, claims, pods, backups, backupObjects: await readBackupObjects(client, known), nowMs };
+  const { volumes, claims, pods, ...workloads } = await readInventoryInput(client);
+  const input = { volumes, claims, pods, backups, backupObjects: await readBackupObjects(client, workloads), nowMs };
   return volumeBackupFindings(input).filter(({ id, about }) => about !== undefined || isLeftOut(id));
 }
 

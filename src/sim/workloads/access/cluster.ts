@@ -46,17 +46,17 @@ export async function startCluster(sim: Simulation): Promise<AccessCluster> {
   const joinToken = async (role?: string) =>
     (await admin.json<{ token: string }>("POST", "/wherry/v1/tokens", { role })).token;
 
-  const joining = async (role: string) => [
+  const joinFlags = async (role: string) => [
     "--server",
     `https://${server.address}:6443`,
     "--token",
     await joinToken(role),
   ];
-  const flags = await joining("server");
+  const flags = await joinFlags("server");
   await new SimulatedNode(sim, { name: "n2", address: "192.0.2.2", sharedNetwork, flags }).start();
 
   const joinAgent = async (name: string, address: string): Promise<Credential & { node: SimulatedNode }> => {
-    const flags = ["--agent", ...(await joining("agent"))];
+    const flags = ["--agent", ...(await joinFlags("agent"))];
     const node = new SimulatedNode(sim, { name, address, sharedNetwork, flags });
     await node.start();
     await node.server.ready;

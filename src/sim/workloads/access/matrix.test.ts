@@ -11,14 +11,14 @@ setDefaultTimeout(simulationTimeoutMs);
 
 let matrix: AccessMatrix;
 /** The routes that the running server has registered with its router. */
-let mounted: { method: string; path: string }[];
+let mountedRoutes: { method: string; path: string }[];
 
 beforeAll(async () => {
   await loadLazyModules();
   const add = spyOn(SmartRouter.prototype, "add");
   try {
     matrix = await measureAccess();
-    mounted = add.mock.calls.map(([method, path]) => ({ method, path }));
+    mountedRoutes = add.mock.calls.map(([method, path]) => ({ method, path }));
   } finally {
     add.mockRestore();
   }
@@ -33,8 +33,8 @@ test("every authorized write of an agent reaches admission (if this fails, give 
 });
 
 test("the server serves only the routes in the route registry", () => {
-  expect(mounted.length).toBeGreaterThan(30);
-  expect(mounted.filter(({ method, path }) => !isListedRoute(path, method))).toEqual([]);
+  expect(mountedRoutes.length).toBeGreaterThan(30);
+  expect(mountedRoutes.filter(({ method, path }) => !isListedRoute(path, method))).toEqual([]);
   expect(matrix.unlisted).toEqual([]);
 });
 

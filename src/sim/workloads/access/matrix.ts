@@ -89,12 +89,12 @@ async function witnessChanges({ admin, restartWitness }: AccessCluster): Promise
     ["Take a server's name", { name: other.node }, `"${other.node}"`],
   ] as const;
   const results: [string, boolean][] = [];
-  for (const [title, change, mark] of changes) {
+  for (const [title, change, expectedText] of changes) {
     await restartWitness(change);
     const { members } = await admin.json<ClusterMembers>("GET", "/wherry/v1/members");
     const witness = members.find(({ role }) => role === "witness");
     if (witness === undefined) throw new Error(`${witnessName} is no longer a member`);
-    results.push([title, JSON.stringify(witness).includes(mark)]);
+    results.push([title, JSON.stringify(witness).includes(expectedText)]);
   }
   return results;
 }

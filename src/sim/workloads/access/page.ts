@@ -27,18 +27,18 @@ function routeTable({ routes, identities }: AccessMatrix): string {
     const passed = [...outcomes].filter(([, outcome]) => !isDenied(outcome));
     const forbidden = [...outcomes].filter(([, { status }]) => status === 403).map(([identity]) => identity);
     const statuses = new Set(passed.map(([, outcome]) => result(outcome, "all")));
-    const rest = identities.filter((identity) => !passed.some(([name]) => name === identity));
+    const remaining = identities.filter((identity) => !passed.some(([name]) => name === identity));
     const names =
-      rest.length <= 1 && statuses.size === 1
-        ? [[...statuses, ...rest].join(" except ")]
+      remaining.length <= 1 && statuses.size === 1
+        ? [[...statuses, ...remaining].join(" except ")]
         : passed.map(([identity, outcome]) => result(outcome, identity));
     return `${names.join(", ") || "none"} | ${forbidden.join(", ")}`;
   };
   const rows = grouped(routes, cellsOf).map(([cells, probes]) => {
-    const names = [...Map.groupBy(probes, ({ route }) => route)].map(([route, same]) => {
-      const isComplete = same.length === routes.filter((probe) => probe.route === route).length;
+    const names = [...Map.groupBy(probes, ({ route }) => route)].map(([route, members]) => {
+      const isComplete = members.length === routes.filter((probe) => probe.route === route).length;
       const name = code(`${route.method} ${route.path.replace("/wherry/v1/", "")}`);
-      const variants = isComplete ? "" : ` (${same.map(({ variant }) => variant).join(", ")})`;
+      const variants = isComplete ? "" : ` (${members.map(({ variant }) => variant).join(", ")})`;
       return `${route.listener === "kubelet" ? "kubelet " : ""}${name}${variants}`;
     });
     return [names.join(", "), cells];
@@ -54,8 +54,8 @@ const verbSets = [
 function verbsText(allowed: readonly string[], served: readonly string[]): string {
   if (allowed.length === served.length && served.length > 3) return "everything";
   const sets = verbSets.filter(([, verbs]) => verbs.every((verb) => allowed.includes(verb)));
-  const rest = allowed.filter((verb) => !sets.some(([, verbs]) => verbs.some((each) => each === verb)));
-  return [...sets.map(([name]) => name), ...rest].join(" ");
+  const remaining = allowed.filter((verb) => !sets.some(([, verbs]) => verbs.some((each) => each === verb)));
+  return [...sets.map(([name]) => name), ...remaining].join(" ");
 }
 
 function resourceCell(probes: AccessMatrix["resources"], identity: string): string {
@@ -73,7 +73,7 @@ function resourceCell(probes: AccessMatrix["resources"], identity: string): stri
   });
   const isSingle = probes.every(({ scope }) => scope === "other");
   return grouped(texts, ({ text }) => text)
-    .map(([text, same]) => (isSingle ? text : `${same.map(({ scope }) => scope).join(", ")}: ${text}`))
+    .map(([text, members]) => (isSingle ? text : `${members.map(({ scope }) => scope).join(", ")}: ${text}`))
     .join("; ");
 }
 
@@ -94,7 +94,7 @@ function resourceSection({ resources, identities }: AccessMatrix): string {
 
 ${table(
   ["Resources", ...columns],
-  rows.map(([cells, same]) => [same.map(([resource]) => resource).join(", "), cells]),
+  rows.map(([cells, members]) => [members.map(([resource]) => resource).join(", "), cells]),
 )}`;
 }
 

@@ -48,7 +48,7 @@ export async function resourceProbes(cluster: AccessCluster): Promise<ResourcePr
   const { groups } = await admin.json<{ groups: { versions: { groupVersion: string }[] }[] }>("GET", "/apis");
   const versions = ["v1", ...groups.flatMap(({ versions }) => versions.map(({ groupVersion }) => groupVersion))];
   const probes: ResourceProbe[] = [];
-  const seen = new Set<string>();
+  const seenResources = new Set<string>();
   for (const version of versions) {
     const base = version === "v1" ? "/api/v1" : `/apis/${version}`;
     for (const discovered of (await admin.json<{ resources: Discovered[] }>("GET", base)).resources) {
@@ -56,8 +56,8 @@ export async function resourceProbes(cluster: AccessCluster): Promise<ResourcePr
       const group = version === "v1" ? "" : `.${version.split("/")[0]}`;
       const resource = `${plural}${group}${subresource === undefined ? "" : `/${subresource}`}`;
       // Authorization does not depend on the version.
-      if (seen.has(resource)) continue;
-      seen.add(resource);
+      if (seenResources.has(resource)) continue;
+      seenResources.add(resource);
       for (const target of await targetsOf(cluster, plural, discovered.namespaced))
         for (const verb of [...discovered.verbs, ...(streams.includes(resource) ? ["upgrade"] : [])]) {
           if (target.scope === "all" && verb !== "list" && verb !== "watch") continue;
@@ -70,7 +70,7 @@ export async function resourceProbes(cluster: AccessCluster): Promise<ResourcePr
 }
 
 async function targetsOf({ admin }: AccessCluster, plural: string, isNamespaced: boolean): Promise<Target[]> {
-  const ownAndOther = async (nameOf: (place: typeof own) => string | Promise<string>, namespace?: string) => [
+  const ownAndOther = async (nameOf: (location: typeof own) => string | Promise<string>, namespace?: string) => [
     { scope: "own" as const, namespace, name: await nameOf(own) },
     { scope: "other" as const, namespace, name: await nameOf(other) },
   ];
@@ -79,7 +79,7 @@ async function targetsOf({ admin }: AccessCluster, plural: string, isNamespaced:
   if (["nodes", "csinodes", "volumeattachments"].includes(plural)) return ownAndOther(({ node }) => node);
   if (plural === "namespaces") return ownAndOther(({ namespace }) => namespace);
   if (plural === "persistentvolumes")
-    return ownAndOther(async (place) => (await claimOf(place)).spec?.volumeName ?? "");
+    return ownAndOther(async (location) => (await claimOf(location)).spec?.volumeName ?? "");
   if (!isNamespaced) return [{ scope: "other", name: app }];
   const name = plural === "secrets" ? await joinTokenSecret(admin) : app;
   return [
@@ -158,11 +158,11 @@ async function podCertificateSpec(admin: AccessCluster["admin"], namespace: stri
 async function requestOf(
   { admin }: AccessCluster,
   base: string,
-  found: Discovered,
+  resourceInfo: Discovered,
   { namespace, name }: Target,
   verb: string,
 ): Promise<ApiRequest> {
-  const [plural = "", subresource] = found.name.split("/");
+  const [plural = "", subresource] = resourceInfo.name.split("/");
   const collection = `${base}${namespace === undefined ? "" : `/namespaces/${namespace}`}/${plural}`;
   const object = `${collection}/${name}`;
   const path = subresource === undefined ? object : `${object}/${subresource}`;
@@ -205,12 +205,12 @@ async function requestOf(
         ...stored,
         metadata: { name, annotations: stored?.metadata.annotations },
         status: undefined,
-        ...requiredFields(found.kind, base, namespace),
-        ...(found.kind === "PodCertificateRequest" && { spec: await podCertificateSpec(admin, namespace) }),
+        ...requiredFields(resourceInfo.kind, base, namespace),
+        ...(resourceInfo.kind === "PodCertificateRequest" && { spec: await podCertificateSpec(admin, namespace) }),
       };
       return { method: "POST", path: collection + dryRun, body };
     }
     default:
-      throw new Error(`${found.name} has the verb ${verb}, for which the access matrix has no request`);
+      throw new Error(`${resourceInfo.name} has the verb ${verb}, for which the access matrix has no request`);
   }
 }

@@ -55,8 +55,8 @@ const parameters: Readonly<Record<string, string>> = {
 };
 
 function pathOf({ path }: Route): string {
-  const rest = path.startsWith("/openapi") ? "api/v1" : "ping";
-  return path.replace(/:\w+/g, (name) => parameters[name] ?? app).replace("*", rest);
+  const wildcardValue = path.startsWith("/openapi") ? "api/v1" : "ping";
+  return path.replace(/:\w+/g, (name) => parameters[name] ?? app).replace("*", wildcardValue);
 }
 
 const perNamespace = (variant: (namespace: string) => Variants[string]): Variants => ({

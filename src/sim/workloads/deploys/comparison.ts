@@ -38,9 +38,9 @@ export class Comparison {
   async compareMarkers(project: Project, isExcused: (path: string) => boolean): Promise<void> {
     for (const { name, path, ours, theirs } of await this.#paths(project)) {
       const file = `${path}/${markerFile}`;
-      const [kept, [marker]] = await Promise.all([readAll(ours, file), readAll(theirs, file)]);
-      if (marker && !kept.includes(marker) && !isExcused(path))
-        this.#report(`${name} has ${marker} at ${path} under Compose, and [${kept}] under Wherry`);
+      const [wherryMarkers, [marker]] = await Promise.all([readAll(ours, file), readAll(theirs, file)]);
+      if (marker && !wherryMarkers.includes(marker) && !isExcused(path))
+        this.#report(`${name} has ${marker} at ${path} under Compose, and [${wherryMarkers}] under Wherry`);
     }
   }
 

@@ -48,9 +48,9 @@ function addMount(service: Service, source: () => MountSource | undefined): void
 
 function freePort({ services }: Project, choice: number): number | undefined {
   const used = services.flatMap(({ ports }) => ports.map(({ number }) => number));
-  const all = Array.from({ length: portCount }, (_, number) => number);
+  const portNumbers = Array.from({ length: portCount }, (_, number) => number);
   return pick(
-    all.filter((number) => !used.includes(number)),
+    portNumbers.filter((number) => !used.includes(number)),
     choice,
   );
 }
@@ -85,8 +85,10 @@ const changes = {
   "add-mount": (project, service, choice) => addMount(service, () => newSource(project, pick(storageKinds, choice))),
   /** Mounts another service's volume, or a volume that is no longer mounted. */
   "mount-existing"(project, service, choice) {
-    const own = Object.values(service.mounts);
-    const keys = Object.keys(project.volumes).filter((key) => !own.some((one) => "key" in one && one.key === key));
+    const currentMounts = Object.values(service.mounts);
+    const keys = Object.keys(project.volumes).filter(
+      (key) => !currentMounts.some((source) => "key" in source && source.key === key),
+    );
     const key = pick(keys, choice);
     addMount(service, () => (key === undefined ? undefined : { type: "volume", key }));
   },

@@ -113,7 +113,7 @@ function ownRisks({ project, entry }: Version, service: Service): string[] {
 
 function risksSince(old: ServiceVersion, next: Version, service: Service, prunes: boolean): string[] {
   const [before, after] = [dataOf(old.project, old.service), dataOf(next.project, service)];
-  const common = [...before.values()].filter((data) => [...after.values()].includes(data));
+  const sharedData = [...before.values()].filter((data) => [...after.values()].includes(data));
   const isSame = old.service.role === service.role;
   const hasLeft = !next.project.services.some(({ name }) => name === old.service.name);
   const isOrphan = hasLeft && old.mayRun && !prunes;
@@ -127,18 +127,18 @@ function risksSince(old: ServiceVersion, next: Version, service: Service, prunes
   const sharedPorts = service.ports.flatMap((port) =>
     old.service.ports.filter(({ number }) => number === port.number).map((was) => ({ was, port })),
   );
-  const listed = (one: Service) => Object.keys(one.mounts);
+  const mountPaths = (one: Service) => Object.keys(one.mounts);
   const risks = {
     "other data": isSame && [...before].some(changesPath),
     // Wherry cannot track renames, so a new service with the same path may be the old one under another name.
     "a possible rename": hasLeft && [...before].some((mount) => after.has(mount[0]) && changesPath(mount)),
     // Wherry may not know whether an image has a VOLUME.
     "a mount over the image's files":
-      isSame && listed(service).some((path) => before.has(path) && !listed(old.service).includes(path)),
-    "a removed mount": isSame && listed(old.service).some((path) => !listed(service).includes(path)),
-    "another backing": common.some(changesBacking),
+      isSame && mountPaths(service).some((path) => before.has(path) && !mountPaths(old.service).includes(path)),
+    "a removed mount": isSame && mountPaths(old.service).some((path) => !mountPaths(service).includes(path)),
+    "another backing": sharedData.some(changesBacking),
     "fewer replicas with data": isSame && before.size > 0 && service.replicas < old.service.replicas,
-    "an orphan's data": isOrphan && common.length > 0,
+    "an orphan's data": isOrphan && sharedData.length > 0,
     "an orphan's port": isOrphan && sharedPorts.length > 0,
     "an orphan's route": isOrphan && service.route !== undefined && service.route.host === old.service.route?.host,
     "a blank value": service.usesPassword && old.project.password !== undefined && next.project.password === undefined,

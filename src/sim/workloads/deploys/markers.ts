@@ -61,7 +61,10 @@ export class Markers {
     for (const { name, role, path, marker, data } of this.#sightings) {
       const replicas = replicasOf(containers, name);
       if (marker === undefined || replicas.length === 0 || isExcused(name, path)) continue;
-      const accepted = [marker, this.#sightings.findLast((one) => one.role === role && one.path === path)?.marker];
+      const accepted = [
+        marker,
+        this.#sightings.findLast((sighting) => sighting.role === role && sighting.path === path)?.marker,
+      ];
       const found = await readAll(replicas, `${path}/${markerFile}`);
       if (found.some((text) => accepted.includes(text))) continue;
       // Report a loss only if the container still runs, because a real one may have stopped before the file was read.
@@ -102,7 +105,7 @@ export class Markers {
       const earlier = [last, sightingsAtPath.find((sighting) => sighting.name === name)];
       const expected = last?.marker ?? this.#byData.get(data ?? "");
       const found = await readAll(replicas, `${path}/${markerFile}`);
-      const isFound = found.some((text) => text === expected || earlier.some((one) => one?.marker === text));
+      const isFound = found.some((text) => text === expected || earlier.some((sighting) => sighting?.marker === text));
       if (expected !== undefined && !isFound)
         this.#reportLost(name, path, `${expected} of ${last?.data ?? data}`, found);
       if (last?.hasReadme && last.data === data && (await readAll(replicas, `${path}/${readme}`)).length === 0)

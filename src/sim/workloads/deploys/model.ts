@@ -92,9 +92,12 @@ export class Model {
     await this.markers.checkUnchanged(() => this.containers(), isExcused);
     if (this.neighbour === undefined) return;
     const { project, ids, marker } = this.neighbour;
-    const theirs = await this.cluster.containers(project);
-    if (idsOf(theirs) !== ids || (await theirs[0]?.read(`/data/${markerFile}`)) !== marker)
-      this.violations.report("neighbour-changed", `${project} has [${idsOf(theirs)}], and had [${ids}] with ${marker}`);
+    const neighbourContainers = await this.cluster.containers(project);
+    if (idsOf(neighbourContainers) !== ids || (await neighbourContainers[0]?.read(`/data/${markerFile}`)) !== marker)
+      this.violations.report(
+        "neighbour-changed",
+        `${project} has [${idsOf(neighbourContainers)}], and had [${ids}] with ${marker}`,
+      );
   }
 
   /** Checks the cluster after a command has reported that `project` runs. */
@@ -117,8 +120,10 @@ export class Model {
 
   checkOnlyRunning(names: readonly string[]): Promise<void> {
     return this.eventually("still-running", async () => {
-      const others = (await this.containers()).filter(({ environment }) => !names.includes(environment.SERVICE ?? ""));
-      return others.length === 0 ? undefined : `${idsOf(others)} still runs`;
+      const unexpected = (await this.containers()).filter(
+        ({ environment }) => !names.includes(environment.SERVICE ?? ""),
+      );
+      return unexpected.length === 0 ? undefined : `${idsOf(unexpected)} still runs`;
     });
   }
 
@@ -154,9 +159,9 @@ export class Model {
     const writers = containers.flatMap(({ id, environment: { SERVICE: name = "" }, writable }) =>
       [...writable].map(([path, directory]) => ({ id, name, path, directory })),
     );
-    for (const [index, one] of writers.entries())
+    for (const [index, writer] of writers.entries())
       for (const other of writers.slice(0, index))
-        if (one.id !== other.id && one.directory === other.directory && !this.history.mayShare(one, other))
-          this.violations.report("two-writers", `${other.name} and ${one.name} both write to ${one.directory}`);
+        if (writer.id !== other.id && writer.directory === other.directory && !this.history.mayShare(writer, other))
+          this.violations.report("two-writers", `${other.name} and ${writer.name} both write to ${writer.directory}`);
   }
 }

@@ -78,7 +78,7 @@ export function drawPlan(seed: number, { deploys, isReal = false }: PlanLimits =
   };
   const isPossible = (name: string) => (name === "mount-shared" ? hasNeighbour : !(isReal && name === "slow-release"));
   // Each seed uses a subset of the edits, so that particular combinations occur often.
-  const [first = "rename-service", ...rest] = (Object.keys(weights) as EditName[])
+  const [first = "rename-service", ...otherEdits] = (Object.keys(weights) as EditName[])
     .filter((name) => isPossible(name) && random.chance(0.4))
     .flatMap((name) => Array<EditName>(weights[name]).fill(name));
   // The project as it would be if every edit that can work were accepted.
@@ -86,7 +86,7 @@ export function drawPlan(seed: number, { deploys, isReal = false }: PlanLimits =
   const edit = (): Edit[] => {
     for (let tries = 0; tries < 5; tries++) {
       const choices = { service: random.pick([0, 0, 1, 2]), choice: random.below(60) };
-      const drawn: Edit = { type: "edit", change: random.pick([first, ...rest]), ...choices };
+      const drawn: Edit = { type: "edit", change: random.pick([first, ...otherEdits]), ...choices };
       const next = edited(project, drawn);
       if (JSON.stringify(next) === JSON.stringify(project)) continue;
       if (drawn.change !== "mistype-image") project = next;
@@ -94,8 +94,8 @@ export function drawPlan(seed: number, { deploys, isReal = false }: PlanLimits =
     }
     return [];
   };
-  const usual = random.pick<EntryPoint>(["up", "git", ...entryPoints]);
-  const other = random.chance(0.5) ? usual : random.pick(entryPoints);
+  const usualEntry = random.pick<EntryPoint>(["up", "git", ...entryPoints]);
+  const otherEntry = random.chance(0.5) ? usualEntry : random.pick(entryPoints);
   const interruption = () => (random.chance(0.2) ? { killAfterMs: Math.round(4 * 1000 ** random.fraction()) } : {});
   const deploy = (entry: EntryPoint): Deploy => {
     const kill = interruption();
@@ -105,16 +105,16 @@ export function drawPlan(seed: number, { deploys, isReal = false }: PlanLimits =
   };
   const command = (): Operation => {
     const type = random.pick(["down", "down", "delete", "delete", "stop", "restart"] as const);
-    if (usual === "git" && random.chance(0.6)) return { type: "remove-source" };
+    if (usualEntry === "git" && random.chance(0.6)) return { type: "remove-source" };
     if (type === "stop" || type === "restart") return { type };
     const choices = { volumes: random.chance(0.3), confirms: random.chance(0.6), isHasty: random.chance(0.5) };
     return { type, ...choices, ...interruption() };
   };
-  const operations: Operation[] = [{ type: "deploy", entry: usual, prunes: random.chance(0.5), confirms: true }];
-  for (let left = deploys ?? random.between(3, 6); left > 0; left--) {
+  const operations: Operation[] = [{ type: "deploy", entry: usualEntry, prunes: random.chance(0.5), confirms: true }];
+  for (let deploysLeft = deploys ?? random.between(3, 6); deploysLeft > 0; deploysLeft--) {
     if (random.chance(0.3)) operations.push(command());
     operations.push(...Array.from({ length: random.pick([0, 1, 1, 1, 2, 2, 3]) }, edit).flat());
-    operations.push(deploy(random.chance(0.35) ? other : usual));
+    operations.push(deploy(random.chance(0.35) ? otherEntry : usualEntry));
   }
   return { setup, operations };
 }

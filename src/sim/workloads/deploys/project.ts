@@ -109,7 +109,7 @@ function serviceFields(project: Project, site: Site, service: Service): object {
     [`traefik.http.routers.${name}.rule`]: `Host(\`${hostName(site, route.host)}\`)`,
     ...(route.hasLogin ? { [`traefik.http.routers.${name}.middlewares`]: "login" } : {}),
   };
-  const needs = { [migrationService + site.suffix]: { condition: "service_completed_successfully" } };
+  const dependsOn = { [migrationService + site.suffix]: { condition: "service_completed_successfully" } };
   return {
     image: imageName(image),
     environment: { ...environmentOf(project, site, service), ...(usesPassword ? { PASSWORD: `\${PASSWORD}` } : {}) },
@@ -117,7 +117,7 @@ function serviceFields(project: Project, site: Site, service: Service): object {
     ...(ports.length > 0 ? { ports: ports.map(portText) } : {}),
     ...(labels ? { expose: ["80"], labels } : {}),
     ...(replicas > 1 ? { deploy: { replicas } } : {}),
-    ...(service.role === 0 && project.migration ? { depends_on: needs } : {}),
+    ...(service.role === 0 && project.migration ? { depends_on: dependsOn } : {}),
     ...site.program("serves"),
   };
 }

@@ -163,9 +163,11 @@ class Sequence {
       await this.#checkRunning(project, ["up", "-d", ...(outcome.prunes ? ["--remove-orphans"] : [])]);
       model.running = version;
       const isUnchanged = running?.entry === entry && JSON.stringify(running.project) === JSON.stringify(project);
-      const kept = idsOf(await model.containers()).split(" ");
+      const remainingIds = idsOf(await model.containers()).split(" ");
       const isListed = (name = "") => project.services.some((service) => service.name === name);
-      const replaced = before.filter((one) => isListed(one.environment.SERVICE) && !kept.includes(idsOf([one])));
+      const replaced = before.filter(
+        (container) => isListed(container.environment.SERVICE) && !remainingIds.includes(idsOf([container])),
+      );
       if (isUnchanged && replaced.length > 0) violations.report("needless-restart", idsOf(replaced));
       return;
     }

@@ -98,7 +98,7 @@ export class SimCluster implements DeployCluster {
   }
 
   async respondent(endpoint: Endpoint): Promise<string | undefined> {
-    const pods = [...this.node.network.wired()];
+    const pods = [...this.node.network.liveAttachments()];
     for (const { address } of this.#backendsOf(endpoint)) {
       const [uid] = pods.find(([, cidr]) => cidr.startsWith(`${address}/`)) ?? [];
       const environment = this.#running().find(({ podUid }) => podUid === uid)?.environment;

@@ -56,10 +56,10 @@ export class FleetChecker {
     this.#nodes = nodes;
     this.#clock = clock;
     this.checkers = [
-      new WatchChecker(deploymentKind, via, model, clock, (type, one) => this.#onDeployment(type, one)),
-      new WatchChecker(statefulSetKind, via, model, clock, (type, one) => this.#onStatefulSet(type, one)),
-      new WatchChecker(daemonSetKind, via, model, clock, (type, one) => this.#onDaemonSet(type, one)),
-      new WatchChecker(podKind, via, model, clock, (type, one) => this.#onPod(type, one)),
+      new WatchChecker(deploymentKind, via, model, clock, (type, object) => this.#onDeployment(type, object)),
+      new WatchChecker(statefulSetKind, via, model, clock, (type, object) => this.#onStatefulSet(type, object)),
+      new WatchChecker(daemonSetKind, via, model, clock, (type, object) => this.#onDaemonSet(type, object)),
+      new WatchChecker(podKind, via, model, clock, (type, object) => this.#onPod(type, object)),
     ];
     for (const node of nodes)
       node.engine.listen((event) => {
@@ -78,10 +78,10 @@ export class FleetChecker {
 
   /** Picks a ready pod for a user to evict. */
   somePod(random: SeededRandom, workloads: ReadonlySet<string>): Observed<Pod> | undefined {
-    const fitting = [...this.#pods.values()].filter(
+    const candidates = [...this.#pods.values()].filter(
       (pod) => isPodReady(pod) && workloads.has(pod.metadata.labels?.[workloadLabel] ?? ""),
     );
-    return fitting[random.below(fitting.length)];
+    return candidates[random.below(candidates.length)];
   }
 
   /** Checks that no other pod runs with this pod's name, or uses its volumes on another node. */
@@ -167,7 +167,7 @@ export class FleetChecker {
     const isEvicted = this.evicted.has(metadata.uid);
     const atMs = (timeMs(metadata.deletionTimestamp) ?? 0) - Number(metadata.deletionGracePeriodSeconds ?? 0) * 1000;
     this.#terminated = this.#terminated.filter((other) => other.atMs > atMs - cacheLagMs);
-    const others = [...this.#pods.values()].filter((other) => {
+    const availableCount = [...this.#pods.values()].filter((other) => {
       if (other.metadata.labels?.[workloadLabel] !== workload || other.metadata.uid === metadata.uid) return false;
       if (other.metadata.deletionTimestamp !== undefined) return false;
       const ready = podCondition(other, "Ready");
@@ -181,10 +181,10 @@ export class FleetChecker {
     this.#clock.schedule(settleMs, () => {
       const bounds = this.#bounds.get(workload) ?? [];
       if (bounds.length === 0) return;
-      const fewest = Math.min(...bounds.map(({ wanted, missing }) => wanted - (isEvicted ? 1 : missing)));
-      if (others + concurrent < fewest)
+      const requiredCount = Math.min(...bounds.map(({ wanted, missing }) => wanted - (isEvicted ? 1 : missing)));
+      if (availableCount + concurrent < requiredCount)
         this.#report(
-          `${metadata.name} was terminated while ${others} other pods of ${workload} were available, but ${fewest} are required`,
+          `${metadata.name} was terminated while ${availableCount} other pods of ${workload} were available, but ${requiredCount} are required`,
         );
     });
   }

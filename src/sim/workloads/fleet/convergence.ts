@@ -18,8 +18,8 @@ export async function fleetDifferences(nodes: readonly SimulatedNode[], via: Sim
   const { client } = via.server;
   const inNamespace = { namespace };
   const differences: string[] = [];
-  const expect = (what: string, status: object, isDone: boolean) => {
-    if (!isDone) differences.push(`${what}: ${JSON.stringify(status)}`);
+  const expect = (description: string, status: object, isDone: boolean) => {
+    if (!isDone) differences.push(`${description}: ${JSON.stringify(status)}`);
   };
   for (const { metadata, status } of (await client.list(nodeKind)).items)
     expect(
@@ -58,7 +58,7 @@ export async function fleetDifferences(nodes: readonly SimulatedNode[], via: Sim
   const pods = (await client.list(podKind, inNamespace)).items.filter(
     ({ metadata }) => !metadata.labels?.[workloadLabel]?.startsWith("cronjob"),
   );
-  const known = new Map(pods.map((pod) => [pod.metadata.uid, pod]));
+  const podsByUid = new Map(pods.map((pod) => [pod.metadata.uid, pod]));
   for (const pod of pods)
     expect(`pod ${pod.metadata.name} of ${pod.spec.nodeName}`, pod.status, isPodReady(pod) || isPodTerminal(pod));
 
@@ -66,14 +66,14 @@ export async function fleetDifferences(nodes: readonly SimulatedNode[], via: Sim
   const running = new Set<string>();
   for (const { name, engine } of nodes)
     for (const { config, state } of engine.containers.values()) {
-      const pod = known.get(config.pod.uid);
+      const pod = podsByUid.get(config.pod.uid);
       if (config.pod.namespace !== namespace) continue;
       if (state !== "running" || config.pod.name.startsWith("cronjob")) continue;
       running.add(config.pod.uid);
       if (pod === undefined) differences.push(`the pod ${config.pod.name} was deleted but still runs on ${name}`);
       else if (pod.spec.nodeName !== name) differences.push(`the pod ${config.pod.name} runs on ${name}`);
     }
-  for (const [uid, pod] of known)
+  for (const [uid, pod] of podsByUid)
     if (isPodReady(pod) && !running.has(uid)) differences.push(`the pod ${pod.metadata.name} is not running`);
   return differences;
 }

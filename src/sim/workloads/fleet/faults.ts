@@ -26,7 +26,7 @@ export class FleetFaults {
       if (clock.monotonicMs() >= untilMs) return;
       const node = this.#nodes[random.below(this.#nodes.length)];
       if (node === undefined) continue;
-      const others = this.#nodes.filter((other) => other !== node).map(({ name }) => name);
+      const otherNames = this.#nodes.filter((other) => other !== node).map(({ name }) => name);
       const { network } = node.sharedNetwork;
       const running = [...node.engine.containers.values()].filter(({ state }) => state === "running");
       const faults: readonly [string, ...string[]] = ["process killed", "power lost", "cut off", "containers die"];
@@ -47,7 +47,7 @@ export class FleetFaults {
           this.#heldDown.delete(node);
           break;
         case "cut off":
-          network.partition([node.name], others);
+          network.partition([node.name], otherNames);
           await sleep(clock, durationMs);
           network.heal();
           break;

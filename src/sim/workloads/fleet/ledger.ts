@@ -130,8 +130,9 @@ export class Ledger {
   }
 
   #noteHolder(epoch: number, holder: string): void {
-    const known = this.#holders.get(epoch) ?? holder;
-    if (known !== holder) this.#violation ??= broken(`Epoch ${epoch} has two holders: ${known} and ${holder}`);
+    const knownHolder = this.#holders.get(epoch) ?? holder;
+    if (knownHolder !== holder)
+      this.#violation ??= broken(`Epoch ${epoch} has two holders: ${knownHolder} and ${holder}`);
     this.#holders.set(epoch, holder);
   }
 
@@ -171,8 +172,10 @@ export class Ledger {
     if (this.losses.length === 0) return;
     const texts: string[] = [];
     for (const { pool } of this.#nodes) {
-      const kept = (await pool.snapshots(this.volume)).filter(({ name }) => name.startsWith(snapshotPrefixes.kept));
-      for (const name of [undefined, ...kept.map((snapshot) => snapshot.name)])
+      const keptSnapshots = (await pool.snapshots(this.volume)).filter(({ name }) =>
+        name.startsWith(snapshotPrefixes.kept),
+      );
+      for (const name of [undefined, ...keptSnapshots.map((snapshot) => snapshot.name)])
         texts.push(pool.read(this.volume, name)?.[file] ?? "");
     }
     if (!this.losses.every(({ text }) => texts.some((each) => each.startsWith(text))))

@@ -71,7 +71,7 @@ function workloadSpecOf(
     metadata: { labels },
     spec: { terminationGracePeriodSeconds: random.between(0, 5), containers: [container(image())] },
   });
-  const changeSet = () =>
+  const changeImageOrReplicas = () =>
     random.chance(0.5)
       ? { spec: { template: { spec: { containers: [container(image())] } } } }
       : { spec: { replicas: random.between(0, 3) } };
@@ -82,14 +82,14 @@ function workloadSpecOf(
       const maxSurge = random.pick([0, 1, "25%"]);
       const rollingUpdate = { maxSurge, maxUnavailable: maxSurge === 0 ? 1 : random.pick([0, 1]) };
       const spec = { replicas, selector, template: template(), strategy: { type: "RollingUpdate", rollingUpdate } };
-      return { kind: deploymentKind, name, body: { spec }, change: changeSet };
+      return { kind: deploymentKind, name, body: { spec }, change: changeImageOrReplicas };
     }
     case "StatefulSet": {
       const podManagementPolicy = random.pick(["OrderedReady", "Parallel"]);
       const claim = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
       const claims = hasData ? { volumeClaimTemplates: [{ metadata: { name: "data" }, spec: claim }] } : {};
       const spec = { replicas, selector, serviceName: name, podManagementPolicy, template: template(), ...claims };
-      return { kind: statefulSetKind, name, body: { spec }, change: changeSet };
+      return { kind: statefulSetKind, name, body: { spec }, change: changeImageOrReplicas };
     }
     case "DaemonSet": {
       const rollingUpdate = random.pick([{ maxUnavailable: 1 }, { maxSurge: 1, maxUnavailable: 0 }]);

@@ -249,11 +249,11 @@ export class WorkloadClient {
     }
   }
 
-  async #withTimeout<T>(what: string, work: Promise<T>): Promise<T> {
+  async #withTimeout<T>(description: string, work: Promise<T>): Promise<T> {
     const { clock } = this.#context;
     const responded = new AbortController();
     const timeout = sleep(clock, responseTimeoutMs, responded.signal).then((): never => {
-      throw new Violation("liveness", `${what} got no response within ${responseTimeoutMs} ms`);
+      throw new Violation("liveness", `${description} got no response within ${responseTimeoutMs} ms`);
     });
     timeout.catch(() => undefined);
     try {

@@ -39,16 +39,17 @@ export async function nodeDifferences(node: SimulatedNode): Promise<string[]> {
     if (!isPodReady(pod)) differences.push(`pod ${pod.metadata.name} is not ready: ${JSON.stringify(pod.status)}`);
 
   // Each pod in the API runs exactly once, and nothing else runs.
-  const known = new Map(pods.items.map((pod) => [pod.metadata.uid, pod]));
+  const podsByUid = new Map(pods.items.map((pod) => [pod.metadata.uid, pod]));
   const running = new Map<string, number>();
   for (const { config, state } of engine.containers.values()) {
-    const pod = known.get(config.pod.uid);
+    const pod = podsByUid.get(config.pod.uid);
     if (!pod) differences.push(`container ${config.name} of the deleted pod ${config.pod.name} still exists`);
     if (state === "running") running.set(config.pod.uid, (running.get(config.pod.uid) ?? 0) + 1);
   }
   for (const { config } of engine.sandboxes.values())
-    if (!known.has(config.pod.uid)) differences.push(`the sandbox of the deleted pod ${config.pod.name} still exists`);
-  for (const [uid, { metadata, spec }] of known) {
+    if (!podsByUid.has(config.pod.uid))
+      differences.push(`the sandbox of the deleted pod ${config.pod.name} still exists`);
+  for (const [uid, { metadata, spec }] of podsByUid) {
     const live = running.get(uid) ?? 0;
     if (live !== spec.containers.length) differences.push(`pod ${metadata.name} has ${live} running containers`);
     const sandboxes = [...engine.sandboxes.values()].filter(
@@ -56,8 +57,8 @@ export async function nodeDifferences(node: SimulatedNode): Promise<string[]> {
     );
     if (sandboxes.length !== 1) differences.push(`the pod ${metadata.name} has ${sandboxes.length} running sandboxes`);
   }
-  for (const uid of network.wired().keys())
-    if (!known.has(uid)) differences.push(`the network of the deleted pod ${uid} still exists`);
+  for (const uid of network.liveAttachments().keys())
+    if (!podsByUid.has(uid)) differences.push(`the network of the deleted pod ${uid} still exists`);
 
   // The proxy forwards to the ready pods, and to nothing else.
   for (const { metadata, spec } of services.items) {
@@ -68,10 +69,10 @@ export async function nodeDifferences(node: SimulatedNode): Promise<string[]> {
       .map(({ status }) => status.podIP ?? "")
       .sort();
     const listener = proxy.listener(spec.clusterIP ?? "", spec.ports?.[0]?.port ?? 0);
-    const offered = listener?.endpoints.map(({ address }) => address).sort();
-    if (String(offered) !== String(ready))
-      differences.push(`service ${metadata.name} forwards to ${offered}, but its ready pods are ${ready}`);
-    for (const address of offered ?? [])
+    const proxyEndpoints = listener?.endpoints.map(({ address }) => address).sort();
+    if (String(proxyEndpoints) !== String(ready))
+      differences.push(`service ${metadata.name} forwards to ${proxyEndpoints}, but its ready pods are ${ready}`);
+    for (const address of proxyEndpoints ?? [])
       if (!node.acceptsConnections(address))
         differences.push(`service ${metadata.name} forwards to ${address}, where no process listens`);
   }

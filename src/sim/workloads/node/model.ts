@@ -34,8 +34,8 @@ export class Model {
   }
 
   saw(version: string): void {
-    const seen = BigInt(version);
-    if (seen > this.#newest) this.#newest = seen;
+    const revision = BigInt(version);
+    if (revision > this.#newest) this.#newest = revision;
   }
 
   #stateOf(key: string): KeyState {
@@ -66,7 +66,7 @@ export class Model {
   read(key: string, mark: Mark, version: string | undefined): void {
     const { possible, version: written } = this.#stateOf(key);
     if (!possible.includes(mark)) {
-      const wanted = possible.map((one) => one ?? "absent").join(" or ");
+      const wanted = possible.map((candidate) => candidate ?? "absent").join(" or ");
       broken(
         `${key} is ${mark ?? "absent"} at version ${version ?? "?"}, but ${wanted} was acknowledged at ${written}`,
       );

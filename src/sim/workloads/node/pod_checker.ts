@@ -28,9 +28,9 @@ export class PodChecker {
     this.#node = node;
     this.#clock = clock;
     this.checkers = [
-      new WatchChecker(deploymentKind, node, model, clock, (type, one) => this.#onDeployment(type, one)),
-      new WatchChecker(replicaSetKind, node, model, clock, (type, one) => this.#onReplicaSet(type, one)),
-      new WatchChecker(podKind, node, model, clock, (type, one) => this.#onPod(type, one)),
+      new WatchChecker(deploymentKind, node, model, clock, (type, object) => this.#onDeployment(type, object)),
+      new WatchChecker(replicaSetKind, node, model, clock, (type, object) => this.#onReplicaSet(type, object)),
+      new WatchChecker(podKind, node, model, clock, (type, object) => this.#onPod(type, object)),
     ];
     node.engine.listen((event) => {
       if (event !== "cut" && event.type === "started") this.#checkNoDuplicateContainers();
@@ -102,12 +102,12 @@ export class PodChecker {
    * Checks the count against the limits after a delay, because the spec change that caused these pods may not have
    * arrived yet.
    */
-  #compare(uid: string, count: number, what: string): void {
+  #compare(uid: string, count: number, description: string): void {
     this.#clock.schedule(settleMs, () => {
       const history = this.#limits.get(uid);
       if (history === undefined) return;
       const max = Math.max(...history.map((entry) => entry.max));
-      if (count > max) this.#report(`${what} are ${count}, but ${max} are allowed`);
+      if (count > max) this.#report(`${description} are ${count}, but ${max} are allowed`);
     });
   }
 

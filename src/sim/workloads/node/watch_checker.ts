@@ -27,12 +27,12 @@ export class WatchChecker<T extends KubeObject> {
   /** The version of the last list. Every later event has been seen. */
   completeFrom = 0n;
 
-  constructor(kind: Kind<T>, node: SimulatedNode, model: Model, clock: Clock, seen: Seen<T> = () => undefined) {
+  constructor(kind: Kind<T>, node: SimulatedNode, model: Model, clock: Clock, onEvent: Seen<T> = () => undefined) {
     this.#kind = kind;
     this.#node = node;
     this.#model = model;
     this.#clock = clock;
-    this.#onEvent = seen;
+    this.#onEvent = onEvent;
   }
 
   async run(signal: AbortSignal): Promise<void> {
@@ -65,13 +65,13 @@ export class WatchChecker<T extends KubeObject> {
     const version = BigInt(resourceVersion);
     if (version < before)
       broken(`A list of ${this.#kind.plural} is at version ${version}, though ${before} was known before`);
-    const known = new Map(this.state);
+    const previous = new Map(this.state);
     this.state.clear();
     for (const item of items) {
       const { metadata } = anyObserved(item);
       const name = `${metadata.namespace ?? ""}/${metadata.name}`;
       this.state.set(name, metadata.resourceVersion);
-      this.#onEvent(known.has(name) ? "MODIFIED" : "ADDED", item);
+      this.#onEvent(previous.has(name) ? "MODIFIED" : "ADDED", item);
     }
     this.#lastVersion = version;
     this.completeFrom = version;
@@ -89,11 +89,11 @@ export class WatchChecker<T extends KubeObject> {
     const { metadata } = anyObserved(object);
     const { resourceVersion } = metadata;
     const name = `${metadata.namespace ?? ""}/${metadata.name}`;
-    const what = `A watch of ${this.#kind.plural} reported ${type} of ${name} at version ${resourceVersion}`;
-    if (BigInt(resourceVersion) <= this.#lastVersion) broken(`${what}, after version ${this.#lastVersion}`);
-    const known = this.state.get(name);
-    if (type === "ADDED" && known !== undefined) broken(`${what}, which already existed at ${known}`);
-    if (type !== "ADDED" && known === undefined) broken(`${what}, which did not exist`);
+    const description = `A watch of ${this.#kind.plural} reported ${type} of ${name} at version ${resourceVersion}`;
+    if (BigInt(resourceVersion) <= this.#lastVersion) broken(`${description}, after version ${this.#lastVersion}`);
+    const previous = this.state.get(name);
+    if (type === "ADDED" && previous !== undefined) broken(`${description}, which already existed at ${previous}`);
+    if (type !== "ADDED" && previous === undefined) broken(`${description}, which did not exist`);
     this.#lastVersion = BigInt(resourceVersion);
     this.versions.add(resourceVersion);
     if (type === "DELETED") this.state.delete(name);

@@ -81,7 +81,8 @@ export async function runWorkload(sim: Simulation, { minutes, prepare }: Workloa
     trace.note(`converged after ${convergedMs} ms`);
     for (const client of clients) await client.verify();
     await compare(configMaps, clients, node, sim);
-    const sum = (what: keyof WorkloadClient["counts"]) => clients.reduce((all, { counts }) => all + counts[what], 0);
+    const sum = (counter: keyof WorkloadClient["counts"]) =>
+      clients.reduce((all, { counts }) => all + counts[counter], 0);
     return {
       acknowledged: sum("acknowledged"),
       refused: sum("refused"),
@@ -93,12 +94,12 @@ export async function runWorkload(sim: Simulation, { minutes, prepare }: Workloa
     };
   };
   const check = async () => {
-    let read = 0;
+    let linesRead = 0;
     while (!end.signal.aborted) {
       await sleep(clock, 200, end.signal);
       pods.check();
-      for (; read < trace.lines.length; read++) {
-        const line = trace.lines[read] ?? "";
+      for (; linesRead < trace.lines.length; linesRead++) {
+        const line = trace.lines[linesRead] ?? "";
         if (fatalLogLine.test(line)) throw new Error(`The node logged ${line}`);
       }
     }
@@ -120,16 +121,16 @@ export async function runWorkload(sim: Simulation, { minutes, prepare }: Workloa
 
 async function converge(node: SimulatedNode, isLate: () => boolean, { clock }: Simulation): Promise<void> {
   while (true) {
-    let left: string[];
+    let differences: string[];
     try {
-      left = await nodeDifferences(node);
+      differences = await nodeDifferences(node);
     } catch (error) {
       if (!(error instanceof StatusError)) throw error;
-      left = [`the API is not responding: ${error.message}`];
+      differences = [`the API is not responding: ${error.message}`];
     }
-    if (left.length === 0) return;
+    if (differences.length === 0) return;
     if (isLate())
-      throw new Violation("liveness", `After ${convergeLimitMs} ms without faults:\n  ${left.join("\n  ")}`);
+      throw new Violation("liveness", `After ${convergeLimitMs} ms without faults:\n  ${differences.join("\n  ")}`);
     await sleep(clock, 250);
   }
 }

@@ -311,14 +311,14 @@ export class StoreFaults {
         name: "the leader is cut off, after its connections are reset",
         durationMs: [1000, 4000],
         begin: () => {
-          const alone = leader()?.name;
-          if (alone === undefined) return undefined;
-          network.reset(alone);
+          const isolatedName = leader()?.name;
+          if (isolatedName === undefined) return undefined;
+          network.reset(isolatedName);
           // Partition only after the resets have reached the other members.
           const cut = this.#sim.clock.schedule(10, () =>
             network.partition(
-              [alone],
-              all.flatMap(({ name }) => (name === alone ? [] : [name])),
+              [isolatedName],
+              all.flatMap(({ name }) => (name === isolatedName ? [] : [name])),
             ),
           );
           return () => {
@@ -343,18 +343,18 @@ export class StoreFaults {
       begin: (random) => {
         const { machines } = this.#cluster;
         const at = random.below(machines.length);
-        const [one, other] = [machines[at], machines[(at + 1) % machines.length]];
-        if (one === undefined || other === undefined || heldDown.has(one)) return undefined;
-        heldDown.add(one);
-        one.kill();
-        let held = one;
+        const [firstMachine, secondMachine] = [machines[at], machines[(at + 1) % machines.length]];
+        if (firstMachine === undefined || secondMachine === undefined || heldDown.has(firstMachine)) return undefined;
+        heldDown.add(firstMachine);
+        firstMachine.kill();
+        let held = firstMachine;
         const change = this.#sim.clock.schedule(random.between(2000, 5000), () => {
-          if (heldDown.has(other) || (witness !== undefined && heldDown.has(witness))) return;
+          if (heldDown.has(secondMachine) || (witness !== undefined && heldDown.has(witness))) return;
           witness?.cutPower();
-          heldDown.delete(one);
-          heldDown.add(other);
-          other.kill();
-          held = other;
+          heldDown.delete(firstMachine);
+          heldDown.add(secondMachine);
+          secondMachine.kill();
+          held = secondMachine;
         });
         return () => {
           change.cancel();
@@ -391,10 +391,10 @@ export class StoreFaults {
         name: "partition",
         durationMs: [500, 10_000],
         begin: (random) => {
-          const alone = this.#randomMember(random).name;
+          const isolatedName = this.#randomMember(random).name;
           network.partition(
-            [alone],
-            names().filter((name) => name !== alone),
+            [isolatedName],
+            names().filter((name) => name !== isolatedName),
           );
           return () => network.heal();
         },
@@ -412,10 +412,10 @@ export class StoreFaults {
         name: "the register fails",
         durationMs: [500, 10_000],
         begin: (random) => {
-          registers.lost = random.pick([0.1, 0.5, 1]);
+          registers.lossProbability = random.pick([0.1, 0.5, 1]);
           registers.latencyMs = [1, random.between(20, 2000)];
           return () => {
-            registers.lost = 0;
+            registers.lossProbability = 0;
             registers.latencyMs = [1, 20];
           };
         },

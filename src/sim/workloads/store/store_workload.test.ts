@@ -58,17 +58,17 @@ describe("a store of several members under faults", () => {
  * Runs seeds until one fails with an error that matches the pattern, and then returns "caught". Other errors do not
  * count, because a run may fail for an unrelated reason.
  */
-async function caught(by: RegExp, options: StoreWorkloadOptions, seeds = 40): Promise<string> {
-  const others = new Set<string>();
+async function caught(pattern: RegExp, options: StoreWorkloadOptions, seeds = 40): Promise<string> {
+  const otherErrors = new Set<string>();
   for (let seed = 1; seed <= seeds; seed++)
     try {
       await run(seed, options);
     } catch (error) {
       const [message = ""] = String(error).split("\n");
-      if (by.test(message)) return "caught";
-      others.add(message);
+      if (pattern.test(message)) return "caught";
+      otherErrors.add(message);
     }
-  return ["nobody noticed", ...others].join("\n");
+  return ["nobody noticed", ...otherErrors].join("\n");
 }
 
 /**
@@ -193,8 +193,10 @@ describe("an injected bug is caught", () => {
       }
       return response;
     };
-    const wrong = /has the alarm CORRUPT|disagree on the state/;
-    expect(await withPatch(StateMachine.prototype, { apply: outOfOrder }, () => caught(wrong, options))).toBe("caught");
+    const expectedError = /has the alarm CORRUPT|disagree on the state/;
+    expect(await withPatch(StateMachine.prototype, { apply: outOfOrder }, () => caught(expectedError, options))).toBe(
+      "caught",
+    );
   });
 
   test("a watch event is lost", async () => {
@@ -203,8 +205,10 @@ describe("an injected bug is caught", () => {
     const forgetful: typeof publish = function (this: WatchHub, revision, changes) {
       if (++count % 100 !== 0) publish.call(this, revision, changes);
     };
-    const wrong = /received revision/;
-    expect(await withPatch(WatchHub.prototype, { publish: forgetful }, () => caught(wrong, options))).toBe("caught");
+    const expectedError = /received revision/;
+    expect(await withPatch(WatchHub.prototype, { publish: forgetful }, () => caught(expectedError, options))).toBe(
+      "caught",
+    );
   });
 
   test("more history is compacted than was requested", async () => {
@@ -213,8 +217,8 @@ describe("an injected bug is caught", () => {
       compact.call(this, Math.min(revision + 3, this.revision));
       this.compactRevision = revision;
     };
-    const wrong = /at revision \d+: .*; it was/;
-    const broken = () => caught(wrong, { ...options, compacts: true });
+    const expectedError = /at revision \d+: .*; it was/;
+    const broken = () => caught(expectedError, { ...options, compacts: true });
     expect(await withPatch(Mvcc.prototype, { compact: greedy }, broken)).toBe("caught");
   });
 
@@ -229,8 +233,8 @@ describe("an injected bug is caught", () => {
       if (machine instanceof StoreMachine && machine.name === "n2")
         machine.clock.schedule(5000, () => machine.isUp && flipped.push(flipBit(machine)));
     };
-    const wrong = /has the alarm CORRUPT about member [1-9]/;
-    expect(await caught(wrong, { ...options, faults: false, prepare })).toBe("caught");
+    const expectedError = /has the alarm CORRUPT about member [1-9]/;
+    expect(await caught(expectedError, { ...options, faults: false, prepare })).toBe("caught");
     expect(flipped.length).toBeGreaterThan(0);
   });
 

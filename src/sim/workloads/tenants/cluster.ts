@@ -48,10 +48,10 @@ export async function startCluster(
   servers: readonly SimulatedNode[],
   { isTenantOlder }: Plan["setup"],
 ): Promise<TenantCluster> {
-  const [node, ...others] = servers;
+  const [node, ...otherServers] = servers;
   if (node === undefined) throw new Error("there is no server");
   const admin = new AdminApi(sim.clock, () => node);
-  for (const { name } of others)
+  for (const { name } of otherServers)
     await admin.json("PATCH", `/api/v1/nodes/${name}`, {
       metadata: { labels: { "node.kubernetes.io/exclude-from-external-load-balancers": "" } },
       spec: { unschedulable: true },
@@ -80,15 +80,15 @@ export async function startCluster(
     });
     await admin.pause(5000);
   };
-  const tenants = application("tenant.example.org", "api.example.org", { port: 9090, nodePort: 30_090 });
-  if (isTenantOlder) await install(tenant, tenants);
+  const tenantObjects = application("tenant.example.org", "api.example.org", { port: 9090, nodePort: 30_090 });
+  if (isTenantOlder) await install(tenant, tenantObjects);
   await install(owner.namespace, {
     ...application(owner.host, owner.gatewayHost, { port: owner.loadBalancerPort, nodePort: owner.nodePort }),
     NetworkPolicy: {
       spec: { podSelector: {}, ingress: [{ from: [{ podSelector: {} }, { ipBlock: { cidr: "203.0.113.0/24" } }] }] },
     },
   });
-  if (!isTenantOlder) await install(tenant, tenants);
+  if (!isTenantOlder) await install(tenant, tenantObjects);
 
   const claim = await readOwners(admin, "PersistentVolumeClaim");
   const placeholders = {

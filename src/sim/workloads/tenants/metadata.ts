@@ -25,8 +25,8 @@ const familyOf = (key: string) => /^[^/]*\/?(auth-tls|[a-z]*)/.exec(key)?.[0] ??
 
 function drawFamily(random: SeededRandom, names: readonly string[], drawValue: (name: string) => string): Entries {
   const first = oneOf(random, names);
-  const others = names.filter((name) => familyOf(name) === familyOf(first) && random.chance(0.5));
-  return Object.fromEntries([first, ...others].map((name) => [name, drawValue(name)]));
+  const relatedNames = names.filter((name) => familyOf(name) === familyOf(first) && random.chance(0.5));
+  return Object.fromEntries([first, ...relatedNames].map((name) => [name, drawValue(name)]));
 }
 
 function registryEntries(random: SeededRandom, kind: string, type: Key["type"]): Entries {

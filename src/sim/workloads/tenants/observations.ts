@@ -59,11 +59,11 @@ function rulesFor(address: string, view: PolicyView | undefined): string[] {
       .filter(([key, verdict]) => key === address && verdict !== "")
       .map(([, verdict]) => `${name.replace(/\W/g, "")} -> ${verdict}`),
   );
-  const seen = new Set<string>();
+  const visitedNames = new Set<string>();
   for (const line of lines)
     for (const [name] of line.replace(/^.*? -> /, "").matchAll(/[\w-]+/g)) {
-      if (seen.has(name)) continue;
-      seen.add(name);
+      if (visitedNames.has(name)) continue;
+      visitedNames.add(name);
       const contents = chains.get(name) ?? [...(sets.get(name)?.elements.keys() ?? [])].sort();
       lines.push(...contents.map((content) => `${name} -> ${content}`));
     }

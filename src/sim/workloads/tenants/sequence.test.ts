@@ -15,15 +15,15 @@ test("the generated tests use every annotation and label that Wherry implements"
       .flat()
       .flatMap((operation) => (operation.type === "apply" ? operation.json.split('"') : [])),
   );
-  const own = keys.filter(({ type }) => type === "annotation" || type === "label");
+  const wherryKeys = keys.filter(({ type }) => type === "annotation" || type === "label");
   const nginx = catalog
     .slice(0, 1)
     .flatMap(({ prefixes: [prefix], rows }) =>
       rows.flatMap(({ names, implemented }) => (implemented ? names.map((name) => prefix + name) : [])),
     );
-  const expected = [...own.map(({ key }) => key.replace("*", "shop_default")), ...nginx];
+  const expected = [...wherryKeys.map(({ key }) => key.replace("*", "shop_default")), ...nginx];
   expect(expected.filter((key) => !drawn.has(key))).toEqual([]);
-  expect(own.filter(({ writer, examples }) => writer === "editor" && examples.length === 0)).toEqual([]);
+  expect(wherryKeys.filter(({ writer, examples }) => writer === "editor" && examples.length === 0)).toEqual([]);
 });
 
 test("the checks detect each kind of interference with another user's application", async () => {

@@ -102,7 +102,7 @@ class Sequence {
     this.#note(`the leader ${leader.name} stops, and starts again after an election`);
     leader.kill();
     await admin.pause(10_000);
-    const survivor = new AdminApi(this.#sim.clock, () => servers.find((one) => one !== leader) ?? leader);
+    const survivor = new AdminApi(this.#sim.clock, () => servers.find((candidate) => candidate !== leader) ?? leader);
     if ((await this.#leader(survivor)) === leader) throw new Error("no other server has taken over");
     await leader.start();
     await admin.pause(10_000);
@@ -114,7 +114,9 @@ class Sequence {
       "GET",
       "/wherry/v1/members",
     );
-    const leader = servers.find(({ name }) => members.some((one) => one.name === name && one.isLeader));
+    const leader = servers.find(({ name }) =>
+      members.some((candidate) => candidate.name === name && candidate.isLeader),
+    );
     if (leader === undefined) throw new Error("there is no leader");
     return leader;
   }

@@ -97,11 +97,11 @@ export class App {
     const { volumes } = this.#setup;
     const texts = await process.read([...volumes.map((volume) => `/${volume}/${stateFile}`), excludedFile]);
     if (texts === undefined) return false;
-    const seen = volumes.map((volume, index) => versionIn(volume, texts[index]));
+    const foundVersions = volumes.map((volume, index) => versionIn(volume, texts[index]));
     const isNew = !this.#started.has(process.id);
     this.#started.add(process.id);
-    if (!this.#acceptsAnything) this.#check(process, seen, isNew);
-    const [version = noData] = seen;
+    if (!this.#acceptsAnything) this.#check(process, foundVersions, isNew);
+    const [version = noData] = foundVersions;
     for (const change of this.#changes)
       if (isNew && !change.isApplied && change.versions.includes(version))
         Object.assign(change, { isApplied: true, hadExcludedFile: texts.at(-1) !== undefined });
@@ -112,14 +112,16 @@ export class App {
     return true;
   }
 
-  #check(process: AppProcess, seen: readonly Version[], isNew: boolean): void {
+  #check(process: AppProcess, foundVersions: readonly Version[], isNew: boolean): void {
     const { current } = this.history;
-    const [version = noData] = seen;
-    const found = this.#setup.volumes.map((volume, index) => `${volume} at write ${seen[index]}`).join(" and ");
+    const [version = noData] = foundVersions;
+    const found = this.#setup.volumes
+      .map((volume, index) => `${volume} at write ${foundVersions[index]}`)
+      .join(" and ");
     const sees = `a ${isNew ? "new" : "running"} pod on ${process.node} sees ${found}`;
     const violations = this.#violations;
-    if (seen.includes(foreignData)) violations.report("foreign-data", sees);
-    else if (seen.some((each) => each !== version)) violations.report("mixed-instants", sees);
+    if (foundVersions.includes(foreignData)) violations.report("foreign-data", sees);
+    else if (foundVersions.some((each) => each !== version)) violations.report("mixed-instants", sees);
     else if (version === current) {
       if (this.#required?.versions.includes(version) === false)
         violations.report("change-not-applied", `${sees}, not at ${this.#required.versions.join(" or ")}`);

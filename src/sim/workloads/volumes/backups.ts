@@ -116,11 +116,11 @@ export class Backups {
       this.#ignored.add(name);
       const path = `${cluster.destination}/${name}`;
       const timeMs = Date.parse(name.replace(archivePattern, "$1-$2-$3T$4:$5:$6Z"));
-      const beside = files.filter((file) => file !== name && file.startsWith(name.replace(/tar\.gz\.age$/, "")));
+      const siblingFiles = files.filter((file) => file !== name && file.startsWith(name.replace(/tar\.gz\.age$/, "")));
       added.push({
         ...{ path, timeMs, endedMs: cluster.nowMs(), versions: app.versionsSince(timeMs) },
         schedule: archivePattern.exec(name)?.[7] === undefined ? undefined : this.#schedule,
-        isInterrupted: beside.length > 0 && !beside.some((file) => file.endsWith(".manifest")),
+        isInterrupted: siblingFiles.length > 0 && !siblingFiles.some((file) => file.endsWith(".manifest")),
         ...{ good: await this.#verify(path), reportedGood: new Set(), released: new Set(), restored: new Map() },
         ...{ isPinned: false, hasSeenPruning: false, exists: true },
       });
@@ -205,8 +205,8 @@ export class Backups {
   async #checkKept(backup: Backup, promises: (backup: Backup, item: Item) => ViolationName | undefined) {
     backup.hasSeenPruning = true;
     backup.exists = this.#files.some((file) => backup.path.endsWith(`/${file}`));
-    const left = backup.exists && backup.good.size > 0 ? await this.#verify(backup.path) : new Set<Item>();
-    for (const item of [...backup.good].filter((each) => !left.has(each))) {
+    const remainingItems = backup.exists && backup.good.size > 0 ? await this.#verify(backup.path) : new Set<Item>();
+    for (const item of [...backup.good].filter((each) => !remainingItems.has(each))) {
       backup.good.delete(item);
       const broken = promises(backup, item);
       const policy = JSON.stringify(this.policy);
@@ -217,8 +217,8 @@ export class Backups {
   async #probe(backup: Backup, item: Item): Promise<void> {
     const { cluster, setup, user, copies, violations } = this.#parts;
     const claim = `probe-${++this.#probes}`;
-    const what = item === "dump" ? `--dump ${dumpPod}` : `--volume ${claimOf(item)} --new-name ${claim}`;
-    const line = `restore ${backup.path} -n ${namespace} ${what}`;
+    const sourceFlags = item === "dump" ? `--dump ${dumpPod}` : `--volume ${claimOf(item)} --new-name ${claim}`;
+    const line = `restore ${backup.path} -n ${namespace} ${sourceFlags}`;
     let result = await user.run(line);
     if (result.code !== 0 && (await user.run(`get namespace ${namespace}`)).code !== 0) {
       await user.must("apply -f -", { input: shopManifests(setup, cluster).base });

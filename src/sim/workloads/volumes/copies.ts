@@ -103,8 +103,10 @@ export class Copies {
 
   /** Stops requiring the data in this node's trash, because Wherry may empty the trash when the disk is full. */
   async releaseTrashOf(node: string): Promise<void> {
-    const others = (await this.stored()).filter((copy) => copy.node !== node || !copy.path.includes("/.trash/"));
-    this.#kept = this.#kept.filter((kept) => this.#isIn(others, kept));
+    const remainingCopies = (await this.stored()).filter(
+      (copy) => copy.node !== node || !copy.path.includes("/.trash/"),
+    );
+    this.#kept = this.#kept.filter((kept) => this.#isIn(remainingCopies, kept));
     this.deletedSnapshots.clear();
   }
 

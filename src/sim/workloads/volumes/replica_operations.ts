@@ -49,12 +49,12 @@ export async function drain(model: Model, { interrupt }: Of<"drain">): Promise<v
  */
 export async function promote(model: Model): Promise<void> {
   const { faults, user, app, copies, setup, cluster } = model;
-  const lost = faults.down?.outage === "power" ? faults.down.node : undefined;
+  const poweredOffNode = faults.down?.outage === "power" ? faults.down.node : undefined;
   const isLost = async (claim: string) =>
-    (await model.listVolumes()).some((row) => row.claim === claim && row.node === lost);
+    (await model.listVolumes()).some((row) => row.claim === claim && row.node === poweredOffNode);
   for (const claim of setup.volumes.map(claimOf)) {
-    if (lost === undefined || !(await isLost(claim))) continue;
-    const isNoticed = async () => (await user.run(`get node ${lost}`)).stdout.includes("NotReady");
+    if (poweredOffNode === undefined || !(await isLost(claim))) continue;
+    const isNoticed = async () => (await user.run(`get node ${poweredOffNode}`)).stdout.includes("NotReady");
     await model.until(isNoticed, 60_000, 3000);
     app.expect([...(await copies.storedVersions()), noData]);
     const startedMs = cluster.nowMs();

@@ -74,8 +74,8 @@ export async function undelete(model: Model, { pick, interrupt }: Of<"undelete">
   const chosen = choices[pick % choices.length];
   if (chosen === undefined) return;
   const { version, deletions } = chosen;
-  const namesakes = ((await user.trash()) ?? []).filter(({ name }) => name === deletions[0]?.name);
-  const needsId = app.replacements > 1 || model.removals > 1 || namesakes.length > 1;
+  const sameNameDeletions = ((await user.trash()) ?? []).filter(({ name }) => name === deletions[0]?.name);
+  const needsId = app.replacements > 1 || model.removals > 1 || sameNameDeletions.length > 1;
   const change = app.expect([version]);
   model.backups.unpin([version]);
   // Claims are undeleted one by one, so the user stops the application first.

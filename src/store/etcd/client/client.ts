@@ -145,12 +145,12 @@ export class EtcdClient {
 
   /** Switches to another member, because the current one does not respond or has lost quorum. */
   switchMember(): void {
-    const { channel, clock, hasSeveralEndpoints, onSwitchMember: onLeave } = this.#options;
+    const { channel, clock, hasSeveralEndpoints, onSwitchMember: notifySwitch } = this.#options;
     const now = clock.monotonicMs();
     if (!hasSeveralEndpoints || this.isClosed || now - this.#switchedAtMs < minSwitchIntervalMs) return;
     this.#switchedAtMs = now;
     channel.leave();
-    onLeave();
+    notifySwitch();
   }
 
   recordHeader(header: Header): void {

@@ -69,14 +69,14 @@ export class EtcdCompaction {
       return;
     }
     if (current.revision === last.revision) return;
-    const claim = await store.txn({
+    const roundUpdate = await store.txn({
       compare: [{ key, target: "version", result: "=", operand: last.rounds }],
       success: [{ type: "put", key, value: keyOf(String(last.revision)) }],
       failure: [],
     });
     this.#last = undefined;
-    if (!claim.succeeded) return;
-    this.#last = { rounds: last.rounds + 1, revision: claim.revision };
+    if (!roundUpdate.succeeded) return;
+    this.#last = { rounds: last.rounds + 1, revision: roundUpdate.revision };
     try {
       await store.compact(last.revision);
       log.debug("etcd was compacted", { revision: last.revision });

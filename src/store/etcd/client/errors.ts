@@ -18,7 +18,7 @@ export interface CallFailure {
 }
 
 /** Errors that the gRPC code alone does not identify, matched by etcd's text (api/v3rpc/rpctypes). */
-const byText: readonly (readonly [GrpcCode, string, StoreErrorCode])[] = [
+const errorsByText: readonly (readonly [GrpcCode, string, StoreErrorCode])[] = [
   [grpcCodes.outOfRange, "required revision has been compacted", "Compacted"],
   [grpcCodes.outOfRange, "required revision is a future revision", "FutureRevision"],
   [grpcCodes.outOfRange, "too large lease TTL", "InvalidArgument"],
@@ -37,7 +37,7 @@ const byText: readonly (readonly [GrpcCode, string, StoreErrorCode])[] = [
  * Error texts that mean etcd never proposed the request. "no leader" is not listed, because the previous leader may
  * have applied the request.
  */
-const notProposed = ["too many requests", "not leader", "not capable"];
+const notProposedTexts = ["too many requests", "not leader", "not capable"];
 
 const unavailableText = /no leader|request timed out|server stopped|leader changed/;
 
@@ -46,7 +46,7 @@ export function isUnavailable(error: unknown): boolean {
 }
 
 export function isTooLarge(error: GrpcError): boolean {
-  return byText.some(
+  return errorsByText.some(
     ([code, text, mappedCode]) => mappedCode === "TooLarge" && code === error.code && error.message.includes(text),
   );
 }
@@ -67,7 +67,7 @@ export function failureOf(error: unknown, operation: string): CallFailure {
     isTimeout: code === grpcCodes.deadlineExceeded,
     isUnreachable: isUnavailable(error),
   });
-  const match = byText.find(([expectedCode, text]) => expectedCode === code && message.includes(text));
+  const match = errorsByText.find(([expectedCode, text]) => expectedCode === code && message.includes(text));
   if (match !== undefined) return fail(match[2], "never");
   switch (code) {
     case grpcCodes.invalidArgument:
@@ -79,6 +79,6 @@ export function failureOf(error: unknown, operation: string): CallFailure {
       return fail("Corrupt", "never");
   }
   const wasNotSent = error instanceof GrpcCallError && !error.sent;
-  if (wasNotSent || notProposed.some((text) => message.includes(text))) return fail("Unavailable", "always");
+  if (wasNotSent || notProposedTexts.some((text) => message.includes(text))) return fail("Unavailable", "always");
   return fail("Unavailable", "reads");
 }

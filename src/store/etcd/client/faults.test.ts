@@ -19,7 +19,7 @@ import {
   type TxnRequest,
   type WatchEvent,
 } from "../../store.ts";
-import { EtcdSupply, putFromElsewhere, RealEtcd, realEffects } from "../etcd.test_support.ts";
+import { EtcdPool, putFromElsewhere, RealEtcd, realEffects } from "../etcd.test_support.ts";
 import { methods } from "../protocol/services.ts";
 import { EtcdCompaction } from "./compaction.ts";
 import { type EtcdStoreOptions, openEtcdStore } from "./store.ts";
@@ -29,7 +29,7 @@ setDefaultTimeout(20_000);
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 const text = (value: Uint8Array) => new TextDecoder().decode(value);
-const all = { key: bytes("k"), end: bytes("l") };
+const allKeys = { key: bytes("k"), end: bytes("l") };
 const put = (key: string, value: string | Uint8Array): Operation => ({
   type: "put",
   key: bytes(key),
@@ -90,7 +90,7 @@ function recordWatch(store: Store, startRevision: number) {
   const batches: { readonly revision: number; readonly events: readonly WatchEvent[] }[] = [];
   const reasons: StoreError[] = [];
   const watch = store.watch(
-    { ...all, startRevision, previous: true },
+    { ...allKeys, startRevision, previous: true },
     {
       events: (revision, events) => batches.push({ revision, events }),
       ended: (reason) => reasons.push(reason),
@@ -100,7 +100,7 @@ function recordWatch(store: Store, startRevision: number) {
 }
 
 describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)", () => {
-  const supply = new EtcdSupply();
+  const supply = new EtcdPool();
   afterAll(() => supply.dispose());
   let etcd: RealEtcd;
   beforeEach(async () => {
@@ -136,15 +136,15 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
   });
 
   test("reads wait for etcd to restart, and acknowledged writes survive", async () => {
-    let losses = 0;
+    let endedStreams = 0;
     const store = await open(etcd.url, {
-      openChannel: (options) => onStreamEnd(openChannel(options), () => losses++),
+      openChannel: (options) => onStreamEnd(openChannel(options), () => endedStreams++),
     });
     const watched = recordWatch(store, 2);
     await store.txn(txnOf(put("k1", "1")));
     await etcd.kill();
-    await until(() => losses > 0);
-    const read = store.range(all);
+    await until(() => endedStreams > 0);
+    const read = store.range(allKeys);
     const written = store.txn(txnOf(put("k2", "2")));
     await etcd.launch();
     expect((await read).kvs.map((kv) => text(kv.value))).toContain("1");
@@ -162,11 +162,11 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     const store = await open(etcd.url, { log: { ...log, with: () => log }, requestTimeoutMs: 3500 });
     logged.length = 0;
     await etcd.kill();
-    expect(await codeOf(store.range(all))).toBe("Unavailable");
-    expect(await codeOf(store.range(all))).toBe("Unavailable");
+    expect(await codeOf(store.range(allKeys))).toBe("Unavailable");
+    expect(await codeOf(store.range(allKeys))).toBe("Unavailable");
     expect(logged).toEqual([expect.stringMatching(/^etcd is not responding; .* ECONNREFUSED/)]);
     await etcd.launch();
-    await store.range(all);
+    await store.range(allKeys);
     expect(logged.slice(1)).toEqual([expect.stringMatching(/^etcd is responding again/)]);
   });
 
@@ -177,7 +177,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     const store = await open(proxy.url);
     proxy.dropsResponses = true;
     const written = codeOf(store.txn(txnOf(put("k1", "1"))));
-    const read = store.range(all);
+    const read = store.range(allKeys);
     const watched = recordWatch(direct, 2);
     await until(() => watched.batches.length >= 1);
     proxy.cut();
@@ -192,10 +192,10 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     const maxResponseBytes = 100_000;
     const store = await open(etcd.url, { openChannel: (options) => openChannel({ ...options, maxResponseBytes }) });
     await store.txn(txnOf(put("k1", new Uint8Array(200_000))));
-    const reads: Operation = { type: "range", request: all };
+    const reads: Operation = { type: "range", request: allKeys };
     expect(await codeOf(store.txn(txnOf(put("k2", "2"), reads)))).toBe("Unavailable");
     expect((await store.range({ key: bytes("k2") })).kvs).toHaveLength(1);
-    expect(await codeOf(store.range(all))).toBe("TooLarge");
+    expect(await codeOf(store.range(allKeys))).toBe("TooLarge");
     expect(await codeOf(store.txn(txnOf(put("k3", new Uint8Array(3_000_000)))))).toBe("TooLarge");
     expect((await store.range({ key: bytes("k3") })).kvs).toHaveLength(0);
   });
@@ -250,7 +250,7 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
     await until(() => observed.includes("second leads"));
     expect(observed).toEqual(["first rests", "first leads", "second rests", "first rests", "second leads"]);
     expect(await codeOf(second.txn({ ...txnOf(put("k1", "late")), term }))).toBe("Unavailable");
-    expect((await second.range(all)).kvs).toEqual([]);
+    expect((await second.range(allKeys)).kvs).toEqual([]);
   });
 
   test("a leader whose key is deleted manually is re-elected in a new term", async () => {
@@ -275,21 +275,21 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
       firstCompactor.close();
       secondCompactor.close();
     });
-    const readAt = (revision: number) => codeOf(store.range({ ...all, revision }));
+    const readAt = (revision: number) => codeOf(store.range({ ...allKeys, revision }));
     for (let at = 0; at < 5; at++) await store.txn(txnOf(put("k1", `${at}`)));
     await firstCompactor.round();
     await secondCompactor.round();
     expect(await readAt(2)).toBe("done");
     // With no writes since the last round, this round writes nothing.
     await firstCompactor.round();
-    expect((await store.range(all)).revision).toBe(6);
+    expect((await store.range(allKeys)).revision).toBe(6);
     await store.txn(txnOf(put("k1", "5")));
     await firstCompactor.round();
     expect([await readAt(5), await readAt(6)]).toEqual(["Compacted", "done"]);
     // The other server sees that this round is already done.
-    const { revision } = await store.range(all);
+    const { revision } = await store.range(allKeys);
     await secondCompactor.round();
-    expect((await store.range(all)).revision).toBe(revision);
+    expect((await store.range(allKeys)).revision).toBe(revision);
     isLeader = false;
     await store.txn(txnOf(put("k1", "6")));
     await firstCompactor.round();
@@ -391,7 +391,7 @@ describe.skipIf(Bun.which("etcd") === null)("A three-member etcd cluster (needs 
     for (const member of others) await member.kill();
     await until(() => reasons.some((reason) => reason.includes("no leader")));
     for (const member of others) await member.launch();
-    await store.range(all);
+    await store.range(allKeys);
     const { revision } = await store.txn(txnOf(put("k1", "2")));
     await until(() => watched.batches.length >= 2);
     expect(watched.batches.map((batch) => batch.revision)).toEqual([2, revision]);
@@ -412,8 +412,8 @@ test.skipIf(Bun.which("etcd") === null)(
     await until(() => store.status().alarm === "NOSPACE");
     expect(store.status().bytesOnDisk).toBeGreaterThan(200_000);
     // Reads and deletions still work.
-    expect((await store.range(all)).kvs).toHaveLength(1);
-    await store.txn(txnOf({ type: "deleteRange", ...all }));
+    expect((await store.range(allKeys)).kvs).toHaveLength(1);
+    await store.txn(txnOf({ type: "deleteRange", ...allKeys }));
   },
 );
 
@@ -482,7 +482,7 @@ describe.skipIf(Bun.which("etcd") === null)("An etcd with TLS (needs etcd)", () 
     };
     const store = await open(etcd.url, { tls });
     await store.txn(txnOf(put("k1", "1")));
-    expect((await store.range(all)).kvs).toHaveLength(1);
+    expect((await store.range(allKeys)).kvs).toHaveLength(1);
   });
 
   test("fails immediately if etcd's certificate is from an untrusted CA", async () => {

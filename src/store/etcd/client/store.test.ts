@@ -3,13 +3,13 @@ import { sleep } from "../../../env/clock.ts";
 import { realClock } from "../../../env/real/clock.ts";
 import type { Store } from "../../store.ts";
 import { storeContract } from "../../store_contract.ts";
-import { EtcdSupply, type RealEtcd, realEffects } from "../etcd.test_support.ts";
+import { EtcdPool, type RealEtcd, realEffects } from "../etcd.test_support.ts";
 import { serverUnderTest } from "../server/server.test_support.ts";
 import { openEtcdStore } from "./store.ts";
 
 setDefaultTimeout(15_000);
 
-const supply = new EtcdSupply();
+const supply = new EtcdPool();
 afterAll(() => supply.dispose());
 
 const openOn = (etcd: RealEtcd): Promise<Store> =>

@@ -40,7 +40,7 @@ interface Watcher {
   /** Whether the server has confirmed the current ID. */
   isCreated: boolean;
   /** Buffered events of a revision that continues in the next fragment. */
-  held: WatchEvent[];
+  bufferedEvents: WatchEvent[];
   /** Whether progress was requested and the fence key has not been written yet. */
   wantsProgress: boolean;
   /** The revision of the fence write. Progress is reported once `next` exceeds it. */
@@ -90,7 +90,7 @@ export class EtcdWatches {
       isWide: false,
       wasRequested: false,
       isCreated: false,
-      held: [],
+      bufferedEvents: [],
       wantsProgress: false,
       progressAt: Number.POSITIVE_INFINITY,
       isEnded: this.#isClosed,
@@ -155,7 +155,7 @@ export class EtcdWatches {
     this.#stream = undefined;
     this.#byId.clear();
     if (isUnavailable(error)) this.#options.switchMember();
-    for (const watcher of this.#watchers) watcher.held = [];
+    for (const watcher of this.#watchers) watcher.bufferedEvents = [];
     const { clock, random, log } = this.#options;
     this.#waitMs = nextBackoffMs(this.#waitMs, maxBackoffMs, initialBackoffMs);
     log.debug("lost the watch stream; reconnecting", {
@@ -183,7 +183,7 @@ export class EtcdWatches {
     watcher.wasRequested = true;
     watcher.id = ++this.#lastId;
     watcher.isCreated = false;
-    watcher.held = [];
+    watcher.bufferedEvents = [];
     this.#byId.set(watcher.id, watcher);
     const createRequest: Encodable<typeof watchCreateRequest> = {
       ...range,
@@ -256,23 +256,30 @@ export class EtcdWatches {
   }
 
   #onEvents(watcher: Watcher, response: Response): void {
-    const held = watcher.held;
-    watcher.held = [];
+    const pendingEvents = watcher.bufferedEvents;
+    watcher.bufferedEvents = [];
     for (const received of response.events) {
       const event = watchEvent(received);
-      if (event !== undefined && event.kv.modRevision >= watcher.next) held.push(event);
+      if (event !== undefined && event.kv.modRevision >= watcher.next) pendingEvents.push(event);
     }
     let at = 0;
-    while (at < held.length) {
-      const revision = held[at]?.kv.modRevision ?? 0;
+    while (at < pendingEvents.length) {
+      const revision = pendingEvents[at]?.kv.modRevision ?? 0;
       let end = at + 1;
-      while (held[end]?.kv.modRevision === revision) end++;
+      while (pendingEvents[end]?.kv.modRevision === revision) end++;
       // The last revision in a fragment may continue in the next fragment.
-      if (end === held.length && response.fragment) {
-        watcher.held = at === 0 ? held : held.slice(at);
+      if (end === pendingEvents.length && response.fragment) {
+        watcher.bufferedEvents = at === 0 ? pendingEvents : pendingEvents.slice(at);
         return;
       }
-      if (!this.#deliver(watcher, revision, at === 0 && end === held.length ? held : held.slice(at, end), response))
+      if (
+        !this.#deliver(
+          watcher,
+          revision,
+          at === 0 && end === pendingEvents.length ? pendingEvents : pendingEvents.slice(at, end),
+          response,
+        )
+      )
         return;
       // The watch was re-created from this point, so the remaining events will be sent again.
       if (watcher.id !== response.watchId) return;
@@ -281,10 +288,10 @@ export class EtcdWatches {
   }
 
   /** Delivers one revision's events to the listener. Returns false if the watch has ended. */
-  #deliver(watcher: Watcher, revision: number, all: readonly WatchEvent[], response: Response): boolean {
+  #deliver(watcher: Watcher, revision: number, revisionEvents: readonly WatchEvent[], response: Response): boolean {
     const { request, listener } = watcher;
-    const events = watcher.isWide ? all.filter((event) => isWanted(request, event)) : all;
-    if (request.previous && events.some((event) => lacksPrevious(event, all))) {
+    const events = watcher.isWide ? revisionEvents.filter((event) => isWanted(request, event)) : revisionEvents;
+    if (request.previous && events.some((event) => lacksPrevious(event, revisionEvents))) {
       // Compaction has overtaken this watch: etcd sent the change, but no longer has the previous value.
       const compactRevision = response.header?.revision ?? revision;
       const message = `Cannot deliver revision ${revision} with its previous values: etcd has compacted them`;
@@ -376,8 +383,8 @@ function isWanted(request: WatchRequest, event: WatchEvent): boolean {
 }
 
 /** Whether an event should have a previous value but has none. A key created in the same revision needs none. */
-function lacksPrevious({ type, kv, previous }: WatchEvent, all: readonly WatchEvent[]): boolean {
+function lacksPrevious({ type, kv, previous }: WatchEvent, revisionEvents: readonly WatchEvent[]): boolean {
   if (previous !== undefined) return false;
   if (type === "put") return kv.createRevision !== kv.modRevision;
-  return !all.some((other) => other.type === "put" && compareBytes(other.kv.key, kv.key) === 0);
+  return !revisionEvents.some((other) => other.type === "put" && compareBytes(other.kv.key, kv.key) === 0);
 }

@@ -7,9 +7,9 @@ export class MalformedJson extends Error {
   override readonly name = "MalformedJson";
 }
 
-type Members = Readonly<Record<string, unknown>>;
+type JsonObject = Readonly<Record<string, unknown>>;
 
-function isMembers(value: unknown): value is Members {
+function isJsonObject(value: unknown): value is JsonObject {
   return typeof value === "object" && value !== null && !Array.isArray(value) && !(value instanceof Uint8Array);
 }
 
@@ -17,9 +17,9 @@ function isMembers(value: unknown): value is Members {
  * Converts a message to JSON. Omits default values, and encodes 64-bit integers as strings, bytes as base64 and enums
  * by name.
  */
-export function toJson(message: Message, value: unknown): Members {
+export function toJson(message: Message, value: unknown): JsonObject {
   const members: Record<string, unknown> = {};
-  if (!isMembers(value)) throw new TypeError(`Cannot write ${typeof value} as ${message.name}`);
+  if (!isJsonObject(value)) throw new TypeError(`Cannot write ${typeof value} as ${message.name}`);
   for (const [member, field] of Object.entries(message.fields)) {
     const json = fieldToJson(field, value[member]);
     if (json !== undefined) members[protoNameOf(member, field)] = json;
@@ -50,8 +50,8 @@ function valueToJson(of: FieldType, value: unknown): unknown {
  * Parses a message from JSON. Accepts field names as in the .proto files or in lowerCamelCase, enums by name or number,
  * and 64-bit integers with or without quotes.
  */
-export function fromJson(message: Message, json: unknown, path = ""): Members {
-  if (!isMembers(json)) throw new MalformedJson(`${path || message.name} must be an object`);
+export function fromJson(message: Message, json: unknown, path = ""): JsonObject {
+  if (!isJsonObject(json)) throw new MalformedJson(`${path || message.name} must be an object`);
   const value: Record<string, unknown> = {};
   for (const [name, item] of Object.entries(json)) {
     const found = fieldsByName(message).get(name);

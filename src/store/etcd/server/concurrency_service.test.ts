@@ -69,8 +69,8 @@ describe("Lock", () => {
     const [first, second] = [await grant(), await grant()];
     await callUnary(etcdServer, methods.lock, { name, lease: first });
     const request = methods.lock.request.encode({ name, lease: second });
-    const impatient = etcdServer.channel.unary(methods.lock.path, request, { timeoutMs: 50 });
-    expect(await errorFrom(impatient)).toMatchObject({ code: grpcCodes.deadlineExceeded });
+    const timedOutRequest = etcdServer.channel.unary(methods.lock.path, request, { timeoutMs: 50 });
+    expect(await errorFrom(timedOutRequest)).toMatchObject({ code: grpcCodes.deadlineExceeded });
     await untilQueueLength(name, 1);
     const third = callUnary(etcdServer, methods.lock, { name });
     await untilQueueLength(name, 2);

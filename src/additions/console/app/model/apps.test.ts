@@ -14,13 +14,13 @@ const noObjects: ClusterObjects = {
   services: [],
   ingresses: [],
 };
-const owned = (uid: string) => [{ uid, controller: true, apiVersion: "v1", kind: "Any", name: uid }];
+const ownerReferencesTo = (uid: string) => [{ uid, controller: true, apiVersion: "v1", kind: "Any", name: uid }];
 const meta = (name: string, owner?: string) => ({
   namespace: "shop",
   name,
   uid: name,
   creationTimestamp: twoHoursAgo,
-  ...(owner === undefined ? {} : { ownerReferences: owned(owner) }),
+  ...(owner === undefined ? {} : { ownerReferences: ownerReferencesTo(owner) }),
 });
 const template = { metadata: { labels: { app: "web" } }, spec: { containers: [{ name: "c", image: "r.io/a/web:2" }] } };
 const pod = (name: string, owner: string, isReady: boolean) => ({
@@ -32,7 +32,7 @@ const pod = (name: string, owner: string, isReady: boolean) => ({
     containerStatuses: [{ name: "c", ready: isReady, restartCount: 0, state: { running: {} } }],
   },
 });
-const objects = (parts: object): ClusterObjects => ({ ...noObjects, ...parts });
+const objects = (overrides: object): ClusterObjects => ({ ...noObjects, ...overrides });
 
 test("a Deployment is one app, together with its pods, Services and Ingress hosts", () => {
   const [app, ...others] = appsOf(

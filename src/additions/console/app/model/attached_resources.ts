@@ -21,10 +21,14 @@ const secret = { plural: "secrets", kind: "Secret" } as const;
 
 export function attachedResourcesOf({ template, pods }: Pick<App, "template" | "pods">): AttachedResource[] {
   const resources = new Map<string, AttachedResource>();
-  const add = (what: Pick<AttachedResource, "plural" | "kind">, name: string | undefined, uses: readonly string[]) => {
+  const add = (
+    resourceType: Pick<AttachedResource, "plural" | "kind">,
+    name: string | undefined,
+    uses: readonly string[],
+  ) => {
     if (!name) return;
-    const key = `${what.kind}/${name}`;
-    resources.set(key, { ...what, name, uses: [...new Set([...(resources.get(key)?.uses ?? []), ...uses])] });
+    const key = `${resourceType.kind}/${name}`;
+    resources.set(key, { ...resourceType, name, uses: [...new Set([...(resources.get(key)?.uses ?? []), ...uses])] });
   };
   const containers = [...(template.initContainers ?? []), ...template.containers];
   const mounts = containers.flatMap(({ volumeMounts = [] }) => volumeMounts);

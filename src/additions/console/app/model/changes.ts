@@ -9,7 +9,7 @@ import { lastSeenMs } from "../../../diagnosis/pod_view.ts";
 import { changeReason } from "../../../wherry_api/cluster/event_history.ts";
 import { strings } from "../strings.ts";
 
-export interface Changed {
+export interface ObjectChange {
   /** The kind and name, such as "Deployment web". */
   readonly object: string;
   /** The user, or the tool if the user is unknown. */
@@ -21,7 +21,7 @@ export interface Changed {
   readonly fields: readonly string[];
 }
 
-export interface Managed {
+export interface ManagedObject {
   readonly kind: string;
   readonly metadata: DeepReadonly<ObjectMeta>;
 }
@@ -35,15 +35,19 @@ const bookkeeping =
  * user who made each change. For other objects, only managedFields are available, which name the last writer of each
  * field.
  */
-export function appChanges(app: Managed, events: readonly Observed<Event>[], related: readonly Managed[]): Changed[] {
-  const recorded = events.flatMap((event): Changed[] => {
+export function appChanges(
+  app: ManagedObject,
+  events: readonly Observed<Event>[],
+  related: readonly ManagedObject[],
+): ObjectChange[] {
+  const recorded = events.flatMap((event): ObjectChange[] => {
     const { kind, name } = event.involvedObject;
     const [, by, fields] = /^(.*?) changed (.*)$/s.exec(event.message ?? "") ?? [];
     if (event.reason !== changeReason || kind !== app.kind || name !== app.metadata.name || !by || !fields) return [];
     const at = formatTime(lastSeenMs(event));
     return [{ object: `${kind} ${name}`, by, isUser: true, at, fields: fields.split(", ") }];
   });
-  const isRecorded = ({ at }: Changed) =>
+  const isRecorded = ({ at }: ObjectChange) =>
     recorded.some((one) => at === undefined || Math.abs(Date.parse(one.at ?? "") - Date.parse(at)) <= 1000);
   const unrecordedChanges = managedChanges(app).filter((change) => change.fields.length === 0 || !isRecorded(change));
   return [...recorded, ...related.flatMap(managedChanges), ...unrecordedChanges].sort((a, b) =>
@@ -51,7 +55,7 @@ export function appChanges(app: Managed, events: readonly Observed<Event>[], rel
   );
 }
 
-function managedChanges({ kind, metadata }: Managed): Changed[] {
+function managedChanges({ kind, metadata }: ManagedObject): ObjectChange[] {
   return (metadata.managedFields ?? []).flatMap(({ manager = "", time, fieldsV1 }) => {
     const fields = fieldsOf(fieldsV1, "")
       .filter((field) => !bookkeeping.test(field))
@@ -75,10 +79,10 @@ function fieldsOf(tree: unknown, path: string): string[] {
   const children = entries.filter(([key]) => key !== ".");
   if (children.length === 0 || (path.endsWith("]") && children.length < entries.length))
     return path === "" ? [] : [path];
-  return children.flatMap(([key, value]) => fieldsOf(value, path + stepOf(key, path === "")));
+  return children.flatMap(([key, value]) => fieldsOf(value, path + pathSegmentOf(key, path === "")));
 }
 
-function stepOf(key: string, isFirst: boolean): string {
+function pathSegmentOf(key: string, isFirst: boolean): string {
   const rest = key.slice(2);
   if (key.startsWith("f:")) return isFirst ? rest : `.${rest}`;
   // The other keys have the forms k:{"name":"web"}, v:"value" and i:0.

@@ -35,10 +35,11 @@ export class FieldSchemas {
 
   /** Returns the schema of the field `key` in `parent`, or undefined if there is no such field. */
   field(parent: Schema, key: string): Schema | undefined {
-    const { properties, additionalProperties: others } = parent;
+    const { properties, additionalProperties: additional } = parent;
     if (properties !== undefined && Object.hasOwn(properties, key)) return this.#resolved(properties[key]);
-    if (typeof others === "object") return this.#resolved(others);
-    const isOpen = parent["x-kubernetes-preserve-unknown-fields"] || parent["x-kubernetes-embedded-resource"] || others;
+    if (typeof additional === "object") return this.#resolved(additional);
+    const isOpen =
+      parent["x-kubernetes-preserve-unknown-fields"] || parent["x-kubernetes-embedded-resource"] || additional;
     return properties === undefined || isOpen ? {} : undefined;
   }
 

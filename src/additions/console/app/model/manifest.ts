@@ -6,9 +6,9 @@ export type Json = Readonly<Record<string, unknown>>;
 
 /** Removes managedFields and kubectl's last-applied annotation, which are not meant for users. */
 export function withoutManagers(object: Json): Json {
-  const { managedFields: _, annotations: all, ...others } = isRecord(object.metadata) ? object.metadata : {};
+  const { managedFields: _, annotations: all, ...otherMetadata } = isRecord(object.metadata) ? object.metadata : {};
   const { "kubectl.kubernetes.io/last-applied-configuration": __, ...annotations } = isRecord(all) ? all : {};
-  const metadata = Object.keys(annotations).length === 0 ? others : { ...others, annotations };
+  const metadata = Object.keys(annotations).length === 0 ? otherMetadata : { ...otherMetadata, annotations };
   const { apiVersion, kind, status, ...rest } = object;
   return {
     apiVersion,
@@ -31,18 +31,18 @@ export function patchOf(from: Json, to: Json): Json {
       const [before, after] = [from, to].map((one) => (Object.hasOwn(one, key) ? (one[key] ?? null) : null));
       if (!isRecord(before) || !isRecord(after))
         return JSON.stringify(before) === JSON.stringify(after) ? [] : [[key, after]];
-      const below = patchOf(before, after);
-      return Object.keys(below).length === 0 ? [] : [[key, below]];
+      const nested = patchOf(before, after);
+      return Object.keys(nested).length === 0 ? [] : [[key, nested]];
     }),
   );
 }
 
 /** Returns the paths of the fields that the two patches set to different values. */
-export function conflictsOf(mine: Json, theirs: Json): string[] {
-  return Object.entries(mine).flatMap(([key, value]) => {
-    if (!Object.hasOwn(theirs, key)) return [];
-    const other = theirs[key];
-    if (isRecord(value) && isRecord(other)) return conflictsOf(value, other).map((below) => `${key}.${below}`);
+export function conflictsOf(localPatch: Json, remotePatch: Json): string[] {
+  return Object.entries(localPatch).flatMap(([key, value]) => {
+    if (!Object.hasOwn(remotePatch, key)) return [];
+    const other = remotePatch[key];
+    if (isRecord(value) && isRecord(other)) return conflictsOf(value, other).map((nested) => `${key}.${nested}`);
     return JSON.stringify(value) === JSON.stringify(other) ? [] : [key];
   });
 }

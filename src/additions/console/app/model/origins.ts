@@ -12,7 +12,7 @@ export interface Origins {
   readonly records: readonly DeploymentRecord[];
 }
 
-interface Identified {
+interface ObjectId {
   readonly kind: string;
   readonly namespace?: string | undefined;
   readonly name: string;
@@ -25,8 +25,8 @@ export interface Origin {
   readonly isOrphan: boolean;
 }
 
-export function originOf({ sources, records }: Origins, app: Identified): Origin {
-  const isApp = ({ kind, namespace, name }: Identified) =>
+export function originOf({ sources, records }: Origins, app: ObjectId): Origin {
+  const isApp = ({ kind, namespace, name }: ObjectId) =>
     kind === app.kind && namespace === app.namespace && name === app.name;
   const source = sources.find(({ status }) => status.objects.some(isApp));
   const record = records.find(({ objects }) => objects.some(isApp));
@@ -40,7 +40,7 @@ export function originOf({ sources, records }: Origins, app: Identified): Origin
  */
 export function savedNameOf(
   saved: readonly { readonly name: string | undefined; readonly objects: unknown }[],
-  apps: readonly Identified[],
+  apps: readonly ObjectId[],
 ): string | undefined {
   const isApp = (one: unknown) =>
     apps.some((app) => (["kind", "namespace", "name"] as const).every((key) => fieldOf(one, key) === app[key]));

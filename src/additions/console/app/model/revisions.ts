@@ -35,7 +35,7 @@ export function revisionsOf(sets: readonly Observed<ReplicaSet>[], uid: string):
     .sort((a, b) => b.number - a.number);
 }
 
-interface Recorded {
+interface ControllerRevisionData {
   readonly spec?: {
     readonly template?: {
       readonly $patch?: string;
@@ -45,12 +45,12 @@ interface Recorded {
 }
 
 /** The revisions of the StatefulSet or DaemonSet with this uid, newest first. */
-export function recordedRevisionsOf(all: readonly Observed<ControllerRevision>[], uid: string): Revision[] {
+export function controllerRevisionsOf(all: readonly Observed<ControllerRevision>[], uid: string): Revision[] {
   return all
     .filter(({ metadata }) => metadata.ownerReferences?.some((owner) => owner.uid === uid))
     .map(({ metadata, data, revision }) => {
       // Safe cast: the StatefulSet and DaemonSet controllers both write this format.
-      const { $patch: _, ...template } = (data as Recorded | null)?.spec?.template ?? {};
+      const { $patch: _, ...template } = (data as ControllerRevisionData | null)?.spec?.template ?? {};
       return {
         name: metadata.name,
         number: Number(revision),

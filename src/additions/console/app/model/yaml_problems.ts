@@ -54,7 +54,11 @@ function* check(node: unknown, schema: Schema, keyNode: unknown, schemas: FieldS
       const name = String(isScalar(key) ? key.value : key);
       const field = schemas.field(schema, name);
       if (field !== undefined) yield* check(value, field, key, schemas);
-      else yield { ...rangeOf(key), message: texts.unknown(name, nearest(name, Object.keys(schema.properties ?? {}))) };
+      else
+        yield {
+          ...rangeOf(key),
+          message: texts.unknown(name, closestName(name, Object.keys(schema.properties ?? {}))),
+        };
     }
   }
 }
@@ -68,7 +72,7 @@ function typeOf(node: unknown): string | undefined {
 }
 
 /** The most similar name, if it differs from `typed` in at most two adjacent characters. */
-function nearest(typed: string, names: readonly string[]): string | undefined {
+function closestName(typed: string, names: readonly string[]): string | undefined {
   const distance = (name: string) => {
     const [a, b] = [typed.toLowerCase(), name.toLowerCase()];
     const minLength = Math.min(a.length, b.length);

@@ -24,7 +24,7 @@ export interface EditorProps {
   readonly dryRun: (text: string) => Promise<unknown>;
 }
 
-interface Verdict {
+interface ValidationResult {
   readonly state: "checking" | "fine" | "wrong";
   readonly problems: readonly (Problem & { readonly line: number })[];
 }
@@ -41,7 +41,7 @@ export function Editor(props: EditorProps) {
   const editor = useRef<EditorView>(undefined);
   const [schemas, setSchemas] = useState<FieldSchemas>();
   const [keys, setKeys] = useState<readonly string[]>([]);
-  const [verdict, setVerdict] = useState<Verdict>({ state: "checking", problems: [] });
+  const [verdict, setVerdict] = useState<ValidationResult>({ state: "checking", problems: [] });
   useEffect(() => {
     // If the OpenAPI document cannot be read, only the server validates.
     void read<OpenApi>(`/openapi/v3/${resource.group === "v1" ? "api" : "apis"}/${resource.group}`)

@@ -36,7 +36,7 @@ export function ForecastStats({ forecast: { nodes, certificates }, nowMs }: Fore
 }
 
 /** Tables of all disks with their growth forecast, and of all certificates with their expiry. */
-export function ForecastTables({ forecast: { nodes, silent, certificates }, nowMs }: ForecastProps) {
+export function ForecastTables({ forecast: { nodes, silent: silentNodes, certificates }, nowMs }: ForecastProps) {
   const [shownCertificates, more] = useShowMore(
     certificates.toSorted((a, b) => a.notAfterMs - b.notAfterMs),
     5,
@@ -74,7 +74,7 @@ export function ForecastTables({ forecast: { nodes, silent, certificates }, nowM
             )}
           </tbody>
         </table>
-        {silent.length > 0 && <p class="quiet">{strings.traffic.silent + silent.join(", ")}</p>}
+        {silentNodes.length > 0 && <p class="quiet">{strings.traffic.silent + silentNodes.join(", ")}</p>}
       </Card>
       <Card title={texts.certificates}>
         <table>

@@ -16,7 +16,7 @@ interface ShellProps {
 
 const protocol = "v5.channel.k8s.io";
 /** The channels of the Kubernetes streaming protocol. */
-const [stdin, stdout, stderr, outcome, size] = [0, 1, 2, 3, 4];
+const [stdin, stdout, stderr, statusChannel, resizeChannel] = [0, 1, 2, 3, 4];
 /** The command that starts the shell. It uses bash if the image has it. */
 const startShellScript = "command -v bash >/dev/null && exec bash || exec sh";
 
@@ -45,12 +45,12 @@ export function TerminalView({ namespace, pod, container }: ShellProps) {
       frame.set(bytes, 1);
       socket.send(frame);
     };
-    const sendSize = () => send(size, JSON.stringify({ Width: terminal.cols, Height: terminal.rows }));
+    const sendSize = () => send(resizeChannel, JSON.stringify({ Width: terminal.cols, Height: terminal.rows }));
     socket.onopen = sendSize;
     socket.onmessage = ({ data }: MessageEvent<ArrayBuffer>) => {
       const bytes = new Uint8Array(data);
       if (bytes[0] === stdout || bytes[0] === stderr) terminal.write(bytes.subarray(1));
-      else if (bytes[0] === outcome) terminal.write(`\r\n${exitMessageOf(bytes.subarray(1))}\r\n`);
+      else if (bytes[0] === statusChannel) terminal.write(`\r\n${exitMessageOf(bytes.subarray(1))}\r\n`);
     };
     socket.onclose = () => terminal.write(`\r\n${strings.shell.ended}\r\n`);
     terminal.onData((text) => send(stdin, text));

@@ -34,7 +34,7 @@ export function Traffic({ apps, chosen, choose }: TrafficProps) {
       {calls.length > 0 && (
         <>
           <p class="quiet">{texts.hint}</p>
-          <Drawing calls={calls} known={appsByKey} chosen={chosen} choose={choose} />
+          <TrafficGraphView calls={calls} known={appsByKey} chosen={chosen} choose={choose} />
           <details>
             <summary>{texts.table}</summary>
             <Table calls={calls} />
@@ -57,7 +57,7 @@ interface DrawingProps extends Omit<TrafficProps, "apps"> {
   readonly known: ReadonlyMap<string, App>;
 }
 
-function Drawing({ calls, known, chosen, choose }: DrawingProps) {
+function TrafficGraphView({ calls, known, chosen, choose }: DrawingProps) {
   const [ref, width] = useWidth();
   const [hovered, setHovered] = useState<string>();
   const peersByKey = new Map(calls.flatMap(({ from, to }) => [from, to].map((peer) => [keyOf(peer), peer] as const)));
@@ -119,7 +119,7 @@ function Drawing({ calls, known, chosen, choose }: DrawingProps) {
         ))}
       </div>
       <div aria-live="polite">
-        {chosen !== undefined && <Chosen calls={calls} chosen={chosen} app={known.get(chosen)} />}
+        {chosen !== undefined && <SelectedAppTraffic calls={calls} chosen={chosen} app={known.get(chosen)} />}
       </div>
     </>
   );
@@ -157,7 +157,7 @@ interface ChosenProps {
   readonly app: App | undefined;
 }
 
-function Chosen({ calls, chosen, app }: ChosenProps) {
+function SelectedAppTraffic({ calls, chosen, app }: ChosenProps) {
   const called = calls.filter(({ from }) => keyOf(from) === chosen).map((call) => ({ peer: call.to, call }));
   const callers = calls.filter(({ to }) => keyOf(to) === chosen).map((call) => ({ peer: call.from, call }));
   const list = (title: string, all: typeof called) =>

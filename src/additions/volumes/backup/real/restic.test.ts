@@ -104,9 +104,9 @@ describe.skipIf(Bun.which(program) === null)("a repository (needs restic)", () =
 
   test("saves a stream only if it is complete", async () => {
     const content = randomBytes(300_000);
-    async function* stream(isCut: boolean) {
+    async function* stream(isInterrupted: boolean) {
       yield content;
-      if (isCut) throw new Error("the stream was cut");
+      if (isInterrupted) throw new Error("the stream was cut");
     }
     const tags = ["kind=dump"];
     await expect(open().backUpStream("dump", stream(true), { tags })).rejects.toThrow("the stream was cut");

@@ -236,8 +236,8 @@ class OpenRepository implements ResticRepository {
   }
 
   async #holesOf({ id }: Snapshot): Promise<Holes> {
-    const known = this.#holes.get(id);
-    if (known !== undefined) return known;
+    const cached = this.#holes.get(id);
+    if (cached !== undefined) return cached;
     const search = ["find", "--no-lock", "--json", `--snapshot=${id}`, "--blob", zeroBlobId()];
     const files = await readSparseFiles(this.#output(search, {}));
     const readTree = (tree: string) => this.#runForJson(["cat", "--no-lock", "blob", tree]);
@@ -280,10 +280,10 @@ class OpenRepository implements ResticRepository {
     for (let attempt = 1; ; attempt++)
       try {
         const decoder = new TextDecoder();
-        let rest = "";
-        for await (const piece of this.#output(args, invocation)) {
-          const lines = (rest + decoder.decode(piece, { stream: true })).split("\n");
-          rest = lines.pop() ?? "";
+        let partialLine = "";
+        for await (const chunk of this.#output(args, invocation)) {
+          const lines = (partialLine + decoder.decode(chunk, { stream: true })).split("\n");
+          partialLine = lines.pop() ?? "";
           for (const message of lines.map(parseLine)) if (message !== undefined) onMessage?.(message);
         }
         return;

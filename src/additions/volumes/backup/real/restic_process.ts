@@ -85,8 +85,8 @@ class ResticProcess {
     const child = spawn("setpriv", argv, { cwd, env, stdio: [input ? "pipe" : "ignore", "pipe", "pipe"] });
     this.#command = command;
     this.#child = child;
-    child.stderr?.on("data", (piece: Buffer) => {
-      const text = this.#stderr + piece.toString();
+    child.stderr?.on("data", (chunk: Buffer) => {
+      const text = this.#stderr + chunk.toString();
       const half = stderrBytes / 2;
       this.#stderr = text.length > stderrBytes ? `${text.slice(0, half)}\n${text.slice(-half)}` : text;
     });
@@ -144,11 +144,11 @@ class ResticProcess {
     let resume = () => {};
     void this.#exit.promise.then(() => resume());
     try {
-      for await (const piece of input) {
+      for await (const chunk of input) {
         if (this.#hasExited || this.#failure !== undefined) return;
         await new Promise<void>((resolve) => {
           resume = resolve;
-          stdin.write(piece, () => resolve());
+          stdin.write(chunk, () => resolve());
         });
       }
       if (this.#failure === undefined) stdin.end();

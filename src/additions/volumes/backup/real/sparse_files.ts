@@ -32,15 +32,15 @@ const Match = z.object({ path: z.string(), parent_tree: z.string() });
 export async function readSparseFiles(output: AsyncIterable<Uint8Array>): Promise<SparseFile[]> {
   const counts = new Map<string, number>();
   const decoder = new TextDecoder();
-  let rest = "";
-  for await (const piece of output) {
-    rest += decoder.decode(piece, { stream: true });
+  let unparsed = "";
+  for await (const chunk of output) {
+    unparsed += decoder.decode(chunk, { stream: true });
     let end = 0;
-    for (const found of rest.matchAll(/"path":"(?:[^"\\]|\\.)*","parent_tree":"[0-9a-f]+"/g)) {
+    for (const found of unparsed.matchAll(/"path":"(?:[^"\\]|\\.)*","parent_tree":"[0-9a-f]+"/g)) {
       counts.set(found[0], (counts.get(found[0]) ?? 0) + 1);
       end = found.index + found[0].length;
     }
-    rest = rest.slice(end);
+    unparsed = unparsed.slice(end);
   }
   return [...counts].map(([fields, count]) => {
     const { path, parent_tree: tree } = Match.parse(JSON.parse(`{${fields}}`));
@@ -110,10 +110,10 @@ export async function writeStreamedFile(
   const file = await open(path, "wx", 0o600);
   try {
     let position = 0;
-    for await (const piece of content) {
-      for (const [start, end] of dataRanges(piece, position))
-        for (let at = start; at < end; ) at += (await file.write(piece, at, end - at, position + at)).bytesWritten;
-      position += piece.length;
+    for await (const chunk of content) {
+      for (const [start, end] of dataRanges(chunk, position))
+        for (let at = start; at < end; ) at += (await file.write(chunk, at, end - at, position + at)).bytesWritten;
+      position += chunk.length;
     }
     if (position !== node.size)
       throw new ResticError("Damaged", `the repository has ${position} of the ${node.size} bytes of ${paths[0]}`);
@@ -135,11 +135,11 @@ export async function writeStreamedFile(
  * Returns the ranges of the chunk that hold non-zero data, aligned to file blocks. `position` is the chunk's offset in
  * the file.
  */
-function dataRanges(piece: Uint8Array, position: number): [start: number, end: number][] {
+function dataRanges(chunk: Uint8Array, position: number): [start: number, end: number][] {
   const ranges: [number, number][] = [];
-  for (let start = 0, end = 0; start < piece.length; start = end) {
-    end = Math.min(piece.length, start + blockBytes - ((position + start) % blockBytes));
-    if (zeroBlock.compare(piece, start, end, 0, end - start) === 0) continue;
+  for (let start = 0, end = 0; start < chunk.length; start = end) {
+    end = Math.min(chunk.length, start + blockBytes - ((position + start) % blockBytes));
+    if (zeroBlock.compare(chunk, start, end, 0, end - start) === 0) continue;
     const last = ranges.at(-1);
     if (last?.[1] === start) last[1] = end;
     else ranges.push([start, end]);

@@ -117,7 +117,7 @@ export class GuardProcess implements Guard {
     return text === "" ? [] : text.split("\n").map((line) => line.split(" "));
   }
 
-  #replace(name: string, text: string): void {
+  #replaceFile(name: string, text: string): void {
     mkdirSync(this.#options.directory, { recursive: true, mode: 0o700 });
     writeFileSync(this.#path(`${name}.new`), text, { mode: 0o600 });
     renameSync(this.#path(`${name}.new`), this.#path(name));
@@ -126,19 +126,19 @@ export class GuardProcess implements Guard {
   /** Writes the orders, starting the guard if necessary, and returns the guard's status for them. */
   async #send(action: "run" | "exit", orders: readonly GuardOrder[]): Promise<GuardStatus> {
     const { systemd, log } = this.#options;
-    const ordered = new Set(orders.map(({ podUid }) => podUid));
+    const orderedPodUids = new Set(orders.map(({ podUid }) => podUid));
     const lines = [
       `1 ${++this.#sequence} ${action} ${this.#watchdog ?? "none"}`,
       ...orders.map(({ podUid, epochs, until }) =>
         orderLine(until === "kill" ? until : String(Math.floor(until / 10)), podUid, epochs),
       ),
       ...[...this.#possiblyFrozen]
-        .filter((podUid) => !ordered.has(podUid))
+        .filter((podUid) => !orderedPodUids.has(podUid))
         .map((podUid) => orderLine("thaw", podUid, "-")),
     ];
-    this.#possiblyFrozen = new Set([...this.#possiblyFrozen, ...ordered]);
-    this.#replace("orders", `${lines.join("\n")}\n`);
-    let status = await this.#confirmation(action, () => this.#pid() !== undefined);
+    this.#possiblyFrozen = new Set([...this.#possiblyFrozen, ...orderedPodUids]);
+    this.#replaceFile("orders", `${lines.join("\n")}\n`);
+    let status = await this.#awaitConfirmation(action, () => this.#pid() !== undefined);
     // If the scope cannot be started, start the guard without one. It then gets SIGTERM together with Wherry's unit and
     // freezes its pods early, which is still safe.
     for (const inScope of systemd ? [true, false] : [false]) {
@@ -148,10 +148,10 @@ export class GuardProcess implements Guard {
         log.warn("the fencing guard does not respond; replacing it", { pid: unresponsivePid });
         process.kill(unresponsivePid, "SIGKILL");
       }
-      status = await this.#confirmation(action, this.#start(inScope));
+      status = await this.#awaitConfirmation(action, this.#start(inScope));
     }
     if (status === undefined) throw new Error("the guard process did not start; check that bash is installed");
-    this.#possiblyFrozen = ordered;
+    this.#possiblyFrozen = orderedPodUids;
     return status;
   }
 
@@ -159,7 +159,7 @@ export class GuardProcess implements Guard {
    * Waits for the guard to confirm the latest orders. Returns undefined if the guard is not running or does not
    * respond.
    */
-  async #confirmation(action: "run" | "exit", isRunning: () => boolean): Promise<GuardStatus | undefined> {
+  async #awaitConfirmation(action: "run" | "exit", isRunning: () => boolean): Promise<GuardStatus | undefined> {
     const { clock } = this.#options;
     let status: GuardStatus | undefined;
     // Count polls instead of elapsed time, so that a pause of this process does not look like a hung guard.
@@ -185,7 +185,7 @@ export class GuardProcess implements Guard {
   /** Starts the guard. Returns a function that reports whether the new process is still running. */
   #start(inScope: boolean): () => boolean {
     const { directory, clock, log } = this.#options;
-    this.#replace("guard.sh", guardScript);
+    this.#replaceFile("guard.sh", guardScript);
     const unit = `--unit=wherry-fence-${process.pid}-${Math.round(clock.now())}.scope`;
     const scope = [
       "systemd-run",

@@ -14,28 +14,30 @@ const magicClose = 0x100;
 
 /** Returns the path of a watchdog that resets the host after `watchdogSeconds`. Loads softdog if needed. */
 export async function prepareWatchdog(device: string): Promise<string> {
-  const unusable = (cause: string) =>
+  const unusableError = (cause: string) =>
     new Error(
       `the watchdog ${device} ${cause}. Name another device with "wherry up --watchdog-device", or accept fencing ` +
         'without a watchdog with "--watchdog-device none"',
     );
   // Ignore the tools' errors, because the checks below show whether they succeeded.
-  const attempt = (tool: string, ...args: string[]) => run(tool, args, "", toolTimeoutMs).catch(() => undefined);
-  if (!existsSync(device)) await attempt("modprobe", "softdog", `soft_margin=${watchdogSeconds}`, "soft_noboot=0");
-  if (!existsSync(device)) throw unusable("does not exist, and loading the softdog module did not create it");
+  const tryRun = (tool: string, ...args: string[]) => run(tool, args, "", toolTimeoutMs).catch(() => undefined);
+  if (!existsSync(device)) await tryRun("modprobe", "softdog", `soft_margin=${watchdogSeconds}`, "soft_noboot=0");
+  if (!existsSync(device)) throw unusableError("does not exist, and loading the softdog module did not create it");
   const path = await realpath(device);
   const sysfs = `/sys/class/watchdog/${path === "/dev/watchdog" ? "watchdog0" : basename(path)}`;
-  if (!/^\/dev\/watchdog\d*$/.test(path) || !existsSync(sysfs)) throw unusable("is not a watchdog device");
+  if (!/^\/dev\/watchdog\d*$/.test(path) || !existsSync(sysfs)) throw unusableError("is not a watchdog device");
   const attribute = (name: string) => readFile(`${sysfs}/${name}`, "utf8").then(Number, () => undefined);
-  if ((await attribute("nowayout")) === 1) throw unusable("cannot be stopped (nowayout), so an upgrade would reboot");
-  if ((((await attribute("options")) ?? magicClose) & magicClose) === 0) throw unusable("stops if its process dies");
+  if ((await attribute("nowayout")) === 1)
+    throw unusableError("cannot be stopped (nowayout), so an upgrade would reboot");
+  if ((((await attribute("options")) ?? magicClose) & magicClose) === 0)
+    throw unusableError("stops if its process dies");
   // Run wdctl only if the timeout is wrong, because wdctl stops a running watchdog, which a guard may be using.
   if ((await attribute("timeout")) !== watchdogSeconds)
-    await attempt("wdctl", "--settimeout", String(watchdogSeconds), path);
+    await tryRun("wdctl", "--settimeout", String(watchdogSeconds), path);
   const timeout = await attribute("timeout");
-  if (timeout === undefined) throw unusable(`does not report its timeout in ${sysfs}`);
+  if (timeout === undefined) throw unusableError(`does not report its timeout in ${sysfs}`);
   if (timeout !== watchdogSeconds)
-    throw unusable(
+    throw unusableError(
       `has a timeout of ${timeout} s, and wdctl could not set ${watchdogSeconds} s; another process may be using it`,
     );
   return path;

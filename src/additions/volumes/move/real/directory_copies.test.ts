@@ -35,13 +35,13 @@ async function copyTwice(source: string, target: string, change: () => void): Pr
   change();
   await copies.prune(target, baseline.unchanged(signal), signal);
   let size = 0;
-  const counted = async function* (): Bytes {
+  const countedChanges = async function* (): Bytes {
     for await (const chunk of baseline.changes(signal)) {
       size += chunk.length;
       yield chunk;
     }
   };
-  await copies.extract(target, counted(), signal);
+  await copies.extract(target, countedChanges(), signal);
   expect(await copies.summarize(target, signal)).toEqual(await copies.summarize(source, signal));
   return size;
 }
@@ -80,11 +80,11 @@ test("extraction throws the input stream's error, even if it comes after the las
   const { source, target } = setUp("head -c 1000000 /dev/urandom > f");
   const archive = Buffer.concat(await Array.fromAsync(copies.archive(source, false, signal)));
   for (const length of [archive.length / 2, archive.length]) {
-    const cut = async function* (): Bytes {
+    const failingStream = async function* (): Bytes {
       yield archive.subarray(0, length);
       throw new Error("cut");
     };
-    await expect(copies.extract(target, cut(), signal)).rejects.toThrow(/^cut$/);
+    await expect(copies.extract(target, failingStream(), signal)).rejects.toThrow(/^cut$/);
   }
   expect(readFileSync(`${source}/f`).length).toBe(1_000_000);
 });

@@ -31,7 +31,7 @@ const extractOptions = [
  */
 const settleMs = 2000;
 
-const versionOf = ({ inode, changed, path }: Entry) => digestOf(`${inode} ${changed} ${path}`);
+const versionOf = ({ inode, ctime: changed, path }: Entry) => digestOf(`${inode} ${changed} ${path}`);
 /**
  * Identifies an entry for `prune`. A directory is identified by its path alone, because the second pass sets its
  * attributes again.
@@ -47,16 +47,16 @@ async function baseline(directory: string, signal: AbortSignal): Promise<Baselin
   await sync(directory, signal);
   const versions = new Set<string>();
   for await (const batch of listEntries(directory, true, signal))
-    for (const entry of batch) if (Number(entry.changed) < settledBefore) versions.add(versionOf(entry));
+    for (const entry of batch) if (Number(entry.ctime) < settledBefore) versions.add(versionOf(entry));
 
   // All names of a hard-linked file must be in one archive, or the copy would have two files.
-  const relinked = new Set<string>();
-  const isChanged = (entry: Entry) => relinked.has(entry.inode) || !versions.has(versionOf(entry));
+  const changedHardLinkInodes = new Set<string>();
+  const isChanged = (entry: Entry) => changedHardLinkInodes.has(entry.inode) || !versions.has(versionOf(entry));
   return {
     async *unchanged(signal) {
       for await (const batch of listEntries(directory, false, signal))
         for (const entry of batch)
-          if (!entry.isDirectory && entry.links > 1 && isChanged(entry)) relinked.add(entry.inode);
+          if (!entry.isDirectory && entry.links > 1 && isChanged(entry)) changedHardLinkInodes.add(entry.inode);
       for await (const batch of listEntries(directory, false, signal))
         yield bytesOf(batch.filter((entry) => entry.isDirectory || !isChanged(entry)).map(identityOf));
     },
@@ -99,15 +99,20 @@ export const realDirectoryCopies: DirectoryCopies = {
   extract: (directory, input, signal) => runTool("tar", extractOptions, { directory, signal, input }),
 
   async prune(directory, unchanged, signal) {
-    const kept = new Set<string>();
-    let rest = Buffer.alloc(0);
+    const unchangedDigests = new Set<string>();
+    let buffered = Buffer.alloc(0);
     for await (const chunk of unchanged)
-      for (rest = Buffer.concat([rest, chunk]); rest.length >= digestBytes; rest = rest.subarray(digestBytes))
-        kept.add(rest.toString("latin1", 0, digestBytes));
+      for (
+        buffered = Buffer.concat([buffered, chunk]);
+        buffered.length >= digestBytes;
+        buffered = buffered.subarray(digestBytes)
+      )
+        unchangedDigests.add(buffered.toString("latin1", 0, digestBytes));
     const outdated: Pick<Entry, "path" | "isDirectory">[] = [];
     for await (const batch of listEntries(directory, false, signal))
       for (const entry of batch)
-        if (!kept.has(identityOf(entry))) outdated.push({ path: entry.path, isDirectory: entry.isDirectory });
+        if (!unchangedDigests.has(identityOf(entry)))
+          outdated.push({ path: entry.path, isDirectory: entry.isDirectory });
     for (const { path, isDirectory } of outdated.reverse()) {
       signal.throwIfAborted();
       await (isDirectory ? rmdir : unlink)(Buffer.concat([Buffer.from(`${directory}/`), bytesOf([path])]));

@@ -13,7 +13,7 @@ export interface Entry {
   readonly inode: string;
   readonly links: number;
   /** The ctime in seconds, with a fraction. */
-  readonly changed: string;
+  readonly ctime: string;
   /** The metadata that a copy must preserve, as one string: type, size, mode, owner, mtime, link target and path. */
   readonly attributes: string;
 }
@@ -32,18 +32,18 @@ const format = "%y %D:%i %n %C@ %s %m:%U:%G:%Ts\\0%l\\0%p\\0";
 export async function* listEntries(directory: string, isLive: boolean, signal: AbortSignal): AsyncGenerator<Entry[]> {
   // find exits with 1 if an entry vanishes.
   const options = { directory, signal, tolerated: isLive ? [1] : [] };
-  let rest = "";
+  let incompleteEntry = "";
   for await (const chunk of toolOutput("find", [".", "!", "-type", "s", "-printf", format], options)) {
-    const fields = (rest + Buffer.from(chunk).toString("latin1")).split("\0");
-    const complete = fields.length - 1 - ((fields.length - 1) % fieldsPerEntry);
-    rest = fields.slice(complete).join("\0");
+    const fields = (incompleteEntry + Buffer.from(chunk).toString("latin1")).split("\0");
+    const completeFieldCount = fields.length - 1 - ((fields.length - 1) % fieldsPerEntry);
+    incompleteEntry = fields.slice(completeFieldCount).join("\0");
     const batch: Entry[] = [];
-    for (let index = 0; index < complete; index += fieldsPerEntry) {
+    for (let index = 0; index < completeFieldCount; index += fieldsPerEntry) {
       const [numbers = "", target = "", path = ""] = fields.slice(index, index + fieldsPerEntry);
       const [type, inode = "", links, changed = "", size, metadata] = numbers.split(" ");
       const isDirectory = type === "d";
       const attributes = [type, isDirectory ? "" : size, metadata, target, path].join("\0");
-      batch.push({ path, isDirectory, inode, links: Number(links), changed, attributes });
+      batch.push({ path, isDirectory, inode, links: Number(links), ctime: changed, attributes });
     }
     yield batch;
   }

@@ -302,12 +302,12 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     await expectCode(node("wrong", directory).pool.create("v", 8 * mebibyte), "Unsupported");
     const path = join(nodes[1].pool.root, "owner");
     mkdirSync(path);
-    const owner = node("owner", path);
-    await owner.pool.create("v", 8 * mebibyte);
-    expect([await owner.pool.volumes(), existsSync(owner.image)]).toEqual([["v"], false]);
+    const customPathNode = node("owner", path);
+    await customPathNode.pool.create("v", 8 * mebibyte);
+    expect([await customPathNode.pool.volumes(), existsSync(customPathNode.image)]).toEqual([["v"], false]);
     renameSync(path, `${path}.aside`);
     mkdirSync(path);
-    await expectCode(owner.pool.create("v", 8 * mebibyte), "NoPool");
+    await expectCode(customPathNode.pool.create("v", 8 * mebibyte), "NoPool");
     await expectCode(node("owner").pool.create("v", 8 * mebibyte), "NoPool");
   });
 });

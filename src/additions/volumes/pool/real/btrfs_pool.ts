@@ -3,7 +3,7 @@
  * methods. DESIGN.md describes the directory layout and the order of steps that makes each change atomic.
  */
 import { chmod, mkdir, rename, rmdir } from "node:fs/promises";
-import { checkStageFits } from "../budget.ts";
+import { checkRestoreFits } from "../budget.ts";
 import {
   type Budget,
   type EvictionLimits,
@@ -19,7 +19,7 @@ import { PoolFileSystem, type PoolOptions } from "./file_system.ts";
 import { exists, listNames, readText, writeAtomically } from "./files.ts";
 import { Receiver } from "./receiver.ts";
 import { Scrubber } from "./scrubber.ts";
-import { Space } from "./space.ts";
+import { PoolSpaceManager } from "./space.ts";
 import { removeWithSubvolumes } from "./subvolume_removal.ts";
 import { Subvolumes } from "./subvolumes.ts";
 import { VolumeQuotas } from "./volume_quotas.ts";
@@ -35,7 +35,7 @@ export class BtrfsPool implements Pool {
   readonly #fileSystem: PoolFileSystem;
   readonly #quotas = new VolumeQuotas(() => this.#fileSystem.counters);
   readonly #subvolumes: Subvolumes;
-  readonly #space: Space;
+  readonly #space: PoolSpaceManager;
   readonly #scrubber: Scrubber;
   readonly #receiver: Receiver;
   #deletions = 0;
@@ -44,7 +44,7 @@ export class BtrfsPool implements Pool {
     this.#fileSystem = new PoolFileSystem(options);
     this.root = this.#fileSystem.root;
     this.#subvolumes = new Subvolumes(this.#fileSystem);
-    this.#space = new Space(this.#subvolumes, this.#quotas);
+    this.#space = new PoolSpaceManager(this.#subvolumes, this.#quotas);
     this.#scrubber = new Scrubber(this.#subvolumes);
     this.#receiver = new Receiver(this.#subvolumes, this.#space, this.#scrubber);
   }
@@ -234,7 +234,7 @@ export class BtrfsPool implements Pool {
       const hadData = await this.#subvolumes.keep(volume, options.keepAs);
       await btrfs("subvolume", "snapshot", this.snapshotPath(volume, snapshot), `${data}.new`);
       // If the volume is damaged, the clone may share the damaged blocks, so mark it as damaged until the next scrub.
-      await this.#scrubber.passDamageOn(volume, "data", `${data}.new`);
+      await this.#scrubber.propagateDamage(volume, "data", `${data}.new`);
       await this.#quotas.restoreHoles(`${data}.new`, options.limitBytes);
       await this.#quotas.limit(volume, `${data}.new`, options.limitBytes);
       await this.#subvolumes.replaceData(volume, `${data}.new`, hadData);
@@ -245,7 +245,7 @@ export class BtrfsPool implements Pool {
     const stage = this.#stagePath(volume);
     await this.#subvolumes.open({ mayCreate: true });
     await this.discardStage(volume);
-    checkStageFits(volume, bytes, await this.#space.measure());
+    checkRestoreFits(volume, bytes, await this.#space.measure());
     await this.#space.grow(bytes);
     await this.#subvolumes.change(volume, async () => {
       await mkdir(this.directoryOf(volume), { recursive: true, mode: 0o700 });
@@ -280,7 +280,7 @@ export class BtrfsPool implements Pool {
       if (await this.#subvolumes.keep(volume, keepAs)) {
         // If the data was damaged, mark the node's snapshots as damaged too. They share its blocks, and now serve as
         // the standby copy.
-        await this.#scrubber.passDamageOn(volume, "copy", this.snapshotPath(volume, keepAs));
+        await this.#scrubber.propagateDamage(volume, "copy", this.snapshotPath(volume, keepAs));
         await btrfs("subvolume", "delete", this.dataPath(volume));
       }
       this.#quotas.forget(volume);

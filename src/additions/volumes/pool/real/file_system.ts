@@ -18,7 +18,7 @@ import { createImage, fillImage, growImage, mountImage, shrinkImage } from "./im
 
 const btrfsMagic = 0x9123683e;
 const zfsMagic = 0x2fc12fc1;
-const smallestImageBytes = 256 * 2 ** 20;
+const minImageBytes = 256 * 2 ** 20;
 
 export interface PoolOptions extends PoolLocation {
   /**
@@ -28,8 +28,8 @@ export interface PoolOptions extends PoolLocation {
   readonly headroomBytes?: number;
 }
 
-const typeOf = async (path: string) => (await statfs(path).catch(() => undefined))?.type;
-const isType = (type: number | undefined, magic: number) => type !== undefined && type >>> 0 === magic;
+const fileSystemTypeOf = async (path: string) => (await statfs(path).catch(() => undefined))?.type;
+const hasMagic = (type: number | undefined, magic: number) => type !== undefined && type >>> 0 === magic;
 
 /** The pool's file system. The caller must not run `open`, `grow` and `shrink` concurrently. */
 export class PoolFileSystem {
@@ -68,14 +68,14 @@ export class PoolFileSystem {
     const problem = await btrfs("--version").then(() => undefined, describeError);
     if (problem !== undefined) return problem;
     if (this.#image === undefined)
-      return isType(await typeOf(this.root), btrfsMagic)
+      return hasMagic(await fileSystemTypeOf(this.root), btrfsMagic)
         ? undefined
         : `--volume-pool-path ${this.root} is not a directory on a btrfs file system: mount one there, or omit the flag`;
     const hasDriver = async () => /\bbtrfs$/m.test((await readText("/proc/filesystems")) ?? "");
     if (!(await hasDriver())) await execute("modprobe", "btrfs").catch(() => undefined);
     if (!(await hasDriver())) return "this node's kernel does not support btrfs: install a kernel that has the module";
-    const type = await typeOf(this.#options.dataDir);
-    if (!isType(type, btrfsMagic) && !isType(type, zfsMagic)) return undefined;
+    const type = await fileSystemTypeOf(this.#options.dataDir);
+    if (!hasMagic(type, btrfsMagic) && !hasMagic(type, zfsMagic)) return undefined;
     return (
       `${this.#options.dataDir} is on a copy-on-write file system, which cannot reserve space for a pool image: ` +
       "set --volume-pool-path to a directory on btrfs"
@@ -87,7 +87,7 @@ export class PoolFileSystem {
     const isNew = !(await this.isInitialized());
     if (isNew && !mayCreate) throw new PoolError("NoPool", "this node has no volume pool");
     const source = this.#image ?? this.#idFile;
-    if (!isNew && !(await exists(source))) throw this.#missing(`${source} does not exist`);
+    if (!isNew && !(await exists(source))) throw this.#missingPoolError(`${source} does not exist`);
     const unsupported = await this.unsupportedReason();
     if (unsupported !== undefined) throw new PoolError("Unsupported", unsupported);
     if (this.#image !== undefined) {
@@ -96,7 +96,8 @@ export class PoolFileSystem {
       await fillImage(this.#image, this.root);
     }
     let id = await readText(this.#idFile);
-    if (expectedId !== undefined && id !== expectedId) throw this.#missing(`${this.root} contains a different pool`);
+    if (expectedId !== undefined && id !== expectedId)
+      throw this.#missingPoolError(`${this.root} contains a different pool`);
     if (id === undefined) {
       await btrfs("quota", "enable", this.root);
       await btrfs("quota", "rescan", "-w", this.root);
@@ -150,16 +151,16 @@ export class PoolFileSystem {
     await rm(`${image}.new`, { force: true });
     const disk = await this.#dataDisk();
     const bytes = Math.min(2 * this.headroomBytes, growableBytes(disk));
-    if (bytes >= smallestImageBytes) return createImage(image, bytes);
+    if (bytes >= minImageBytes) return createImage(image, bytes);
     throw new PoolError(
       "NoSpace",
-      `cannot create the pool image ${image}: it needs ${formatBytes(smallestImageBytes)}, but its disk has ` +
+      `cannot create the pool image ${image}: it needs ${formatBytes(minImageBytes)}, but its disk has ` +
         `${formatBytes(disk.availableBytes)} free, and ${formatBytes(diskFloorBytes(disk))} must stay free to prevent ` +
         "evictions. Free some space on that disk",
     );
   }
 
-  #missing(cause: string): PoolError {
+  #missingPoolError(cause: string): PoolError {
     return new PoolError(
       "NoPool",
       `this node's volume pool is missing: ${cause}. Mount its disk, or check --volume-pool-path. If the pool is ` +

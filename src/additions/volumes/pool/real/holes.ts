@@ -10,7 +10,7 @@ import { run } from "./btrfs.ts";
 const streamHeader = Buffer.from("btrfs-stream\0\x01\0\0\0", "latin1");
 /** The size of a command's header: length (4 bytes), type (2) and checksum (4). */
 const commandHeaderBytes = 10;
-const longestCommandBytes = 64 * 1024;
+const maxCommandBytes = 64 * 1024;
 const commands = { subvolume: 1, snapshot: 2, mkfile: 3, rename: 9, write: 15, end: 21, fallocate: 23 } as const;
 const attributes = {
   uuid: 1,
@@ -25,7 +25,7 @@ const attributes = {
 /** FALLOC_FL_KEEP_SIZE | FALLOC_FL_PUNCH_HOLE */
 const punchMode = 3;
 const blockBytes = 4096;
-const zeros = Buffer.alloc(longestCommandBytes);
+const zeros = Buffer.alloc(maxCommandBytes);
 
 interface Hole {
   readonly path: Buffer;
@@ -134,33 +134,33 @@ class HoleFilter {
 export async function* withHoles(stream: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
   const filter = new HoleFilter();
   let state: "header" | "commands" | "unchanged" = "header";
-  let rest: Buffer = Buffer.alloc(0);
+  let buffered: Buffer = Buffer.alloc(0);
   for await (const chunk of stream) {
     if (state === "unchanged") {
       yield chunk;
       continue;
     }
-    rest = Buffer.concat([rest, chunk]);
+    buffered = Buffer.concat([buffered, chunk]);
     const output: Buffer[] = [];
     if (state === "header") {
-      if (rest.length < streamHeader.length + commandHeaderBytes) continue;
-      const header = rest.subarray(0, streamHeader.length);
-      const isIncrement = header.equals(streamHeader) && rest.readUInt16LE(header.length + 4) === commands.snapshot;
+      if (buffered.length < streamHeader.length + commandHeaderBytes) continue;
+      const header = buffered.subarray(0, streamHeader.length);
+      const isIncrement = header.equals(streamHeader) && buffered.readUInt16LE(header.length + 4) === commands.snapshot;
       state = isIncrement ? "commands" : "unchanged";
       output.push(header);
-      rest = rest.subarray(header.length);
+      buffered = buffered.subarray(header.length);
     }
-    while (state === "commands" && rest.length >= commandHeaderBytes) {
-      const length = commandHeaderBytes + rest.readUInt32LE(0);
-      if (length > longestCommandBytes) throw new PoolError("BadStream", `the stream has a command of ${length} bytes`);
-      if (length > rest.length) break;
-      output.push(...filter.accept(rest.subarray(0, length)));
-      rest = rest.subarray(length);
+    while (state === "commands" && buffered.length >= commandHeaderBytes) {
+      const length = commandHeaderBytes + buffered.readUInt32LE(0);
+      if (length > maxCommandBytes) throw new PoolError("BadStream", `the stream has a command of ${length} bytes`);
+      if (length > buffered.length) break;
+      output.push(...filter.accept(buffered.subarray(0, length)));
+      buffered = buffered.subarray(length);
     }
-    if (state === "unchanged") output.push(rest);
+    if (state === "unchanged") output.push(buffered);
     if (output.length > 0) yield Buffer.concat(output);
   }
-  if (state !== "unchanged" && rest.length > 0) yield rest;
+  if (state !== "unchanged" && buffered.length > 0) yield buffered;
 }
 
 /**

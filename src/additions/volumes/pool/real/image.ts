@@ -19,15 +19,15 @@ async function allocate(image: string, offset: number, length: number): Promise<
 
 /** Formats the image under a temporary name, so that a power cut never leaves an unformatted image at `image`. */
 export async function createImage(image: string, bytes: number): Promise<void> {
-  const draft = `${image}.new`;
+  const temporaryPath = `${image}.new`;
   try {
-    await writeFile(draft, "", { mode: 0o600 });
-    await allocate(draft, 0, bytes);
-    await execute("mkfs.btrfs", "--quiet", "--nodiscard", "--metadata", "dup", "--label", "wherry-pool", draft);
-    await syncPath(draft);
-    await rename(draft, image);
+    await writeFile(temporaryPath, "", { mode: 0o600 });
+    await allocate(temporaryPath, 0, bytes);
+    await execute("mkfs.btrfs", "--quiet", "--nodiscard", "--metadata", "dup", "--label", "wherry-pool", temporaryPath);
+    await syncPath(temporaryPath);
+    await rename(temporaryPath, image);
   } finally {
-    await rm(draft, { force: true });
+    await rm(temporaryPath, { force: true });
   }
   await syncPath(dirname(image));
 }

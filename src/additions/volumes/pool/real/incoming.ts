@@ -19,7 +19,7 @@ export interface IncomingSpace {
   freeDeleted(): Promise<void>;
 }
 
-export class Incoming {
+export class IncomingStreams {
   readonly #streams = new Set<IncomingStream>();
   readonly #space: IncomingSpace;
 

@@ -9,9 +9,9 @@ import { exists } from "./files.ts";
 import { canReceiveHoles, withHoles } from "./holes.ts";
 import type { IncomingStream } from "./incoming.ts";
 import type { Scrubber } from "./scrubber.ts";
-import type { Space } from "./space.ts";
+import type { PoolSpaceManager } from "./space.ts";
 import { removeWithSubvolumes } from "./subvolume_removal.ts";
-import { describe, type Subvolumes } from "./subvolumes.ts";
+import { type Subvolumes, toSnapshot } from "./subvolumes.ts";
 
 function asNoSpace(error: unknown, root: string): unknown {
   const isFull = error instanceof Error && "code" in error && error.code === "ENOSPC";
@@ -20,11 +20,11 @@ function asNoSpace(error: unknown, root: string): unknown {
 
 export class Receiver {
   readonly #subvolumes: Subvolumes;
-  readonly #space: Space;
+  readonly #space: PoolSpaceManager;
   readonly #scrubber: Scrubber;
   #canReceiveHoles = false;
 
-  constructor(subvolumes: Subvolumes, space: Space, scrubber: Scrubber) {
+  constructor(subvolumes: Subvolumes, space: PoolSpaceManager, scrubber: Scrubber) {
     this.#subvolumes = subvolumes;
     this.#space = space;
     this.#scrubber = scrubber;
@@ -39,12 +39,12 @@ export class Receiver {
     await this.#subvolumes.open({ mayCreate: true });
     // Use a separate lock instead of the volume's main lock, because receiving a stream can take hours.
     return this.#subvolumes.locks.run(`receive ${volume}`, () =>
-      this.#space.incoming.track(volume, (tracked) => this.#receive(tracked, name, stream, signal)),
+      this.#space.incoming.track(volume, (incomingStream) => this.#receive(incomingStream, name, stream, signal)),
     );
   }
 
-  async #receive(tracked: IncomingStream, name: string, stream: AsyncIterable<Uint8Array>, signal: AbortSignal) {
-    const { volume, stop } = tracked;
+  async #receive(incomingStream: IncomingStream, name: string, stream: AsyncIterable<Uint8Array>, signal: AbortSignal) {
+    const { volume, stop } = incomingStream;
     const incoming = `${this.#subvolumes.directoryOf(volume)}/incoming`;
     const isReplacement = (await this.#scrubber.snapshots(volume)).some((each) => each.name === name && each.isDamaged);
     if (!isReplacement) await this.#subvolumes.checkUnused(volume, name);
@@ -55,7 +55,7 @@ export class Receiver {
     try {
       await removeWithSubvolumes(incoming);
       await mkdir(incoming, { recursive: true, mode: 0o700 });
-      const limited = this.#space.incoming.limit(tracked, this.#canReceiveHoles ? withHoles(stream) : stream);
+      const limited = this.#space.incoming.limit(incomingStream, this.#canReceiveHoles ? withHoles(stream) : stream);
       await receiveStream(incoming, limited, stop.signal);
       const received = (await exists(`${incoming}/data`)) ? await showSubvolume(`${incoming}/data`) : undefined;
       if (received?.receivedUuid === undefined || !received.isReadOnly)
@@ -70,14 +70,14 @@ export class Receiver {
         await mkdir(`${this.#subvolumes.directoryOf(volume)}/snapshots`, { recursive: true, mode: 0o700 });
         await rename(incoming, this.#subvolumes.snapshotDirectory(volume, name));
       });
-      return describe(name, received);
+      return toSnapshot(name, received);
     } catch (error) {
       // If this cleanup fails too, the next stream removes the directory.
       await removeWithSubvolumes(incoming).catch(() => undefined);
       const cause =
         stop.signal.reason instanceof PoolError ? stop.signal.reason : asNoSpace(error, this.#subvolumes.root);
       const isFull = cause instanceof PoolError && cause.code === "NoSpace";
-      if (isFull && tracked.writtenBytes > 0) await this.#space.freeDeleted().catch(() => undefined);
+      if (isFull && incomingStream.writtenBytes > 0) await this.#space.freeDeleted().catch(() => undefined);
       throw cause;
     } finally {
       signal.removeEventListener("abort", abort);

@@ -125,10 +125,12 @@ export async function scrub(root: string, counters: Counters, targets: readonly 
 }
 
 async function countErrors(root: string, counters: Counters, signal: AbortSignal): Promise<number> {
-  const unlimited: string[] = [];
+  const unsetSpeedLimitFiles: string[] = [];
   for (const device of await counters.devices())
-    if ((await readText(`${device}/scrub_speed_max`))?.trim() === "0") unlimited.push(`${device}/scrub_speed_max`);
-  const setSpeed = (speed: number) => Promise.allSettled(unlimited.map((file) => writeFile(file, String(speed))));
+    if ((await readText(`${device}/scrub_speed_max`))?.trim() === "0")
+      unsetSpeedLimitFiles.push(`${device}/scrub_speed_max`);
+  const setSpeed = (speed: number) =>
+    Promise.allSettled(unsetSpeedLimitFiles.map((file) => writeFile(file, String(speed))));
   // Cancel the scrub explicitly, because the kernel continues it even if the process is killed.
   const cancel = () => void btrfs("scrub", "cancel", root).catch(() => undefined);
   signal.addEventListener("abort", cancel);

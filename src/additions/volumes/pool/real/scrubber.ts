@@ -6,7 +6,7 @@ import type { PoolDamage, Snapshot } from "../pool.ts";
 import { type Subvolume, showSubvolume } from "./btrfs.ts";
 import { exists, listNames } from "./files.ts";
 import { type Damage, isScrubDue, readScrubRecord, recordDamage, type ScrubTarget, scrub } from "./scrub.ts";
-import { describe, isReplicationCopy, type Subvolumes } from "./subvolumes.ts";
+import { isReplicationCopy, type Subvolumes, toSnapshot } from "./subvolumes.ts";
 
 export class Scrubber {
   readonly #subvolumes: Subvolumes;
@@ -54,7 +54,7 @@ export class Scrubber {
     return this.#subvolumes.locked(volume, async () => {
       const isDamaged = await this.damageCheck(volume);
       return (await this.#subvolumes.list(volume)).map(([name, subvolume]) => ({
-        ...describe(name, subvolume),
+        ...toSnapshot(name, subvolume),
         ...(isDamaged(name, subvolume) && { isDamaged: true }),
       }));
     });
@@ -71,7 +71,7 @@ export class Scrubber {
   }
 
   /** If the volume is damaged, extends the damage record to the subvolume at `path` and all older subvolumes. */
-  async passDamageOn(volume: string, part: Damage["part"], path: string): Promise<void> {
+  async propagateDamage(volume: string, part: Damage["part"], path: string): Promise<void> {
     const damage = await this.#damageOf(volume);
     if (damage === undefined) return;
     await recordDamage(this.#subvolumes.root, { ...damage, part, lastSubvolume: (await showSubvolume(path)).number });
@@ -80,7 +80,7 @@ export class Scrubber {
   /** Returns a predicate that tests whether a replication snapshot of the volume is damaged. */
   async damageCheck(volume: string): Promise<(name: string, subvolume: Subvolume) => boolean> {
     const damaged = (await readScrubRecord(this.#subvolumes.root))?.damaged ?? [];
-    const last = damaged.find((each) => each.volume === volume && each.part === "copy")?.lastSubvolume ?? 0;
-    return (name, subvolume) => isReplicationCopy(name) && subvolume.number <= last;
+    const lastDamagedId = damaged.find((each) => each.volume === volume && each.part === "copy")?.lastSubvolume ?? 0;
+    return (name, subvolume) => isReplicationCopy(name) && subvolume.number <= lastDamagedId;
   }
 }

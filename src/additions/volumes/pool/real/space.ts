@@ -6,7 +6,7 @@ import { type BudgetInput, checkNotNearlyFull, planBudget, planGrowth, planShrin
 import type { Budget, LiveVolume, PoolSpace } from "../pool.ts";
 import { btrfs, syncFileSystem } from "./btrfs.ts";
 import { exists, listNames } from "./files.ts";
-import { Incoming } from "./incoming.ts";
+import { IncomingStreams } from "./incoming.ts";
 import type { Subvolumes } from "./subvolumes.ts";
 import type { VolumeQuotas } from "./volume_quotas.ts";
 
@@ -16,8 +16,8 @@ import type { VolumeQuotas } from "./volume_quotas.ts";
  */
 const surplusDelayMs = 30_000;
 
-export class Space {
-  readonly incoming = new Incoming({ measure: () => this.grow(), freeDeleted: () => this.freeDeleted() });
+export class PoolSpaceManager {
+  readonly incoming = new IncomingStreams({ measure: () => this.grow(), freeDeleted: () => this.freeDeleted() });
   /** The expected size of each restore in progress, by volume name. */
   readonly stages = new Map<string, number>();
   readonly #subvolumes: Subvolumes;

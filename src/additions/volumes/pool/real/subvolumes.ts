@@ -9,7 +9,7 @@ import { btrfs, childSubvolumes, type Subvolume, showSubvolume, syncFileSystem }
 import type { PoolFileSystem } from "./file_system.ts";
 import { exists, listNames, statIfExists } from "./files.ts";
 
-export const describe = (name: string, { uuid, receivedUuid, createdAtMs }: Subvolume): Snapshot => ({
+export const toSnapshot = (name: string, { uuid, receivedUuid, createdAtMs }: Subvolume): Snapshot => ({
   name,
   id: receivedUuid ?? uuid,
   createdAtMs,
@@ -101,11 +101,11 @@ export class Subvolumes {
     const [parent, stats] = [await statIfExists(this.snapshotDirectory(volume, name)), await statIfExists(path)];
     if (stats === undefined) throw new PoolError("NotFound", `volume ${volume} has no snapshot ${name}`);
     const stamp = `${parent?.ino} ${parent?.ctimeMs}`;
-    const known = this.#snapshotCache.get(volume) ?? new Map<string, { stamp: string; subvolume: Subvolume }>();
-    const cached = known.get(name);
+    const volumeCache = this.#snapshotCache.get(volume) ?? new Map<string, { stamp: string; subvolume: Subvolume }>();
+    const cached = volumeCache.get(name);
     if (cached?.stamp === stamp) return cached.subvolume;
     const subvolume = await showSubvolume(path);
-    this.#snapshotCache.set(volume, known.set(name, { stamp, subvolume }));
+    this.#snapshotCache.set(volume, volumeCache.set(name, { stamp, subvolume }));
     return subvolume;
   }
 
@@ -120,7 +120,7 @@ export class Subvolumes {
     await this.checkUnused(volume, name);
     await mkdir(this.snapshotDirectory(volume, name), { recursive: true, mode: 0o700 });
     await btrfs("subvolume", "snapshot", "-r", data, this.snapshotPath(volume, name));
-    return describe(name, await this.find(volume, name));
+    return toSnapshot(name, await this.find(volume, name));
   }
 
   async hasChanged(volume: string, name: string): Promise<boolean> {
@@ -161,7 +161,7 @@ export class Subvolumes {
     const found: [string, Subvolume][] = [];
     for (const name of await listNames(`${this.directoryOf(volume)}/snapshots`))
       if (await exists(this.snapshotPath(volume, name))) found.push([name, await this.find(volume, name)]);
-    return found.sort(([, one], [, other]) => one.number - other.number);
+    return found.sort(([, a], [, b]) => a.number - b.number);
   }
 
   /** Returns the path of the volume's data, or of its newest replication snapshot. */

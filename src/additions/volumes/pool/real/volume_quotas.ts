@@ -10,11 +10,11 @@ import { digHoles } from "./holes.ts";
 const measureTimeoutMs = 60_000;
 const remeasureMs = 60_000;
 /** The largest fraction of time that is spent measuring a volume with du. */
-const measuringShare = 0.05;
+const maxMeasuringTimeFraction = 0.05;
 /** The time limit for making a clone's files sparse again with `fallocate --dig-holes`. */
 const digLimitSeconds = 20;
 
-interface Entry {
+interface QuotaState {
   readonly subvolume: number;
   /** The volume's size. It is undefined after a restart, because btrfs stores only the quota. */
   sizeBytes: number | undefined;
@@ -32,7 +32,7 @@ async function fileBytesOf(path: string): Promise<number> {
 
 export class VolumeQuotas {
   readonly #counters: () => Counters;
-  readonly #entries = new Map<string, Entry>();
+  readonly #entries = new Map<string, QuotaState>();
 
   constructor(counters: () => Counters) {
     this.#counters = counters;
@@ -94,7 +94,11 @@ export class VolumeQuotas {
       try {
         fileBytes = await fileBytesOf(path);
       } finally {
-        entry.measured = { referencedBytes, atMs, nextAtMs: atMs + (performance.now() - atMs) / measuringShare };
+        entry.measured = {
+          referencedBytes,
+          atMs,
+          nextAtMs: atMs + (performance.now() - atMs) / maxMeasuringTimeFraction,
+        };
       }
     } else entry.measured = undefined;
     const { quotaBytes, overheadBytes } = planQuota({ sizeBytes, referencedBytes, fileBytes });
@@ -107,7 +111,7 @@ export class VolumeQuotas {
     };
   }
 
-  async #read(volume: string, path: string): Promise<{ entry: Entry; referencedBytes: number }> {
+  async #read(volume: string, path: string): Promise<{ entry: QuotaState; referencedBytes: number }> {
     let entry = this.#entries.get(volume);
     if (entry === undefined) {
       const [{ number }, { limitBytes }] = [await showSubvolume(path), await showQuota(path)];
@@ -119,7 +123,7 @@ export class VolumeQuotas {
       };
       this.#entries.set(volume, entry);
     }
-    const counted = await this.#counters().referencedBytes(entry.subvolume);
-    return { entry, referencedBytes: counted ?? (await showQuota(path)).usedBytes };
+    const sysfsBytes = await this.#counters().referencedBytes(entry.subvolume);
+    return { entry, referencedBytes: sysfsBytes ?? (await showQuota(path)).usedBytes };
   }
 }

@@ -37,16 +37,16 @@ function compile(pattern: string): Pattern {
  * entry's children. An empty remainder means that the entry itself matches.
  */
 function advance(pattern: Pattern, name: string): Pattern[] {
-  const [first, ...rest] = pattern;
-  if (first !== undefined) return first.test(name) ? [rest] : [];
-  return rest.length === 0 ? [rest] : [pattern, ...advance(rest, name)];
+  const [first, ...remainder] = pattern;
+  if (first !== undefined) return first.test(name) ? [remainder] : [];
+  return remainder.length === 0 ? [remainder] : [pattern, ...advance(remainder, name)];
 }
 
 /**
  * The topmost entries below `root` that match one of restic's patterns, relative to `root`. A pattern that starts with
  * "/" is anchored at `root`. Symbolic links are not followed, and only directories that can contain a match are read.
  */
-export async function findKept(
+export async function findExcluded(
   files: Pick<RestoreFiles, "list" | "kindOf">,
   root: string,
   excludes: readonly string[],

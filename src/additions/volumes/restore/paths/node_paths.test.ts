@@ -18,15 +18,15 @@ import type { Restic, ResticRepository } from "../../backup/restic.ts";
 import type { TrashEntry } from "../../trash/trash.ts";
 import type { RestoreFiles } from "../files.ts";
 import { realRestoreFiles } from "../real/files.ts";
-import { findKept } from "./kept.ts";
+import { findExcluded } from "./kept.ts";
 import { NodePaths, type NodePathsOptions } from "./node_paths.ts";
 import type { PathScope } from "./operations.ts";
 
-let top = "";
+let testRoot = "";
 beforeEach(() => {
-  top = mkdtempSync(`${tmpdir()}/wherry-paths-`);
+  testRoot = mkdtempSync(`${tmpdir()}/wherry-paths-`);
 });
-afterEach(() => rmSync(top, { recursive: true, force: true }));
+afterEach(() => rmSync(testRoot, { recursive: true, force: true }));
 
 type Tree = Record<string, string>;
 
@@ -69,14 +69,14 @@ function nodeWith(saved: Tree, changes: Partial<RestoreFiles> = {}, options: Par
         return entry;
       },
     },
-    ownDirectories: async () => [`${top}/wherry`],
+    ownDirectories: async () => [`${testRoot}/wherry`],
     findUse: async () => ({ podUids: [] }),
     isHeld: async () => true,
     ...{ clock: realClock, random: new SeededRandom(1), log, ...options },
   });
   const snapshot = { id: "a", time: "", tags: [], root: "saved" };
   const restore = async (scope: PathScope, trashId?: string) => {
-    const source = trashId ? { trashId } : { repository: { to: `${top}/data/backups`, password: "" }, snapshot };
+    const source = trashId ? { trashId } : { repository: { to: `${testRoot}/data/backups`, password: "" }, snapshot };
     const { stageId } = await node.stage({ ...scope, source }, { signal: new AbortController().signal, report() {} });
     return (await node.commit({ path: scope.path, stageId, itemId: "id", namespace: "shop" })).map(read);
   };
@@ -85,7 +85,7 @@ function nodeWith(saved: Tree, changes: Partial<RestoreFiles> = {}, options: Par
 
 test("moves a replaced directory or file to the trash, from where it can be restored", async () => {
   for (const name of ["", "sub/file"]) {
-    const path = `${top}/data${name.length}`;
+    const path = `${testRoot}/data${name.length}`;
     write(path, { [name]: "new" });
     const { restore } = nodeWith({ [name]: "saved" });
     expect(await restore({ path })).toEqual([{ [name]: "new" }]);
@@ -97,28 +97,28 @@ test("moves a replaced directory or file to the trash, from where it can be rest
 
 test("creates missing parent directories and leaves no temporary files", async () => {
   const { node, restore } = nodeWith({ file: "saved" });
-  const path = `${top}/shop/db/data`;
+  const path = `${testRoot}/shop/db/data`;
   expect(await node.inspect({ path })).toEqual({ contains: "nothing", exists: false });
   expect(await restore({ path })).toEqual([]);
   expect(read(path)).toEqual({ file: "saved" });
-  expect(readdirSync(top)).toEqual(["shop"]);
+  expect(readdirSync(testRoot)).toEqual(["shop"]);
 });
 
 test("a restore leaves excluded files, other bind mounts, mount points and the backup destination unchanged", async () => {
-  const path = `${top}/data`;
-  const staying = { "videos/a": "1", "app/x.log": "2", "app/inner/b": "3", "disk/c": "4", "backups/d": "5" };
-  write(path, staying);
+  const path = `${testRoot}/data`;
+  const preserved = { "videos/a": "1", "app/x.log": "2", "app/inner/b": "3", "disk/c": "4", "backups/d": "5" };
+  write(path, preserved);
   const scope = { path, excludes: ["/videos", "*.log"], keep: [`${path}/app/inner`] };
   const saved = { "app/code": "saved", "app/inner/b": "saved", "disk/c": "saved" };
   const { node, restore } = nodeWith(saved, { mountsBelow: async () => [`${path}/disk`] });
   expect((await node.inspect({ ...scope, keep: [...scope.keep, `${path}/backups`] })).contains).toBe("nothing");
   write(path, { "app/code": "new", extra: "new" });
   expect(await restore(scope)).toEqual([{ "app/code": "new", extra: "new" }]);
-  expect(read(path)).toEqual({ ...staying, "app/code": "saved" });
+  expect(read(path)).toEqual({ ...preserved, "app/code": "saved" });
 });
 
 test("restores into a mount point without replacing the directory itself", async () => {
-  const path = `${top}/data`;
+  const path = `${testRoot}/data`;
   write(path, { a: "new", b: "new" });
   const { ino } = statSync(path);
   const isMountPoint = async (each: string) => each === path;
@@ -155,15 +155,15 @@ test("restores into a mount point without replacing the directory itself", async
 });
 
 test("refuses to restore into Wherry's own directory or a system path, even through a symbolic link", async () => {
-  symlinkSync(`${top}/wherry/store`, `${top}/link`);
-  const resolve = async (path: string) => (path === `${top}/system` ? "/usr/bin" : realRestoreFiles.resolve(path));
+  symlinkSync(`${testRoot}/wherry/store`, `${testRoot}/link`);
+  const resolve = async (path: string) => (path === `${testRoot}/system` ? "/usr/bin" : realRestoreFiles.resolve(path));
   const { node } = nodeWith({}, { resolve });
-  await expect(node.inspect({ path: `${top}/link/sub` })).rejects.toThrow("belongs to Wherry or Docker");
-  await expect(node.inspect({ path: `${top}/system` })).rejects.toThrow("part of the host's system");
+  await expect(node.inspect({ path: `${testRoot}/link/sub` })).rejects.toThrow("belongs to Wherry or Docker");
+  await expect(node.inspect({ path: `${testRoot}/system` })).rejects.toThrow("part of the host's system");
 });
 
 test("rejects a commit if pods are not blocked from the path, or a container still uses it", async () => {
-  const path = `${top}/data`;
+  const path = `${testRoot}/data`;
   write(path, { file: "new" });
   await expect(nodeWith({ file: "saved" }, {}, { isHeld: async () => false }).restore({ path })).rejects.toThrow(
     "no hold",
@@ -181,6 +181,6 @@ test.each([
   ["/\\[1]", ["[1]"]],
   ["?.tmp", ["a/b/y.tmp", "a/x.tmp"]],
 ])("the exclude pattern %s preserves %j", async (pattern, kept) => {
-  write(top, { "cache/f": "", "a/cache/f": "", "a/x.tmp": "", "a/b/y.tmp": "", "[1]": "" });
-  expect((await findKept(realRestoreFiles, top, [pattern])).sort()).toEqual(kept);
+  write(testRoot, { "cache/f": "", "a/cache/f": "", "a/x.tmp": "", "a/b/y.tmp": "", "[1]": "" });
+  expect((await findExcluded(realRestoreFiles, testRoot, [pattern])).sort()).toEqual(kept);
 });

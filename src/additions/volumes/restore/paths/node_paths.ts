@@ -16,7 +16,7 @@ import type { RestoreFiles } from "../files.ts";
 import type { RestoreProgress } from "../operations.ts";
 import { unsafePathReason } from "../replace_path.ts";
 import { checkFreeSpace, withProgress } from "../staging.ts";
-import { findKept } from "./kept.ts";
+import { findExcluded } from "./kept.ts";
 import {
   type CommitPath,
   commitHostPath,
@@ -96,7 +96,7 @@ export class NodePaths {
     const target = await this.#resolve(scope.path);
     const kind = await files.kindOf(target);
     if (kind !== "directory") return { contains: kind === undefined ? "nothing" : "data", exists: kind !== undefined };
-    const swaps = await planSwap(files, target, undefined, await this.#kept(target, scope));
+    const swaps = await planSwap(files, target, undefined, await this.#preservedEntries(target, scope));
     const hasData = swaps.some(({ outgoing }) => outgoing.some((name) => !placeholders.includes(name)));
     return { contains: hasData ? "data" : "nothing", exists: true };
   }
@@ -109,7 +109,7 @@ export class NodePaths {
       await this.#tryRemoveStage(target);
       const work = await this.#workDirectory(target);
       try {
-        const { root, bytes } = await this.#fill(stageIn(work, target), source, context);
+        const { root, bytes } = await this.#writeStage(stageIn(work, target), source, context);
         const kind = await files.kindOf(root);
         if (kind === undefined || kind === "symlink")
           throw nothingChangedError(`the backup of ${scope.path} has no data`);
@@ -161,7 +161,7 @@ export class NodePaths {
     });
   }
 
-  async #fill(directory: string, source: PathSource, context: OperationContext<RestoreProgress>) {
+  async #writeStage(directory: string, source: PathSource, context: OperationContext<RestoreProgress>) {
     const { files, restic, trash, nodeName } = this.#options;
     if ("trashId" in source) {
       const entry = (await trash.list()).find(({ id }) => id === source.trashId);
@@ -198,15 +198,15 @@ export class NodePaths {
       });
       if (entry !== undefined) trashPaths.push(entry.path);
     };
-    const kept = await this.#kept(target, scope);
+    const kept = await this.#preservedEntries(target, scope);
     const isInPlace = kept.length > 0 || (await files.isMountPoint(target));
     const swaps = isInPlace ? await planSwap(files, target, root, kept) : [];
     // Keep the replaced files outside the staged data, so that cleaning up after a crash cannot delete them.
-    const aside = `${work}/old-${pathDigest(target)}-${nameOf(target).slice(0, 100)}`;
-    await putInTrash(aside);
+    const replacedPath = `${work}/old-${pathDigest(target)}-${nameOf(target).slice(0, 100)}`;
+    await putInTrash(replacedPath);
     if (isInPlace) {
-      if (swaps.some(({ outgoing }) => outgoing.length > 0)) await moveOut(files, swaps, target, aside);
-      await putInTrash(aside);
+      if (swaps.some(({ outgoing }) => outgoing.length > 0)) await moveOut(files, swaps, target, replacedPath);
+      await putInTrash(replacedPath);
       await moveIn(files, swaps, root, target);
       return trashPaths;
     }
@@ -220,16 +220,23 @@ export class NodePaths {
   }
 
   /** Lists the existing entries that the restore must preserve, relative to `target`. */
-  async #kept(target: string, { excludes = [], keep = [] }: PathScope): Promise<string[]> {
+  async #preservedEntries(target: string, { excludes = [], keep = [] }: PathScope): Promise<string[]> {
     const { files, ownDirectories } = this.#options;
     const named = [...keep, ...(await ownDirectories())].filter((path) => path.startsWith("/"));
-    const others = [
+    const protectedPaths = [
       ...(await Promise.all(named.map((path) => files.resolve(path)))),
       ...(await files.mountsBelow(target)),
     ];
-    const workDirectories = [target, ...others].flatMap(ancestry).map((directory) => `${directory}/${workName}`);
-    const inside = [...new Set([...others, ...workDirectories])].filter((path) => path.startsWith(`${target}/`));
-    return findKept(files, target, [...excludes, ...inside.map((path) => exactPattern(path.slice(target.length + 1)))]);
+    const workDirectories = [target, ...protectedPaths]
+      .flatMap(ancestry)
+      .map((directory) => `${directory}/${workName}`);
+    const inside = [...new Set([...protectedPaths, ...workDirectories])].filter((path) =>
+      path.startsWith(`${target}/`),
+    );
+    return findExcluded(files, target, [
+      ...excludes,
+      ...inside.map((path) => exactPattern(path.slice(target.length + 1))),
+    ]);
   }
 
   /** Resolves symbolic links in the path. Throws if a restore must not write there. */
@@ -242,9 +249,9 @@ export class NodePaths {
       return nothingChangedError(`cannot restore ${path} on node ${nodeName}: ${subject} ${why}. ${advice}`, 403);
     };
     if (isSystemPath(path) || isSystemPath(target)) throw rejection("is part of the host's system");
-    for (const own of await ownDirectories())
-      if (isWithin(target, await files.resolve(own)))
-        throw rejection(`is in ${own}, which belongs to Wherry or Docker`);
+    for (const ownDirectory of await ownDirectories())
+      if (isWithin(target, await files.resolve(ownDirectory)))
+        throw rejection(`is in ${ownDirectory}, which belongs to Wherry or Docker`);
     if (target.split("/").includes(workName)) throw rejection("is in the work directory of a restore");
     return target;
   }

@@ -12,7 +12,7 @@ import { type PathHold, parsePathHolds, pathHoldsObject } from "../../../wherry_
 import type { VolumeCluster } from "../../cluster.ts";
 import type { GroupStopOptions } from "../../hold/hold.ts";
 import { deletePodsOf, recreateSavedPods, withSavedPods } from "../../hold/stop_pods.ts";
-import { stopObstacle } from "../../hold/volume_pods.ts";
+import { whyNotStoppable } from "../../hold/volume_pods.ts";
 import { hostPathUse } from "./operations.ts";
 
 export interface NodePath {
@@ -60,8 +60,8 @@ export async function updatePathHold(
     const before = parsePathHolds(stored?.data).get(key);
     const after = change(before);
     if (after === before) return;
-    const { [key]: _, ...others } = stored?.data ?? {};
-    const data = after === undefined ? others : { ...others, [key]: JSON.stringify(after) };
+    const { [key]: _, ...otherHolds } = stored?.data ?? {};
+    const data = after === undefined ? otherHolds : { ...otherHolds, [key]: JSON.stringify(after) };
     try {
       await (stored === undefined
         ? client.create(configMapKind, { metadata: pathHoldsObject(nodeName), data })
@@ -79,7 +79,7 @@ export async function stoppablePodsOf({ client, caller }: VolumeCluster, target:
   const { podUids } = await caller.call(nodeName, hostPathUse, { path });
   const { items } = await client.listAll(podKind, { fieldSelector: `spec.nodeName=${nodeName}` });
   const pods = items.filter(({ metadata }) => podUids.includes(metadata.uid));
-  const [obstacle] = pods.flatMap((pod) => stopObstacle(pod, "", force) ?? []);
+  const [obstacle] = pods.flatMap((pod) => whyNotStoppable(pod, "", force) ?? []);
   if (obstacle === undefined) return pods;
   throw new StatusError(409, "VolumeInUse", `cannot stop the pods that use ${subjectOf(target)}: ${obstacle}`);
 }
@@ -96,8 +96,8 @@ export async function stopPathPods(
 ): Promise<void> {
   const subject = subjectOf(target);
   // A pod that is scheduled after this list is read cannot start, because its volume setup checks the hold.
-  const users = await stoppablePodsOf(cluster, target, options.force);
-  const pods = users.filter(({ metadata }) => options.podUids?.includes(metadata.uid) ?? true);
+  const podsUsingPath = await stoppablePodsOf(cluster, target, options.force);
+  const pods = podsUsingPath.filter(({ metadata }) => options.podUids?.includes(metadata.uid) ?? true);
   await updatePathHold(cluster.client, target, (hold) => {
     if (hold !== undefined) return withSavedPods(hold, pods);
     throw new StatusError(409, "VolumeNotHeld", `the hold on ${subject} was released by another command`);

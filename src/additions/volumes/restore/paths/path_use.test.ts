@@ -5,7 +5,7 @@ import { findPathUse, type PathUseOptions } from "./path_use.ts";
  * Runs `findPathUse` on a node with one running container, which belongs to the pod `uid`. The API has only the mirror
  * pod of a static pod with the UID "static".
  */
-function useWith(uid: string) {
+function findUseWithContainerOf(uid: string) {
   const mirror = { metadata: { uid: "mirror", annotations: { "kubernetes.io/config.mirror": "static" } } };
   const options = {
     nodeName: "n1",
@@ -17,6 +17,6 @@ function useWith(uid: string) {
 }
 
 test("reports a deleted pod's running container as orphaned, but not a static pod's", async () => {
-  expect(await useWith("static")).toEqual({ podUids: [], running: undefined, orphaned: undefined });
-  expect(await useWith("deleted")).toEqual({ podUids: [], running: "a/b", orphaned: "a/b" });
+  expect(await findUseWithContainerOf("static")).toEqual({ podUids: [], running: undefined, orphaned: undefined });
+  expect(await findUseWithContainerOf("deleted")).toEqual({ podUids: [], running: "a/b", orphaned: "a/b" });
 });

@@ -18,14 +18,15 @@ export async function findPathUse({ nodeName, client, runtime, files }: PathUseO
   const { containers } = await runtime.list();
   const { items } = await client.listAll(podKind, { fieldSelector: `spec.nodeName=${nodeName}` });
   const podUids: string[] = [];
-  const others = new Set<string>();
+  const unrelatedPodUids = new Set<string>();
   for (const pod of items)
-    if ((await volumeUsingPath(files, pod, path)) === undefined) others.add(mirroredUid(pod) ?? pod.metadata.uid);
+    if ((await volumeUsingPath(files, pod, path)) === undefined)
+      unrelatedPodUids.add(mirroredUid(pod) ?? pod.metadata.uid);
     else if (pod.status.phase !== "Succeeded" && pod.status.phase !== "Failed") podUids.push(pod.metadata.uid);
   // The mounts of a force-deleted pod are unknown, so assume that its containers use the path until they stop.
-  const user = containers.find(({ state, pod }) => state === "running" && !others.has(pod.uid))?.pod;
-  const known = new Set(items.map((pod) => mirroredUid(pod) ?? pod.metadata.uid));
-  const orphan = containers.find(({ state, pod }) => state === "running" && !known.has(pod.uid))?.pod;
-  const [running, orphaned] = [user, orphan].map((pod) => pod && `${pod.namespace}/${pod.name}`);
+  const podUsingPath = containers.find(({ state, pod }) => state === "running" && !unrelatedPodUids.has(pod.uid))?.pod;
+  const apiPodUids = new Set(items.map((pod) => mirroredUid(pod) ?? pod.metadata.uid));
+  const orphan = containers.find(({ state, pod }) => state === "running" && !apiPodUids.has(pod.uid))?.pod;
+  const [running, orphaned] = [podUsingPath, orphan].map((pod) => pod && `${pod.namespace}/${pod.name}`);
   return { podUids, running, orphaned };
 }

@@ -77,11 +77,11 @@ export async function stagePath(
       let isNew = false;
       const reason = `its data is being restored from ${isUndelete ? "the trash" : "a backup"}`;
       const data = { ...(request.isNew && { isNew: "true" }), ...(group && !isUndelete && { runId: group }) };
-      const own = { version: 1, operation: restoreOperation, path, reason, finish, data } as const;
+      const newHold = { version: 1, operation: restoreOperation, path, reason, finish, data } as const;
       // Take over any earlier restore's hold, because every restore replaces the entire path.
       await updatePathHold(client, request, (held) => {
         isNew = held === undefined;
-        return { ...own, since: held?.since ?? rfc3339(clock.now()), pods: held?.pods };
+        return { ...newHold, since: held?.since ?? rfc3339(clock.now()), pods: held?.pods };
       });
       // Record which pods use the path now. Restoring another volume of the same workload may re-create them before
       // `stop` is called, and the new pods need not be stopped.
@@ -91,8 +91,8 @@ export async function stagePath(
     stop: () => stopPathPods(cluster, request, { signal, report, force, podUids }),
     async commit() {
       const commit = { path, stageId, itemId, namespace, group, replacement };
-      const [trashPath, ...later] = (await caller.call(nodeName, commitHostPath, commit)).trashPaths;
-      for (const other of later)
+      const [trashPath, ...laterTrashPaths] = (await caller.call(nodeName, commitHostPath, commit)).trashPaths;
+      for (const other of laterTrashPaths)
         report?.(`an earlier restore of ${path} was interrupted, so a part of the replaced data is in ${other}`);
       return { trashPath };
     },

@@ -31,7 +31,7 @@ export async function planSwap(
 ): Promise<DirectorySwap[]> {
   const parents = kept.flatMap((path) => path.split("/").map((_, depth, parts) => ["", ...parts.slice(0, depth)]));
   const suffixes = [...new Set(["", ...parents.map((parts) => parts.join("/"))])].sort();
-  const staying = new Set([...suffixes, ...kept.map((path) => `/${path}`)]);
+  const preserved = new Set([...suffixes, ...kept.map((path) => `/${path}`)]);
   const swaps: DirectorySwap[] = [];
   for (const suffix of suffixes) {
     const kind = staged === undefined ? undefined : await files.kindOf(staged + suffix);
@@ -42,7 +42,7 @@ export async function planSwap(
         `${target}${suffix} is not a directory in the backup, but now contains a mount or excluded files, which a restore leaves in place. Move them away, and run the restore again`,
       );
     const movable = async (root: string) =>
-      (await files.list(root + suffix)).filter((name) => !staying.has(`${suffix}/${name}`));
+      (await files.list(root + suffix)).filter((name) => !preserved.has(`${suffix}/${name}`));
     const incoming = staged === undefined ? [] : await movable(staged);
     swaps.push({ suffix, outgoing: await movable(target), incoming, isStaged: kind !== undefined });
   }

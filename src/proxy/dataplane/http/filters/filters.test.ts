@@ -68,42 +68,62 @@ describe("a redirect", () => {
 
 describe("a rewrite", () => {
   const v1: HttpPathMatch = { type: "prefix", value: "/v1" };
-  const to = (type: "full" | "prefix" | "regex", value: string): HttpFilter => ({
+  const rewriteTo = (type: "full" | "prefix" | "regex", value: string): HttpFilter => ({
     type: "rewrite",
     path: { type, value },
   });
   test.each<[string, HttpFilter, RequestOptions, string]>([
-    ["the whole path", to("full", "/x"), { target: "/a/b?c" }, "/x?c"],
-    ["the prefix", to("prefix", "/v2"), { path: { type: "prefix", value: "/v1" }, target: "/v1/a%20b" }, "/v2/a%20b"],
-    ["the prefix to the root path", to("prefix", "/"), { path: { type: "prefix", value: "/v1" }, target: "/v1" }, "/"],
+    ["the whole path", rewriteTo("full", "/x"), { target: "/a/b?c" }, "/x?c"],
+    [
+      "the prefix",
+      rewriteTo("prefix", "/v2"),
+      { path: { type: "prefix", value: "/v1" }, target: "/v1/a%20b" },
+      "/v2/a%20b",
+    ],
+    [
+      "the prefix to the root path",
+      rewriteTo("prefix", "/"),
+      { path: { type: "prefix", value: "/v1" }, target: "/v1" },
+      "/",
+    ],
     [
       "a prefix that the client percent-encoded",
-      to("prefix", "/x"),
+      rewriteTo("prefix", "/x"),
       { path: { type: "prefix", value: "/v1" }, target: "/%761/a%3Fb" },
       "/x/a%3Fb",
     ],
-    ["the whole path to a percent-encoded path", to("full", "/a%20b"), { target: "/x?c=%2F" }, "/a%20b?c=%2F"],
-    ["the whole path to a path with a query", to("full", "/x?a=1"), { target: "/?b=2" }, "/x?a=1&b=2"],
-    ["the whole path, encoding unsafe characters", to("full", "/ä b\r\n#100%"), {}, "/%C3%A4%20b%0D%0A%23100%25"],
-    ["the prefix, encoding unsafe characters", to("prefix", "/a b\r\n"), { target: "/x" }, "/a%20b%0D%0A/x"],
+    ["the whole path to a percent-encoded path", rewriteTo("full", "/a%20b"), { target: "/x?c=%2F" }, "/a%20b?c=%2F"],
+    ["the whole path to a path with a query", rewriteTo("full", "/x?a=1"), { target: "/?b=2" }, "/x?a=1&b=2"],
+    [
+      "the whole path, encoding unsafe characters",
+      rewriteTo("full", "/ä b\r\n#100%"),
+      {},
+      "/%C3%A4%20b%0D%0A%23100%25",
+    ],
+    ["the prefix, encoding unsafe characters", rewriteTo("prefix", "/a b\r\n"), { target: "/x" }, "/a%20b%0D%0A/x"],
     [
       "the prefix, keeping escaped slashes",
-      to("prefix", "/v2"),
+      rewriteTo("prefix", "/v2"),
       { path: v1, target: "/v1/a%2Fb%2b//c?d?e" },
       "/v2/a%2Fb%2b//c?d?e",
     ],
     [
       "an escaped prefix",
-      to("prefix", "/x"),
+      rewriteTo("prefix", "/x"),
       { path: { type: "prefix", value: "/a%20b" }, target: "/a%20b/c%2F" },
       "/x/c%2F",
     ],
-    ["a prefix that follows dot segments", to("prefix", "/x"), { path: v1, target: "/a/../v1/b" }, "/x/b"],
-    ["a prefix that precedes dot segments", to("prefix", "/x/y"), { path: v1, target: "/v1/%2e%2e/v1/b" }, "/x/y/b"],
-    ["a prefix that ends in an escaped slash", to("prefix", "/x"), { path: v1, target: "/v1%2Fa/b" }, "/x/a/b"],
+    ["a prefix that follows dot segments", rewriteTo("prefix", "/x"), { path: v1, target: "/a/../v1/b" }, "/x/b"],
+    [
+      "a prefix that precedes dot segments",
+      rewriteTo("prefix", "/x/y"),
+      { path: v1, target: "/v1/%2e%2e/v1/b" },
+      "/x/y/b",
+    ],
+    ["a prefix that ends in an escaped slash", rewriteTo("prefix", "/x"), { path: v1, target: "/v1%2Fa/b" }, "/x/a/b"],
     [
       "a regular expression, with a capture group",
-      to("regex", "/$2"),
+      rewriteTo("regex", "/$2"),
       { path: { type: "regex", value: "/api(/|$)(.*)" }, target: "/api/a/b?c" },
       "/a/b?c",
     ],

@@ -33,8 +33,8 @@ function afterPrefix(rawPath: string, { route, path }: Match<unknown>): string {
   for (let segments = prefix.split("/").length - 1; segments > 0; segments--)
     end += /^\/*[^/]*/.exec(rawPath.slice(end))?.[0].length ?? 0;
   const suffix = rawPath.slice(end);
-  const isSameSplit = (end === 0 || normalPath(rawPath.slice(0, end)) === prefix) && !hasDotSegment.test(suffix);
+  const isSameSplit = (end === 0 || normalPath(rawPath.slice(0, end)) === prefix) && !dotSegmentPattern.test(suffix);
   return isSameSplit ? suffix : encodePath(path.slice(prefix.length));
 }
 
-const hasDotSegment = /(?:\/|%2f)(?:\.|%2e){1,2}(?:\/|%2f|$)/i;
+const dotSegmentPattern = /(?:\/|%2f)(?:\.|%2e){1,2}(?:\/|%2f|$)/i;

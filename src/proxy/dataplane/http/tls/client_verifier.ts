@@ -121,12 +121,14 @@ export class ClientVerifier {
     const leaf = readCertificateFields(certificate);
     let reason = validityProblem(leaf);
     if (reason !== undefined) return { status: "invalid", certificate, reason };
-    this.#trusted ??= readable(pemBlocks(this.ca, "CERTIFICATE"), (pem) =>
+    this.#trusted ??= parseCertificates(pemBlocks(this.ca, "CERTIFICATE"), (pem) =>
       readCertificateFields(new X509Certificate(pem)),
     );
-    this.#roots ??= new Set(readable(this.#trusted, (ca) => (isSelfSigned(ca) ? ca : [])));
+    this.#roots ??= new Set(parseCertificates(this.#trusted, (ca) => (isSelfSigned(ca) ? ca : [])));
     const roots = this.#roots;
-    const intermediates = readable(readable(sent, readCertificateFields), (ca) => (isSelfSigned(ca) ? [] : ca));
+    const intermediates = parseCertificates(parseCertificates(sent, readCertificateFields), (ca) =>
+      isSelfSigned(ca) ? [] : ca,
+    );
     const candidates = [...this.#trusted, ...intermediates];
     const budget = new Budget();
     const isValid = (path: readonly CertificateFields[]): boolean => {
@@ -182,7 +184,7 @@ export class ClientVerifier {
 }
 
 /** Parses each item with `read`. Malformed certificates are skipped, because the path may not need them. */
-function readable<T>(items: readonly T[], read: (item: T) => CertificateFields | []): CertificateFields[] {
+function parseCertificates<T>(items: readonly T[], read: (item: T) => CertificateFields | []): CertificateFields[] {
   return items.flatMap((item) => {
     try {
       return read(item);

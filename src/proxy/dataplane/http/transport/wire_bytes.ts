@@ -19,10 +19,10 @@ export class WireBytes implements ByteDuplex, StreamEvents {
     this.#wire.events = this;
   }
 
-  write(bytes: Uint8Array, taken?: () => void): void {
+  write(bytes: Uint8Array, onReleased?: () => void): void {
     this.#wire.write(bytes, 0, bytes.length);
     // If writes are pending, the wire may retain these bytes, so the caller must not reuse them.
-    if (taken !== undefined && this.#wire.unwrittenBytes === 0) taken();
+    if (onReleased !== undefined && this.#wire.unwrittenBytes === 0) onReleased();
   }
 
   end(): void {

@@ -6,26 +6,26 @@ import { dlopen, toArrayBuffer } from "bun:ffi";
 import { getSystemErrorName } from "node:util";
 import { libcNames } from "../../../../env/real/net/libc.ts";
 
-const call = <const Args extends readonly ("i32" | "ptr" | "u64")[]>(...args: Args) =>
+const signature = <const Args extends readonly ("i32" | "ptr" | "u64")[]>(...args: Args) =>
   ({ args, returns: "i32" }) as const;
 
 const symbols = {
-  socket: call("i32", "i32", "i32"),
-  setsockopt: call("i32", "i32", "i32", "ptr", "i32"),
-  getsockname: call("i32", "ptr", "ptr"),
-  bind: call("i32", "ptr", "i32"),
-  listen: call("i32", "i32"),
-  accept4: call("i32", "ptr", "ptr", "i32"),
-  connect: call("i32", "ptr", "i32"),
-  recv: call("i32", "ptr", "u64", "i32"),
-  send: call("i32", "ptr", "u64", "i32"),
-  shutdown: call("i32", "i32"),
-  close: call("i32"),
-  epoll_create1: call("i32"),
-  epoll_ctl: call("i32", "i32", "i32", "ptr"),
-  epoll_wait: call("i32", "ptr", "i32", "i32"),
-  eventfd: call("i32", "i32"),
-  eventfd_write: call("i32", "u64"),
+  socket: signature("i32", "i32", "i32"),
+  setsockopt: signature("i32", "i32", "i32", "ptr", "i32"),
+  getsockname: signature("i32", "ptr", "ptr"),
+  bind: signature("i32", "ptr", "i32"),
+  listen: signature("i32", "i32"),
+  accept4: signature("i32", "ptr", "ptr", "i32"),
+  connect: signature("i32", "ptr", "i32"),
+  recv: signature("i32", "ptr", "u64", "i32"),
+  send: signature("i32", "ptr", "u64", "i32"),
+  shutdown: signature("i32", "i32"),
+  close: signature("i32"),
+  epoll_create1: signature("i32"),
+  epoll_ctl: signature("i32", "i32", "i32", "ptr"),
+  epoll_wait: signature("i32", "ptr", "i32", "i32"),
+  eventfd: signature("i32", "i32"),
+  eventfd_write: signature("i32", "u64"),
   __errno_location: { args: [], returns: "ptr" },
 } as const;
 

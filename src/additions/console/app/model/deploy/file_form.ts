@@ -112,12 +112,12 @@ export function rebaseForm(form: FileForm, base: FileForm, latest: FileForm): Fi
   const paths = new Set([...form.files, ...latest.files].map(fileName));
   const files = [...paths].flatMap((path) => {
     const versions = [form, base, latest].map((one) => one.files.find((file) => fileName(file) === path));
-    const [mine, before, theirs] = versions.map((file) => file?.text ?? file?.base64);
-    if (mine !== before && theirs !== before && mine !== theirs)
+    const [editedContent, before, latestContent] = versions.map((file) => file?.text ?? file?.base64);
+    if (editedContent !== before && latestContent !== before && editedContent !== latestContent)
       throw new Error(
         `Another deployment changed ${path} while you were editing it. Copy your changes, and reload the page.`,
       );
-    return versions[mine === before ? 2 : 0] ?? [];
+    return versions[editedContent === before ? 2 : 0] ?? [];
   });
   const variables = withEdits(latest.variables, base.variables, form.variables);
   return { ...withEdits(latest, base, form), files, variables };

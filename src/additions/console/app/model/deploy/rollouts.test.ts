@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
-import { type ObservedApp, type Unfinished, unfinishedOf } from "./rollouts.ts";
+import { type ObservedApp, type UnfinishedWorkload, unfinishedOf } from "./rollouts.ts";
 
 const rollout = (state: "progressing" | "held") => ({ rollout: { state, reason: "" } });
 
-test.each<[string, Partial<ObservedApp["status"]> | undefined, Unfinished["state"] | undefined]>([
+test.each<[string, Partial<ObservedApp["status"]> | undefined, UnfinishedWorkload["state"] | undefined]>([
   ["Deployment", { state: "healthy" }, undefined],
   ["Deployment", { state: "stopped" }, undefined],
   ["Deployment", { state: "starting" }, "pending"],

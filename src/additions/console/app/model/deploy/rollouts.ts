@@ -10,7 +10,7 @@ export interface ObservedApp extends Pick<ObjectRef, "kind" | "namespace" | "nam
   readonly status: Pick<Health, "state" | "reason" | "rollout">;
 }
 
-export interface Unfinished {
+export interface UnfinishedWorkload {
   readonly name: string;
   /** "unknown" means that the user may not read the workload, or that it has been deleted. */
   readonly state: "failing" | "pending" | "unknown";
@@ -21,8 +21,8 @@ export interface Unfinished {
  * Returns the applied workloads that are not running yet. A workload is finished if it runs its new version, has
  * completed or is stopped.
  */
-export function unfinishedOf(applied: readonly ObjectRef[], apps: readonly ObservedApp[]): Unfinished[] {
-  return applied.flatMap(({ apiVersion, kind, namespace, name }): Unfinished[] => {
+export function unfinishedOf(applied: readonly ObjectRef[], apps: readonly ObservedApp[]): UnfinishedWorkload[] {
+  return applied.flatMap(({ apiVersion, kind, namespace, name }): UnfinishedWorkload[] => {
     if (!/^(apps\/v1 (Deployment|StatefulSet|DaemonSet)|batch\/v1 Job)$/.test(`${apiVersion} ${kind}`)) return [];
     const app = apps.find((one) => one.kind === kind && one.namespace === namespace && one.name === name);
     if (app === undefined) return [{ name, state: "unknown" }];

@@ -3,22 +3,22 @@ import type { App } from "../apps.ts";
 import { loadOf, spanOf } from "./load.ts";
 
 const service = { metadata: { name: "web" } };
-const app = (parts: object) =>
-  ({ name: "web", typeName: "deployment", parts: [], pods: [], services: [], ...parts }) as unknown as App;
+const app = (overrides: object) =>
+  ({ name: "web", typeName: "deployment", parts: [], pods: [], services: [], ...overrides }) as unknown as App;
 const pod = (name: string, ...cpuMillis: (number | null)[]) => ({ name, cpuMillis, memoryBytes: cpuMillis });
-const counted = (name: string, ...counts: number[]) => ({ name, counts });
+const countSeries = (name: string, ...counts: number[]) => ({ name, counts });
 const allSeries = [
   {
     stepMinutes: 15,
     pods: [pod("web-a1-xyzab", null, 10, 20), pod("web-admin-b2-xyzab", 5, 5, 5)],
-    restarts: [counted("web-a1-xyzab", 0, 2, 0), counted("web-admin-b2-xyzab", 9, 9, 9)],
-    requests: [counted("web", 0, 30, 15), counted("admin", 9, 9, 9)],
+    restarts: [countSeries("web-a1-xyzab", 0, 2, 0), countSeries("web-admin-b2-xyzab", 9, 9, 9)],
+    requests: [countSeries("web", 0, 30, 15), countSeries("admin", 9, 9, 9)],
   },
   {
     stepMinutes: 15,
     pods: [pod("web-a1-other", null, null, 1), pod("web-0", 7, 7, 7)],
-    restarts: [counted("web-a1-other", 0, 1, 1)],
-    requests: [counted("web", 0, 15, 0)],
+    restarts: [countSeries("web-a1-other", 0, 1, 1)],
+    requests: [countSeries("web", 0, 15, 0)],
   },
 ];
 

@@ -50,6 +50,8 @@ export function loadOf(app: App, allSeries: readonly NodeTimeSeries[], steps: nu
 function isPodOf({ name, typeName, parts, pods }: App, pod: string): boolean {
   if (pods.some(({ metadata }) => metadata.name === pod)) return true;
   if (parts.some((part) => pod.startsWith(`${part}-`))) return true;
-  const rest = pod.startsWith(`${name}-`) ? pod.slice(name.length + 1) : "";
-  return typeName === "statefulset" ? /^\d+$/.test(rest) : typeName === "daemonset" && /^[a-z0-9]{5}$/.test(rest);
+  const nameSuffix = pod.startsWith(`${name}-`) ? pod.slice(name.length + 1) : "";
+  return typeName === "statefulset"
+    ? /^\d+$/.test(nameSuffix)
+    : typeName === "daemonset" && /^[a-z0-9]{5}$/.test(nameSuffix);
 }

@@ -23,22 +23,22 @@ const containerIn = (patch: object) => (patch as Workload).spec?.template?.spec?
 const serviceOf = (name: string, ...ports: number[]) =>
   stored<Service>({ metadata: { name }, spec: { ports: ports.map((port) => ({ port, targetPort: 8000 + port })) } });
 
-function appOf(name: string, parts: Partial<App> = {}, claims: readonly string[] = []): App {
+function appOf(name: string, overrides: Partial<App> = {}, claims: readonly string[] = []): App {
   const volumes = claims.map((claimName) => ({ name: claimName, persistentVolumeClaim: { claimName } }));
   const base = { name, uid: name, typeName: "deployment", namespace: "shop", metadata: { name, labels: project } };
   // Safe cast: the code under test reads no other field.
-  return { ...base, template: { containers: [], volumes }, pods: [], services: [], ingresses: [], ...parts } as App;
+  return { ...base, template: { containers: [], volumes }, pods: [], services: [], ingresses: [], ...overrides } as App;
 }
 
 describe("environment", () => {
   const password = { name: "PASSWORD", valueFrom: { secretKeyRef: { name: "db", key: "password" } } };
   const url = { name: "URL", value: "http://$(HOST)/" };
   const web: Container = { name: "web", envFrom: [{ configMapRef: { name: "settings" } }], env: [password, url] };
-  const edit = (parts: Partial<VariableEdit> & Pick<VariableEdit, "name" | "value">): VariableEdit => ({
+  const edit = (overrides: Partial<VariableEdit> & Pick<VariableEdit, "name" | "value">): VariableEdit => ({
     container: "web",
     kind: "plain",
     isNew: false,
-    ...parts,
+    ...overrides,
   });
   const plan = (...edits: VariableEdit[]) => planEnvironment({ name: "web", labels: project }, edits, "x");
 

@@ -77,8 +77,8 @@ const pathOfField = (field: ContainerField) => field.split(".") as ["requests" |
 
 export function fieldValue({ image = "", resources }: Container, field: ContainerField): string {
   if (field === "image") return image;
-  const [part, name] = pathOfField(field);
-  return `${resources?.[part]?.[name] ?? ""}`;
+  const [resourceSection, name] = pathOfField(field);
+  return `${resources?.[resourceSection]?.[name] ?? ""}`;
 }
 
 /** Why the field is invalid, or undefined if it is valid. `values` returns the form's text for each field. */
@@ -86,7 +86,7 @@ export function fieldProblem(field: ContainerField, values: (field: ContainerFie
   const text = values(field);
   if (field === "image") return /^\S+$/.test(text) ? undefined : "Enter an image, such as nginx:1.27";
   if (text === "") return undefined;
-  const [part, name] = pathOfField(field);
+  const [resourceSection, name] = pathOfField(field);
   const quantity = tryParseQuantity(text);
   if (quantity === undefined || quantity.nanos < 0n)
     return name === "cpu" ? "Enter cores, such as 0.5 or 250m" : "Enter a size, such as 256Mi or 2Gi";
@@ -95,7 +95,7 @@ export function fieldProblem(field: ContainerField, values: (field: ContainerFie
     name === "memory" &&
     quantity.nanos > 0n &&
     quantity.nanos < 6n * 2n ** 20n * 10n ** 9n &&
-    (part === "limits" || !/[kKMG]/.test(text))
+    (resourceSection === "limits" || !/[kKMG]/.test(text))
   )
     return `${text} is less than 6Mi. Use the unit Mi or Gi`;
   const limit = tryParseQuantity(values(name === "cpu" ? "limits.cpu" : "limits.memory"));
@@ -106,9 +106,15 @@ export function fieldProblem(field: ContainerField, values: (field: ContainerFie
 
 function withField(container: Container, { field, value }: FieldEdit): Container {
   if (field === "image") return { ...container, image: value };
-  const [part, name] = pathOfField(field);
-  const { [name]: _, ...others } = container.resources?.[part] ?? {};
-  return { ...container, resources: { ...container.resources, [part]: value ? { ...others, [name]: value } : others } };
+  const [resourceSection, name] = pathOfField(field);
+  const { [name]: _, ...otherResources } = container.resources?.[resourceSection] ?? {};
+  return {
+    ...container,
+    resources: {
+      ...container.resources,
+      [resourceSection]: value ? { ...otherResources, [name]: value } : otherResources,
+    },
+  };
 }
 
 /** The patch for the edited container fields. Throws EditConflict if one of them has changed in the meantime. */

@@ -12,7 +12,7 @@ import { observationOf } from "../../model/observation.ts";
 import { originOf } from "../../model/origins.ts";
 import { pathOf } from "../../model/paths.ts";
 import { linkToProject, projectOf } from "../../model/projects.ts";
-import { recordedRevisionsOf, revisionsOf } from "../../model/revisions.ts";
+import { controllerRevisionsOf, revisionsOf } from "../../model/revisions.ts";
 import { useOrigins } from "../../origins.ts";
 import { strings } from "../../strings.ts";
 import { Empty, Icon, PageHeader, Tabs } from "../../ui/index.ts";
@@ -41,16 +41,16 @@ export function AppPage({ cluster, nowMs, rest: [namespace = "", typeName = "", 
   const uid = app?.uid ?? "";
   const revisions = useMemo(
     () =>
-      usesControllerRevisions ? recordedRevisionsOf(controllerRevisions.items, uid) : revisionsOf(replicaSets, uid),
+      usesControllerRevisions ? controllerRevisionsOf(controllerRevisions.items, uid) : revisionsOf(replicaSets, uid),
     [controllerRevisions.items, replicaSets, uid],
   );
   // Refresh the event history when the app changes. The history gets a new entry for the change, but it cannot be
   // watched.
   const generation = app?.metadata.generation;
-  const seenGeneration = useRef(generation);
+  const previousGeneration = useRef(generation);
   useEffect(() => {
-    const isChanged = seenGeneration.current !== undefined && seenGeneration.current !== generation;
-    seenGeneration.current = generation;
+    const isChanged = previousGeneration.current !== undefined && previousGeneration.current !== generation;
+    previousGeneration.current = generation;
     const timer = isChanged ? setTimeout(history.refresh, 500) : undefined;
     return () => clearTimeout(timer);
   }, [generation]);

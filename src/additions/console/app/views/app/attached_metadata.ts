@@ -1,23 +1,23 @@
 import { useLive } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
 import { type AttachedResource, attachedResourcesOf } from "../../model/attached_resources.ts";
-import type { Managed } from "../../model/changes.ts";
+import type { ManagedObject } from "../../model/changes.ts";
 import { pathOf } from "../../model/paths.ts";
 
-export interface Attached extends AttachedResource {
+export interface AttachedResourceStatus extends AttachedResource {
   /** Set for a ConfigMap or a Secret that exists. */
-  readonly metadata: Managed["metadata"] | undefined;
+  readonly metadata: ManagedObject["metadata"] | undefined;
   readonly isMissing: boolean;
 }
 
 /** The app's volumes and configuration. Requests only the metadata of ConfigMaps and Secrets. */
-export function useAttached(app: App): Attached[] {
+export function useAttached(app: App): AttachedResourceStatus[] {
   const all = attachedResourcesOf(app);
   const pathIfUsed = (plural: string) =>
     all.some((one) => one.plural === plural) ? pathOf("v1", plural, app.namespace) : undefined;
   const lists = {
-    configmaps: useLive<Pick<Managed, "metadata">>(pathIfUsed("configmaps"), "metadata"),
-    secrets: useLive<Pick<Managed, "metadata">>(pathIfUsed("secrets"), "metadata"),
+    configmaps: useLive<Pick<ManagedObject, "metadata">>(pathIfUsed("configmaps"), "metadata"),
+    secrets: useLive<Pick<ManagedObject, "metadata">>(pathIfUsed("secrets"), "metadata"),
   };
   return all.map((one) => {
     const list = one.plural === "configmaps" || one.plural === "secrets" ? lists[one.plural] : undefined;

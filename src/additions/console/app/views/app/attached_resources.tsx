@@ -2,14 +2,14 @@ import { Card, TableHead, useShowMore } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import { strings } from "../../strings.ts";
 import { Badge } from "../../ui/index.ts";
-import { type Attached, useAttached } from "./attached_metadata.ts";
+import { type AttachedResourceStatus, useAttached } from "./attached_metadata.ts";
 import type { AppTabProps } from "./tab_props.ts";
 
 const { attachments: texts } = strings;
 
 export function AttachedResources({ app, claims }: Pick<AppTabProps, "app" | "claims">) {
   const [shown, more] = useShowMore(useAttached(app), 20);
-  const stateOf = ({ isMissing, plural, name }: Attached) => {
+  const stateOf = ({ isMissing, plural, name }: AttachedResourceStatus) => {
     if (isMissing) return <Badge tone="bad">{texts.missing}</Badge>;
     const claim = claims.find(({ metadata }) => plural === "persistentvolumeclaims" && metadata.name === name);
     return [claim?.status.phase, claim?.status.capacity?.storage, claim?.spec.storageClassName]

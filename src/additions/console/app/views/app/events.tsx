@@ -1,6 +1,6 @@
 import type { Event } from "../../../../../kinds/core/event_versions.ts";
 import type { Observed } from "../../../../../kinds/kind.ts";
-import { concerns } from "../../../../diagnosis/causes/event_history.ts";
+import { ownNameMatcher } from "../../../../diagnosis/causes/event_history.ts";
 import { lastSeenMs } from "../../../../diagnosis/pod_view.ts";
 import { lastLinesAnnotation } from "../../../../wherry_api/cluster/event_history.ts";
 import { Age, useShowMore } from "../../components.tsx";
@@ -15,7 +15,7 @@ export function eventsOf(
   events: readonly Observed<Event>[],
   past: readonly Observed<Event>[],
 ): Observed<Event>[] {
-  const isOwn = concerns({ ...subjectOf(app), pods: app.pods, claims: [] });
+  const isOwn = ownNameMatcher({ ...subjectOf(app), pods: app.pods, claims: [] });
   const liveUids = new Set(events.map(({ metadata }) => metadata.uid));
   return [...events, ...past.filter(({ metadata }) => !liveUids.has(metadata.uid))]
     .filter(({ involvedObject }) => isOwn(involvedObject.name ?? ""))

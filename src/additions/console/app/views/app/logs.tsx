@@ -27,7 +27,7 @@ interface LogsProps {
 
 /** Merges the logs of an app's running and terminated containers with the last lines of its deleted pods. */
 export function Logs({ app, events }: LogsProps) {
-  const [selectedPodName, setOnly] = useState("");
+  const [selectedPodName, setSelectedPodName] = useState("");
   const pod = app.pods.find(({ metadata }) => metadata.name === selectedPodName);
   const pods = pod === undefined ? app.pods : [pod];
   const target =
@@ -42,7 +42,7 @@ export function Logs({ app, events }: LogsProps) {
       <select
         aria-label={strings.app.pod}
         value={selectedPodName}
-        onChange={({ currentTarget }) => setOnly(currentTarget.value)}
+        onChange={({ currentTarget }) => setSelectedPodName(currentTarget.value)}
       >
         <option value="">{strings.logs.allPods}</option>
         {app.pods.map(({ metadata: { name } }) => (

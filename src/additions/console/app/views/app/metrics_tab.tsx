@@ -19,7 +19,7 @@ const { load: texts } = strings;
 const countText = (count: number) => count.toLocaleString("en", { maximumFractionDigits: 1, notation: "compact" });
 
 /** Whether there are at least two samples, which a line chart needs. */
-const isLine = (values: readonly (number | null)[]) => values.filter((value) => value !== null).length > 1;
+const hasEnoughSamples = (values: readonly (number | null)[]) => values.filter((value) => value !== null).length > 1;
 const hasCounts = (values: readonly number[]) => values.some((value) => value > 0);
 
 /** An app's CPU, memory, requests and restarts over a day, with its rollouts and warnings. Empty charts are omitted. */
@@ -33,8 +33,8 @@ export function MetricsTab({ app, revisions, events, nowMs }: AppTabProps) {
   if (value === undefined) return failure ? <Failure failure={failure} /> : <p class="loading">{strings.loading}</p>;
   const visibleMarkers = plotMarkersOf(revisions, events).filter(({ atMs }) => atMs >= (load.times[0] ?? 0) * 1000);
   const plots = [
-    isLine(load.cpuMillis) && { name: strings.apps.cpu, values: load.cpuMillis, text: cpuPercentText },
-    isLine(load.memoryBytes) && { name: strings.apps.memory, values: load.memoryBytes, text: formatBytes },
+    hasEnoughSamples(load.cpuMillis) && { name: strings.apps.cpu, values: load.cpuMillis, text: cpuPercentText },
+    hasEnoughSamples(load.memoryBytes) && { name: strings.apps.memory, values: load.memoryBytes, text: formatBytes },
     hasCounts(load.requestsPerMinute) && { name: texts.requests, values: load.requestsPerMinute, text: countText },
     hasCounts(load.restarts) && { name: strings.app.restarts, values: load.restarts, text: countText, isCount: true },
   ].filter((plot) => plot !== false);

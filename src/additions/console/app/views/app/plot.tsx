@@ -15,7 +15,9 @@ interface PlotProps {
 }
 
 const height = 150;
-const wholeSteps = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11].flatMap((power) => [1, 2, 5].map((one) => one * 10 ** power));
+const integerTickSteps = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11].flatMap((power) =>
+  [1, 2, 5].map((one) => one * 10 ** power),
+);
 const clock = new Intl.DateTimeFormat("en-GB", { timeStyle: "short" });
 
 export function Plot({ name, times, values, text, marks, isCount = false }: PlotProps) {
@@ -51,7 +53,7 @@ export function Plot({ name, times, values, text, marks, isCount = false }: Plot
         scales: { y: { range: (_, __, highest) => [0, Math.max(1, highest) * 1.15] } },
         axes: [
           { ...axis, size: 30, space: 70, values: (_, ticks) => ticks.map((time) => clock.format(time * 1000)) },
-          { ...axis, size: 64, incrs: wholeSteps, values: (_, ticks) => ticks.map(text) },
+          { ...axis, size: 64, incrs: integerTickSteps, values: (_, ticks) => ticks.map(text) },
         ],
         series: [
           {},

@@ -19,7 +19,7 @@ interface WhyProps {
 export function Why({ app, observation, canRollBack }: WhyProps) {
   const tail = useLogTail(app, observation.nowMs);
   const diagnosis = diagnose({ ...observation, lastLogLines: tail?.hasExited ? [tail] : [] });
-  const [cause, ...others] = diagnosis.causes;
+  const [cause, ...otherCauses] = diagnosis.causes;
   // If there is no live log, use the last log lines that the event history saved, but only for a crash. For other
   // causes those lines would be misleading.
   const lines = (tail ?? (cause?.id === "Crash" ? diagnosis.lastLogLines[0] : undefined))?.lines.join("\n");
@@ -43,7 +43,7 @@ export function Why({ app, observation, canRollBack }: WhyProps) {
         </>
       )}
       {cause && <Remedy cause={cause} />}
-      {others.map((other) => (
+      {otherCauses.map((other) => (
         <details key={`${other.id}${other.summary}`}>
           <summary>{strings.app.also(other.summary)}</summary>
           {other.evidence !== undefined && <p class="evidence">{other.evidence}</p>}

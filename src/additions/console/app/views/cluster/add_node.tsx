@@ -17,7 +17,7 @@ const text = strings.add;
 const secretsPath = "/api/v1/namespaces/kube-system/secrets";
 const tokensPath = `${secretsPath}?fieldSelector=${encodeURIComponent("type=bootstrap.kubernetes.io/token")}`;
 
-interface Invitation {
+interface CreatedToken {
   readonly role: JoinRole;
   readonly token: string;
   /** The hosts that were in the cluster before the token was created. */
@@ -29,7 +29,7 @@ export function AddNode({ members, nowMs }: ViewProps) {
   const secrets = usePolled<{ readonly items?: readonly Observed<Secret>[] }>(tokensPath, 30_000);
   const [role, setRole] = useState<JoinRole>("agent");
   const [ttlSeconds, setTtlSeconds] = useState(3600);
-  const [invitation, setInvitation] = useState<Invitation>();
+  const [invitation, setInvitation] = useState<CreatedToken>();
   const { run, isBusy, failure } = useAction();
   const voters = members.value?.members ?? [];
   // Whether each host is ready. A server is ready when its Node is. A witness has no Node, so it is ready when it is
@@ -90,14 +90,14 @@ export function AddNode({ members, nowMs }: ViewProps) {
   );
 }
 
-interface JoiningProps extends Invitation {
+interface JoiningProps extends CreatedToken {
   readonly server: string;
   /** Whether each host is ready, by name. */
   readonly hosts: ReadonlyMap<string, boolean>;
 }
 
 function Joining({ role, token, known, server, hosts }: JoiningProps) {
-  const arrivals = [...hosts].filter(([name]) => !known.has(name));
+  const newHosts = [...hosts].filter(([name]) => !known.has(name));
   const unit = role === "witness" ? "wherry-witness" : "wherry";
   return (
     <Card title={text.run}>
@@ -109,8 +109,8 @@ function Joining({ role, token, known, server, hosts }: JoiningProps) {
         {text.systemd}
         <Command line={`systemctl enable --now ${unit}`} />
       </p>
-      {arrivals.length === 0 && <Notice tone="info">{text.waiting}</Notice>}
-      {arrivals.map(([name, isReady]) => (
+      {newHosts.length === 0 && <Notice tone="info">{text.waiting}</Notice>}
+      {newHosts.map(([name, isReady]) => (
         <Notice key={name} tone={isReady ? "good" : "info"}>
           {isReady ? text.arrived(name) : text.joined(name)}
         </Notice>

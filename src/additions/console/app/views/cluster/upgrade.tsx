@@ -116,7 +116,7 @@ function Progress({ upgrade, nowMs }: { readonly upgrade: Upgrade; readonly nowM
 
 function UpgradeForm({ begin }: { readonly begin: (request: object) => Promise<void> }) {
   const [files, setFiles] = useState<readonly File[]>([]);
-  const [sums, setSums] = useState<File>();
+  const [checksumFile, setChecksumFile] = useState<File>();
   const [checksum, setChecksum] = useState("");
   const [backUp, setBackUp] = useState(true);
   const [step, setStep] = useState<{ readonly title: string; readonly fraction?: number }>();
@@ -124,7 +124,7 @@ function UpgradeForm({ begin }: { readonly begin: (request: object) => Promise<v
   const upgrade = async () => {
     setStep({ title: text.verifying });
     const archives = [];
-    for (const file of files) archives.push({ file, sha256: await verifyArchive(file, sums, checksum) });
+    for (const file of files) archives.push({ file, sha256: await verifyArchive(file, checksumFile, checksum) });
     setStep(undefined);
     const question = {
       title: text.confirmTitle,
@@ -152,7 +152,7 @@ function UpgradeForm({ begin }: { readonly begin: (request: object) => Promise<v
           />
         </Field>
         <Field label={text.sums}>
-          <input type="file" onChange={({ currentTarget }) => setSums(currentTarget.files?.[0])} />
+          <input type="file" onChange={({ currentTarget }) => setChecksumFile(currentTarget.files?.[0])} />
         </Field>
         <Field label={text.checksum} hint={text.checksumHint}>
           <input class="mono" value={checksum} onInput={({ currentTarget }) => setChecksum(currentTarget.value)} />

@@ -17,7 +17,7 @@ import { strings } from "./strings.ts";
 
 const text = strings.browse;
 /** The HTTP status that the server returns if the backup's decryption key is missing or wrong. */
-const needsKey = 422;
+const keyRequiredStatus = 422;
 
 export function BackupPage({ backup }: { readonly backup: string }) {
   const [key, setKey] = useState<string>();
@@ -32,7 +32,7 @@ export function BackupPage({ backup }: { readonly backup: string }) {
         subtitle={backup}
         back={{ title: strings.backups.title, href: linkTo("data", "backups") }}
       />
-      {failure?.status === needsKey ? (
+      {failure?.status === keyRequiredStatus ? (
         <KeyPrompt reason={failure.message} wasRejected={key !== undefined} submit={setKey} />
       ) : (
         <Failure failure={failure} />

@@ -12,10 +12,10 @@ const pages = { volumes: Volumes, backups: Backups, trash: Trash } as const;
 const names = ["volumes", "backups", "trash"] as const;
 
 export function DataPage(props: ViewProps) {
-  const [tab, part] = props.rest;
+  const [tab, subpage] = props.rest;
   const current = names.find((name) => name === tab) ?? "volumes";
-  if (current === "backups" && part)
-    return part === "schedule" ? <SchedulePage /> : <BackupPage key={part} backup={part} />;
+  if (current === "backups" && subpage)
+    return subpage === "schedule" ? <SchedulePage /> : <BackupPage key={subpage} backup={subpage} />;
   const Page = pages[current];
   return (
     <>

@@ -30,13 +30,13 @@ const overrides = {
 
 type ClaimPreview = RestorePreview["claims"][number];
 
-function consequence(preview: ClaimPreview, path: string | undefined): string {
+function describeClaimRestore(preview: ClaimPreview, path: string | undefined): string {
   const { name, isPath, action, time, oldData, pods, warnings } = preview;
   const item = isPath ? name : `volume ${name}`;
-  const what = action === "replace" ? text.replace(text.dataOf(item, path), oldData) : text[action](item);
+  const actionText = action === "replace" ? text.replace(text.dataOf(item, path), oldData) : text[action](item);
   const notes = warnings.map((warning) => `Warning: ${warning}.`);
   return [
-    what,
+    actionText,
     ...(time === undefined ? [] : [text.from(time)]),
     ...(pods.length > 0 ? [text.restarts(pods)] : []),
     ...notes,
@@ -81,7 +81,7 @@ export function RestoreForm({ access, scope, cancel }: RestoreFormProps) {
     const lines = [
       ...[origin, ...warnings].map((line) => `${line}.`),
       ...(created.length > 0 ? [`${text.created(created.length)}.`] : []),
-      ...claims.map((each) => consequence(each, path)),
+      ...claims.map((each) => describeClaimRestore(each, path)),
     ];
     const isConfirmed = await confirmAction({
       title: text.confirm(subject),
@@ -157,7 +157,7 @@ function Preview({ preview, path }: { readonly preview: RestorePreview; readonly
       {isEmpty && <Notice tone="info">{text.nothing}</Notice>}
       {claims.map((claim) => (
         <Notice key={claim.name} tone={isRisky(claim) ? "warning" : "info"}>
-          {consequence(claim, path)}
+          {describeClaimRestore(claim, path)}
         </Notice>
       ))}
       {lists.map(

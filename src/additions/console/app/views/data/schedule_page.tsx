@@ -14,7 +14,7 @@ import { strings } from "./strings.ts";
 
 const text = strings.schedule;
 const backupsLink = linkTo("data", "backups");
-const units = ["last", "daily", "weekly", "monthly"] as const;
+const retentionKeys = ["last", "daily", "weekly", "monthly"] as const;
 const destinationFields = ["type", "path", "url", "endpoint", "region", "accessKeyId", "secret"] as const;
 
 const readSchedule = async () => (await read<BackupsOverview>(`${dataPath}/backups`)).schedule;
@@ -94,7 +94,7 @@ function ScheduleForm({ current: polled, hasVanished }: ScheduleFormProps) {
         : { to: path, createDirectory };
     const { interval, cron } = valuesForGroup("interval", "cron");
     const schedule = interval === "custom" ? cron : interval;
-    const retention = Object.fromEntries(units.map((unit) => [unit, Number(merged[unit])]));
+    const retention = Object.fromEntries(retentionKeys.map((unit) => [unit, Number(merged[unit])]));
     const savesVolumes = volumes === current?.volumes ? (latest?.volumes ?? volumes) : volumes;
     // Omit the optional fields unless they are needed, because a server on an earlier release rejects unknown fields.
     const bindMountsToSend = current === undefined ? (bindMounts ?? true) : bindMounts;
@@ -170,7 +170,7 @@ function ScheduleForm({ current: polled, hasVanished }: ScheduleFormProps) {
           )}
         </div>
         <div class="fields">
-          {units.map((unit) => (
+          {retentionKeys.map((unit) => (
             <Field key={unit} label={text.retention[unit]}>
               <input {...inputProps(unit)} type="number" min={unit === "last" ? 1 : 0} />
             </Field>

@@ -111,12 +111,12 @@ export function VolumeTable({ volumes, appsOf, none, nowMs }: VolumeTableProps) 
               <td data-name={storageClass}>{volume.storageClass}</td>
               <td data-name={replica}>
                 <div>
-                  <Rated {...replicaRating(volume)} />
+                  <RatingBadge {...replicaRating(volume)} />
                   {volume.replication?.reason && <small>{volume.replication.reason}</small>}
                 </div>
               </td>
               <td data-name={backup}>
-                <Rated {...backupRating(volume, nowMs)} />
+                <RatingBadge {...backupRating(volume, nowMs)} />
               </td>
             </tr>
           ))}
@@ -127,4 +127,4 @@ export function VolumeTable({ volumes, appsOf, none, nowMs }: VolumeTableProps) 
   );
 }
 
-const Rated = ({ tone, text }: Rating) => <Badge tone={tone}>{text}</Badge>;
+const RatingBadge = ({ tone, text }: Rating) => <Badge tone={tone}>{text}</Badge>;

@@ -17,7 +17,7 @@ import { Field, Icon, Notice, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
 import { inspectFiles, previewFiles, readSavedRequest } from "./deploy_api.ts";
 import { FileEditor } from "./file_editor.tsx";
-import { literal, PreviewButton } from "./preview_button.tsx";
+import { PreviewButton, plainTextInputProps } from "./preview_button.tsx";
 import { type Plan, Review } from "./review.tsx";
 import { strings } from "./strings.ts";
 import { lacksValue, Variables } from "./variables.tsx";
@@ -116,7 +116,7 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, filter }: FileFor
     );
   };
   const bind = (key: "name" | "namespace" | "profiles") => ({
-    ...literal,
+    ...plainTextInputProps,
     value: form[key],
     onInput: ({ currentTarget }: { readonly currentTarget: HTMLInputElement }) =>
       update({ [key]: currentTarget.value }),

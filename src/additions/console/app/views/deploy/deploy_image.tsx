@@ -12,7 +12,7 @@ import {
 import { Field, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
 import { previewFiles } from "./deploy_api.ts";
-import { literal, PreviewButton } from "./preview_button.tsx";
+import { PreviewButton, plainTextInputProps } from "./preview_button.tsx";
 import { type Plan, Review } from "./review.tsx";
 import { strings } from "./strings.ts";
 
@@ -59,23 +59,23 @@ export function DeployImage({ namespace = "", nowMs }: ViewProps) {
       <Card title={texts.app}>
         <div class="fields">
           <Field label={texts.image} error={errors.image}>
-            <input {...literal} {...bind("image")} placeholder="nginx:1.27" />
+            <input {...plainTextInputProps} {...bind("image")} placeholder="nginx:1.27" />
           </Field>
           <Field label={texts.name} error={errors.name}>
-            <input {...literal} {...bind("name")} placeholder={appNameOf(form)} />
+            <input {...plainTextInputProps} {...bind("name")} placeholder={appNameOf(form)} />
           </Field>
           <Field label={strings.namespace} hint={texts.namespaceHint}>
-            <input {...literal} {...bind("namespace")} placeholder="default" />
+            <input {...plainTextInputProps} {...bind("namespace")} placeholder="default" />
           </Field>
         </div>
       </Card>
       <Card title={texts.network}>
         <div class="fields">
           <Field label={texts.port} hint={texts.portHint} error={errors.port}>
-            <input {...literal} {...bind("port")} inputMode="numeric" />
+            <input {...plainTextInputProps} {...bind("port")} inputMode="numeric" />
           </Field>
           <Field label={texts.domain} hint={texts.domainHint} error={errors.domain}>
-            <input {...literal} {...bind("domain")} placeholder="app.example.com" />
+            <input {...plainTextInputProps} {...bind("domain")} placeholder="app.example.com" />
           </Field>
           <Field label={texts.tls}>
             <select {...bind("tls")} disabled={form.domain.trim() === ""}>
@@ -90,14 +90,19 @@ export function DeployImage({ namespace = "", nowMs }: ViewProps) {
       </Card>
       <Card title={texts.data}>
         <Field label={texts.environment} hint={texts.environmentHint} error={errors.environment}>
-          <textarea {...literal} {...bind("environment")} rows={4} />
+          <textarea {...plainTextInputProps} {...bind("environment")} rows={4} />
         </Field>
         <div class="fields">
           <Field label={texts.mountPath} hint={texts.mountPathHint} error={errors.mountPath}>
-            <input {...literal} {...bind("mountPath")} placeholder="/data" />
+            <input {...plainTextInputProps} {...bind("mountPath")} placeholder="/data" />
           </Field>
           <Field label={texts.size} error={errors.sizeGi}>
-            <input {...literal} {...bind("sizeGi")} inputMode="numeric" disabled={form.mountPath.trim() === ""} />
+            <input
+              {...plainTextInputProps}
+              {...bind("sizeGi")}
+              inputMode="numeric"
+              disabled={form.mountPath.trim() === ""}
+            />
           </Field>
         </div>
       </Card>

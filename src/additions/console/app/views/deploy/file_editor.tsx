@@ -5,7 +5,7 @@ import { Card, Failure } from "../../components.tsx";
 import { baseName, emptyFileForm, fileName, uploadedFile, withFiles } from "../../model/deploy/file_form.ts";
 import { Field, Icon, Notice, useAction } from "../../ui/index.ts";
 import { tooLarge } from "./deploy_api.ts";
-import { literal } from "./preview_button.tsx";
+import { plainTextInputProps } from "./preview_button.tsx";
 import { strings } from "./strings.ts";
 
 interface FileEditorProps {
@@ -80,7 +80,7 @@ export function FileEditor({ files, selected, inspection, textarea, change }: Fi
       ) : (
         <div class="field">
           <textarea
-            {...literal}
+            {...plainTextInputProps}
             ref={textarea}
             aria-label={isPasted ? texts.pasted : texts.contents(fileName(file))}
             placeholder={isPasted ? texts.placeholder : undefined}
@@ -95,7 +95,7 @@ export function FileEditor({ files, selected, inspection, textarea, change }: Fi
         <div class="file-name">
           <Field label={texts.fileName} hint={texts.fileNameHint}>
             <input
-              {...literal}
+              {...plainTextInputProps}
               value={file.path}
               placeholder={fileName(file)}
               onInput={({ currentTarget }) => edit({ path: currentTarget.value })}

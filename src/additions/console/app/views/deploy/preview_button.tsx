@@ -37,4 +37,4 @@ export function PreviewButton({ action, problems, extra }: PreviewButtonProps) {
 }
 
 /** Input attributes that turn off autocomplete, capitalisation and spell checking, for values that are not prose. */
-export const literal = { autocapitalize: "off", autocomplete: "off", spellcheck: false } as const;
+export const plainTextInputProps = { autocapitalize: "off", autocomplete: "off", spellcheck: false } as const;

@@ -4,7 +4,7 @@ import { useCluster } from "../../cluster.ts";
 import { Card, Health } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
-import { type Unfinished, unfinishedOf } from "../../model/deploy/rollouts.ts";
+import { type UnfinishedWorkload, unfinishedOf } from "../../model/deploy/rollouts.ts";
 import { linkToProject } from "../../model/projects.ts";
 import { Icon, Notice } from "../../ui/index.ts";
 import { errorsOf, outcomeOf } from "./run_stream.ts";
@@ -84,7 +84,7 @@ export function Progress({ preview, events, remaining, isRunning, nowMs, back }:
   );
 }
 
-function Result({ unfinished }: { readonly unfinished: readonly Unfinished[] }) {
+function Result({ unfinished }: { readonly unfinished: readonly UnfinishedWorkload[] }) {
   if (unfinished.length === 0) return <Notice tone="good">{texts.succeeded}</Notice>;
   return (
     <Notice tone={unfinished.some(({ state }) => state === "failing") ? "bad" : "info"}>

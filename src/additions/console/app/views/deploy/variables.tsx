@@ -3,7 +3,7 @@ import type { Variable } from "../../../../deploy/read/input.ts";
 import { Card } from "../../components.tsx";
 import { isSecretName } from "../../model/deploy/image_form.ts";
 import { Field } from "../../ui/index.ts";
-import { literal } from "./preview_button.tsx";
+import { plainTextInputProps } from "./preview_button.tsx";
 import { strings } from "./strings.ts";
 
 interface VariablesProps {
@@ -38,7 +38,7 @@ export function Variables({ variables, values, set }: VariablesProps) {
           .map((variable) => (
             <Field key={variable.name} label={variable.name} hint={hintOf(variable)}>
               <input
-                {...literal}
+                {...plainTextInputProps}
                 // "new-password" keeps a password manager from filling in the user's console sign-in token.
                 {...(isSecretName(variable.name) && !isRevealed
                   ? { type: "password", autocomplete: "new-password" }

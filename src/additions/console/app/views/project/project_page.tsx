@@ -159,7 +159,7 @@ interface VariablesProps {
 }
 
 /** Lists only the variables' names. Each service's Environment tab shows and changes the values. */
-function Variables({ apps, namespace, ofProject }: VariablesProps) {
+function Variables({ apps, namespace, ofProject: projectVariables }: VariablesProps) {
   const containers = (app: App) => containersOf(app.template);
   const { storeOf } = useStores(namespace, apps.flatMap(containers).flatMap(sourcesOf));
   const namesOf = (app: App) => containers(app).flatMap((one) => variablesOf(one, storeOf).map(({ name }) => name));
@@ -167,10 +167,10 @@ function Variables({ apps, namespace, ofProject }: VariablesProps) {
   return (
     <Card title={strings.variables}>
       <dl class="project-variables">
-        {ofProject.length > 0 && (
+        {projectVariables.length > 0 && (
           <div>
             <dt>{strings.ofProject}</dt>
-            {list(ofProject)}
+            {list(projectVariables)}
           </div>
         )}
         {apps.map((app) => (

@@ -31,8 +31,8 @@ type SavedSecret = Store & { readonly metadata: { readonly labels?: Readonly<Rec
  * Finds the name under which a project's files were saved, for apps that an earlier release deployed without a
  * deployment record. It searches the object lists in the saved-files Secrets for these apps.
  */
-export function useUnrecordedId({ namespace, apps }: Project, isUsed: boolean) {
-  const path = isUsed ? `${pathOf("v1", "secrets", namespace)}?labelSelector=${savedFilesLabel}` : undefined;
+export function useUnrecordedId({ namespace, apps }: Project, isEnabled: boolean) {
+  const path = isEnabled ? `${pathOf("v1", "secrets", namespace)}?labelSelector=${savedFilesLabel}` : undefined;
   const { value, failure } = usePolled<{ readonly items?: readonly SavedSecret[] }>(path, 60_000);
   const saved = (value?.items ?? []).map((secret) => ({
     name: secret.metadata.labels?.[savedFilesLabel],
@@ -41,12 +41,15 @@ export function useUnrecordedId({ namespace, apps }: Project, isUsed: boolean) {
   const name = savedNameOf(saved, apps);
   return {
     id: name === undefined ? undefined : { namespace, name },
-    loaded: !isUsed || (value ?? failure) !== undefined,
+    loaded: !isEnabled || (value ?? failure) !== undefined,
   };
 }
 
-export function useSavedFiles(id: { readonly namespace: string; readonly name: string } | undefined, isUsed: boolean) {
-  const path = id && isUsed ? savedPath(id.namespace, id.name) : undefined;
+export function useSavedFiles(
+  id: { readonly namespace: string; readonly name: string } | undefined,
+  isEnabled: boolean,
+) {
+  const path = id && isEnabled ? savedPath(id.namespace, id.name) : undefined;
   const { value, failure } = usePolled<Store>(path, 10_000);
   const request = value && savedRequestOf(value);
   const history = value && savedJson(value, savedHistoryKey);

@@ -6,7 +6,7 @@ import { pathOf } from "../../model/paths.ts";
 import { domainProblem, planDomain, portsOf } from "../../model/settings/domains.ts";
 import { encodeValue } from "../../model/settings/entries.ts";
 import { Field, useAction } from "../../ui/index.ts";
-import { verbatim } from "./form_parts.tsx";
+import { noTextAssistance } from "./form_parts.tsx";
 import { createAll, mergePatch, type NewObject, randomSuffix, readWorkload } from "./requests.ts";
 import { strings } from "./strings.ts";
 
@@ -86,7 +86,7 @@ export function AddDomain({ app, cluster, secretNames }: AddDomainProps) {
       <form onSubmit={submit}>
         <div class="fields">
           <Field label={texts.columns.host} error={errors.host}>
-            <input {...verbatim} {...bind("host")} required inputMode="url" placeholder="app.example.com" />
+            <input {...noTextAssistance} {...bind("host")} required inputMode="url" placeholder="app.example.com" />
           </Field>
           <Field label={texts.port} hint={texts.portHint}>
             <input {...bind("port")} type="number" required min={1} max={65535} list={portsId} />
@@ -119,10 +119,10 @@ export function AddDomain({ app, cluster, secretNames }: AddDomainProps) {
         {isPasted && (
           <div class="fields">
             <Field label={texts.chain} error={errors.chain}>
-              <textarea {...verbatim} {...bind("chain")} rows={5} />
+              <textarea {...noTextAssistance} {...bind("chain")} rows={5} />
             </Field>
             <Field label={texts.key} error={errors.key}>
-              <textarea {...verbatim} {...bind("key")} rows={5} />
+              <textarea {...noTextAssistance} {...bind("key")} rows={5} />
             </Field>
           </div>
         )}

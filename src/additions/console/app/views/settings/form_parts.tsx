@@ -11,7 +11,7 @@ const { value: texts } = strings;
  * Input attributes that turn off text assistance, because a browser's spell checker may send the text to a cloud
  * service.
  */
-export const verbatim = { autocomplete: "off", autocapitalize: "off", spellcheck: false } as const;
+export const noTextAssistance = { autocomplete: "off", autocapitalize: "off", spellcheck: false } as const;
 
 interface ValueRowProps {
   readonly name: string;
@@ -47,7 +47,7 @@ export function ValueRow({ name, note, value, placeholder, isMasked, state, chan
         </span>
       ) : (
         <textarea
-          {...verbatim}
+          {...noTextAssistance}
           rows={1}
           aria-label={texts.of(name)}
           placeholder={value === undefined ? placeholder : undefined}
@@ -110,7 +110,7 @@ export function AddRow({ problemOf, suggestsSecret, add }: AddRowProps) {
     <form class="value-row add-row" onSubmit={submit}>
       <Field label={texts.name} error={error} hint={name !== "" && !error && texts.pending}>
         <input
-          {...verbatim}
+          {...noTextAssistance}
           class="mono"
           value={name}
           onInput={({ currentTarget }) => update({ name: currentTarget.value })}
@@ -118,7 +118,7 @@ export function AddRow({ problemOf, suggestsSecret, add }: AddRowProps) {
       </Field>
       <Field label={texts.value}>
         <textarea
-          {...verbatim}
+          {...noTextAssistance}
           rows={1}
           value={value}
           onInput={({ currentTarget }) => update({ value: currentTarget.value })}

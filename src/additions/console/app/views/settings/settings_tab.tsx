@@ -22,7 +22,7 @@ import {
 import { confirmAction, Field, Icon, Notice, useAction } from "../../ui/index.ts";
 import type { AppTabProps } from "../app/tab_props.ts";
 import { DeleteCard } from "./delete_card.tsx";
-import { SaveBar, verbatim } from "./form_parts.tsx";
+import { noTextAssistance, SaveBar } from "./form_parts.tsx";
 import { ManagedNotice, useManagers } from "./managed.tsx";
 import { updateWorkload } from "./requests.ts";
 import { confirmScale, restartPatch, rollOut } from "./rollout.tsx";
@@ -177,7 +177,7 @@ function ContainerForms({ app }: { readonly app: App }) {
   const input = (container: Container, field: ContainerField) => (
     <Field key={field} label={texts[field]} error={problemOf(container, field)}>
       <input
-        {...verbatim}
+        {...noTextAssistance}
         placeholder={field === "image" ? undefined : texts.none}
         value={textOf(container, field)}
         onInput={({ currentTarget }) => set(container, field, currentTarget.value)}

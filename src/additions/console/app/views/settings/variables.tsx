@@ -7,7 +7,7 @@ import { pluralOf } from "../../model/settings/entries.ts";
 import { isVariableName, looksSecret, type Variable, type VariableEdit } from "../../model/settings/environment.ts";
 import { isEditable } from "../../model/settings/workload.ts";
 import { Field, useAction } from "../../ui/index.ts";
-import { AddRow, ValueRow, verbatim } from "./form_parts.tsx";
+import { AddRow, noTextAssistance, ValueRow } from "./form_parts.tsx";
 import { strings } from "./strings.ts";
 
 const { environment: texts } = strings;
@@ -28,14 +28,14 @@ export function Variables({ app, container, title, variables, edits, setEdits }:
   const current = (name: string) => variables.find((one) => one.name === name);
   const withValue = (before: readonly VariableEdit[], name: string, value: string | undefined, isSecret = false) => {
     const variable = current(name);
-    const others = before.filter((one) => one.name !== name);
-    if (value !== undefined && value === variable?.value) return others;
+    const otherEdits = before.filter((one) => one.name !== name);
+    if (value !== undefined && value === variable?.value) return otherEdits;
     // Update the existing edit instead of replacing it, because it holds the original entry, which is needed to detect
     // a concurrent change.
     const earlier = before.find((one) => one.name === name);
     if (earlier !== undefined) return before.map((one) => (one === earlier ? { ...one, value } : one));
     const kind = variable?.kind ?? (isSecret ? "Secret" : "plain");
-    return [...others, { container, name, kind, entry: variable?.entry, isNew: variable === undefined, value }];
+    return [...otherEdits, { container, name, kind, entry: variable?.entry, isNew: variable === undefined, value }];
   };
   const set = (name: string, value: string | undefined, isSecret?: boolean) =>
     setEdits(withValue(edits, name, value, isSecret));
@@ -134,7 +134,12 @@ function PasteForm({ paste }: { readonly paste: (values: Readonly<Record<string,
   return (
     <form class="paste" onSubmit={submit}>
       <Field label={texts.pasted} hint={texts.pasteHint} error={failure?.message}>
-        <textarea {...verbatim} rows={6} value={text} onInput={({ currentTarget }) => setText(currentTarget.value)} />
+        <textarea
+          {...noTextAssistance}
+          rows={6}
+          value={text}
+          onInput={({ currentTarget }) => setText(currentTarget.value)}
+        />
       </Field>
       <button type="submit">{texts.import}</button>
     </form>

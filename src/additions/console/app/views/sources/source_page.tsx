@@ -41,12 +41,12 @@ export function SourcePage({ rest: [name = "", step], cluster, nowMs }: ViewProp
   };
   const { commit, hazards } = source.status.error ?? {};
   const approve = async () => {
-    const rights = hazards && (await confirmHazards(hazards)) && (await confirmTakeOver(source));
-    if (rights)
+    const takeOverFields = hazards && (await confirmHazards(hazards)) && (await confirmTakeOver(source));
+    if (takeOverFields)
       await requestSource("POST", [name, "approve"], {
         commit: commit?.id,
         hazards: hazards.map(({ id }) => id),
-        ...rights,
+        ...takeOverFields,
       });
     refresh();
   };
@@ -221,8 +221,8 @@ function Settings({ source, isOpen, saved }: SettingsProps) {
     event.preventDefault();
     void run(async () => {
       const change = changeOf(values, stored);
-      const rights = await confirmTakeOver(source);
-      if (rights && (await saveSource("PATCH", [source.name], { ...change, ...rights }))) form.reset();
+      const takeOverFields = await confirmTakeOver(source);
+      if (takeOverFields && (await saveSource("PATCH", [source.name], { ...change, ...takeOverFields }))) form.reset();
       saved();
     });
   };
