@@ -56,8 +56,8 @@ export interface PluginOptions {
 }
 
 /**
- * Returns the admission plugins in Kubernetes' order (see DESIGN.md). `extraPlugins` are inserted before the policies and
- * webhooks.
+ * Returns the admission plugins in Kubernetes' order (see DESIGN.md). `extraPlugins` are inserted before the policies
+ * and webhooks.
  */
 export function standardPlugins(
   options: PluginOptions,

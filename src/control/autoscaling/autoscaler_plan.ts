@@ -18,8 +18,8 @@ export interface AutoscalerView {
   /** The target's current desired replica count. */
   readonly current: number;
   /**
-   * The replica count that each metric proposes, in the order of the spec. Ignored if `replicasWithoutMetrics` returns a
-   * result.
+   * The replica count that each metric proposes, in the order of the spec. Ignored if `replicasWithoutMetrics` returns
+   * a result.
    */
   readonly proposals: readonly Proposal[];
   /** Why the metrics were not queried: the target has no valid selector, or another autoscaler selects its pods too. */

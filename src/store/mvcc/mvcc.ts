@@ -76,8 +76,8 @@ const versionOverhead = 96;
 const sizeOf = (version: Version) => version.name.length + version.value.length + versionOverhead;
 
 /**
- * The number of versions that a compaction frees immediately (about 2 ms of work). Later calls to `freeCompacted` free the
- * remaining versions.
+ * The number of versions that a compaction frees immediately (about 2 ms of work). Later calls to `freeCompacted` free
+ * the remaining versions.
  */
 const versionsFreedPerCall = 5000;
 /** The number of keys that a frozen view reads from the tree at a time. */

@@ -40,9 +40,9 @@ function isLeaving({ holder, state, armed, failoverBlocked }: ReplicaRecord, nod
 }
 
 /**
- * Returns the pods that will arrive on the node before the group with the volumes `groupVolumes`, in order of arrival. The order
- * depends only on the replica records, so that groups that leave a node at the same time do not all assume the same
- * free capacity.
+ * Returns the pods that will arrive on the node before the group with the volumes `groupVolumes`, in order of arrival.
+ * The order depends only on the replica records, so that groups that leave a node at the same time do not all assume
+ * the same free capacity.
  */
 export function expectedPods(
   objects: ClusterObjects,

@@ -7,8 +7,8 @@ const nodeName = "[a-z0-9](?:[-a-z0-9.]*[a-z0-9])?";
 const entryPattern = new RegExp(`^(${nodeName})=(${nodeName})$`);
 
 /**
- * Parses `--map-node`. `backupNodes` are the nodes in the backup. An unknown name is an error, because a typo would send
- * volumes to the wrong node.
+ * Parses `--map-node`. `backupNodes` are the nodes in the backup. An unknown name is an error, because a typo would
+ * send volumes to the wrong node.
  */
 export function parseNodeMap(entries: readonly string[], backupNodes: readonly string[]): NodeMap {
   const map = new Map<string, string>();

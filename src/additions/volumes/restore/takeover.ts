@@ -92,8 +92,8 @@ type MapFor = (spec: DeepReadonly<PodSpec>) => NodeMap;
 type Manifest = Takeover["pods"][number];
 
 /**
- * Returns a function that gives the node map for a pod spec. Workloads that mount one of the `conflictingPaths` paths are not
- * remapped, because they would run on another workload's data.
+ * Returns a function that gives the node map for a pod spec. Workloads that mount one of the `conflictingPaths` paths
+ * are not remapped, because they would run on another workload's data.
  */
 const exceptPaths =
   (nodeMap: NodeMap, conflictingPaths: readonly PendingPath[]): MapFor =>
@@ -214,8 +214,8 @@ export async function applyTakeover(options: TakeoverOptions, plan: ClusterPlan,
 
 /**
  * Gives this server the labels, workloads and pods of a node that was expected to rejoin, but that the user has
- * deleted. `conflictingPaths` lists that node's host paths that already contain other data on this server. It is safe to repeat
- * after a crash.
+ * deleted. `conflictingPaths` lists that node's host paths that already contain other data on this server. It is safe
+ * to repeat after a crash.
  */
 export async function replaceDeletedNode(
   options: Pick<TakeoverOptions, "client" | "log">,

@@ -113,8 +113,8 @@ export interface Expression {
 }
 
 /**
- * Compiles an expression and checks its result type. `allowedTypes` lists the allowed types, as `typeText` formats them. An
- * empty list allows any type.
+ * Compiles an expression and checks its result type. `allowedTypes` lists the allowed types, as `typeText` formats
+ * them. An empty list allows any type.
  */
 export function compileExpression(
   environment: Environment,

@@ -45,7 +45,8 @@ export class PolicyVariables extends MapValue {
   #depth = 0;
 
   /**
-   * `requestScope` contains the remaining CEL variables (`object`, `request` and so on), which the expressions can also use.
+   * `requestScope` contains the remaining CEL variables (`object`, `request` and so on), which the expressions can also
+   * use.
    */
   constructor(compiled: CompiledVariables, requestScope: Variables, budget: Budget) {
     super();

@@ -193,8 +193,8 @@ class BlockReader {
   }
 
   /**
-   * Parses the node at `#at`. `parentColumn` is the parent node's column. The node must be indented further, unless it is a
-   * list.
+   * Parses the node at `#at`. `parentColumn` is the parent node's column. The node must be indented further, unless it
+   * is a list.
    */
   #node(parentColumn: number, depth: number): unknown {
     if (this.#isItem()) return this.#list(this.#column, depth + 1);
@@ -278,8 +278,8 @@ class BlockReader {
   }
 
   /**
-   * Returns the offset after the closing quote. Continuation lines must be indented beyond `parentColumn`, the parent node's
-   * column.
+   * Returns the offset after the closing quote. Continuation lines must be indented beyond `parentColumn`, the parent
+   * node's column.
    */
   #endOfQuoted(start: number, parentColumn?: number): number {
     const quote = this.#text.charCodeAt(start);

@@ -88,7 +88,10 @@ export class OpenApiRoutes {
     });
   }
 
-  /** Serves the v2 document in the format that the client accepts. `extensionDefinitions` are the extension servers' definitions. */
+  /**
+   * Serves the v2 document in the format that the client accepts. `extensionDefinitions` are the extension servers'
+   * definitions.
+   */
   async v2(request: Request, extensionDefinitions: readonly AggregatedDefinitions[] = []): Promise<Response> {
     const encoding = negotiateV2Encoding(request.headers.get("accept"));
     const known = extensionDefinitions.length === 0 ? this.#v2.knownHash(encoding) : undefined;
