@@ -7,12 +7,21 @@
  * or came from a registry.
  */
 import { execFileSync } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+} from "node:fs";
 import { join } from "node:path";
 import { Readable } from "node:stream";
 import Docker from "dockerode";
 import { type ImageConfig, imageArchive, type TarEntry } from "../src/node/docker/image_archive.ts";
+import { cacheDirectory } from "./cache_directory.ts";
 
 const testLabel = "wherry.test-image";
 const encoder = new TextEncoder();
@@ -53,47 +62,46 @@ export const base: readonly TarEntry[] = [
   text("etc/group", "root:x:0:\nnogroup:x:65534:\n"),
 ];
 
-/** Unpacks a package and its dependencies into `root`, without installing anything. */
-export function unpack(packageName: string, root: string): void {
-  const archives = join(root, "..", "archives");
-  mkdirSync(join(archives, "partial"), { recursive: true });
-  console.error(`downloading the package ${packageName}`);
-  run(
-    "apt-get",
-    ...[
-      "-qq",
-      "-y",
-      "-o",
-      "Debug::NoLocking=1",
-      "-o",
-      `Dir::Cache::archives=${archives}`,
-      "-o",
-      "APT::Sandbox::User=root",
-    ],
-    ...["--no-install-recommends", "--reinstall", "--download-only", "install", packageName],
-  );
-  for (const file of readdirSync(archives).filter((name) => name.endsWith(".deb")))
-    run("dpkg-deb", "-x", join(archives, file), root);
+/**
+ * Unpacks a package and its dependencies without installing anything, and returns their root directory. It is cached,
+ * because several test files need the same packages.
+ */
+export function unpack(packageName: string): string {
+  const root = join(cacheDirectory, `package-${packageName}`);
+  if (existsSync(root)) return root;
+  mkdirSync(cacheDirectory, { recursive: true });
+  const scratch = mkdtempSync(`${root}-`);
+  try {
+    const archives = join(scratch, "archives");
+    mkdirSync(join(archives, "partial"), { recursive: true });
+    console.error(`downloading the package ${packageName}`);
+    const settings = ["Debug::NoLocking=1", `Dir::Cache::archives=${archives}`, "APT::Sandbox::User=root"];
+    const flags = ["-qq", "-y", "--no-install-recommends", "--reinstall", "--download-only"];
+    run("apt-get", ...settings.flatMap((setting) => ["-o", setting]), ...flags, "install", packageName);
+    for (const file of readdirSync(archives).filter((name) => name.endsWith(".deb")))
+      run("dpkg-deb", "-x", join(archives, file), join(scratch, "root"));
+    // Another process may have unpacked the package meanwhile.
+    if (!existsSync(root)) renameSync(join(scratch, "root"), root);
+    return root;
+  } finally {
+    rmSync(scratch, { recursive: true, force: true });
+  }
 }
 
 /** Finds a program on the host, or else unpacks its package. Returns its path and the root of its libraries. */
-export function program(path: string, packageName: string, scratch: string): { path: string; root: string } {
+export function program(path: string, packageName: string): { path: string; root: string } {
   if (existsSync(path)) return { path, root: "/" };
-  const root = join(scratch, packageName);
-  mkdirSync(root, { recursive: true });
-  unpack(packageName, root);
+  const root = unpack(packageName);
   for (const candidate of [join(root, path), join(root, "usr", path)])
     if (existsSync(candidate)) return { path: candidate, root };
   throw new Error(`Cannot find ${path} in the package ${packageName}`);
 }
 
-export function busyboxLayer(scratch: string): TarEntry[] {
-  let { path } = program("/bin/busybox", "busybox-static", scratch);
+export function busyboxLayer(): TarEntry[] {
+  let { path } = program("/bin/busybox", "busybox-static");
   // The image has no libraries, so it needs a statically linked busybox.
   if (!/not a dynamic executable|statically linked/.test(lddOutput(path, "/"))) {
-    const root = join(scratch, "busybox-static");
-    mkdirSync(root, { recursive: true });
-    unpack("busybox-static", root);
+    const root = unpack("busybox-static");
     path = [join(root, "bin/busybox"), join(root, "usr/bin/busybox")].find(existsSync) ?? path;
   }
   const applets = run(path, "--list").trim().split("\n");
@@ -167,8 +175,8 @@ const nginxPage = (tag: string) => `<!DOCTYPE html>
 </html>
 `;
 
-function nginxLayer(tag: string, scratch: string): TarEntry[] {
-  const { path, root } = program("/usr/sbin/nginx", "nginx", scratch);
+function nginxLayer(tag: string): TarEntry[] {
+  const { path, root } = program("/usr/sbin/nginx", "nginx");
   return withParentDirectories([
     ...base,
     { path: "usr/sbin/nginx", type: "file", mode: 0o755, content: readFileSync(path) },
@@ -187,10 +195,10 @@ export interface TestImage {
   layer(): TarEntry[];
 }
 
-function testImages(architecture: string, scratch: string): TestImage[] {
+function testImages(architecture: string): TestImage[] {
   const busybox: TestImage = {
     config: { tags: ["busybox:latest", "busybox:1.36"], architecture, command: ["sh"] },
-    layer: () => busyboxLayer(scratch),
+    layer: busyboxLayer,
   };
   const nginx = (tag: string): TestImage => ({
     config: {
@@ -200,7 +208,7 @@ function testImages(architecture: string, scratch: string): TestImage[] {
       exposedPorts: ["80/tcp"],
       stopSignal: "SIGQUIT",
     },
-    layer: () => nginxLayer(tag, scratch),
+    layer: () => nginxLayer(tag),
   });
   return [busybox, nginx("nginx:latest"), nginx("nginx:1.27")];
 }
@@ -233,17 +241,9 @@ export async function load(docker: Docker, config: ImageConfig, layer: readonly 
 /** Loads any missing test images into Docker. Returns the names of all test images. */
 export async function loadTestImages(docker: Docker = new Docker()): Promise<string[]> {
   const { Arch: architecture } = await docker.version();
-  const scratch = mkdtempSync(join(tmpdir(), "wherry-images-"));
-  try {
-    const names: string[] = [];
-    for (const image of testImages(architecture, scratch)) {
-      await load(docker, image.config, image.layer());
-      names.push(...image.config.tags);
-    }
-    return names;
-  } finally {
-    rmSync(scratch, { recursive: true, force: true });
-  }
+  const images = testImages(architecture);
+  for (const image of images) await load(docker, image.config, image.layer());
+  return images.flatMap(({ config }) => config.tags);
 }
 
 /** Builds the image `tag`, which runs the host's program at `path` and contains its shared libraries. */

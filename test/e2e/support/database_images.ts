@@ -2,8 +2,7 @@
  * Builds PostgreSQL and Redis test images from the distribution's packages. `postgres:test` runs /bin/start-database,
  * which initialises $PGDATA if it has no database. `redis:test` runs redis-server.
  */
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import Docker from "dockerode";
 import {
@@ -39,27 +38,26 @@ function tree(root: string, directory: string, filter: (path: string) => boolean
 }
 
 /** Finds or unpacks the distribution's PostgreSQL, and returns its root directory and version. */
-function postgres(scratch: string): { readonly root: string; readonly version: string } {
+function postgres(): { readonly root: string; readonly version: string } {
   const directory = "usr/lib/postgresql";
   const versions = (root: string) =>
     existsSync(join(root, directory)) ? readdirSync(join(root, directory)).sort() : [];
   const installed = versions("/").findLast((version) => existsSync(join("/", directory, version, "bin", "postgres")));
   if (installed !== undefined) return { root: "/", version: installed };
-  const root = join(scratch, "postgresql");
-  unpack("postgresql", root);
+  const root = unpack("postgresql");
   const [version] = versions(root);
   if (version === undefined) throw new Error("Cannot find PostgreSQL in the distribution's package");
   return { root, version };
 }
 
-function postgresLayer(scratch: string): TarEntry[] {
-  const { root, version } = postgres(scratch);
+function postgresLayer(): TarEntry[] {
+  const { root, version } = postgres();
   const bin = `usr/lib/postgresql/${version}/bin`;
   const programs = ["postgres", "initdb", "psql", "pg_isready", "pgbench", "pg_amcheck"];
   const linked = programs.flatMap((name) => libraries(join(root, bin, name), root));
   const zone = readFileSync("/usr/share/zoneinfo/UTC");
   const entries: TarEntry[] = [
-    ...busyboxLayer(scratch).filter(({ path }) => path !== "etc/passwd"),
+    ...busyboxLayer().filter(({ path }) => path !== "etc/passwd"),
     ...new Map(linked.map((entry) => [entry.path, entry])).values(),
     ...programs.map((name): TarEntry => {
       return { path: `${bin}/${name}`, type: "file", mode: 0o755, content: readFileSync(join(root, bin, name)) };
@@ -79,8 +77,8 @@ function postgresLayer(scratch: string): TarEntry[] {
   return withParentDirectories(entries);
 }
 
-function redisLayer(scratch: string): TarEntry[] {
-  const { path, root } = program("/usr/bin/redis-server", "redis-server", scratch);
+function redisLayer(): TarEntry[] {
+  const { path, root } = program("/usr/bin/redis-server", "redis-server");
   const server: TarEntry = { path: "bin/redis-server", type: "file", mode: 0o755, content: readFileSync(path) };
   return withParentDirectories([...base, server, ...libraries(path, root)]);
 }
@@ -89,12 +87,7 @@ function redisLayer(scratch: string): TarEntry[] {
 export async function loadDatabaseImages(docker: Docker = new Docker()): Promise<void> {
   await loadPostgresImage(docker);
   const { Arch: architecture } = await docker.version();
-  const scratch = mkdtempSync(join(tmpdir(), "wherry-databases-"));
-  try {
-    await load(docker, { tags: ["redis:test"], architecture, command: ["/bin/redis-server"] }, redisLayer(scratch));
-  } finally {
-    rmSync(scratch, { recursive: true, force: true });
-  }
+  await load(docker, { tags: ["redis:test"], architecture, command: ["/bin/redis-server"] }, redisLayer());
 }
 
 let builtLayer: TarEntry[] | undefined;
@@ -102,14 +95,8 @@ let builtLayer: TarEntry[] | undefined;
 /** Loads only `postgres:test`. Its layer is built once, also for several daemons. */
 export async function loadPostgresImage(docker: Docker): Promise<void> {
   const { Arch: architecture } = await docker.version();
-  const scratch = mkdtempSync(join(tmpdir(), "wherry-databases-"));
-  const config = { tags: ["postgres:test"], architecture, command: ["/bin/start-database"] };
-  try {
-    builtLayer ??= postgresLayer(scratch);
-    await load(docker, config, builtLayer);
-  } finally {
-    rmSync(scratch, { recursive: true, force: true });
-  }
+  builtLayer ??= postgresLayer();
+  await load(docker, { tags: ["postgres:test"], architecture, command: ["/bin/start-database"] }, builtLayer);
 }
 
 if (import.meta.main) await loadDatabaseImages();

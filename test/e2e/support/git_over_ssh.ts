@@ -12,7 +12,7 @@ import { eventually, must } from "./command.ts";
 /** Keeps its files in `directory`. Append a repository's absolute path to `origin` to get its URL. */
 export async function startSshServer(directory: string) {
   installMissing({ ssh: "openssh-client" }, console.error);
-  const { path, root } = program("/usr/sbin/sshd", "openssh-server", directory);
+  const { path, root } = program("/usr/sbin/sshd", "openssh-server");
   const file = (name: string) => join(directory, name);
   const port = await freePort();
   for (const key of ["host", "deploy"]) await must("ssh-keygen", ["-q", "-t", "ed25519", "-N", "", "-f", file(key)]);

@@ -18,7 +18,6 @@ export const registryLogin = { user: "skipper", password: "made-for-the-test" } 
 export class SshdAndRegistry {
   readonly #directory: string;
   readonly #running: ChildProcess[] = [];
-  readonly #programs = new Map<string, ReturnType<typeof program>>();
 
   private constructor(directory: string) {
     this.#directory = directory;
@@ -43,7 +42,7 @@ export class SshdAndRegistry {
       ...(isPrivate ? { auth: { htpasswd: { realm: "test", path: `${pathPrefix}.users` } } } : {}),
     };
     await writeFile(`${pathPrefix}.yaml`, JSON.stringify(settings));
-    const { path } = this.#program("/usr/bin/docker-registry", "docker-registry");
+    const { path } = program("/usr/bin/docker-registry", "docker-registry");
     await this.listening(shell, port, ["env", "OTEL_TRACES_EXPORTER=none", path, "serve", `${pathPrefix}.yaml`]);
     return { log: () => readFile(`${pathPrefix}.log`, "utf8") };
   }
@@ -51,7 +50,7 @@ export class SshdAndRegistry {
   /** Lets `from` log in to each of `servers` with `ssh skipper@ADDRESS`, using only this test's keys and settings. */
   async ssh(from: UserShell, servers: readonly UserShell[]): Promise<void> {
     installMissing({ ssh: "openssh-client" }, console.error);
-    const { path, root } = this.#program("/usr/sbin/sshd", "openssh-server");
+    const { path, root } = program("/usr/sbin/sshd", "openssh-server");
     const file = (name: string) => join(this.#directory, name);
     for (const key of ["host", "user"]) await must("ssh-keygen", ["-q", "-t", "ed25519", "-N", "", "-f", file(key)]);
     await writeFile(file("known"), `* ${await readFile(file("host.pub"), "utf8")}`);
@@ -92,12 +91,6 @@ export class SshdAndRegistry {
     const log = openSync(path, "a");
     this.#running.push(spawn("nsenter", [`--net=/var/run/netns/${name}`, ...command], { stdio: ["ignore", log, log] }));
     await shell.until(`ss -Hltn 'sport = :${port}'; cat ${path} >&2`, "LISTEN");
-  }
-
-  #program(path: string, packageName: string): ReturnType<typeof program> {
-    const found = this.#programs.get(path) ?? program(path, packageName, join(this.#directory, packageName));
-    this.#programs.set(path, found);
-    return found;
   }
 
   async destroy(): Promise<void> {

@@ -44,7 +44,7 @@ const executableAt = (path: string, from: string): TarEntry => ({
 function gitLayer(): TarEntry[] {
   const tools = ["git", "git-remote-http", "git-http-backend"].map((name) => `/usr/lib/git-core/${name}`);
   return [
-    ...busyboxLayer(directory),
+    ...busyboxLayer(),
     ...tools.flatMap((path) => [executableAt(path.slice(1), path), ...libraries(path, "/")]),
     { path: "bin/git", type: "symlink", target: "/usr/lib/git-core/git" },
   ];
@@ -64,7 +64,7 @@ export async function loadFluxImages(docker: Docker): Promise<void> {
       entrypoint: [`/${name}`],
       user: "65534",
     };
-    const layer = [...busyboxLayer(directory), executableAt(name, await build(name))];
+    const layer = [...busyboxLayer(), executableAt(name, await build(name))];
     await load(docker, config, withParentDirectories(layer));
   }
 }
@@ -84,7 +84,7 @@ export async function loadArgoImages(docker: Docker): Promise<void> {
 
   const manifest = readFileSync(join(sourceOf("argocd"), "manifests/core-install.yaml"), "utf8");
   const tags = manifest.match(/(?<=image: )\S+\/redis:\S+/) ?? [];
-  const { path, root } = program("/usr/bin/redis-server", "redis-server", directory);
+  const { path, root } = program("/usr/bin/redis-server", "redis-server");
   const redis = withParentDirectories([executableAt("bin/redis-server", path), ...libraries(path, root)]);
   await load(docker, { tags: [...tags], architecture, entrypoint: ["/bin/redis-server"] }, redis);
 }
