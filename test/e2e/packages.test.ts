@@ -26,13 +26,15 @@ const runIsolated = (path: string, ...args: string[]) =>
 
 async function npmInstall(source: string): Promise<string> {
   const prefix = await mkdtemp(join(directory, "npm-"));
-  const quiet = ["--no-audit", "--no-fund", "--loglevel=error"];
+  const flags = ["--prefer-offline", "--no-audit", "--no-fund", "--loglevel=error"];
   // Disable the compiler, as on a typical server. This also skips building the optional addons of ssh2.
   const env = { CXX: "false", CC: "false" };
-  await must("npm", ["install", "--prefix", prefix, ...quiet, source], { cwd: prefix, env, timeoutMs });
+  await must("npm", ["install", "--prefix", prefix, ...flags, source], { cwd: prefix, env, timeoutMs });
   return join(prefix, "node_modules", ".bin", "wherry");
 }
 
+// If package.json had a script named "build" or "prepare", npm would also install every development dependency when it
+// installs from Git.
 test("npm installs a working command, from the repository and from the tarball", async () => {
   await must("npm", ["pack", "--pack-destination", directory, "--loglevel=error"], { cwd: root, timeoutMs });
   const sources = [join(directory, `wherry-${version}.tgz`)];
