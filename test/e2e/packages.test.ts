@@ -26,10 +26,10 @@ const runIsolated = (path: string, ...args: string[]) =>
 
 async function npmInstall(source: string): Promise<string> {
   const prefix = await mkdtemp(join(directory, "npm-"));
-  const flags = ["--prefer-offline", "--no-audit", "--no-fund", "--loglevel=error"];
+  const quiet = ["--no-audit", "--no-fund", "--loglevel=error"];
   // Disable the compiler, as on a typical server. This also skips building the optional addons of ssh2.
   const env = { CXX: "false", CC: "false" };
-  await must("npm", ["install", "--prefix", prefix, ...flags, source], { cwd: prefix, env, timeoutMs });
+  await must("npm", ["install", "--prefix", prefix, ...quiet, source], { cwd: prefix, env, timeoutMs });
   return join(prefix, "node_modules", ".bin", "wherry");
 }
 
@@ -38,7 +38,12 @@ async function npmInstall(source: string): Promise<string> {
 test("npm installs a working command, from the repository and from the tarball", async () => {
   await must("npm", ["pack", "--pack-destination", directory, "--loglevel=error"], { cwd: root, timeoutMs });
   const sources = [join(directory, `wherry-${version}.tgz`)];
-  if (existsSync(join(root, ".git"))) sources.push(`git+file://${root}`);
+  if (existsSync(join(root, ".git"))) {
+    // npm clones its source more than once, so give it only the last commit.
+    const repository = join(directory, "wherry.git");
+    await must("git", ["clone", "--quiet", "--bare", "--depth=1", `file://${root}`, repository], { timeoutMs });
+    sources.push(`git+file://${repository}`);
+  }
   for (const source of sources) {
     const wherry = await npmInstall(source);
     expect(await runIsolated(wherry, "version", "--client")).toBe(`Client Version: wherry ${version}\n`);
