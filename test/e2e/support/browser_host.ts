@@ -35,13 +35,36 @@ const quietFlags = [
   "--disable-background-networking",
   "--disable-component-update",
   "--disable-sync",
+  "--disable-gpu",
+  "--disable-software-rasterizer",
 ];
+
+/** Otherwise, Chromium starts renderers for its own user interface in each context, which takes two CPU-seconds. */
+const unusedFeatures = [
+  "InitialWebUI",
+  "PreloadTopChromeWebUI",
+  "SpareRendererForSitePerProcess",
+  "WebUIOmniboxAimPopup",
+  "WebUIOmniboxFullPopup",
+  "WebUIOmniboxPopup",
+  "WebUIReloadButton",
+];
+
+/** Chromium uses only the last --disable-features flag, so the script extends the one that Playwright passes. */
+const launchScript = (namespace: string) => `#!/bin/sh
+for flag; do
+  shift
+  case $flag in --disable-features=*) flag=$flag,${unusedFeatures.join()} ;; esac
+  set -- "$@" "$flag"
+done
+exec nsenter --net=/var/run/netns/${namespace} chromium "$@"
+`;
 
 /** Launches Debian's Chromium in the given network namespace. */
 export async function browserOn(namespace: string): Promise<Browser> {
   const directory = await mkdtemp(join(tmpdir(), "wherry-browser-"));
   const executablePath = join(directory, "browser");
-  await writeFile(executablePath, `#!/bin/sh\nexec nsenter --net=/var/run/netns/${namespace} chromium "$@"\n`);
+  await writeFile(executablePath, launchScript(namespace));
   await chmod(executablePath, 0o755);
   try {
     return await chromium.launch({ executablePath, args: quietFlags, handleSIGINT: false });
