@@ -48,6 +48,7 @@ async function underLoad(work: () => Promise<unknown>): Promise<{ requestCount: 
       await first()
         .inside("curl", "-sS", "--fail", "--max-time", "20", `http://${address}/`)
         .catch((error: unknown) => failed.push(String(error)));
+      await Bun.sleep(100);
     }
   };
   const loops = [loop(), loop()];
@@ -83,7 +84,7 @@ beforeAll(async () => {
 }, 900_000);
 
 afterAll(async () => {
-  for (const host of hosts) await host.destroy();
+  await Promise.all(hosts.map((host) => host.destroy()));
   await network?.destroy();
 }, 400_000);
 
@@ -123,14 +124,18 @@ describe("an ordinary application", () => {
   test("is scaled up under load, and down after it", async () => {
     const replicas = async () => Number(await kubectl("get deployment shop-web -o jsonpath={.spec.replicas}"));
     let busy = true;
-    const load = [1, 2, 3].map(async () => {
-      while (busy) await request("/bake?ms=300").catch(() => undefined);
-    });
+    // Each replica requests only 20m, so a part of one CPU is enough load.
+    const load = (async () => {
+      while (busy)
+        await request("/bake?ms=200")
+          .catch(() => undefined)
+          .then(() => Bun.sleep(300));
+    })();
     try {
       await eventually("more replicas", async () => (await replicas()) > 2, 240_000);
     } finally {
       busy = false;
-      await Promise.all(load);
+      await load;
     }
     await eventually("the original replica count", async () => (await replicas()) === 2, 300_000);
   });

@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
 import { freePort } from "../../src/env/real/real.test_support.ts";
+import { eventually } from "./support/command.ts";
 import { NodeUnderTest } from "./support/node_under_test.ts";
 
 setDefaultTimeout(60_000);
@@ -153,10 +154,10 @@ describe("bad input", () => {
 
   test("a missing image is reported as ErrImagePull, and the pod stays", async () => {
     await node.mustKubectl(["run", "absent", "--image=registry.invalid/absent:1"]);
-    const deadline = performance.now() + 30_000;
-    let output = "";
-    while (!/ErrImagePull|ImagePullBackOff/.test(output) && performance.now() < deadline)
-      output = await node.mustKubectl(["get", "pod", "absent"]);
+    const output = await eventually("the failed pull", async () => {
+      const table = await node.mustKubectl(["get", "pod", "absent"]);
+      return /ErrImagePull|ImagePullBackOff/.test(table) && table;
+    });
     expect(output).toMatch(/absent +0\/1 +(ErrImagePull|ImagePullBackOff) +0/);
     const events = await node.mustKubectl(["get", "events", "--field-selector=involvedObject.name=absent"]);
     expect(events).toContain("Failed");

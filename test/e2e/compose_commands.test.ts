@@ -321,13 +321,13 @@ describe.skipIf(compose === null)("import", () => {
           build: .
           restart: always
           environment: {PGDATA: /db/data, POSTGRES_USER: app, POSTGRES_PASSWORD: $PASSWORD, PGPASSWORD: $PASSWORD}
-          healthcheck: {test: pg_isready -h 127.0.0.1, interval: 1s, retries: 60}
+          healthcheck: {test: pg_isready -h 127.0.0.1, interval: 3s, retries: 60}
         web:
           image: busybox:1.36
           init: true
           restart: unless-stopped
           command: httpd -f -h /pages
-          healthcheck: {test: "true", interval: 1s}
+          healthcheck: {test: "true", interval: 3s}
           ports: ["8070:80"]
           volumes: ["pages:/pages"]\nvolumes: {pages: }`,
     });

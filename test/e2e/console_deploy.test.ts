@@ -24,7 +24,7 @@ services:
     user: postgres
     environment: {POSTGRES_USER: shop, POSTGRES_PASSWORD: "\${DB_PASSWORD}", PGDATA: /tmp/pg}
     volumes: [data:/tmp]
-    healthcheck: {test: [CMD, pg_isready, -h, 127.0.0.1], interval: 1s, retries: 120}
+    healthcheck: {test: [CMD, pg_isready, -h, 127.0.0.1], interval: 3s, retries: 120}
 volumes:
   data:
 `;

@@ -32,7 +32,7 @@ services:
     stop_signal: SIGINT
     environment: { POSTGRES_USER: shop, POSTGRES_PASSWORD: "\${DB_PASSWORD}", PGDATA: /data/pg }
     volumes: ["orders:/data"]
-    healthcheck: { test: [CMD, pg_isready, -h, 127.0.0.1], interval: 1s, retries: 120 }
+    healthcheck: { test: [CMD, pg_isready, -h, 127.0.0.1], interval: 3s, retries: 120 }
 volumes:
   orders:
 configs:

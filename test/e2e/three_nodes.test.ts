@@ -31,7 +31,7 @@ beforeAll(async () => {
 }, 400_000);
 
 afterAll(async () => {
-  for (const host of hosts) await host.destroy();
+  await Promise.all(hosts.map((host) => host.destroy()));
   await network?.destroy();
 }, 240_000);
 
@@ -185,8 +185,10 @@ describe("three servers", () => {
     const statuses: string[] = [];
     const clients = hosts.map(async (host) => {
       const format = ["-o", "/dev/null", "-w", "%{http_code}"];
-      while (!isFinished)
+      while (!isFinished) {
         statuses.push(await host.inside("curl", "-sS", "--max-time", "10", ...format, `http://${ip}/`).catch(String));
+        await Bun.sleep(100);
+      }
     });
     const drain = ["drain", third().name, "--pod-selector=app=shop"];
     const { code, stdout, stderr } = await first().kubectl([...drain, "--timeout=120s"]);
