@@ -79,11 +79,7 @@ function writeDebAndArchive(executable: string, native: string, directory: strin
     for (const shell of Object.keys(shells)) put(join(tree, "completion", shell), output("completion", shell));
     const archive = join(directory, `${name}.tar.xz`);
     const options = { env: { ...process.env, XZ_OPT: "-1 -T0" }, stdio: "pipe" } as const;
-    execFileSync(
-      "tar",
-      ["-C", scratch, "--owner=0", "--group=0", ...(compress ? ["-cJf"] : ["-I", "gzip -1", "-cf"]), archive, name],
-      options,
-    );
+    execFileSync("tar", ["-C", scratch, "--owner=0", "--group=0", compress ? "-cJf" : "-cf", archive, name], options);
     return [debian, archive];
   } finally {
     rmSync(scratch, { recursive: true, force: true });

@@ -10,6 +10,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { capture, eventually, must } from "./support/command.ts";
 import { DockerInNamespace, TestNetwork } from "./support/docker_in_namespace.ts";
+import { laterExecutable, laterVersion } from "./support/later_version.ts";
 import { root } from "./support/node_under_test.ts";
 
 setDefaultTimeout(400_000);
@@ -341,17 +342,18 @@ describe("ingress and load balancers", () => {
   });
 
   test("no request fails during an upgrade that replaces each proxy process", async () => {
-    // Copy the sources, and give the copy a later version.
+    // The first host runs a copy of the sources with the later version. The others run its build, which starts faster.
     const later = join(workDirectory, "later");
     for (const name of ["src", "package.json", "tsconfig.json"])
       await cp(join(root, name), join(later, name), { recursive: true });
     await symlink(join(root, "node_modules"), join(later, "node_modules"));
-    await writeFile(join(later, "src/server/version.ts"), 'export const version = "0.999.0";\n');
+    await writeFile(join(later, "src/server/version.ts"), `export const version = "${laterVersion}";\n`);
+    const built = await laterExecutable();
     const before = await Promise.all(hosts.map(proxyPid));
     const lines = await underLoad(async () => {
       for (const host of hosts) {
         await host.stopNode("SIGTERM");
-        await start(host, [], [process.execPath, join(later, "src/main.ts")]);
+        await start(host, [], host === hostAt(0) ? [process.execPath, join(later, "src/main.ts")] : [built]);
       }
       for (const pid of before) await eventually(`proxy ${pid} to exit`, async () => !(await isRunning(pid)), 180_000);
     });

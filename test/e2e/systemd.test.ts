@@ -14,14 +14,14 @@ import { Upgrade } from "../../src/additions/upgrade/status.ts";
 import { eventually, must, noDiskEviction } from "./support/command.ts";
 import { DocPage } from "./support/doc_page.ts";
 import { TestNetwork } from "./support/docker_in_namespace.ts";
-import { executable, root } from "./support/node_under_test.ts";
+import { laterVersion as later, laterExecutable, laterRelease } from "./support/later_version.ts";
+import { executable } from "./support/node_under_test.ts";
 import { dependentSteps } from "./support/steps.ts";
 import { SystemdHost } from "./support/systemd_host.ts";
 
 const timeoutMs = 600_000;
 setDefaultTimeout(timeoutMs);
 
-const later = "9.9.9";
 const hostname = "shop.example.com";
 const directory = await mkdtemp(join(tmpdir(), "wherry-systemd-"));
 const shared = join(directory, "shared");
@@ -51,9 +51,7 @@ async function cleanUp(): Promise<void> {
 }
 
 async function buildPackages(): Promise<void> {
-  const next = join(directory, "next/wherry");
-  await must(process.execPath, ["scripts/build.ts", "--outfile", next, "--version", later], { cwd: root, timeoutMs });
-  for (const [name, path] of Object.entries({ current: executable, later: next })) {
+  for (const [name, path] of Object.entries({ current: executable, later: await laterExecutable() })) {
     await mkdir(join(shared, name));
     writePackages(path, join(shared, name), [], { compress: false });
   }
@@ -105,7 +103,8 @@ async function untilHealthy(): Promise<void> {
 /** Starts new clients, because the old ones may wait forever on connections to a host that has rebooted. */
 async function untilServing(): Promise<void> {
   clients?.kill("SIGKILL");
-  const program = [process.execPath, join(import.meta.dirname, "programs", "steady_clients.ts")];
+  // These clients run for minutes, so they are slower than those of ingress.test.ts and upgrade.test.ts.
+  const program = ["env", "PAUSE_MS=200", process.execPath, join(import.meta.dirname, "programs", "steady_clients.ts")];
   const targets = [join(shared, "tls.crt"), hostname, ...nodes.map(({ address }) => address)];
   const child = spawn("nsenter", [`--net=/var/run/netns/${testNetwork().name}`, ...program, ...targets]);
   createInterface({ input: child.stdout }).on("line", (line) => clients === child && responses.push(line));
@@ -245,7 +244,7 @@ describe.skipIf(obstacle !== undefined)(`hosts with systemd (needs ${obstacle ??
   });
 
   step("an upgrade by package takes effect at the restart, and no request fails", async () => {
-    const install = upgradeGuide.inline("apt install", { VERSION_ARCH: `${later}_amd64` });
+    const install = upgradeGuide.inline("apt install", { VERSION_ARCH: `${laterRelease}_amd64` });
     expect(await second.run(`cd /shared/later; ${install}`)).toContain("systemctl restart wherry");
     expect(await runningVersion(second)).toBe(current);
     await second.run("systemctl restart wherry");
@@ -255,7 +254,9 @@ describe.skipIf(obstacle !== undefined)(`hosts with systemd (needs ${obstacle ??
   });
 
   step("wherry upgrade and the installer keep the edited unit, and no request fails", async () => {
-    await first.run(`cd /shared/later; ${upgradeGuide.command("upgrade wherry-", { "0.2.1": later })} --soak 0s`);
+    await first.run(
+      `cd /shared/later; ${upgradeGuide.command("upgrade wherry-", { "0.2.1": laterRelease })} --soak 0s`,
+    );
     expect(await first.run(upgradeGuide.command("--wait"))).toContain("The upgrade is complete.");
     expect(await first.run(upgradeGuide.command("--status"))).toContain(later);
     upgradeStatus = await first.run("wherry upgrade --status -o json");
@@ -293,7 +294,7 @@ describe.skipIf(obstacle !== undefined)(`hosts with systemd (needs ${obstacle ??
   step("a manual upgrade changes the version, and no request fails", async () => {
     const status = upgradeGuide.command("wherry status");
     const script = upgradeGuide.script("sha256sum", {
-      "0.2.0": later,
+      "0.2.0": laterRelease,
       [status]: `timeout 180 sh -c 'until ${status}; do sleep 0.5; done'`,
     });
     await first.run(`cd $(mktemp -d); ln -s /shared/later/{*.tar.xz,SHA256SUMS} .; ${script}`);

@@ -13,6 +13,7 @@ import { createInterface } from "node:readline";
 import { Upgrade } from "../../src/additions/upgrade/status.ts";
 import { capture, eventually, must } from "./support/command.ts";
 import { DockerInNamespace, TestNetwork } from "./support/docker_in_namespace.ts";
+import { laterVersion as later, laterExecutable } from "./support/later_version.ts";
 import { executable, root } from "./support/node_under_test.ts";
 
 setDefaultTimeout(900_000);
@@ -24,7 +25,6 @@ const timeoutMs = 600_000;
 const hostname = "shop.example.com";
 const addresses = ["192.0.2.11", "192.0.2.12", "192.0.2.13"];
 const serverUrl = `https://${addresses[0]}:6443`;
-const later = "9.9.9+g0123abcd";
 
 let directory: string;
 let network: TestNetwork;
@@ -52,18 +52,13 @@ function until(what: string, condition: () => Promise<boolean>): Promise<unknown
   return eventually(what, async () => (await Bun.sleep(250).then(condition)) || undefined, 240_000);
 }
 
-async function build(sources: string, name: string, ...flags: string[]): Promise<void> {
-  const args = ["scripts/build.ts", "--outfile", join(directory, name), ...flags];
-  await must(process.execPath, args, { cwd: sources, timeoutMs });
-}
-
 async function buildRelease(commit: string): Promise<void> {
   const sources = join(directory, `sources-${commit}`);
   await mkdir(sources);
   await must("git", ["-C", root, "archive", "--output", `${sources}.tar`, commit], { timeoutMs });
   await must("tar", ["-C", sources, "-xf", `${sources}.tar`], { timeoutMs });
   await symlink(join(root, "node_modules"), join(sources, "node_modules"));
-  await build(sources, commit);
+  await must(process.execPath, ["scripts/build.ts", "--outfile", join(directory, commit)], { cwd: sources, timeoutMs });
 }
 
 /** Packs NAME/wherry, and lists the archive in SHA256SUMS. It uses gzip, because xz takes much longer. */
@@ -72,6 +67,11 @@ async function pack(name: string): Promise<string> {
   const line = await must("sha256sum", [`${name}.tar.gz`], { cwd: directory, timeoutMs });
   await writeFile(join(directory, "SHA256SUMS"), line, { flag: "a" });
   return join(directory, `${name}.tar.gz`);
+}
+
+async function packLater(): Promise<string> {
+  await cp(await laterExecutable(), join(directory, "wherry-later", "wherry"));
+  return pack("wherry-later");
 }
 
 /** An archive whose executable reports a version, and then runs `script` instead of a node. */
@@ -158,8 +158,8 @@ describe.skipIf(!hasHistory)("three servers of earlier releases (needs the git h
     [first, second, third] = servers;
     await Promise.all([
       ...releases.map(buildRelease),
-      build(root, "wherry-later/wherry", "--version", later).then(async () => {
-        laterArchive = await pack("wherry-later");
+      packLater().then((path) => {
+        laterArchive = path;
       }),
       ...servers.map((host) => host.startDocker().then(() => host.importImage("nginx:1.27"))),
     ]);

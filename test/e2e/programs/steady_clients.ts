@@ -2,7 +2,7 @@
  * HTTPS clients that never retry: `steady_clients.ts CERTIFICATE HOST ADDRESS...`. Each address gets three clients:
  * HTTP/1.1 with keep-alive, HTTP/1.1 with a new connection per request, and HTTP/2. They send POST requests, which a
  * proxy must not retry. Each request prints one line: the address, the client, and the status and body or the error.
- * The process exits when its standard input closes.
+ * Each client pauses for $PAUSE_MS (default: 50) between requests. The process exits when its standard input closes.
  */
 import { readFileSync } from "node:fs";
 import { type ClientHttp2Session, connect as connectHttp2 } from "node:http2";
@@ -11,7 +11,7 @@ import { connect, type TLSSocket } from "node:tls";
 
 const [certificate = "", host = "", ...addresses] = process.argv.slice(2);
 const trust = { ca: readFileSync(certificate), servername: host };
-const pauseMs = 50;
+const pauseMs = Number(process.env.PAUSE_MS ?? 50);
 
 type SendRequest = () => Promise<string>;
 
