@@ -232,12 +232,12 @@ export class ClusterZone {
         endpointNames.set(member.address, [...others, { name, isOwn: member.hostname !== undefined }]);
       }
     }
-    for (const [address, records] of endpointNames)
+    for (const [address, candidateNames] of endpointNames)
       if (!namesByAddress.has(address)) {
-        const aliasAddresses = records.sort((a, b) => Number(b.isOwn) - Number(a.isOwn));
+        const sortedNames = candidateNames.sort((a, b) => Number(b.isOwn) - Number(a.isOwn));
         namesByAddress.set(
           address,
-          aliasAddresses.map(({ name }) => name),
+          sortedNames.map(({ name }) => name),
         );
       }
     return namesByAddress;

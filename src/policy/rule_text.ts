@@ -41,8 +41,8 @@ export function ruleText(
 ): string[] {
   const addressField = direction === "ingress" ? "ip saddr" : "ip daddr";
   const peerTexts = peers.length === 0 ? [""] : peerMatches(addressField, peers, namespace, sets);
-  const scope = ports.length === 0 ? [""] : portMatches(ports, sets);
-  return peerTexts.flatMap((peer) => scope.map((port) => `${peer}${port}return`));
+  const portTexts = ports.length === 0 ? [""] : portMatches(ports, sets);
+  return peerTexts.flatMap((peer) => portTexts.map((port) => `${peer}${port}return`));
 }
 
 function peerMatches(

@@ -228,10 +228,10 @@ function checkProgress(cluster: Cluster, ids: readonly MemberId[]): void {
     }
     if (goal > 0 && cluster.committed[goal] !== undefined && round > 120) {
       const conf = leader?.raft?.conf;
-      const partitionCandidates = cluster.alive.filter(
+      const laggingMembers = cluster.alive.filter(
         ({ id, appliedIndex }) => appliedIndex < goal && (conf?.voters.includes(id) || conf?.learners.includes(id)),
       );
-      if (partitionCandidates.length === 0) return;
+      if (laggingMembers.length === 0) return;
     }
   }
   throw new Error(`After the faults the members do not go on (goal ${goal}): ${describe(cluster)}`);

@@ -14,7 +14,7 @@ setDefaultTimeout(simulationTimeoutMs);
 const web = { namespace: "default", name: "web" };
 const podLabels = { app: "web" };
 
-function deployment(replicas: number, setImage = "nginx:1"): Deployment {
+function deployment(replicas: number, image = "nginx:1"): Deployment {
   return {
     metadata: web,
     spec: {
@@ -22,7 +22,7 @@ function deployment(replicas: number, setImage = "nginx:1"): Deployment {
       selector: { matchLabels: podLabels },
       template: {
         metadata: { labels: podLabels },
-        spec: { containers: [{ name: "nginx", image: setImage, ports: [{ containerPort: 80 }] }] },
+        spec: { containers: [{ name: "nginx", image, ports: [{ containerPort: 80 }] }] },
       },
     },
   };

@@ -411,8 +411,8 @@ export function storeContract(name: string, makeStore: () => Promise<StoreUnderT
         const response = await store.range({ ...allKeys, ...request });
         return [response.kvs.map(formatKv).join(" "), response.count, response.more];
       };
-      const sort = (sortedBy: NonNullable<RangeRequest["sort"]>["by"], order: "ascend" | "descend" = "descend") => ({
-        sort: { by: sortedBy, order },
+      const sort = (sortField: NonNullable<RangeRequest["sort"]>["by"], order: "ascend" | "descend" = "descend") => ({
+        sort: { by: sortField, order },
       });
       expect(await page({ limit: 1, minModRevision: 5 })).toEqual(["b=5", 4, true]);
       expect(await page({ limit: 2, minModRevision: 5 })).toEqual(["b=5 d=0", 4, false]);

@@ -164,7 +164,7 @@ function withoutClusterState(plural: string, object: AnyRecord): AnyRecord {
 /** A Service's spec without its cluster IPs and node ports. */
 export function withoutAllocatedAddresses(spec: unknown): AnyRecord {
   if (!isRecord(spec)) return {};
-  const { clusterIP: _ip, clusterIPs: _ips, healthCheckNodePort: _port, ports, ...templateFields } = spec;
+  const { clusterIP: _ip, clusterIPs: _ips, healthCheckNodePort: _port, ports, ...specFields } = spec;
   const portsWithoutNodePort = Array.isArray(ports)
     ? ports.map((port: unknown) => {
         if (!isRecord(port)) return port;
@@ -172,5 +172,5 @@ export function withoutAllocatedAddresses(spec: unknown): AnyRecord {
         return others;
       })
     : ports;
-  return { ...templateFields, ports: portsWithoutNodePort };
+  return { ...specFields, ports: portsWithoutNodePort };
 }

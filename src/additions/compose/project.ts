@@ -199,9 +199,9 @@ export function resolvePath(directory: string, path: string, home: string | unde
       ? path
       : `${directory}/${path}`;
   const out: string[] = [];
-  for (const sectionName of absolute.split("/")) {
-    if (sectionName === "..") out.pop();
-    else if (sectionName !== "" && sectionName !== ".") out.push(sectionName);
+  for (const segment of absolute.split("/")) {
+    if (segment === "..") out.pop();
+    else if (segment !== "" && segment !== ".") out.push(segment);
   }
   return `/${out.join("/")}`;
 }

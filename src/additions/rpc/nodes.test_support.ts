@@ -33,7 +33,7 @@ export class FakeNodes {
     const stopController = new AbortController();
     const operations = new NodeOperations(name, this.#clock, stopController.signal);
     operations.start();
-    this.#nodes.set(name, { operations, stopController: stopController });
+    this.#nodes.set(name, { operations, stopController });
     return operations;
   }
 

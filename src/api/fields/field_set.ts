@@ -94,8 +94,8 @@ export function intersection(a: FieldSet, b: FieldSet): FieldSet {
   for (const step in a) {
     const childOfB = childAt(b, step);
     if (childOfB === undefined) continue;
-    const combined = step === "." ? selfOnly : intersection(expandLeaf(a[step] ?? member), expandLeaf(childOfB));
-    if (!isEmptySet(combined)) result[step] = step === "." ? member : collapseLeaf(combined);
+    const common = step === "." ? selfOnly : intersection(expandLeaf(a[step] ?? member), expandLeaf(childOfB));
+    if (!isEmptySet(common)) result[step] = step === "." ? member : collapseLeaf(common);
   }
   return result;
 }

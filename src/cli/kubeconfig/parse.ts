@@ -15,7 +15,7 @@ const named = <Shape extends z.core.$ZodLooseShape>(shape: Shape) =>
   z
     .array(z.looseObject({ name: z.string(), ...shape }))
     .nullish()
-    .transform((formatNames) => formatNames ?? []);
+    .transform((items) => items ?? []);
 
 /** The kubeconfig schema. Unknown fields are preserved, so that rewriting the file does not lose them. */
 const KubeconfigFile = z.looseObject({

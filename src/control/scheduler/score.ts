@@ -69,11 +69,11 @@ const largeImageBytes = 1000 * 1024 * 1024;
 function imageLocalityScores({ spec }: ObservedPod, fitting: readonly NodeView[], all: readonly NodeView[]): number[] {
   const containers = [...spec.containers, ...(spec.initContainers ?? [])];
   const names = containers.map(({ image = "" }) => normalizeImageName(image));
-  const components = names.map((name) => all.filter(({ node }) => imagesOf(node).has(name)).length / all.length);
-  if (components.every((part) => part === 0)) return [];
+  const nodeFractions = names.map((name) => all.filter(({ node }) => imagesOf(node).has(name)).length / all.length);
+  if (nodeFractions.every((part) => part === 0)) return [];
   const maxBytes = largeImageBytes * containers.length;
   return fitting.map(({ node }) => {
-    const bytes = names.reduce((sum, name, at) => sum + (imagesOf(node).get(name) ?? 0) * (components[at] ?? 0), 0);
+    const bytes = names.reduce((sum, name, at) => sum + (imagesOf(node).get(name) ?? 0) * (nodeFractions[at] ?? 0), 0);
     return (
       ((Math.min(Math.max(bytes, smallImageBytes), maxBytes) - smallImageBytes) * 100) / (maxBytes - smallImageBytes)
     );

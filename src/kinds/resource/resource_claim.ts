@@ -196,8 +196,8 @@ function validateStatus(claim: ResourceClaim, old: Observed<ResourceClaim> | und
   if (reservedFor.length > 0 && allocation === undefined)
     errors.push(forbiddenValue("status.reservedFor", "may not be specified when `allocated` is not set"));
   else if (claim.metadata?.deletionTimestamp !== undefined) {
-    const validKeys = new Set(before?.reservedFor?.map(({ uid }) => uid));
-    if (reservedFor.some(({ uid }) => !validKeys.has(uid)))
+    const reservedUids = new Set(before?.reservedFor?.map(({ uid }) => uid));
+    if (reservedFor.some(({ uid }) => !reservedUids.has(uid)))
       errors.push(
         forbiddenValue(
           "status.reservedFor",

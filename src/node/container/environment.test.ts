@@ -220,10 +220,8 @@ describe("a pod's DNS configuration", () => {
     expect(resolver({ hostNetwork: true }).text).toBe(nodeConf);
     expect(resolver({ dnsPolicy: "Default" }).text).toBe(nodeConf);
     const dnsConfig = { nameservers: ["192.0.2.1"], searches: ["own"], options: [{ name: "ndots", value: "2" }] };
-    expect(resolver({ dnsPolicy: "None", dnsConfig: dnsConfig }).text).toBe(
-      "search own\nnameserver 192.0.2.1\noptions ndots:2\n",
-    );
-    expect(resolver({ dnsConfig: dnsConfig }).text).toBe(
+    expect(resolver({ dnsPolicy: "None", dnsConfig }).text).toBe("search own\nnameserver 192.0.2.1\noptions ndots:2\n");
+    expect(resolver({ dnsConfig }).text).toBe(
       `${clusterConf.replace("example.com", "example.com own")}nameserver 192.0.2.1\noptions ndots:2\n`,
     );
   });

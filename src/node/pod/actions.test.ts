@@ -152,8 +152,8 @@ describe("the plan for a pod", () => {
 
   test("reuses the attempt number of a container that was created but never ran", () => {
     const never = container({ state: "created" });
-    const inOldSandbox = planPod(input(podOf(), [sandbox({ state: "exited" })], [never]));
-    expect(inOldSandbox).toMatchObject({ discard: ["c0"], start: [{ attempt: 0 }] });
+    const planForOldSandbox = planPod(input(podOf(), [sandbox({ state: "exited" })], [never]));
+    expect(planForOldSandbox).toMatchObject({ discard: ["c0"], start: [{ attempt: 0 }] });
     const inCurrentSandbox = planPod(input(podOf(), [sandbox()], [never]));
     expect(inCurrentSandbox).toMatchObject({ discard: [], start: [{ attempt: 0 }] });
   });

@@ -98,11 +98,11 @@ describe.each([false, true])("calls (TLS: %p)", (isSecure) => {
     expect(received.messages.map((message) => message.length)).toEqual([3, 3, 0, 100_000]);
     expect(received.error).toBeUndefined();
 
-    const calls = recordStream();
-    channel.stream("/t.T/Give", calls.receiver).send(bytes("5000"));
-    await until(() => calls.received.ends > 0, "the end");
-    expect(calls.received.messages).toEqual(Array.from({ length: 5000 }, (_, at) => `${at}`));
-    expect(calls.received.error).toMatchObject({ code: grpcCodes.outOfRange, message: "no more" });
+    const recorder = recordStream();
+    channel.stream("/t.T/Give", recorder.receiver).send(bytes("5000"));
+    await until(() => recorder.received.ends > 0, "the end");
+    expect(recorder.received.messages).toEqual(Array.from({ length: 5000 }, (_, at) => `${at}`));
+    expect(recorder.received.error).toMatchObject({ code: grpcCodes.outOfRange, message: "no more" });
 
     const rejected = recordStream();
     channel.stream("/t.T/Reject", rejected.receiver);

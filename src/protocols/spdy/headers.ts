@@ -16,8 +16,8 @@ export const dictionary: Uint8Array = Uint8Array.from([
   ...ascii(dictionaryTail),
 ]);
 
-function ascii(readString: string): number[] {
-  return Array.from(readString, (char) => char.charCodeAt(0));
+function ascii(text: string): number[] {
+  return Array.from(text, (char) => char.charCodeAt(0));
 }
 
 const maxHeaders = 64;

@@ -95,7 +95,7 @@ export async function alertFindings(sources: FindingSources): Promise<Finding[]>
     backups,
     backupObjects: await readBackupObjects(client, workloads),
     nodeStorage,
-    certificates: certificates,
+    certificates,
   };
   const applications = { ...workloads, pods: pods.items, jobs: jobs.items };
   const disks = await Promise.all(nodes.items.map(({ metadata: { name } }) => nodeDiskFindings(name, sources)));

@@ -19,11 +19,11 @@ describe("membership changes", () => {
         () => cluster?.machines.every(({ store }) => store.members().every(({ role }) => role === "voter")) ?? false,
       );
       await cluster.clock.advance(10);
-      const [catchUpSource, second, third] = cluster.machines;
-      if (!catchUpSource || !second || !third) throw new Error("three machines are expected");
+      const [first, second, third] = cluster.machines;
+      if (!first || !second || !third) throw new Error("three machines are expected");
       for (const machine of cluster.machines) machine.cutPower();
       // Restart the member that was promoted last, and one of the other two.
-      const otherVoter = seed % 2 === 0 ? catchUpSource : second;
+      const otherVoter = seed % 2 === 0 ? first : second;
       for (const machine of [otherVoter, third]) await cluster.wait(machine.start());
       await cluster.wait(put(otherVoter.store, "a", "1"));
       await cluster.close();

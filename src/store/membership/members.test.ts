@@ -70,7 +70,7 @@ describe("a multi-member store", () => {
     if (survivor === undefined) throw new Error("there are three");
     for (const other of others) other.kill();
     await clock.advance(3000);
-    const pendingWrites = put(survivor.store, "a", "1");
+    const pendingWrite = put(survivor.store, "a", "1");
     await clock.advance(5000);
     const from = clock.monotonicMs();
     const { store } = survivor;
@@ -82,7 +82,7 @@ describe("a multi-member store", () => {
     expect(await cluster.wait(get(store, "a", true))).toBeUndefined();
 
     for (const other of others) await cluster.wait(other.start());
-    await cluster.wait(pendingWrites);
+    await cluster.wait(pendingWrite);
     expect(await cluster.wait(get(store, "a"))).toBe("1");
   });
 
@@ -108,7 +108,7 @@ describe("a multi-member store", () => {
     await cluster.clock.advance(60_000);
     const [follower] = cluster.followers();
     if (follower === undefined) throw new Error("there are followers");
-    const requester = new Promise<string | undefined>((resolve, reject) => {
+    const pendingRead = new Promise<string | undefined>((resolve, reject) => {
       onDisconnect = (name) => {
         if (name !== follower.name) return;
         onDisconnect = () => {};
@@ -116,7 +116,7 @@ describe("a multi-member store", () => {
       };
     });
     leader.kill();
-    expect(await cluster.wait(requester)).toBe("1");
+    expect(await cluster.wait(pendingRead)).toBe("1");
   });
 
   test("a restarted follower syncs page-cached entries to disk before acknowledging them", async () => {

@@ -126,10 +126,10 @@ export class Members {
    * data members first. With a single data member, a witness would only be another point of failure.
    */
   #checkWitness(): void {
-    const withRole = (role: Member["role"]) => this.list().filter((member) => member.role === role).length;
-    if (withRole("witness") > 0)
+    const countWithRole = (role: Member["role"]) => this.list().filter((member) => member.role === role).length;
+    if (countWithRole("witness") > 0)
       throw new StoreError("InvalidArgument", "Cannot add a witness: the cluster already has one. Remove it first");
-    if (withRole("voter") < 2)
+    if (countWithRole("voter") < 2)
       throw new StoreError(
         "InvalidArgument",
         "Cannot add a witness: it requires two voting members with data, and the cluster has only one. Join another server first",

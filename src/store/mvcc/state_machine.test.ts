@@ -172,9 +172,9 @@ describe("A snapshot", () => {
     const [machineA, machineB] = [new TestStateMachine(), new TestStateMachine()];
     for (const machine of [machineA, machineB]) fill(machine, [300]);
     const [first, ...firstBody] = machineA.snapshot(1n);
-    const [other, ...referenceMachine] = machineB.snapshot(2n);
+    const [other, ...otherBody] = machineB.snapshot(2n);
     expect(first).not.toEqual(other);
-    expect(firstBody).toEqual(referenceMachine);
+    expect(firstBody).toEqual(otherBody);
   });
 
   test("replaces all previous keys, leases, alarms and members when it is restored", () => {

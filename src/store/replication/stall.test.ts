@@ -45,9 +45,9 @@ describe("leadership does not change", () => {
 
   /** Repeatedly pauses a member (SIGSTOP) for `forMs`, then lets it run for a second. */
   const stalls =
-    (selectMachines: (cluster: StoreCluster) => StoreMachine, forMs = 1000) =>
+    (selectMachine: (cluster: StoreCluster) => StoreMachine, forMs = 1000) =>
     (testCluster: StoreCluster) => {
-      const machine = selectMachines(testCluster);
+      const machine = selectMachine(testCluster);
       return async () => {
         machine.pause();
         await testCluster.clock.advance(forMs);

@@ -60,11 +60,11 @@ async function runMember({ name, role, directory, port, identity, run, slot: tex
   };
   if (role === "witness") {
     const isRestart = await containsWitness(realDisk, directory);
-    await startWitness({ ...effects, cluster, ...(slot === undefined || isRestart ? {} : { slot: slot }) });
+    await startWitness({ ...effects, cluster, ...(slot === undefined || isRestart ? {} : { slot }) });
     report("ready");
     return new Promise(() => undefined);
   }
-  const store = await startEmbeddedStore({ ...effects, cluster, ...(slot === undefined ? {} : { slot: slot }) });
+  const store = await startEmbeddedStore({ ...effects, cluster, ...(slot === undefined ? {} : { slot }) });
   await store.ready;
   const { memberId, clusterId } = store.status();
   while (store.members().some(({ id, role }) => id === memberId && role === "learner"))

@@ -99,9 +99,9 @@ export async function mountBind(
 export function propagationOf(
   { specs, note }: Context,
   service: string,
-  { bind: mountBind, target }: VolumeSpec,
+  { bind: bindOptions, target }: VolumeSpec,
 ): Fields {
-  const mode = mountBind?.propagation ?? "";
+  const mode = bindOptions?.propagation ?? "";
   if (!/shared|slave/.test(mode)) return {};
   if (mode.endsWith("shared") && specs.get(service)?.privileged === true) return { mountPropagation: "Bidirectional" };
   if (mode.endsWith("shared"))

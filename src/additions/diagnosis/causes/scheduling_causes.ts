@@ -88,7 +88,7 @@ export function schedulingCauses(observation: Observation): Cause[] {
     insufficientResource === undefined
       ? "its pods cannot be scheduled on any node"
       : `no node has enough ${insufficientResource} left for its pods`;
-  return [{ id: "Unschedulable", summary: summary, evidence: message, remedy }];
+  return [{ id: "Unschedulable", summary, evidence: message, remedy }];
 }
 
 function claimCauses(observation: Observation): Cause[] {

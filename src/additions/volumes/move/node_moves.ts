@@ -160,13 +160,13 @@ export class NodeMoves {
 
   async #inspect(path: string): Promise<Inspection> {
     const { files, directories, baseDirectory } = this.#options;
-    const existing = { path, containsStorage: `${baseDirectory}/`.startsWith(`${path}/`) };
+    const baseFields = { path, containsStorage: `${baseDirectory}/`.startsWith(`${path}/`) };
     const kind = await files.kindOf(path);
-    if (kind !== undefined && kind !== "directory") return { ...existing, state: "notDirectory", freeBytes: 0 };
+    if (kind !== undefined && kind !== "directory") return { ...baseFields, state: "notDirectory", freeBytes: 0 };
     const freeBytes = await directories.freeBytes(path);
-    if (kind === undefined) return { ...existing, state: "missing", freeBytes };
+    if (kind === undefined) return { ...baseFields, state: "missing", freeBytes };
     const hasData = (await directories.list(path)).some((name) => name !== "lost+found");
-    return { ...existing, state: hasData ? "data" : "empty", freeBytes };
+    return { ...baseFields, state: hasData ? "data" : "empty", freeBytes };
   }
 
   async #sourcePath(volumeName: string): Promise<string> {

@@ -34,8 +34,8 @@ export const titleOf = ({ name, volume }: Member): string => volume.spec.claimRe
 export const groupField = (names: readonly string[]): string[] | undefined =>
   names.length > 1 ? names.toSorted() : undefined;
 
-export const isSameGroup = (a: readonly string[] | undefined, other: readonly string[] | undefined): boolean =>
-  a?.join() === other?.join();
+export const isSameGroup = (group: readonly string[] | undefined, other: readonly string[] | undefined): boolean =>
+  group?.join() === other?.join();
 
 export interface ReplicaGroup extends Pick<Group, "items" | "workloads"> {
   /** Sorted by name. */

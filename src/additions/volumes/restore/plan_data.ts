@@ -391,16 +391,16 @@ const preparePath: Prepare = async (planning, member, { snapshot, time }, nodeNa
   const { context, data, request, paths } = planning;
   const target = pathTarget(planning, member, nodeName);
   const { namespace, path } = target;
-  const usedBy = paths.find(
+  const conflictingItem = paths.find(
     (item) =>
       item.namespace !== namespace &&
       item.node === nodeName &&
       item.path === path &&
       item.workloads.some(({ isIdle }) => !isIdle),
   );
-  if (usedBy !== undefined && member.action === "replace" && !request.allowMixed)
+  if (conflictingItem !== undefined && member.action === "replace" && !request.allowMixed)
     throw new BackupError(
-      `the namespace ${usedBy.namespace} also writes to ${path} on node ${nodeName}, so nothing was restored. To replace that path for both namespaces, add --allow-mixed`,
+      `the namespace ${conflictingItem.namespace} also writes to ${path} on node ${nodeName}, so nothing was restored. To replace that path for both namespaces, add --allow-mixed`,
     );
   await inspectPath(context, target);
   const itemId = (member.live ?? member.saved)?.id ?? "";

@@ -112,12 +112,12 @@ export async function listDeletions(
   });
   const entriesWithObjects = new Set(withObjects.flatMap((deletion) => deletion.entries));
   const dataOnly = [...byKey.values()].flatMap((all): Deletion[] => {
-    const ownEntries = all.filter((entry) => !entriesWithObjects.has(entry));
-    const [entry] = ownEntries;
+    const dataOnlyEntries = all.filter((entry) => !entriesWithObjects.has(entry));
+    const [entry] = dataOnlyEntries;
     if (entry === undefined) return [];
     const times = { deletedAtMs: entry.trashedAtMs, expiresAtMs: expiryOf(entry) };
     const reason = isSecondaryCopy(entry) ? "deleted" : entry.reason;
-    return [{ id: entry.id, ...subjectOf(entry), reason, ...times, kept: undefined, ...entryFields(ownEntries) }];
+    return [{ id: entry.id, ...subjectOf(entry), reason, ...times, kept: undefined, ...entryFields(dataOnlyEntries) }];
   });
   const deletions = [...withObjects, ...dataOnly].sort((a, b) => b.deletedAtMs - a.deletedAtMs);
   return { deletions: deletions.map(ungroupedIfRepeated), retentionMs, outdated, unreachable };

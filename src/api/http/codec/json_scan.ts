@@ -111,7 +111,7 @@ export function scanJson(text: string): JsonScan {
       if (seen.has(key)) {
         skipWhitespace();
         if (duplicates.length < maxDuplicates)
-          duplicates.push({ key, path: truncated(keyPath, maxPathLength), offset: offset });
+          duplicates.push({ key, path: truncated(keyPath, maxPathLength), offset });
       } else seen.add(key);
       value(keyPath, depth);
       skipWhitespace();

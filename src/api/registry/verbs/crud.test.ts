@@ -119,12 +119,12 @@ describe("create", () => {
 
     await cluster.create("namespaces", { metadata: { name: "shop" }, spec: { finalizers: ["kubernetes"] } });
     await cluster.delete("namespaces", "shop");
-    const terminating = await rejectionOf(cluster.create("configmaps", configMap("web"), { namespace: "shop" }));
-    expect(terminating.code).toBe(403);
-    expect(terminating.message).toBe(
+    const terminatingError = await rejectionOf(cluster.create("configmaps", configMap("web"), { namespace: "shop" }));
+    expect(terminatingError.code).toBe(403);
+    expect(terminatingError.message).toBe(
       'configmaps "web" is forbidden: unable to create new content in namespace shop because it is being terminated',
     );
-    expect(terminating.details?.causes?.[0]?.reason).toBe("NamespaceTerminating");
+    expect(terminatingError.details?.causes?.[0]?.reason).toBe("NamespaceTerminating");
   });
 
   test("detects a namespace that becomes Terminating between the check and the write", async () => {

@@ -85,8 +85,8 @@ export function define(cli: Cli) {
     });
 }
 
-async function verifiedArchives(cli: Cli, argument: readonly string[], sha256: string | undefined) {
-  const files = await findArchives(cli, argument);
+async function verifiedArchives(cli: Cli, archivePaths: readonly string[], sha256: string | undefined) {
+  const files = await findArchives(cli, archivePaths);
   if (sha256 !== undefined && files.length > 1)
     throw new UsageError("--sha256 applies to one archive: list several in a SHA256SUMS file beside them");
   const archives: LocalArchive[] = [];
@@ -116,10 +116,10 @@ async function startUpgrade(cli: Cli, archives: readonly LocalArchive[], setting
   return post(others.length === 0 ? undefined : others);
 }
 
-async function rollBackHost(cli: Cli, argument: string | undefined): Promise<void> {
+async function rollBackHost(cli: Cli, dataDirFlag: string | undefined): Promise<void> {
   const { env } = cli;
   if (env.rollBackLocally === undefined) throw new Error("--local is not available in this build");
-  const flags = { dataDir: argument === undefined ? undefined : absolutePath(env.workingDirectory, argument) };
+  const flags = { dataDir: dataDirFlag === undefined ? undefined : absolutePath(env.workingDirectory, dataDirFlag) };
   const found = [];
   for (const kind of [nodeService, witnessService]) found.push({ kind, ...(await findLocalNode(env, flags, kind)) });
   const node = found.find(({ record }) => record !== undefined) ?? found[0];

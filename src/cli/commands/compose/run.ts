@@ -80,9 +80,9 @@ function runCommand() {
 
 export function define(cli: Cli) {
   const command = runCommand();
-  return command.action(async (service, specified, flags) => {
+  return command.action(async (service, commandArgs, flags) => {
     const { terminal, environment, workingDirectory, random } = cli.env;
-    const args = specified[0] === "--" ? specified.slice(1) : specified;
+    const args = commandArgs[0] === "--" ? commandArgs.slice(1) : commandArgs;
     const resolve = (path: string) => resolvePath(workingDirectory, path, environment.HOME);
     const { entrypoint, env, label: labels, volume: volumes, publish: ports } = flags;
     const tree = longForm({ entrypoint, environment: env, labels, volumes, ports }, "run", resolve);

@@ -46,11 +46,11 @@ export async function createVolumes(cli: Cli, plan: ImportPlan, { nodeName, data
     const body = { ...claim, metadata: { ...claim.metadata, annotations } };
     await api.json({ method: "POST", path: resourcePath(persistentVolumeClaimKind, namespace), body });
   }
-  const awaitBound = async (claim: string) => {
+  const awaitBound = async (claimName: string) => {
     let volumeName = "";
     const isBound = await waitForObject(
       cli,
-      { kind: persistentVolumeClaimKind, namespace, name: claim },
+      { kind: persistentVolumeClaimKind, namespace, name: claimName },
       bindTimeoutMs,
       (found) => {
         volumeName = String(fieldOf(found, "spec", "volumeName"));
@@ -59,7 +59,7 @@ export async function createVolumes(cli: Cli, plan: ImportPlan, { nodeName, data
     );
     if (!isBound)
       throw new Error(
-        `the node did not create a volume for the claim ${claim}. For details, run: wherry events -n ${namespace}`,
+        `the node did not create a volume for the claim ${claimName}. For details, run: wherry events -n ${namespace}`,
       );
     return readObject(api, persistentVolumeKind, undefined, volumeName);
   };

@@ -214,11 +214,11 @@ test("an update stays within maxUnavailable and maxSurge, despite failures", asy
     ]);
     const minReadySeconds = random.pick([0, 3]);
     await simulate(seed, async (sim) => {
-      const base = await startCluster(sim, names, { readyAfterMs: () => sim.random.between(10, 4000) });
-      const { client, api, change, rolledOut, placements } = base;
+      const fixture = await startCluster(sim, names, { readyAfterMs: () => sim.random.between(10, 4000) });
+      const { client, api, change, rolledOut, placements } = fixture;
       const updateStrategy = { type: "RollingUpdate", rollingUpdate: { maxUnavailable, maxSurge } };
       await client.create(daemonSetKind, daemonSetOf("agent", { updateStrategy, minReadySeconds }));
-      const stopFaults = injectFaults(base);
+      const stopFaults = injectFaults(fixture);
       await rolledOut(600_000);
       stopFaults();
       const resolve = (value: number | string) => (value === "50%" ? Math.ceil(names.length / 2) : Number(value));
@@ -231,10 +231,10 @@ test("an update stays within maxUnavailable and maxSurge, despite failures", asy
         if (active.length > maxPods) violations.push(`${active.length} for ${names.length} nodes`);
       };
       await change(setImageTag(2));
-      const stopFaultsAgain = injectFaults(base);
+      const stopFaultsAgain = injectFaults(fixture);
       await rolledOut(900_000);
       stopFaultsAgain();
-      await base.clock.advance(120_000);
+      await fixture.clock.advance(120_000);
       expect({ seed, found: violations }).toEqual({ seed, found: [] });
       expect(placements().sort()).toEqual(names.map((name) => `${name} nginx:2`));
     });

@@ -41,10 +41,6 @@ test("packets that are not ARP for Ethernet and IPv4 are ignored", () => {
   expect(decodeArp(packet)).toEqual({ mac: "02:00:00:00:00:0a", address: "192.0.2.100" });
   expect(decodeArp(packet.subarray(0, 27))).toBeUndefined();
   expect(
-    decodeArp(
-      Uint8Array.from(packet, (byte, interfaceNameFor) =>
-        interfaceNameFor === 3 ? 1 : interfaceNameFor === 2 ? 0x86 : byte,
-      ),
-    ),
+    decodeArp(Uint8Array.from(packet, (byte, index) => (index === 3 ? 1 : index === 2 ? 0x86 : byte))),
   ).toBeUndefined();
 });

@@ -156,8 +156,8 @@ function validateAddresses(spec: Spec): Errors {
     );
   for (const [index, address] of externalIPs.entries()) {
     const at = `spec.externalIPs[${index}]`;
-    const invalidIp = checkIp(address, at);
-    errors.push(...(invalidIp.length > 0 ? invalidIp : checkNonSpecialIp(address, at)));
+    const ipErrors = checkIp(address, at);
+    errors.push(...(ipErrors.length > 0 ? ipErrors : checkNonSpecialIp(address, at)));
   }
   return errors;
 }

@@ -197,9 +197,9 @@ function setOrder(
   const keyOf = key === "" ? canonicalJson : keyedBy(key);
   const patchItems = ownField(patch, name);
   if (Array.isArray(patchItems)) {
-    const listedItems = new Set(order.map(keyOf));
+    const listedKeys = new Set(order.map(keyOf));
     for (const value of patchItems)
-      if (!(isRecord(value) && value.$patch !== undefined) && !listedItems.has(keyOf(value)))
+      if (!(isRecord(value) && value.$patch !== undefined) && !listedKeys.has(keyOf(value)))
         throw new PatchError(`The order in patch list: ${name} doesn't match ${orderPrefix}${name}`, true);
   }
   const merged = ownField(result, name);

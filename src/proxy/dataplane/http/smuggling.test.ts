@@ -116,8 +116,8 @@ const edits = fc.array(
 );
 type Edit = { readonly at: number; readonly cut: number; readonly text: string };
 
-function applyEdits(original: string, requestList: readonly Edit[]): string {
-  return requestList.reduce((text, edit) => {
+function applyEdits(original: string, editList: readonly Edit[]): string {
+  return editList.reduce((text, edit) => {
     // Half of the edits are next to a separator, where parsers differ most.
     const offsets = [...text.matchAll(/[ :\r\n]/g)].map(({ index }) => index + (edit.at % 4) / 2);
     const at =

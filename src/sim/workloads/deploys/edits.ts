@@ -40,9 +40,9 @@ const otherThan = ({ services }: Project, service: Service) => services.filter((
  */
 const canPublish = ({ replicas }: Service) => replicas === 1;
 
-function addMount(service: Service, source: () => MountSource | undefined): void {
+function addMount(service: Service, createSource: () => MountSource | undefined): void {
   const path = freePath(service);
-  const added = path && source();
+  const added = path && createSource();
   if (path && added) service.mounts[path] = added;
 }
 

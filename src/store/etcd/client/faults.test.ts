@@ -268,8 +268,14 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
   test("only one server compacts in each round", async () => {
     const [store, other] = [await open(etcd.url), await open(etcd.url)];
     let isLeader = true;
-    const createCompactor = (txnOf: Store) =>
-      new EtcdCompaction({ store: txnOf, clock: realClock, log: silentLog, everyMs: 3_600_000, leads: () => isLeader });
+    const createCompactor = (targetStore: Store) =>
+      new EtcdCompaction({
+        store: targetStore,
+        clock: realClock,
+        log: silentLog,
+        everyMs: 3_600_000,
+        leads: () => isLeader,
+      });
     const [firstCompactor, secondCompactor] = [createCompactor(store), createCompactor(other)];
     cleanups.push(async () => {
       firstCompactor.close();

@@ -352,15 +352,19 @@ function firstResponse(
   timeoutMs: number,
 ): Promise<Uint8Array> {
   return new Promise((resolve, reject) => {
-    const timeout = new GrpcCallError(grpcCodes.deadlineExceeded, `No response to ${path} within ${timeoutMs} ms`, {
-      sent: true,
-    });
+    const timeoutError = new GrpcCallError(
+      grpcCodes.deadlineExceeded,
+      `No response to ${path} within ${timeoutMs} ms`,
+      {
+        sent: true,
+      },
+    );
     const done = () => {
       timer.cancel();
       stream?.cancel();
     };
     const timer = clock.schedule(timeoutMs, () => {
-      reject(timeout);
+      reject(timeoutError);
       done();
     });
     let stream: ReturnType<GrpcChannel["stream"]> | undefined;

@@ -96,14 +96,14 @@ function forReference(message: Message, value: unknown): Record<string, unknown>
   return Object.fromEntries(
     Object.entries(value).map(([member, item]) => {
       const of = message.fields[member]?.of;
-      const convert = (convert: unknown): unknown => {
-        if (of?.type === "message") return forReference(of.message(), convert);
-        if (of?.type === "enum") return of.names.indexOf(String(convert));
+      const element = (element: unknown): unknown => {
+        if (of?.type === "message") return forReference(of.message(), element);
+        if (of?.type === "enum") return of.names.indexOf(String(element));
         if (of?.type === "int64" || of?.type === "uint64")
-          return Long.fromString(String(convert), of.type === "uint64");
-        return convert;
+          return Long.fromString(String(element), of.type === "uint64");
+        return element;
       };
-      return [member, Array.isArray(item) ? item.map(convert) : convert(item)];
+      return [member, Array.isArray(item) ? item.map(element) : element(item)];
     }),
   );
 }

@@ -42,7 +42,8 @@ export function conflictsOf(localPatch: Json, remotePatch: Json): string[] {
   return Object.entries(localPatch).flatMap(([key, value]) => {
     if (!Object.hasOwn(remotePatch, key)) return [];
     const other = remotePatch[key];
-    if (isRecord(value) && isRecord(other)) return conflictsOf(value, other).map((nested) => `${key}.${nested}`);
+    if (isRecord(value) && isRecord(other))
+      return conflictsOf(value, other).map((nestedPath) => `${key}.${nestedPath}`);
     return JSON.stringify(value) === JSON.stringify(other) ? [] : [key];
   });
 }
