@@ -4,6 +4,7 @@ import type { Ingress } from "../kinds/networking/ingress.ts";
 import { certificateIn, matchesHost } from "./certificates.ts";
 import { tlsModeOf, tlsOf } from "./managed_tls.ts";
 import type { HostOwners } from "./owners/host_owners.ts";
+import { sourceOf } from "./owners/namespace_limits.ts";
 import type { OfferedCertificate } from "./owners/owned_certificates.ts";
 import type { Report } from "./report.ts";
 
@@ -52,7 +53,13 @@ export class HostCertificates {
         );
       }
       const names = (hosts.length > 0 ? hosts : found.names).map((host) => host.toLowerCase());
-      this.offers.push({ namespace, hosts: names, certificate: found.certificate, key: found.key });
+      this.offers.push({
+        namespace,
+        source: sourceOf("Ingress", ingress),
+        hosts: names,
+        certificate: found.certificate,
+        key: found.key,
+      });
       for (const host of names) {
         if (!matchesHost(found.names, host))
           report(

@@ -15,11 +15,13 @@ import { mergedState } from "./merged_state.ts";
 import { NamedObjects, NamedSecrets, type WatchOptions } from "./named_secrets.ts";
 import type { HostOwners } from "./owners/host_owners.ts";
 import { ObservedHosts } from "./owners/observed_hosts.ts";
+import { type ReportedRoutes, withShedReports } from "./owners/shed_reports.ts";
+import { type Translation, withinBudget } from "./owners/state_budget.ts";
 import { dataFor, type SecretUse } from "./secret_uses.ts";
 
 /** The label that names an EndpointSlice's Service. */
 const serviceNameLabel = "kubernetes.io/service-name";
-const byService = "service";
+const byService = "route-backend";
 
 /** The sources of the objects that routes are computed from. The caller must start the informers. */
 export interface RouteSources extends WatchOptions {
@@ -138,9 +140,24 @@ export class ObservedRoutes {
     return { secret, data: Object.fromEntries([...uses].flatMap((use) => Object.entries(dataFor(use, secret)))) };
   }
 
-  current(): { readonly http: HttpState; readonly forwardedPorts: readonly ForwardedPort[] } {
+  current(): {
+    readonly http: HttpState;
+    readonly forwardedPorts: readonly ForwardedPort[];
+    readonly translation: Translation;
+  } {
     const { ingresses, gateways } = this.routes();
     this.#hasServed ||= ingresses.served.length > 0;
-    return { http: mergedState(ingresses, gateways, this.#hasServed), forwardedPorts: gateways.forwardedPorts };
+    const { http } = withinBudget(mergedState(ingresses, gateways, this.#hasServed), { ingresses, gateways });
+    return { http, forwardedPorts: gateways.forwardedPorts, translation: { ingresses, gateways } };
+  }
+
+  /** Returns the result of `routes`, with events and statuses for the objects that exceed the size limit. */
+  reports(): ReportedRoutes {
+    const { ingresses, gateways } = this.routes();
+    const { shed } = withinBudget(mergedState(ingresses, gateways, ingresses.served.length > 0), {
+      ingresses,
+      gateways,
+    });
+    return withShedReports(ingresses, gateways, shed);
   }
 }

@@ -9,10 +9,12 @@ import type { HttpFilter, HttpRoute, HttpState } from "./http_state.ts";
 /** Shorter PEM texts stay in their filters. */
 const maxInlineBytes = 2048;
 
+export const isSharedPem = (pem: string): boolean => pem.length > maxInlineBytes;
+
 export function withSharedCas(state: HttpState): HttpState {
   const digests = new Map<string, string>();
   const share = (pem: string): string => {
-    if (pem.length <= maxInlineBytes) return pem;
+    if (!isSharedPem(pem)) return pem;
     const digest = digests.get(pem) ?? `sha256:${createHash("sha256").update(pem).digest("hex")}`;
     digests.set(pem, digest);
     return digest;

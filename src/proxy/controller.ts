@@ -7,6 +7,7 @@ import { describeError, type Log } from "../env/log.ts";
 import type { HttpSettings } from "../ingress/http_settings.ts";
 import type { HttpState } from "../ingress/http_state.ts";
 import { ObservedRoutes, type RouteSources } from "../ingress/observed_routes.ts";
+import { type Translation, withinBudget } from "../ingress/owners/state_budget.ts";
 import { withSharedCas } from "../ingress/shared_cas.ts";
 import { type Node, nodeKind } from "../kinds/core/node.ts";
 import type { Pod } from "../kinds/core/pod.ts";
@@ -89,6 +90,11 @@ export function startProxyController(options: ProxyControllerOptions, signal: Ab
 }
 
 const zoneLabel = "topology.kubernetes.io/zone";
+/**
+ * The size limit of the routes after each has a copy of its NetworkPolicies' address ranges. It leaves 8 MiB of a
+ * control message for Services and DNS.
+ */
+const maxRestrictedStateBytes = 24 * 1024 * 1024;
 const initialBackoffMs = 100;
 const maxBackoffMs = 5000;
 /**
@@ -147,6 +153,8 @@ class Controller implements ProxyController {
   #lastSentState: ProxyState | undefined;
   /** The number of consecutive failed attempts, and the cause of the latest. */
   #failures: { readonly count: number; readonly cause: string } | undefined;
+  /** The namespaces that were last logged as exceeding `maxRestrictedStateBytes`. */
+  #oversizedNamespaces = "";
   #wake: () => void = () => {};
 
   constructor(options: ProxyControllerOptions, signal: AbortSignal) {
@@ -331,7 +339,7 @@ class Controller implements ProxyController {
     const keptPorts = podPorts.kept;
     this.#reportServiceProblems(services.problems);
     const names = this.#dns?.current(services.named, this.#ownDnsAddresses());
-    const http = routes && withSharedCas(this.#httpState(routes.http, services.listeners, podPorts.listeners));
+    const http = routes && withSharedCas(this.#httpState(routes, services.listeners, podPorts.listeners));
     const otherClusterIps = [...this.#otherClusterIps.values()].sort();
     const extrasJson = JSON.stringify([podPorts.listeners, keptPorts, http, otherClusterIps]);
     const { listeners, ownEndpoints, healthChecks } = services;
@@ -371,7 +379,7 @@ class Controller implements ProxyController {
   }
 
   #httpState(
-    translated: HttpState,
+    { http: translated, translation }: { readonly http: HttpState; readonly translation: Translation },
     serviceListeners: readonly Listener[],
     hostListeners: readonly Listener[],
   ): HttpState {
@@ -384,7 +392,16 @@ class Controller implements ProxyController {
     if (routes.listeners.length === 0 || this.#restrictedAddresses.size === 0) return routes;
     const addresses = this.#nodes.list().flatMap(nodeAddresses);
     const frontends = new Frontends([...serviceListeners, ...hostListeners], addresses, this.#restrictedAddresses);
-    return applyRoutePolicies(routes, this.#admittedClients, frontends);
+    const restricted = applyRoutePolicies(routes, this.#admittedClients, frontends);
+    const { http, shed } = withinBudget(restricted, translation, maxRestrictedStateBytes);
+    const namespaces = [...new Set(shed.values())].sort().join(", ");
+    if (namespaces !== "" && namespaces !== this.#oversizedNamespaces)
+      this.#options.log.warn(
+        `some routes are not served: with the address ranges of their NetworkPolicies, the routes exceed ${maxRestrictedStateBytes >> 20} MiB. Remove routes or address ranges`,
+        { namespaces },
+      );
+    this.#oversizedNamespaces = namespaces;
+    return http;
   }
 
   /** Returns the additional addresses on which this node serves DNS, taken from the kube-dns EndpointSlices. */

@@ -1,3 +1,4 @@
+import { tooLargeReason } from "../../additions/wherry_api/networking/host_record.ts";
 import { type ControllerOptions, runController } from "../../client/controller.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
 import { describeError } from "../../env/log.ts";
@@ -8,6 +9,7 @@ import { ObservedRoutes } from "../../ingress/observed_routes.ts";
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { type Service, serviceKind } from "../../kinds/core/service.ts";
+import { endpointSliceKind } from "../../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { ingressClassKind } from "../../kinds/networking/ingress_class.ts";
@@ -36,6 +38,8 @@ const singletonKey = "all";
 const coalesceMs = 100;
 /** A periodic resync is needed because certificates expire without a watch event. */
 const resyncMs = 3_600_000;
+/** The delay after an EndpointSlice changes. Endpoints change often, and affect only the size limit's events. */
+const endpointsDelayMs = 30_000;
 
 interface IngressContext extends ControlContext {
   readonly httpPorts?: HttpPorts | undefined;
@@ -49,6 +53,7 @@ export async function runIngressController(context: IngressContext, signal: Abor
   const ingresses = informers.of(ingressKind);
   const classes = informers.of(ingressClassKind);
   const services = informers.of(serviceKind);
+  const slices = informers.of(endpointSliceKind);
   const nodes = informers.of(nodeKind);
   const pods = informers.of(podKind);
   const queue = new WorkQueue(clock);
@@ -64,6 +69,7 @@ export async function runIngressController(context: IngressContext, signal: Abor
     {
       ...context,
       services,
+      slices,
       portProblem: (port) => ports?.problem(port),
       outdatedNodes: () => outdatedNodes(nodes.list()),
     },
@@ -71,8 +77,12 @@ export async function runIngressController(context: IngressContext, signal: Abor
     signal,
   );
   let serviceErrors = new Map<string, string>();
-  const statuses = new IngressStatusWriter(context, eventRecorder(context, "ingress-controller"));
+  const events = eventRecorder(context, "ingress-controller");
+  const statuses = new IngressStatusWriter(context, events);
+  /** The UIDs of the Gateway API objects that already have an event about the size limit. */
+  let warned = new Set<string>();
   let hasEnsuredClasses = false;
+  let hasRoutes = false;
   queue.add(singletonKey);
   recordQueue.add(singletonKey);
 
@@ -81,6 +91,8 @@ export async function runIngressController(context: IngressContext, signal: Abor
     update: (service, old) => !same(routingFields(service), routingFields(old)) && enqueue(),
     delete: enqueue,
   });
+  const enqueueLater = () => hasRoutes && queue.addAfter(singletonKey, endpointsDelayMs);
+  slices.on({ add: enqueueLater, update: enqueueLater, delete: enqueueLater });
   nodes.on({
     add: enqueue,
     update: (node, old) => !same(servingStateOf(node), servingStateOf(old)) && enqueue(),
@@ -126,7 +138,11 @@ export async function runIngressController(context: IngressContext, signal: Abor
       serviceErrors,
     });
     ports = gatewayPorts;
-    const observed = routes.routes();
+    const observed = routes.reports();
+    for (const { object, message } of observed.warnings)
+      if (!warned.has(object.metadata.uid)) events.report(object, "Warning", tooLargeReason, message);
+    warned = new Set(observed.warnings.map(({ object }) => object.metadata.uid));
+    hasRoutes = observed.ingresses.served.length + observed.gateways.routes.length > 0;
     const ingressPorts = observed.ingresses.served.length > 0 ? [80, 443] : [];
     context.httpPorts?.set([...ingressPorts, ...observed.gateways.listeners.map(({ port }) => port)]);
     const addresses = servingAddresses(nodes.list());

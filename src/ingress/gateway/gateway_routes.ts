@@ -5,6 +5,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { HttpBackend, HttpCertificate, HttpListener } from "../http_state.ts";
 import { gatewayClaims } from "../owners/host_claims.ts";
 import { HostOwners } from "../owners/host_owners.ts";
+import { sourceOf } from "../owners/namespace_limits.ts";
 import type { OfferedCertificate } from "../owners/owned_certificates.ts";
 import { attachments, type ServedGateway, servedGateways } from "./attachment.ts";
 import type { PolicyReport } from "./backend_tls.ts";
@@ -51,6 +52,10 @@ export interface GatewayRoutes {
    */
   readonly routes: readonly RouteReport[];
   readonly policies: readonly PolicyReport[];
+  /** The Gateways and ListenerSets that declare the programmed listeners. */
+  readonly parents: readonly { readonly kind: string; readonly parent: LiveListener["parent"] }[];
+  /** The TLSRoute that each list of backends comes from, as "kind/namespace/name". */
+  readonly streamSources: ReadonlyMap<readonly HttpBackend[], string>;
 }
 
 /**
@@ -88,8 +93,15 @@ export function gatewayRoutes(
     ),
     routes,
     policies: placements.policies.reports(),
+    parents: [...new Map(programmed.map((listener) => [listener.parent, parentKind(listener)]))].map(
+      ([parent, kind]) => ({ kind, parent }),
+    ),
+    streamSources: new Map(placements.streams.map(({ backends, source }) => [backends, source])),
   };
 }
+
+const parentKind = ({ parent, gateway }: Pick<LiveListener, "parent" | "gateway">) =>
+  parent === gateway ? "Gateway" : "ListenerSet";
 
 function portProblem(listener: LiveListener, objects: GatewayObjects): PortProblem | undefined {
   const problem = objects.portProblem?.(listener);
@@ -189,12 +201,13 @@ function clientCertificatesOf(gateways: readonly ServedGateway[], objects: Gatew
 
 /** The listeners' certificates in order of precedence, because the first match is used. */
 function certificatesOf(listeners: readonly LiveListener[]): OfferedCertificate[] {
-  const offersOf = ({ id, parent, hostname, certificates }: LiveListener) =>
+  const offersOf = ({ id, parent, gateway, hostname, certificates }: LiveListener) =>
     certificates.map(({ certificate, key, names }) => ({
       hosts: hostname === "" || certificates.length > 1 ? names : [hostname],
       certificate,
       key,
       namespace: parent.metadata.namespace ?? "",
+      source: sourceOf(parentKind({ parent, gateway }), parent),
       listener: id,
     }));
   // A listener with a hostname takes precedence over a listener for all hosts.

@@ -9,6 +9,7 @@ import type { HttpBackend, HttpFilter, HttpRoute } from "../http_state.ts";
 import { isChallengePath } from "../managed_tls.ts";
 import type { HostOwners } from "../owners/host_owners.ts";
 import { pathClaim, staysInSegment } from "../owners/hostless_paths.ts";
+import { sourceOf } from "../owners/namespace_limits.ts";
 import { type AttachedRoute, coversHost } from "./attachment.ts";
 import { BackendTlsPolicies, type PolicyTarget } from "./backend_tls.ts";
 import {
@@ -109,7 +110,12 @@ export class Placements {
         const key = `${listener.id} ${placement.declaredHost}`;
         if (!this.#streamOwners.has(key)) this.#streamOwners.set(key, uid);
         isShadowed ||= this.#streamOwners.get(key) !== uid;
-        this.streams.push({ ...placement, namespace, backends: parsedRules.backends });
+        this.streams.push({
+          ...placement,
+          namespace,
+          source: sourceOf(attached.kind, attached.route),
+          backends: parsedRules.backends,
+        });
       }
     }
     const findProblem = (type: string, status: string) =>

@@ -19,6 +19,8 @@ export interface ListenerRoute extends Placement {
 /** A TLSRoute, TCPRoute or UDPRoute. */
 export interface ListenerStream extends Placement {
   readonly namespace: string;
+  /** The route, as "kind/namespace/name". */
+  readonly source: string;
   readonly backends: readonly HttpBackend[];
 }
 

@@ -2,7 +2,7 @@
  * Limits how many routes one namespace can add to the routing tables, because every node rebuilds the tables on each
  * change.
  */
-import type { Observed } from "../../kinds/kind.ts";
+import type { KubeObject, Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
 import { classify } from "../annotations/catalog.ts";
 
@@ -13,6 +13,24 @@ export const maxRoutes = 10_000;
  * settings.
  */
 const bytesPerRoute = 2048;
+
+/** The maximum size of the routes and certificates of all namespaces together. state_budget.ts enforces it. */
+export const maxStateBytes = 16 * 1024 * 1024;
+
+/** Identifies an object as "kind/namespace/name" in lower case. Its route keys start with this text. */
+export const sourceOf = (kind: string, { metadata }: Observed<KubeObject>): string =>
+  `${kind.toLowerCase()}/${metadata.namespace}/${metadata.name}`;
+
+/** Explains why the object `source` is not served. `namespace` is the namespace that is over its share. */
+export function tooLargeMessage(source: string, namespace: string): string {
+  const [kind, ownNamespace] = source.split("/");
+  const subject = kind === "gateway" || kind === "listenerset" ? "its certificates are not served" : "not served";
+  return (
+    `${subject}${namespace === ownNamespace ? "" : ` on the hosts of namespace "${namespace}"`}: the cluster's routes ` +
+    `and certificates exceed the limit of ${maxStateBytes >> 20} MiB, and namespace "${namespace}" uses more than its ` +
+    "share. In that namespace, remove routes, or shrink the Secrets, ConfigMaps and annotations that they use"
+  );
+}
 
 export const limitMessage =
   `a namespace can have ${maxRoutes} routes, and this one has more. A rule without a host counts once for each ` +

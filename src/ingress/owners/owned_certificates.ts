@@ -4,6 +4,8 @@ import type { HostOwners } from "./host_owners.ts";
 
 export interface OfferedCertificate extends HttpCertificate {
   readonly namespace: string;
+  /** The Ingress, Gateway or ListenerSet that offers the certificate, as "kind/namespace/name". */
+  readonly source: string;
   /** The ID of the Gateway listener that offers the certificate. */
   readonly listener?: string;
 }
@@ -13,6 +15,14 @@ export interface OfferedCertificate extends HttpCertificate {
  * offer. In the result, exact names come before wildcards.
  */
 export function ownedCertificates(offers: readonly OfferedCertificate[], owners: HostOwners): HttpCertificate[] {
+  return chosenCertificates(offers, owners).map(({ served }) => served);
+}
+
+/** Returns the certificates of `ownedCertificates` in the same order, each with the offer that it comes from. */
+export function chosenCertificates(
+  offers: readonly OfferedCertificate[],
+  owners: HostOwners,
+): { readonly served: HttpCertificate; readonly offer: OfferedCertificate }[] {
   const byHost = new Map<string, OfferedCertificate[]>();
   for (const offer of offers)
     for (const host of offer.hosts) {
@@ -37,10 +47,9 @@ export function ownedCertificates(offers: readonly OfferedCertificate[], owners:
   }
   const certificatesOfKind = (isWildcard: boolean) => {
     const entries = [...chosen].filter(([host]) => host.startsWith("*.") === isWildcard);
-    return [...Map.groupBy(entries, ([, offer]) => offer)].map(([{ certificate, key }, hosts]) => ({
-      hosts: hosts.map(([host]) => host).sort(),
-      certificate,
-      key,
+    return [...Map.groupBy(entries, ([, offer]) => offer)].map(([offer, hosts]) => ({
+      served: { hosts: hosts.map(([host]) => host).sort(), certificate: offer.certificate, key: offer.key },
+      offer,
     }));
   };
   return [...certificatesOfKind(false), ...certificatesOfKind(true)];

@@ -16,7 +16,8 @@ export const shareHostsAnnotation = "wherry.io/share-hosts-with";
 /** The Event reasons for a rejected Ingress. The leader repeats the Events until the Ingress is accepted. */
 export const hostTakenReason = "HostTaken";
 export const tooManyRoutesReason = "TooManyRoutes";
-export const rejectionReasons: readonly string[] = [hostTakenReason, tooManyRoutesReason];
+export const tooLargeReason = "ConfigurationTooLarge";
+export const rejectionReasons: readonly string[] = [hostTakenReason, tooManyRoutesReason, tooLargeReason];
 export const rejectionEndedReason = "RulesAccepted";
 export const rejectionRepeatMs = 600_000;
 

@@ -19,7 +19,7 @@ import { array, cidr, integer, ipv4, listOf, object, ProtocolError, port, text }
  * added `otherPorts`, and 7 added TLSRoutes and `sharedPems`.
  */
 export const protocolVersion = 7;
-export const maxLineBytes = 16 * 1024 * 1024;
+export const maxLineBytes = 32 * 1024 * 1024;
 
 /** The first message from the proxy. */
 export interface Hello {

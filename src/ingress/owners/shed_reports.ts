@@ -1,0 +1,58 @@
+/** Adds the objects that exceed the size limit (see state_budget.ts) to the events and statuses of a translation. */
+import { tooLargeReason } from "../../additions/wherry_api/networking/host_record.ts";
+import type { KubeObject, Observed } from "../../kinds/kind.ts";
+import { falseCondition } from "../gateway/gateway_objects.ts";
+import type { GatewayRoutes } from "../gateway/gateway_routes.ts";
+import type { IngressFinding, IngressRoutes } from "../ingress_routes.ts";
+import { sourceOf, tooLargeMessage } from "./namespace_limits.ts";
+
+export interface ReportedRoutes {
+  readonly ingresses: IngressRoutes;
+  readonly gateways: GatewayRoutes;
+  /** The warnings to raise on Gateway API objects. */
+  readonly warnings: readonly { readonly object: Observed<KubeObject>; readonly message: string }[];
+}
+
+/** Lists the Gateways, ListenerSets and routes, each with its source. */
+export function gatewaySources({ routes, parents }: GatewayRoutes): [string, Observed<KubeObject>][] {
+  return [
+    ...parents.map(({ kind, parent }): [string, Observed<KubeObject>] => [sourceOf(kind, parent), parent]),
+    ...routes.map(({ kind, route }): [string, Observed<KubeObject>] => [sourceOf(kind, route), route]),
+  ];
+}
+
+/** `shed` has the namespace that is over its share, for each source that is not fully served. */
+export function withShedReports(
+  ingresses: IngressRoutes,
+  gateways: GatewayRoutes,
+  shed: ReadonlyMap<string, string>,
+): ReportedRoutes {
+  if (shed.size === 0) return { ingresses, gateways, warnings: [] };
+  const messageFor = (source: string) => {
+    const namespace = shed.get(source);
+    return namespace === undefined ? undefined : tooLargeMessage(source, namespace);
+  };
+  const findings = ingresses.served.flatMap((ingress): IngressFinding[] => {
+    const message = messageFor(sourceOf("Ingress", ingress));
+    return message === undefined ? [] : [{ ingress, type: "Warning", reason: tooLargeReason, message }];
+  });
+  const routes = gateways.routes.map((report) => {
+    const source = sourceOf(report.kind, report.route);
+    const message = messageFor(source);
+    if (message === undefined || shed.get(source) !== report.route.metadata.namespace) return report;
+    const rejection = falseCondition("Accepted", tooLargeReason, message);
+    const parents = report.parents.map(({ parentRef, conditions }) => ({
+      parentRef,
+      conditions: conditions.map((old) => (old.type === "Accepted" && old.status === "True" ? rejection : old)),
+    }));
+    return { ...report, parents };
+  });
+  return {
+    ingresses: { ...ingresses, findings: [...ingresses.findings, ...findings] },
+    gateways: { ...gateways, routes },
+    warnings: gatewaySources(gateways).flatMap(([source, object]) => {
+      const message = messageFor(source);
+      return message === undefined ? [] : [{ object, message }];
+    }),
+  };
+}

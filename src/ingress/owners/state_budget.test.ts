@@ -1,0 +1,199 @@
+import { expect, test } from "bun:test";
+import type { Secret } from "../../kinds/core/secret.ts";
+import type { Gateway, GatewayListener } from "../../kinds/gateway/gateway.ts";
+import type { HTTPRoute } from "../../kinds/gateway/http_route.ts";
+import type { KubeObject, Observed } from "../../kinds/kind.ts";
+import type { Ingress } from "../../kinds/networking/ingress.ts";
+import { applyRoutePolicies } from "../../proxy/route_policies.ts";
+import { gatewayRoutes } from "../gateway/gateway_routes.ts";
+import type { HttpState } from "../http_state.ts";
+import { ingressRoutes } from "../ingress_routes.ts";
+import { mergedState } from "../merged_state.ts";
+import {
+  certificateSecret,
+  clusterOf,
+  gatewayDefaults,
+  type IngressSpecs,
+  ingressOf,
+  nginxAnnotations,
+  responseFor,
+  stored,
+} from "../objects.test_support.ts";
+import { withSharedCas } from "../shared_cas.ts";
+import { gatewayClaims, ingressClaims } from "./host_claims.ts";
+import { HostOwners } from "./host_owners.ts";
+import { maxStateBytes } from "./namespace_limits.ts";
+import { withShedReports } from "./shed_reports.ts";
+import { withinBudget } from "./state_budget.ts";
+import { StateSizes } from "./state_sizes.ts";
+
+interface Objects {
+  readonly ingresses?: readonly Observed<Ingress>[];
+  readonly secrets?: readonly Observed<Secret>[];
+  readonly gateways?: readonly Observed<Gateway>[];
+  readonly httpRoutes?: readonly Observed<HTTPRoute>[];
+}
+
+const limit = 200_000;
+const range = (count: number) => Array.from({ length: count }, (_, index) => index);
+const inNamespace = <T extends Observed<KubeObject>>(namespace: string, object: T): T => ({
+  ...object,
+  metadata: { ...object.metadata, namespace },
+});
+const sentBytes = (state: HttpState) => Buffer.byteLength(JSON.stringify(withSharedCas(state)));
+const base64 = (text: string) => Buffer.from(text).toString("base64");
+
+const keyPair = certificateSecret("pair", "*.example.com").data ?? {};
+const pem = Buffer.from(keyPair["tls.crt"] ?? "", "base64").toString();
+/** A TLS Secret with a chain of about `bytes`. Above 10 kB, each index gives a different chain. */
+function secretOf(index: number, bytes: number): Observed<Secret> {
+  const chain = base64(pem.repeat(Math.ceil(bytes / pem.length) + (bytes > 10_000 ? index : 0)));
+  return stored<Secret>({ metadata: { name: `s${index}` }, data: { ...keyPair, "tls.crt": chain, "ca.crt": chain } });
+}
+const hostOf = (index: number) => `h${index}.example.com`;
+const ingressesOf = (count: number, specs: (index: number) => IngressSpecs) =>
+  range(count).map((index) => ingressOf(`i${index}`, { paths: [{ host: hostOf(index), to: "web" }], ...specs(index) }));
+const withTls = (index: number) => ({ tls: [{ hosts: [hostOf(index)], secretName: `s${index}` }] });
+const largeSecrets = range(18).map((index) => secretOf(index, 20_000));
+const passwords = stored<Secret>({
+  metadata: { name: "users" },
+  data: {
+    auth: base64(
+      range(500)
+        .map((index) => `user${index}:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=\n`)
+        .join(""),
+    ),
+  },
+});
+const basicAuth = nginxAnnotations({ "auth-type": "basic", "auth-secret": "users" });
+
+/** Translates the objects of the namespace "shop", together with a small and newer Ingress in the namespace "other". */
+function translate({ ingresses = [], secrets = [], gateways = [], httpRoutes = [] }: Objects, bytes = limit) {
+  const tls = [{ hosts: ["other.example.com"], secretName: "s0" }];
+  const other = inNamespace("other", ingressOf("other", { paths: [{ host: "other.example.com", to: "other" }], tls }));
+  const cluster = clusterOf([...ingresses, other], { secrets: [...secrets, inNamespace("other", secretOf(0, 3000))] });
+  const objects = { ...cluster, ...gatewayDefaults(), gateways, httpRoutes };
+  const owners = new HostOwners([...ingressClaims(objects), ...gatewayClaims(objects)], []);
+  const translation = { ingresses: ingressRoutes(objects, 0, owners), gateways: gatewayRoutes(objects, owners) };
+  const full = mergedState(translation.ingresses, translation.gateways, true);
+  const { http, shed } = withinBudget(full, translation, bytes);
+  return { full, http, shed, translation, reports: withShedReports(translation.ingresses, translation.gateways, shed) };
+}
+const responseOf = ({ listeners }: HttpState, host: string, path = "/", port = 443) =>
+  responseFor(listeners.find((listener) => listener.port === port)?.hosts ?? [], host, path);
+
+const gatewayOf = (name: string, listeners: GatewayListener[]) =>
+  stored<Gateway>({ metadata: { name }, spec: { gatewayClassName: "wherry", listeners } });
+const largeHttpRoutes = {
+  gateways: [gatewayOf("edge", [{ name: "http", port: 80, protocol: "HTTP" }])],
+  httpRoutes: range(18).map((index) => {
+    const set = range(5).map((header) => ({ name: `x-${header}`, value: "x".repeat(4000) }));
+    const filters = [{ type: "RequestHeaderModifier" as const, requestHeaderModifier: { set } }];
+    const rules = [{ filters, backendRefs: [{ name: "web", port: 80 }] }];
+    return stored<HTTPRoute>({
+      metadata: { name: `r${index}` },
+      spec: { parentRefs: [{ name: "edge" }], hostnames: [hostOf(index)], rules },
+    });
+  }),
+};
+
+const oversized: Record<string, Objects> = {
+  "TLS Secrets": { secrets: largeSecrets, ingresses: ingressesOf(18, withTls) },
+  "client CAs": {
+    secrets: largeSecrets,
+    ingresses: ingressesOf(18, (index) => ({ annotations: nginxAnnotations({ "auth-tls-secret": `shop/s${index}` }) })),
+  },
+  "password files": { secrets: [passwords], ingresses: ingressesOf(18, () => ({ annotations: basicAuth })) },
+  annotations: {
+    ingresses: ingressesOf(18, () => ({
+      annotations: nginxAnnotations({ "permanent-redirect": `https://example.com/${"x".repeat(8000)}` }),
+    })),
+  },
+  paths: {
+    ingresses: ingressesOf(100, (index) => ({
+      paths: [{ host: hostOf(index), path: `/${"x".repeat(2000)}`, to: "web" }],
+    })),
+  },
+  "Gateway certificates": {
+    secrets: largeSecrets,
+    gateways: range(18).map((index) =>
+      gatewayOf(`g${index}`, [
+        {
+          name: "https",
+          port: 443,
+          protocol: "HTTPS",
+          hostname: hostOf(index),
+          tls: { certificateRefs: [{ name: `s${index}` }] },
+        },
+      ]),
+    ),
+  },
+  "HTTPRoute filters": largeHttpRoutes,
+};
+
+test.each(Object.entries(oversized))("large %s in one namespace do not affect another namespace", (_, objects) => {
+  const { full, http, shed, reports } = translate(objects);
+  expect(sentBytes(full)).toBeGreaterThan(limit);
+  expect(Math.abs(new StateSizes(full).total() / sentBytes(full) - 1)).toBeLessThan(0.01);
+  expect(sentBytes(http)).toBeLessThan(limit * 1.01);
+  expect(new Set(shed.values())).toEqual(new Set(["shop"]));
+  expect(responseOf(http, "other.example.com")).toBe("other");
+  expect(http.certificates.flatMap(({ hosts }) => hosts)).toContain("other.example.com");
+  const findings = reports.ingresses.findings.filter(({ reason }) => reason === "ConfigurationTooLarge");
+  expect([...findings, ...reports.warnings][0]?.message).toContain('limit of 16 MiB, and namespace "shop" uses');
+});
+
+test("serves the oldest objects, regardless of the order of the input", () => {
+  const ingresses = ingressesOf(18, withTls);
+  const { http } = translate({ secrets: largeSecrets, ingresses });
+  expect([0, 17].map((index) => responseOf(http, hostOf(index)))).toEqual(["web", "503"]);
+  expect(translate({ secrets: largeSecrets, ingresses: ingresses.toReversed() }).http).toEqual(http);
+});
+
+test("a broader route does not serve the paths of a shed route", () => {
+  const open = ingressOf("open", { paths: [{ host: hostOf(0), to: "web" }] });
+  const paths = range(18).map((index) => ({ host: hostOf(0), path: `/admin${index}`, to: "web" }));
+  const { http } = translate({
+    secrets: [passwords],
+    ingresses: [ingressOf("admin", { paths, annotations: basicAuth }), open],
+  });
+  expect(["/", "/admin0"].map((path) => responseOf(http, hostOf(0), path))).toEqual(["web", "503"]);
+});
+
+test("Ingresses and HTTPRoutes share one limit", () => {
+  const ingresses = { secrets: largeSecrets, ingresses: ingressesOf(6, withTls) };
+  const routes = { ...largeHttpRoutes, httpRoutes: largeHttpRoutes.httpRoutes.slice(12) };
+  expect([ingresses, routes, { ...ingresses, ...routes }].map((objects) => translate(objects).shed.size > 0)).toEqual([
+    false,
+    false,
+    true,
+  ]);
+});
+
+test("a shed HTTPRoute is not accepted", () => {
+  const { http, reports } = translate(largeHttpRoutes);
+  expect(responseOf(http, hostOf(17), "/", 80)).toBe("503");
+  const accepted = reports.gateways.routes.map(({ parents }) => parents[0]?.conditions[0]?.reason);
+  expect([accepted[0], accepted[17]]).toEqual(["Accepted", "ConfigurationTooLarge"]);
+});
+
+test("limits the address ranges that NetworkPolicies add to routes", () => {
+  const { full, translation } = translate({ ingresses: ingressesOf(18, () => ({})) });
+  const ranges = range(1000).map((index) => `10.${index >> 8}.${index & 255}.0/24`);
+  const restricted = applyRoutePolicies(full, (address) => (address === "pod-of-web" ? ranges : undefined));
+  const { http } = withinBudget(restricted, translation, limit);
+  expect(sentBytes(http)).toBeLessThan(limit * 1.01);
+  expect([hostOf(0), hostOf(17), "other.example.com"].map((host) => responseOf(http, host))).toEqual([
+    "web",
+    "503",
+    "other",
+  ]);
+});
+
+test("serves 1,000 hosts with ordinary certificates in one namespace", () => {
+  const secrets = range(1000).map((index) => secretOf(index, 5000));
+  const { full, http } = translate({ secrets, ingresses: ingressesOf(1000, withTls) }, maxStateBytes);
+  expect(http).toBe(full);
+  expect(http.certificates).toHaveLength(1001);
+  expect(sentBytes(http)).toBeLessThan(maxStateBytes / 2);
+}, 30_000);

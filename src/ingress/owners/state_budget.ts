@@ -1,0 +1,239 @@
+/**
+ * Keeps the ingress proxy's state within one size limit, which all namespaces share. Without a limit, one namespace
+ * could make the state too large to send, and the proxy would stop receiving updates for every namespace.
+ *
+ * A "source" identifies the API object that a part of the state comes from, as "kind/namespace/name" in lower case.
+ */
+import { closed } from "../annotations/closing.ts";
+import type { GatewayRoutes } from "../gateway/gateway_routes.ts";
+import { bySpecificity } from "../gateway/port_table.ts";
+import type { HttpCertificate, HttpHost, HttpListener, HttpRoute, HttpState, TlsRoute } from "../http_state.ts";
+import type { IngressRoutes } from "../ingress_routes.ts";
+import { type HostOwners, namespaceOfRoute } from "./host_owners.ts";
+import { maxStateBytes, sourceOf } from "./namespace_limits.ts";
+import { chosenCertificates } from "./owned_certificates.ts";
+import { gatewaySources } from "./shed_reports.ts";
+import { StateSizes } from "./state_sizes.ts";
+
+/** The part of one API object that is charged to one namespace. It is served completely or not at all. */
+interface Item {
+  readonly source: string;
+  /** The namespace that is charged. */
+  readonly namespace: string;
+  /** The size while the item is served, without `shared`. */
+  bytes: number;
+  /** The size while the item's routes return 503. */
+  closedBytes: number;
+  /** The CAs and backend client certificates that the item uses. The state has one copy of each. */
+  readonly shared: Set<string>;
+}
+
+export interface BudgetedState {
+  readonly http: HttpState;
+  /** The objects that are not fully served: for each source, the namespace that is over its share. */
+  readonly shed: ReadonlyMap<string, string>;
+}
+
+export interface Translation {
+  readonly ingresses: IngressRoutes;
+  readonly gateways: GatewayRoutes;
+}
+
+/**
+ * Returns `state` unchanged if it fits. Otherwise, the largest namespaces are reduced to an equal share of the space
+ * that the smaller ones leave. In those namespaces, the oldest objects that fit are served. The routes of the remaining
+ * objects return 503, so that no broader route serves their paths without their access control.
+ */
+export function withinBudget(state: HttpState, translation: Translation, limit = maxStateBytes): BudgetedState {
+  const sizes = new StateSizes(state);
+  if (sizes.total() <= limit) return { http: state, shed: new Map() };
+  const budget = new Budget(state, translation, sizes);
+  budget.allocate(limit);
+  return budget.result();
+}
+
+const sourceOfRoute = ({ key }: HttpRoute) => key.split("/", 3).join("/");
+const namespaceOfSource = (source: string) => source.split("/", 2)[1] ?? "";
+const isBroad = ({ name }: HttpHost) => name === "" || name.startsWith("*.");
+const sum = (values: Iterable<number>) => [...values].reduce((a, b) => a + b, 0);
+
+function closedRoute({ key, path, method, headers, query }: HttpRoute): HttpRoute {
+  const conditions = { ...(method && { method }), ...(headers && { headers }), ...(query && { query }) };
+  return { key, path, ...conditions, filters: [closed], backends: [] };
+}
+
+/** Returns the largest share for which the sizes, each capped at that share, add up to at most `limit`. */
+function fairShare(sizes: readonly number[], limit: number): number {
+  let remaining = limit;
+  for (const [index, size] of sizes.toSorted((a, b) => a - b).entries()) {
+    const share = remaining / (sizes.length - index);
+    if (size > share) return share;
+    remaining -= size;
+  }
+  return Number.POSITIVE_INFINITY;
+}
+
+class Budget {
+  readonly #state: HttpState;
+  readonly #translation: Translation;
+  readonly #owners: HostOwners;
+  readonly #sizes: StateSizes;
+  readonly #items = new Map<string, Item>();
+  /** The item of each route of a table, in the same order. ACME challenges belong to no item. */
+  readonly #routeItems = new Map<HttpHost, readonly (Item | undefined)[]>();
+  readonly #streamItems = new Map<TlsRoute, Item>();
+  readonly #certificateItems = new Map<HttpCertificate, Item>();
+  /** The item that is charged for a table's own size, without its routes. */
+  readonly #tableItems = new Map<HttpHost | TlsRoute, Item>();
+  readonly #shed = new Set<Item>();
+  /** The namespaces that exceed their share even if all their routes return 503. Their routes are removed. */
+  readonly #removed = new Set<string>();
+
+  constructor(state: HttpState, translation: Translation, sizes: StateSizes) {
+    const { ingresses, gateways } = translation;
+    this.#state = state;
+    this.#translation = translation;
+    this.#owners = ingresses.owners;
+    this.#sizes = sizes;
+    for (const listener of state.listeners) this.#chargeListener(listener);
+    const offers = [...ingresses.certificates, ...gateways.certificates];
+    const offerByHost = new Map(
+      chosenCertificates(offers, this.#owners).map(({ served, offer }) => [served.hosts[0], offer]),
+    );
+    for (const certificate of state.certificates) {
+      const offer = offerByHost.get(certificate.hosts[0]);
+      if (offer !== undefined)
+        this.#certificateItems.set(certificate, this.#charge(offer.source, offer.namespace, sizes.of(certificate), 0));
+    }
+  }
+
+  #charge(source: string, namespace: string, bytes: number, closedBytes: number, shared: readonly string[] = []): Item {
+    const id = `${namespace} ${source}`;
+    const item = this.#items.get(id) ?? { source, namespace, bytes: 0, closedBytes: 0, shared: new Set<string>() };
+    this.#items.set(id, item);
+    item.bytes += bytes;
+    item.closedBytes += closedBytes;
+    for (const value of shared) item.shared.add(value);
+    return item;
+  }
+
+  #chargeListener({ port, hosts, tlsRoutes = [] }: HttpListener): void {
+    const sizes = this.#sizes;
+    const broadRoutes = hosts.filter(isBroad).flatMap(({ routes }) => routes);
+    const broadKeys = new Set(broadRoutes.map(({ key }) => key));
+    const chargedKeys = new Set<string>();
+    // On a Gateway's own port, a route for all hosts adds an empty table for each host of other namespaces.
+    const broadNamespace =
+      port === 80 || port === 443 ? undefined : broadRoutes.map(namespaceOfRoute).find((name) => name !== undefined);
+    const chargeTable = (table: HttpHost | TlsRoute, namespace: string | undefined, bytes: number) =>
+      namespace !== undefined && this.#tableItems.set(table, this.#charge("", namespace, bytes, bytes));
+    for (const host of hosts.toSorted((a, b) => bySpecificity(b.name, a.name))) {
+      const owner = this.#owners.ownerOf(host.name);
+      const tableNamespace = host.routes.length === 0 ? (broadNamespace ?? owner) : owner;
+      chargeTable(host, tableNamespace, sizes.of({ ...host, routes: [] }));
+      const items = host.routes.map((route) => {
+        const namespace = namespaceOfRoute(route);
+        if (namespace === undefined) return undefined;
+        // The copies of a wildcard or host-less route are charged to the namespace that owns the host and admits them.
+        // Otherwise a namespace could add hosts to push the route's namespace over its share.
+        const charged = broadKeys.has(route.key) && chargedKeys.has(route.key) ? (owner ?? namespace) : namespace;
+        const [bytes, closedBytes] = [sizes.of(route), sizes.of(closedRoute(route))];
+        return this.#charge(sourceOfRoute(route), charged, bytes, closedBytes, sizes.sharedBy(route));
+      });
+      for (const { key } of host.routes) chargedKeys.add(key);
+      this.#routeItems.set(host, items);
+    }
+    const { listeners, streamSources } = this.#translation.gateways;
+    const translated = listeners.find((listener) => listener.port === port)?.tlsRoutes ?? [];
+    const sourceByName = new Map(translated.map(({ name, backends }) => [name, streamSources.get(backends)]));
+    for (const route of tlsRoutes) {
+      const source = sourceByName.get(route.name);
+      const [bytes, closedBytes] = [sizes.of(route), sizes.of({ ...route, backends: [] })];
+      if (source === undefined) chargeTable(route, this.#owners.ownerOf(route.name), bytes);
+      else {
+        const item = this.#charge(source, namespaceOfSource(source), bytes, closedBytes, sizes.sharedBy(route));
+        this.#streamItems.set(route, item);
+      }
+    }
+  }
+
+  /** Chooses the items to shed. */
+  allocate(limit: number): void {
+    const namespaces = [...Map.groupBy(this.#items.values(), ({ namespace }) => namespace)].map(([name, items]) => ({
+      name,
+      items,
+      shared: new Set(items.flatMap(({ shared }) => [...shared])),
+    }));
+    // Namespaces that use the same CA or certificate are charged equal parts of its size.
+    const users = new Map<string, number>();
+    for (const { shared } of namespaces) for (const value of shared) users.set(value, (users.get(value) ?? 0) + 1);
+    const sharedBytes = (values: ReadonlySet<string>) =>
+      sum([...values].map((value) => Math.floor(this.#sizes.ofShared(value) / (users.get(value) ?? 1))));
+    const totals = namespaces.map(({ items, shared }) => sum(items.map(({ bytes }) => bytes)) + sharedBytes(shared));
+    const share = fairShare(totals, limit);
+    const { ingresses, gateways } = this.#translation;
+    const objects = new Map(gatewaySources(gateways));
+    for (const ingress of ingresses.served) objects.set(sourceOf("Ingress", ingress), ingress);
+    // A namespace's own objects take precedence over its copies of other namespaces' routes.
+    const rank = ({ source, namespace }: Item) =>
+      `${Number(namespaceOfSource(source) !== namespace)} ${objects.get(source)?.metadata.creationTimestamp ?? ""} ${source}`;
+    for (const [index, { name, items }] of namespaces.entries()) {
+      if ((totals[index] ?? 0) <= share) continue;
+      let free = share - sum(items.map(({ closedBytes }) => closedBytes));
+      if (free < 0) this.#removed.add(name);
+      const charged = new Set<string>();
+      for (const item of items.toSorted((a, b) => (rank(a) < rank(b) ? -1 : 1))) {
+        const bytes = item.bytes - item.closedBytes + sharedBytes(item.shared.difference(charged));
+        if (this.#removed.has(name) || bytes > free) {
+          this.#shed.add(item);
+          continue;
+        }
+        free -= bytes;
+        for (const value of item.shared) charged.add(value);
+      }
+    }
+  }
+
+  result(): BudgetedState {
+    const served = [...this.#items.values()].filter((item) => !this.#shed.has(item));
+    const used = new Set(served.flatMap(({ shared }) => [...shared]));
+    const certificates = this.#state.certificates.filter((certificate) =>
+      certificate.id === undefined ? !this.#isShed(this.#certificateItems.get(certificate)) : used.has(certificate.id),
+    );
+    const listeners = this.#state.listeners.map((listener) => this.#reducedListener(listener));
+    const shed = new Map([...this.#shed].map(({ source, namespace }) => [source, namespace]));
+    return { http: { ...this.#state, listeners, certificates }, shed };
+  }
+
+  #isShed(item: Item | undefined): boolean {
+    return item !== undefined && this.#shed.has(item);
+  }
+
+  #isRemoved(item: Item | undefined): boolean {
+    return item !== undefined && this.#removed.has(item.namespace);
+  }
+
+  #reducedListener(listener: HttpListener): HttpListener {
+    const tables = listener.hosts.map((host) => {
+      const items = this.#routeItems.get(host) ?? [];
+      const routes = host.routes.flatMap((route, index) => {
+        if (this.#isRemoved(items[index])) return [];
+        return this.#isShed(items[index]) ? closedRoute(route) : route;
+      });
+      return { host, routes };
+    });
+    const hasBroadRoutes = tables.some(({ host, routes }) => isBroad(host) && routes.length > 0);
+    const hosts = tables.flatMap(({ host, routes }) => {
+      const item = this.#tableItems.get(host);
+      // An empty table keeps other namespaces' wildcard and host-less routes from serving its host.
+      const protectsHost = hasBroadRoutes && item?.namespace !== this.#owners.ownerOf(host.name);
+      return routes.length === 0 && this.#isRemoved(item) && !protectsHost ? [] : { ...host, routes };
+    });
+    const tlsRoutes = listener.tlsRoutes?.flatMap((route) => {
+      const item = this.#streamItems.get(route) ?? this.#tableItems.get(route);
+      if (this.#isRemoved(item)) return [];
+      return this.#isShed(item) ? { ...route, backends: [] } : route;
+    });
+    return { ...listener, hosts, ...(tlsRoutes && { tlsRoutes }) };
+  }
+}

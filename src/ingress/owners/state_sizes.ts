@@ -1,0 +1,75 @@
+import { Buffer } from "node:buffer";
+import type { HttpBackend, HttpFilter, HttpRoute, HttpState } from "../http_state.ts";
+import { isSharedPem } from "../shared_cas.ts";
+
+/** The size of the quoted digest that replaces a large CA in a filter. */
+const digestBytes = 73;
+/** The sizes of longer strings are cached. */
+const maxUncachedLength = 256;
+
+type Routing = Pick<HttpRoute, "filters" | "backends">;
+
+/**
+ * Computes the JSON sizes of the parts of a proxy state, as they are sent. It does not serialize the state, because a
+ * 1 MB value that 10,000 routes refer to would take 10 GB.
+ */
+export class StateSizes {
+  readonly #state: HttpState;
+  readonly #cache = new Map<unknown, number>();
+  /** The large client CAs and revocation lists that were found while measuring. */
+  readonly #sharedPems = new Set<string>();
+  readonly #certificatesById: ReadonlyMap<string | undefined, unknown>;
+
+  constructor(state: HttpState) {
+    this.#state = state;
+    this.#certificatesById = new Map(state.certificates.map((certificate) => [certificate.id, certificate]));
+  }
+
+  total(): number {
+    const bytes = this.of(this.#state);
+    return [...this.#sharedPems].reduce((total, pem) => total + this.ofShared(pem), bytes);
+  }
+
+  /** The size of a value. A large client CA or revocation list counts only as its digest. */
+  of(value: unknown): number {
+    const isCached = typeof value === "string" ? value.length > maxUncachedLength : typeof value === "object";
+    if (!isCached || value === null) return Buffer.byteLength(JSON.stringify(value) ?? "");
+    let bytes = this.#cache.get(value);
+    if (bytes === undefined) {
+      bytes = typeof value === "object" ? this.#ofObject(value) : Buffer.byteLength(JSON.stringify(value));
+      this.#cache.set(value, bytes);
+    }
+    return bytes;
+  }
+
+  #ofObject(value: object): number {
+    if (Array.isArray(value)) return value.reduce((bytes: number, element) => bytes + this.of(element) + 1, 1);
+    const isCaFilter = "type" in value && value.type === "clientCertificate";
+    let bytes = 1;
+    for (const [key, member] of Object.entries(value)) {
+      if (member === undefined) continue;
+      const isShared = isCaFilter && (key === "ca" || key === "crl") && isSharedPem(member);
+      if (isShared) this.#sharedPems.add(member);
+      bytes += key.length + 4 + (isShared ? digestBytes : this.of(member));
+    }
+    return bytes;
+  }
+
+  /** Lists what a route uses but does not contain: large PEM texts, and the IDs of backend client certificates. */
+  sharedBy({ filters = [], backends }: Routing): string[] {
+    const ofBackend = ({ tls, filters = [] }: HttpBackend): string[] => [
+      ...(tls?.clientCertificate === undefined ? [] : [tls.clientCertificate]),
+      ...filters.flatMap(ofFilter),
+    ];
+    const ofFilter = (filter: HttpFilter): string[] => {
+      if (filter.type === "clientCertificate") return [filter.ca, filter.crl ?? ""].filter(isSharedPem);
+      return "backend" in filter ? ofBackend(filter.backend) : [];
+    };
+    return [...filters.flatMap(ofFilter), ...backends.flatMap(ofBackend)];
+  }
+
+  /** The size of a value that `sharedBy` returned. */
+  ofShared(value: string): number {
+    return this.of(this.#certificatesById.get(value) ?? value);
+  }
+}
