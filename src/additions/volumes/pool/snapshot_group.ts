@@ -67,6 +67,6 @@ export async function readSnapshotGroup(client: Client, claim: ClaimName): Promi
     target,
     others: included.filter((member) => member !== target),
     outsiders: excluded.map(({ title }) => title),
-    neighbours: namespaceVolumes,
+    namespaceVolumes,
   };
 }
