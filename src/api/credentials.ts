@@ -73,8 +73,8 @@ export async function loadCa(pki: Pki, options: CredentialOptions): Promise<KeyP
 export async function createCa(pki: Pki, commonName: string): Promise<KeyPair> {
   const created = await pki.createCa(commonName, caValidityDays);
   const createdMs = (await pki.inspect(created.certificatePem)).notAfter - caValidityDays * dayMs;
-  // A host without a real-time clock boots in 1970. A CA from then would be expired once the clock is set, and a CA is
-  // never replaced.
+  // A host without a real-time clock boots in 1970. A CA created then would already have expired when the clock is set,
+  // and a CA is never replaced.
   if (createdMs < clockIsSetMs)
     throw new CaError(
       `Cannot create the cluster's certificate authority: this host's clock is set to ${new Date(createdMs).toISOString().slice(0, 10)}. ` +
@@ -133,8 +133,8 @@ export async function loadServerCertificate(
     ipAddresses: [...new Set(["127.0.0.1", "::1", ...names.nodeIps, names.serviceIp, ...extraIps])],
     usages: ["server"] as const,
   };
-  // Record the configured extra names in a file, to detect when one is removed. The certificate alone cannot show this:
-  // a surplus address in it may also be a node IP that the host has temporarily lost.
+  // Record the configured extra names in a file, to detect when one is removed. An unexpected address in the
+  // certificate does not prove a removal, because it may be a node IP that the host has temporarily lost.
   const listPath = `${dataDir}/pki/apiserver.names`;
   const issuedFor = (await disk.exists(listPath)) ? new TextDecoder().decode(await disk.readFile(listPath)) : "";
   const isStale = issuedFor !== extra.join("\n");

@@ -91,8 +91,8 @@ export function httpTransport(options: HttpTransportOptions): Transport {
           yield { type: event.type, object: event.object };
         }
       } catch (error) {
-        // Treat a broken connection as a normal end of the watch, because the server may close a watch at any time
-        // anyway. The caller then resumes it.
+        // Ignore errors of the connection itself. A server may close a watch at any time, so the caller already resumes
+        // a watch that ends.
         if (error instanceof StatusError) throw error;
       }
     },

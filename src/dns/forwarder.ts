@@ -46,7 +46,7 @@ const timeoutMs = 3000;
 const offlineTimeoutMs = 300;
 /** The maximum number of concurrent queries, each of which holds a few sockets. Further queries fail immediately. */
 const maxQueriesInFlight = 256;
-/** How long an unresponsive server is tried only after all the other servers. */
+/** How long an unresponsive server stays at the end of the order in which servers are tried. */
 const unresponsiveMs = 10_000;
 
 /**

@@ -162,6 +162,7 @@ export class Resolver {
   /** Answers from local records. Returns undefined if the query must be forwarded. */
   #answerLocally(name: string, type: number): ZoneAnswer | undefined {
     const localAnswer = this.#findLocalRecords(name, type);
+    // A zone with an empty list of upstream servers is never forwarded.
     if (localAnswer !== undefined || this.#staticZone?.serversOf(name)?.length !== 0) return localAnswer;
     return { code: this.#rules.defines(name) ? responseCode.NOERROR : responseCode.NXDOMAIN };
   }

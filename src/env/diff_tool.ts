@@ -8,4 +8,5 @@ export interface DiffTool {
   compare(command: string, live: FileTexts, merged: FileTexts): Promise<number>;
 }
 
+/** File contents by file name. */
 export type FileTexts = ReadonlyMap<string, string>;

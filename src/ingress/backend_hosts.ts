@@ -24,7 +24,7 @@ const forbiddenNetworks = [
   { cidr: "fe80::/10", kind: "a link-local address" },
 ].map(({ cidr, kind }) => ({ network: parseCidr(cidr), kind }));
 
-/** Why the proxy must not connect to an IP address on behalf of an Ingress, or undefined if it may. */
+/** Describes a forbidden address, such as "a loopback address". Returns undefined if the proxy may connect to it. */
 export function forbiddenAddressKind(address: string): string | undefined {
   const parsed = parseIp(address);
   if (parsed === undefined) return undefined;

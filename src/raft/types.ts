@@ -81,7 +81,7 @@ export type Message = Envelope &
     | {
         readonly type: "appendEntriesResponse";
         readonly reject: boolean;
-        /** On success, the last matching index. On rejection, the rejected prevIndex, where 0 requests a snapshot. */
+        /** On success, the last matching index. On rejection, the rejected prevIndex, or 0 to request a snapshot. */
         readonly index: number;
         /** On rejection, the position from which the leader should search for a match (§3.5). */
         readonly hintIndex: number;
@@ -132,23 +132,23 @@ export type Message = Envelope &
     | {
         readonly type: "recoveryResponse";
         readonly context: number;
-        /**
-         * The sender's vote in its current term. A witness reports its last acknowledged entry as `lastIndex` and
-         * `commit`.
-         */
+        /** The sender's vote in its current term. */
         readonly vote: MemberId;
+        /** A witness reports its last acknowledged entry here and in `commit`. */
         readonly lastIndex: number;
         readonly lastTerm: number;
         readonly commit: number;
         readonly commitTerm: number;
         /**
-         * The index that the receiver has acknowledged to the sender. 0 if there is none, or the sender is not the
-         * leader.
+         * The index that the receiver has acknowledged to the sender. It is 0 if there is none, or if the sender is not
+         * the leader.
          */
         readonly match: number;
         /** The term of the entry at `match`, or 0 if it is no longer known. */
         readonly matchTerm: number;
-        /** The sender and receiver are the only voters, so any data that the receiver has lost is resent. */
+        /**
+         * True if the sender and the receiver are the only voters. Any data that the receiver has lost is then resent.
+         */
         readonly pair: boolean;
       }
   );

@@ -72,13 +72,13 @@ export class FakeApi implements Transport {
     this.#random = random;
   }
 
-  /** A fault: closes all watches. */
+  /** Injects a fault: closes all watches. */
   dropWatches(): void {
     this.#watchEpoch++;
     this.#wake();
   }
 
-  /** A fault: discards the history, so that a watch from an old version fails with 410. */
+  /** Injects a fault: discards the history, so that a watch from an old version fails with 410. */
   compact(): void {
     this.#history = [];
     this.#compactedVersion = this.#version;

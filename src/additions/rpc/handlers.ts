@@ -103,8 +103,8 @@ export class NodeOperations implements OperationHandlers {
     caller.addEventListener("abort", abort, { once: true });
     try {
       for await (const chunk of respond(handlerAbort.signal)) {
-        // End the stream early, which the caller reports as 503. Do not send the error that the abort caused in the
-        // handler.
+        // The abort may have made the handler throw. Instead of sending that error, end the stream early, which the
+        // caller reports as 503.
         if (handlerAbort.signal.aborted) return;
         yield chunk;
       }

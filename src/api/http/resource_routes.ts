@@ -53,7 +53,8 @@ export async function serveResource(options: HttpContext, resource: ResourceRequ
     path.subresource === undefined
       ? verbsOf(kind)
       : (subresourcesOf(kind).find(({ name }) => name === path.subresource)?.verbs ?? []);
-  // Reviews and evictions are never stored, so they have no table columns.
+  // Offer tables only for resources that support "get". Reviews and evictions are never stored, so they have no table
+  // columns.
   const representation = negotiate(request.headers.get("accept"), allowed.includes("get"), kind.custom !== undefined);
   if (!representation) {
     checkAccess();

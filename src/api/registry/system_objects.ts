@@ -115,6 +115,7 @@ async function ensureAddresses(api: ApiCore): Promise<void> {
   }
 }
 
+/** Creates the object if it is missing. If `update` is true, an existing object is overwritten. */
 async function ensure(
   api: ApiCore,
   resource: CoreRequest["resource"],

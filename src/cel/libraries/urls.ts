@@ -73,6 +73,7 @@ function queryMap({ query }: UrlValue, run: Meter): Value {
     const key = decoded(at < 0 ? pair : pair.slice(0, at));
     const value = decoded(at < 0 ? "" : pair.slice(at + 1));
     if (pair === "" || pair.includes(";") || key === undefined || value === undefined) continue;
+    // The "s" prefix marks a string key in a PlainMap.
     const existing = found.get(`s${key}`);
     if (existing) existing[1].push(value);
     else found.set(`s${key}`, [key, [value]]);

@@ -18,6 +18,7 @@ export interface RowContext {
   readonly services: Services;
   readonly published: readonly Observed<Service>[];
   readonly nowMs: number;
+  /** Whether to truncate commands and container IDs. */
   readonly isShortened: boolean;
 }
 

@@ -1,6 +1,6 @@
 /**
  * Counts the layers of an image that a Docker daemon already has, from the base layer up. A layer matches only if all
- * layers below it match too. `present` holds the layers of each of the daemon's images.
+ * layers below it match too. Each of the daemon's images is given as its list of layers.
  */
 export function commonLayers(wanted: readonly string[], present: readonly (readonly string[])[]): number {
   const common = present.map((layers) => {

@@ -43,8 +43,8 @@ export function runResourceQuotaController(
       if (pod.metadata.deletionTimestamp !== old.metadata.deletionTimestamp)
         recountAfter(pod, overdueAtMs(pod) - clock.now());
     },
-    // Recount after a deletion. The API server does not subtract a pod that outlived its grace period, because an
-    // earlier recount may already have subtracted it.
+    // If the pod outlived its grace period, the API server does not subtract its usage, because a recount may already
+    // have done so. Recount to cover that case.
     delete: (pod) => recountAfter(pod, settleMs),
   });
 

@@ -104,6 +104,7 @@ export async function runAddressLeases(
     return nowMs - (lastSeenMs.get(name) ?? 0) < lostMs;
   };
 
+  /** Maps each pool address to the nodes that may announce it. A shared address must suit all of its Services. */
   const addresses = () => {
     const found = new Map<string, ReadonlySet<string> | undefined>();
     for (const service of services.list())

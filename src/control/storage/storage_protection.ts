@@ -23,7 +23,6 @@ export function runStorageProtectionController(context: ControlContext, signal: 
   const pods = informers.of(podKind);
   pods.addIndex(byClaim, claimKeysOf);
   const queue = new WorkQueue(clock);
-  // Claim keys contain a namespace, and volume keys do not.
   const enqueue = (object: Pick<Observed<PersistentVolumeClaim>, "metadata">) => {
     if (object.metadata.deletionTimestamp !== undefined) queue.add(keyOf(object));
   };
@@ -38,6 +37,7 @@ export function runStorageProtectionController(context: ControlContext, signal: 
   pods.on({ update: (pod) => isPodTerminal(pod) && enqueueClaimsOf(pod), delete: enqueueClaimsOf });
 
   const reconcile: ControllerOptions["reconcile"] = async (key) => {
+    // Claims and volumes share the queue. A claim's key is NAMESPACE/NAME, and a volume's key has no slash.
     const claim = key.includes("/") ? claims.byKey(key) : undefined;
     const volume = key.includes("/") ? undefined : volumes.byKey(key);
     if (claim?.metadata.deletionTimestamp !== undefined) {

@@ -38,8 +38,8 @@ export function listenerHosts(
   const { owners } = listener;
   const table = new ListenerTable(listener, regexHosts(ingresses, owners), new Set(redirected));
   /**
-   * Orders rules so that the namespace that owns a host comes before the namespaces it shares the host with, regardless
-   * of age.
+   * Orders the rules: those served on this listener come first. Within each part, the namespace that owns a host
+   * precedes the namespaces it shares the host with, regardless of age.
    */
   const ownersFirst = (rulesOf: (parsed: ParsedIngress) => readonly Rule[]) => {
     const claims = inOrder.flatMap((parsed) => rulesOf(parsed).map((rule) => ({ parsed, rule })));
@@ -74,7 +74,7 @@ class ListenerTable {
   readonly #isRegexHost: IsRegexHost;
   readonly #httpsOnly: ReadonlySet<ParsedIngress>;
   readonly #claims = new Map<string, Claim>();
-  /** Rules that match their path as text, and whose path ends with a slash. */
+  /** The rules whose path ends with a slash and is not a regular expression. */
   readonly #directories: Claim[] = [];
 
   constructor(listener: ListenerContext, isRegexHost: IsRegexHost, httpsOnly: ReadonlySet<ParsedIngress>) {

@@ -58,7 +58,7 @@ export interface ServingOptions {
   readonly compiler?: SchemaCompiler | undefined;
   /** If absent, conversion changes only the apiVersion. */
   readonly converter?: Converter | undefined;
-  /** Replaces `compiler` for Wherry's built-in CRDs, so that the compiler is loaded only on the first write. */
+  /** A lazy alternative to `compiler`, used for Wherry's built-in CRDs. It is called on the first write. */
   readonly loadCompiler?: (() => Promise<SchemaCompiler>) | undefined;
 }
 

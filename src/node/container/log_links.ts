@@ -61,6 +61,7 @@ export class LogLinks {
     else {
       this.#created.delete(podUid);
       const [firstPath] = before.keys();
+      // Remove the pod's directory, /var/log/pods/NAMESPACE_POD_UID.
       if (firstPath?.startsWith(`${podsDir}/`))
         await this.#files.removeTree(firstPath.split("/").slice(0, 5).join("/"));
     }

@@ -25,7 +25,7 @@ const unlabelled =
 const cpuTotal =
   (value: (stats: ContainerStats) => number): SamplesOf =>
   (stats) => [[{ cpu: "total" }, value(stats)]];
-/** Like `unlabelled`, but omits the sample for a container without a CPU limit, which has no CFS periods. */
+/** Omits the sample for a container without a CPU limit, which has no CFS periods. */
 const ifCpuLimited =
   (value: (stats: ContainerStats) => number): SamplesOf =>
   (stats) =>

@@ -74,8 +74,8 @@ export class PodWorkers {
   }
 
   /**
-   * Starts the workers once the containers and the pods have been listed and the kubelet root directory exists.
-   * `directory` resolves when that directory has been created. Call `watch` first.
+   * Starts the workers once the containers and the pods have been listed and the kubelet's root directory exists. Call
+   * `watch` first.
    */
   async start(directory: Promise<void>): Promise<void> {
     const signal = this.#signal;

@@ -1,4 +1,4 @@
-/** Computes the huge pages, devices and other extended resources in the Node's status. Pure. */
+/** Computes the huge pages, devices and other extended resources in the Node's status. Does no I/O. */
 import type { NodeStatus } from "../../kinds/core/node.ts";
 import { isExtendedResource } from "../../kinds/core/pod/resource_validation.ts";
 import { canonicalQuantity, formatQuantity, quantityOf } from "../../kinds/machinery/quantity.ts";

@@ -8,16 +8,14 @@ import { readPem, writePem } from "../../lib/pem.ts";
 
 type Projection = DeepReadonly<ClusterTrustBundleProjection>;
 
-/**
- * Returns the selected trust anchors as PEM, sorted and without duplicates or comments, or "" if no bundle matches.
- * Uses a list request even for a single bundle. With a get request, a 404 from a server that does not serve this kind
- * would look like a missing bundle.
- */
+/** Returns the selected trust anchors as PEM, sorted and without duplicates or comments, or "" if no bundle matches. */
 export async function readTrustAnchors(
   client: Client,
   { name, signerName, labelSelector }: Projection,
 ): Promise<string> {
   const fieldSelector = name === undefined ? `spec.signerName=${signerName}` : `metadata.name=${name}`;
+  // List even for a single bundle. A get request would return 404 both for a missing bundle and from a server that does
+  // not serve this kind.
   const { items } = await client.list(clusterTrustBundleKind, { fieldSelector });
   const selected = items.filter(
     ({ metadata }) => name !== undefined || matchesSelector(labelSelector, metadata.labels),

@@ -298,8 +298,8 @@ function connect({ isSecure, to }: Endpoint, tls: OpenChannelOptions["tls"]): So
 }
 
 /**
- * Connects to the endpoint, with TLS if required, and calls either `connected` or `failed`. Returns a function that
- * aborts the attempt. Neither callback is called after an abort.
+ * Connects to the endpoint, with TLS if required, and calls one of the two callbacks. Returns a function that aborts
+ * the attempt. Neither callback is called after an abort.
  */
 export function connectSocket(
   endpoint: Endpoint,

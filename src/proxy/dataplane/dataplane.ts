@@ -26,7 +26,10 @@ export interface HttpServer {
   readonly status: HttpStatus;
   /** Request metrics, by route key. */
   readonly metrics: Readonly<Record<string, HttpMetrics>>;
-  /** Applies a state. Routes and endpoints take effect immediately. The ports are open once `opened` resolves. */
+  /**
+   * Applies a state. Routes and endpoints take effect immediately. The ports are open once `opened` resolves.
+   * `lastPickMs` is the latest time at which a removed endpoint may have been picked.
+   */
   apply(state: HttpState): { readonly lastPickMs: number; readonly opened: Promise<void> };
   handOver(): void;
   stop(): void;

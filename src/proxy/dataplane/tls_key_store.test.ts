@@ -39,7 +39,7 @@ describe("private keys", () => {
     expect(existsSync(keyDirectory)).toBe(false);
   });
 
-  test("have their shared directory removed along with the last proxy's keys", () => {
+  test("leave no shared directory behind once the last proxy removes its keys", () => {
     const tmpfsDirectory = mkdtempSync("/dev/shm/wherry-keys-");
     const stores = ["one", "other"].map((id) => new TlsKeyStore(id, [tmpfsDirectory]));
     for (const store of stores)

@@ -1,11 +1,11 @@
 /** Estimates how fast a disk fills. It does no I/O. */
 import { dayMinutes } from "./day_counts.ts";
 
-/** The number of samples (one per minute) that must be exceeded before there is an estimate. */
+/** An estimate needs more than this many samples. There is one sample per minute. */
 const minMinutes = 10;
 /**
- * The number of samples from which a single line is fitted to all samples. With fewer samples, one image pull would
- * dominate that line's slope.
+ * With at least this many samples, one line is fitted to all of them. With fewer, one image pull would dominate that
+ * line's slope.
  */
 const singleSlopeMinutes = 120;
 

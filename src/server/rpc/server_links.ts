@@ -21,6 +21,7 @@ import { type ServerCall, urlOfCall } from "./server_protocol.ts";
 export interface ServerLinksOptions extends Pick<Env, "clock" | "httpClient" | "httpRelay"> {
   readonly caPem: string;
   readonly credentials: CallCredentials;
+  /** The legacy transport, for servers that run an earlier release. */
   readonly earlier: Pick<EarlierServers, "link" | "api">;
 }
 

@@ -20,7 +20,7 @@ export class SimPlugins implements PluginLink {
   /** The plugins by socket path. `methods` is null if the socket file exists but no process listens. */
   readonly #served = new Map<string, { readonly id: string; methods: GrpcMethods | null }>();
   readonly #watchers = new Set<{ readonly directory: string; changed(): void }>();
-  /** For each open stream, the function that breaks it, mapped to the stream's socket path. */
+  /** Maps the function that ends each open stream to the stream's socket path. */
   readonly #streams = new Map<(error: GrpcError) => void, string>();
   #count = 0;
 

@@ -13,12 +13,12 @@ export class SimPodNetwork implements PodNetwork {
   readonly attached = new Map<string, string>();
   config: NodeNetworkConfig | undefined;
   routes: readonly NodeRoute[] = [];
-  /** A fault: the number of upcoming calls that fail. */
+  /** Fault injection: the number of upcoming calls that fail. */
   failures = 0;
 
-  /** A fault: the parts of the network that other software has removed. */
+  /** Fault injection: the parts of the network that other software has removed. */
   removed: string[] = [];
-  /** A fault: if set, `restore` fails with this message. */
+  /** Fault injection: if set, `restore` fails with this message. */
   restoreError: string | undefined;
 
   readonly #isAlive: (podUid: string) => boolean;

@@ -10,7 +10,7 @@ export class SimulatedProxy implements ProxyLink {
   /** The number of states applied so far. */
   applied = 0;
   state: ProxyState | undefined;
-  /** A fault: every call fails. */
+  /** Fault injection: if true, every call fails. */
   isUnreachable = false;
 
   constructor(clock: Clock, random: Random) {

@@ -26,7 +26,7 @@ export interface ControlPlaneOptions {
   readonly onCall?: (line: string) => void;
   /** Checks whether an extension API server is available. If omitted, APIServices are not reconciled. */
   readonly checkExtension?: ApiServiceContext["checkExtension"];
-  /** Runs only the API server's own controllers. */
+  /** If true, only the API server's own controllers run. */
   readonly onlyApi?: boolean;
 }
 

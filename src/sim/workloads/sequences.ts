@@ -26,7 +26,7 @@ export class ViolationList<Name extends string> {
   readonly #reportsOnly: readonly Name[];
   #found: FoundViolation<Name>[] = [];
 
-  /** `reportsOnly` lists the invariants whose violation is reported but does not stop the sequence. */
+  /** Violations of `nonFatalInvariants` are reported, but do not stop the sequence. */
   constructor(reportsOnly: readonly Name[]) {
     this.#reportsOnly = reportsOnly;
   }
@@ -44,10 +44,7 @@ export class ViolationList<Name extends string> {
     if (!this.#found.some((each) => each.name === name)) this.#found.push({ name, message, step: this.step });
   }
 
-  /**
-   * Removes these violations from the current step. Call it if the command's output turns out to have warned about
-   * them.
-   */
+  /** Removes the current step's violations of these invariants. Call it if the command warned the user about them. */
   withdraw(names: readonly Name[]): void {
     this.#found = this.#found.filter(({ name, step }) => step !== this.step || !names.includes(name));
   }

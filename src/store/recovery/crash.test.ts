@@ -25,8 +25,8 @@ const open = (disk: SimulatedDisk, random: Random) =>
   });
 
 /**
- * The attempted and acknowledged writes. Write number N belongs to slot N % `slots`, and puts the same value under that
- * slot's two keys.
+ * The attempted and acknowledged writes. The writes cycle through a fixed number of slots. Each write puts the same
+ * value under its slot's two keys.
  */
 interface History {
   next: number;

@@ -82,8 +82,8 @@ export class Snapshotter {
   }
 
   /**
-   * Starts writing a snapshot, unless a peer's snapshot is being installed. A snapshot of the older local state would
-   * overwrite the peer's and leave a gap before the log.
+   * Starts writing a snapshot, unless a peer's snapshot is being installed. In that case the local state is older, so
+   * its snapshot would overwrite the peer's, and the log would no longer continue from it.
    */
   begin(): void {
     if (!this.#isInstalling) this.#inProgress ??= this.#write();

@@ -77,7 +77,7 @@ export async function readSegments(
 
   const segments: RecoveredSegment[] = [];
   let sequence: number | undefined;
-  /** Where the log appears to end. If a later segment has a record, the log actually continues there. */
+  /** Where the log ends, judging by the segments read so far. */
   let logEnd: { readonly path: string; readonly offset: number; readonly rest: Uint8Array } | undefined;
   for (const number of numbers.slice(Math.max(0, from))) {
     const path = segmentPath(directory, number);

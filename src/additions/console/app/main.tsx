@@ -1,4 +1,4 @@
-/** The console's entry point: signs in, then renders the frame. */
+/** The console's entry point: signs in, then renders the page layout. */
 import { render } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
 import { type ApiFailure, whenSignedOut, whoAmI, withRetries } from "./api.ts";

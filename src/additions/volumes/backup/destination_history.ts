@@ -46,8 +46,8 @@ const DestinationRecord = z.object({
   /** The name of the restic repository. Set once the repository has been created. */
   repository: z.string().optional(),
   /**
-   * True from `backup schedule --accept-missing` until the server's next check. The CLI cannot update the record
-   * itself, because it may not see the destination directory.
+   * Set by `backup schedule --accept-missing`, and cleared by the server's next check. The CLI leaves that check to the
+   * server, because the CLI may not have access to the destination directory.
    */
   acceptsMissing: z.boolean().optional(),
   /** The retention and volume settings of the last schedule that wrote to this destination. */

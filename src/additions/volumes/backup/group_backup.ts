@@ -1,8 +1,9 @@
 /**
- * Backs up one group with restic. A group is a set of volumes and host paths that the same pods use, so its members
- * must be captured at the same instant. Volumes that are in use are read twice: a "live pass" while the pods run, and a
- * short "frozen pass" while they are paused. Replicated volumes are instead read from a snapshot in the node's btrfs
- * storage "pool". See DESIGN.md.
+ * Backs up a group with restic. A group is a set of volumes and host paths that the same pods use, so its members must
+ * be captured at the same instant.
+ *
+ * Volumes that are in use are read twice: a live pass while the pods run, then a short frozen pass while they are
+ * paused. Replicated volumes are instead read from a snapshot in the pool, the node's btrfs file system. See DESIGN.md.
  */
 
 import type { Client } from "../../../client/client.ts";
@@ -89,6 +90,7 @@ export class GroupBackup {
     const unwanted = [...this.#created.keys()].filter(
       (id) => !this.#members.some(({ saved }) => saved?.snapshotId === id),
     );
+    // An unused snapshot that is tagged as consistent must be removed now. The others are removed after the backup.
     const wronglyTaggedIds = unwanted.filter((id) => this.#created.get(id) !== "inconsistent");
     superseded.push(...unwanted.filter((id) => !wronglyTaggedIds.includes(id)));
     if (wronglyTaggedIds.length > 0) await slot.acquire().then(() => discardSnapshots(this.#run, wronglyTaggedIds));

@@ -7,7 +7,7 @@ export const oldestResticVersion = "0.14.0";
 
 export interface Restic {
   /**
-   * Returns the version, such as "0.14.0". Like every other method, it throws the code "NotInstalled" if restic is
+   * Returns the version, such as "0.14.0". Every method throws a ResticError with the code "NotInstalled" if restic is
    * missing or too old.
    */
   version(): Promise<string>;
@@ -26,10 +26,11 @@ export interface ResticRepository {
   /** The snapshots that have all of `tags`, oldest first. */
   snapshots(tags?: readonly string[]): Promise<Snapshot[]>;
   /**
-   * Restores a snapshot below the directory `target`, with owners, modes, times and holes, and verifies the files. The
-   * volume's root directory becomes `target/snapshot.root`. The `path` option restores only that file or directory,
-   * relative to the volume's root. It is not a pattern, and a missing path throws the code "NotFound". The files are
-   * not fsynced.
+   * Restores a snapshot to `target/<snapshot.root>`, and verifies the files. Preserves owners, modes, times and the
+   * holes of sparse files, but does not fsync.
+   *
+   * `options.path` selects one file or directory, relative to the volume's root. It is not a pattern. If it does not
+   * exist, the error code is "NotFound".
    */
   restore(snapshot: Snapshot, target: string, options?: RestoreOptions): Promise<void>;
   /** The entry at `path`, relative to the volume's root ("" is the root), followed by its direct children. */

@@ -1,7 +1,7 @@
 /**
- * The replication controller, which runs on the leader. It works on "groups": the replicated volumes that the same pods
- * use. For each group, it calls `planGroup` and `planPod` to choose a standby (the node that stores the copy), start
- * failovers and delete pods, and then applies those decisions.
+ * The replication controller, which runs on the leader. It reconciles groups: sets of replicated volumes that the same
+ * pods use. It applies the decisions of `planGroup` (which node stores the standby copy, and when to fail over) and
+ * `planPod` (which pods to delete).
  */
 import type { Client } from "../../../client/client.ts";
 import { runController } from "../../../client/controller.ts";

@@ -1,8 +1,9 @@
 /**
- * Plans the failover of a group of replicated volumes (those that the same pods use) when its holder (the node that
- * serves it) is lost. Also plans promotions that a user requested. A promotion makes another node the holder, usually
- * the standby, which stores the copy. It is preceded by fencing: a wait that ensures that the old holder has stopped
- * writing. These functions do no I/O.
+ * Plans failovers and user-requested promotions of replicated volumes. These functions do no I/O.
+ *
+ * Volumes that the same pods use fail over together, as a group. The holder is the node that serves them, and the
+ * standby stores their copy. A promotion makes another node the holder. Fencing comes first: it is a wait that ensures
+ * that the old holder has stopped writing.
  */
 import { formatTime } from "../../../kinds/meta/timestamp.ts";
 import { fencingMs, type ReplicaRecord } from "../../../kinds/storage/replicated.ts";

@@ -28,7 +28,9 @@ const PendingItem = z.object({
    */
   snapshot: Snapshot.optional(),
   missing: z.string().optional(),
-  /** The archive that the snapshot belongs to, its time, and the size of the data. */
+  /**
+   * The name of the backup that the snapshot belongs to. `time` is when it was taken, and `bytes` is the data's size.
+   */
   backup: z.string().optional(),
   time: z.string().optional(),
   bytes: z.number().optional(),
@@ -70,7 +72,7 @@ export const ClusterPlan = z.object({
   nodeMap: StringMap,
   volumes: z.array(PendingVolume),
   paths: z.array(PendingPath).default([]),
-  /** The volumes (by name) and paths (by ID) whose restored data has started to be moved into place. */
+  /** The volumes (by name) and paths (by ID) for which the restore has begun to move data into place. */
   begun: z.array(z.string()).default([]),
   /** The node of each item in `begun`, so that a retry restores the rest of the item's group on the same node. */
   begunOn: StringMap.optional(),

@@ -1,6 +1,6 @@
 /**
- * Chooses the node that a restore writes to when the data has no node yet: for a new volume, or for one whose node has
- * left the cluster. A "group" is the volumes and host paths that the same pods use, and each of them is a "member".
+ * Chooses the node that a restore writes to, for a new volume or for one whose node has left the cluster. The volumes
+ * and host paths that the same pods use form a group, and are called its members.
  */
 
 import { nodeKind } from "../../../kinds/core/node.ts";
@@ -134,8 +134,8 @@ function workloadsOf(members: readonly ChosenMember[], namespace: string): Workl
   const names = new Set([...live].map(({ name }) => name));
   const saved = [...new Set(members.flatMap((member) => member.saved?.workloads ?? []))]
     .filter(({ name }) => !names.has(name))
-    // Associate the saved pod only when restoring into its original namespace. When restoring a copy, the original pod
-    // keeps running and uses its own capacity.
+    // Keep the reference to the saved pod only when restoring into its original namespace. In another namespace, the
+    // restored workload runs beside the original pod, so that pod's capacity is not available to it.
     .map(({ pod, ...workload }) => ({
       ...workload,
       ...(pod && workload.namespace === namespace && { pod }),

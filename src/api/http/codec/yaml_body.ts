@@ -72,7 +72,7 @@ function asJson(text: string): ParsedYaml | undefined {
   return { value: parseJson(text), problems: describeDuplicates(text, duplicates) };
 }
 
-/** Tries the fast block parser, which handles almost all long documents. */
+/** Tries the fast parser for block-style YAML, which handles almost all long documents. */
 function asBlocks(text: string): ParsedYaml | undefined {
   const read = readBlockYaml(text, scalarResolver(), {
     depth: maxDepth,

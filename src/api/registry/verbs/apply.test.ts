@@ -34,7 +34,7 @@ function apply(
 }
 
 describe("apply", () => {
-  test("of an unchanged configuration with 64-bit integers is a no-op and repeats no warnings", async () => {
+  test("is a no-op without repeated warnings for an unchanged configuration, even with 64-bit integers", async () => {
     const cluster = await TestCluster.started();
     const schema = { type: "object", properties: { size: { type: "integer", maximum: 9223372036854775807n } } };
     const definition = {
@@ -97,7 +97,7 @@ describe("apply", () => {
     ]);
   });
 
-  test("of an unchanged configuration writes nothing", async () => {
+  test("writes nothing if the configuration is unchanged", async () => {
     const cluster = await TestCluster.started();
     const first = await apply(cluster, "deployments", deployment());
     const { writes } = cluster.store;
@@ -227,7 +227,7 @@ describe("apply", () => {
     expect((await apply(cluster, "configmaps", configMap({}))).object.data).toEqual({ a: "1", b: "1" });
   });
 
-  test("by kubectl does not conflict with client-side apply, and updates the last-applied annotation", async () => {
+  test("does not conflict with client-side apply if the manager is kubectl, and updates the last-applied annotation", async () => {
     const cluster = await TestCluster.started();
     const key = "kubectl.kubernetes.io/last-applied-configuration";
     const applied = deployment({ replicas: 1 });
@@ -301,7 +301,7 @@ describe("apply", () => {
     expect(valueAt(forced.object, "spec.selector")).toEqual({ app: "a" });
   });
 
-  test("of an empty map stores no map, and is a no-op the second time", async () => {
+  test("does not store an empty map, and is a no-op the second time", async () => {
     const cluster = await TestCluster.started();
     const { object } = await apply(cluster, "configmaps", configMap({}));
     expect([object.data, valueAt(object, "metadata.managedFields.0.fieldsV1")]).toEqual([undefined, { "f:data": {} }]);
@@ -309,7 +309,7 @@ describe("apply", () => {
     expect((await apply(cluster, "configmaps", configMap({}))).object).toBe(object);
   });
 
-  test("of null resets a field to its default", async () => {
+  test("resets a field to its default if the value is null", async () => {
     const cluster = await TestCluster.started();
     await apply(cluster, "deployments", deployment({ replicas: 3 }));
     const { object } = await apply(cluster, "deployments", deployment({ replicas: null }));

@@ -78,6 +78,7 @@ function fakeNetwork(
   };
 }
 
+/** Port 8000 in little-endian order. It is the first message on each channel. */
 const port = Uint8Array.of(0x40, 0x1f);
 const frame = (channel: number, bytes: Uint8Array) => Uint8Array.of(channel, ...bytes);
 

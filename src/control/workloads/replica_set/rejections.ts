@@ -1,4 +1,7 @@
-/** Computes the backoff for replacing pods that a node rejected, because the replacement is usually rejected too. */
+/**
+ * Computes how long to wait before replacing a pod that a node rejected. An immediate replacement is usually rejected
+ * too.
+ */
 
 import { composeSettingsOf } from "../../../additions/wherry_api/deploy/compose_settings.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";

@@ -7,9 +7,9 @@ import type { ObservedSet } from "./claims.ts";
 import { missingIdentity, ordinalOf } from "./pod.ts";
 
 /**
- * Plans a StatefulSet's next actions. A pod is created only if the API has no pod of that name, and a pod object is
- * removed only after its node reports that the containers have exited, or if a user forces it. At most one pod
- * therefore runs for each ordinal.
+ * Plans a StatefulSet's next actions. At most one pod runs for each ordinal, because a pod is created only if the API
+ * has no pod of that name. The old pod object remains until its node reports that the containers have exited, unless a
+ * user force-deletes it.
  */
 
 export interface StatefulSetView {

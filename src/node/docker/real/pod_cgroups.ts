@@ -121,7 +121,7 @@ export async function limitAllPods(
   const directoryOf = (controller: string) =>
     `${root}${isUnified ? "" : `/${controller}`}/${driver === "systemd" ? "wherry.slice" : "wherry"}`;
   const memoryFile = `${directoryOf("memory")}/${isUnified ? "memory.max" : "memory.limit_in_bytes"}`;
-  // An unlimited cgroup has the value "max" in cgroups v2, and nearly 2^63 in cgroups v1.
+  // Return if there is no earlier limit to clear. "No limit" is "max" in cgroups v2, and nearly 2^63 in cgroups v1.
   if (limits === undefined && !(Number(await readFile(memoryFile, "utf8").catch(() => "max")) < 2 ** 62)) return;
   const shares = limits?.cpuShares ?? 1024;
   // Convert shares to a cgroups v2 weight with the Kubernetes kubelet's formula.

@@ -54,8 +54,7 @@ async function measure(cluster: AccessCluster): Promise<AccessMatrix> {
   };
   const resources = [];
   for (const probe of await resourceProbes(cluster)) {
-    // Test identities that are not tied to a namespace or node in only one scope, because all scopes give the same
-    // result.
+    // An identity that is not tied to a namespace or node gets the same result in every scope, so test it in only one.
     const isSkipped = (name: string) =>
       name === "admin" || (probe.scope !== "other" && !scopedIdentities.includes(name));
     resources.push({ ...probe, outcomes: await outcomesOf({ request: await probe.request() }, isSkipped) });

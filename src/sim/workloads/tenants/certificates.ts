@@ -1,6 +1,6 @@
 /**
- * TLS Secrets for the tenant isolation tests, in which a tenant tries to interfere with another user's ("the owner's")
- * application. They have real self-signed certificates, because the ingress controller cannot parse the simulator's
+ * TLS Secrets for the tenant isolation tests, in which a tenant tries to interfere with an application that another
+ * user owns. The certificates are real and self-signed, because the ingress controller cannot parse the simulator's
  * fake ones.
  */
 

@@ -78,7 +78,7 @@ export interface Plan {
 }
 
 export interface PlanLimits {
-  /** Leaves out the faults that only the simulator has. */
+  /** If true, the plan is for real hosts, and omits the faults that only the simulator has. */
   readonly isReal?: boolean;
   readonly setup?: Partial<Setup>;
   /** The minimum number of operations. Random by default. */
@@ -98,7 +98,7 @@ const simulatedOnly: readonly Operation["type"][] = [
 ];
 
 /**
- * Generates the plan for a seed. Each seed uses a random subset of the `Phrase` generators, so that particular
+ * Generates the plan for a seed. Each seed uses a random subset of the operation generators, so that particular
  * combinations occur often ("swarm testing").
  */
 export function drawPlan(seed: number, limits: PlanLimits = {}): Plan {
@@ -238,7 +238,7 @@ class Draw {
   }
 
   /**
-   * Returns an operation that sets the backup schedule. It has `--keep` with the probability `share`, and one of
+   * Returns an operation that sets the backup schedule. It has `--keep` with the given probability, and one of
    * `--keep-daily`, `--keep-weekly` and `--keep-monthly` with half that probability.
    */
   schedule(share: number): Operation {
@@ -293,8 +293,8 @@ class Draw {
   }
 
   /**
-   * Picks whether and when to interrupt. Early times are more likely, because most commands take much less than
-   * `withinMs`.
+   * Picks whether and when to interrupt. Early times are more likely, because most commands finish well before the
+   * maximum delay.
    */
   #interrupt(withinMs: number): Interruptible {
     const random = this.#random;

@@ -15,9 +15,7 @@ const periodOf = {
   monthly: (timeMs: number) => new Date(timeMs).toISOString().slice(0, 7),
 };
 
-/**
- * Returns the backups to keep, each with the reason. `good` has the intact backups of one volume or dump, oldest first.
- */
+/** Returns the backups of one volume or dump to keep, each with the reason. The input must be sorted oldest first. */
 export function retained<T extends { readonly timeMs: number }>(
   good: readonly T[],
   policy: Policy,

@@ -71,7 +71,7 @@ function typeOf(node: unknown): string | undefined {
   return Number.isInteger(node.value) ? "integer" : typeof node.value;
 }
 
-/** The most similar name, if it differs from `typed` in at most two adjacent characters. */
+/** The most similar name, if it differs from the typed name in at most two adjacent characters. */
 function closestName(typed: string, names: readonly string[]): string | undefined {
   const distance = (name: string) => {
     const [a, b] = [typed.toLowerCase(), name.toLowerCase()];

@@ -79,7 +79,7 @@ try {
   assert.ok(isReachable());
   assert.deepEqual([heldBy(a), heldBy(b)], [false, true]);
 
-  // If the process dies, shared addresses are removed and exclusive ones stay.
+  // If the process dies, addresses added with `hold` are removed, and those added with `keep` stay.
   second.child.kill("SIGKILL");
   await until("the address to be given up", () => !heldBy(b));
   assert.equal(await first.send(`keep ${address}`), "held");

@@ -34,7 +34,7 @@ afterEach(() => bench.close());
 test.each(Object.entries(hashes))("a %s hash accepts only the correct password", async (user, hash) => {
   bench.secrets.set("users", { auth: `${user}:${hash}\n` });
   expect(await bench.serve(annotatedIngress("web", settings))).toEqual([]);
-  // Run twice, because the correct password is cached in the second round.
+  // Run twice, so that the second round tests the cached password.
   for (let time = 0; time < 2; time++) {
     expect(await bench.status(basicAuthHeader(`${user}:sécret`))).toBe(200);
     for (const wrong of ["Sécret", "", "sécret\0", hash])

@@ -9,6 +9,7 @@ const pemOf = (names: readonly string[]) => names.map((name) => pki.read(`${name
 
 beforeAll(() => {
   issue("root", "/CN=Root", undefined, caExtension);
+  // An unrelated CA with the same subject as "root".
   issue("namesake", "/CN=Root", undefined, caExtension);
   issue("middle", "/CN=Middle", "root", caExtension);
   issue("ann", "/CN=ann", "root");
