@@ -2,6 +2,7 @@
  * Assembles the kubelet of one node, and runs its loops. pod/workers.ts runs the pods, and status/node_registration.ts
  * maintains the Node object and its Lease.
  */
+
 import { EventRecorder } from "../client/events.ts";
 import { describeError } from "../env/log.ts";
 import type { Pod } from "../kinds/core/pod.ts";
@@ -15,6 +16,7 @@ import { ImageGc } from "./eviction/image_gc.ts";
 import type { PressureCondition } from "./eviction/pressure.ts";
 import { GracefulShutdown } from "./graceful_shutdown.ts";
 import { ImageExchange } from "./images/exchange.ts";
+import { keptImagesReader } from "./images/kept_images.ts";
 import { ImageOrigins } from "./images/origins.ts";
 import { noImagePeers } from "./images/peers.ts";
 import { PodLink } from "./kubelet_link.ts";
@@ -84,6 +86,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
   });
   const logLinks = new LogLinks(files, () => stats.dockerRootDir(), log);
   const origins = options.imageOrigins ?? new ImageOrigins(files, options.dataDir, runtime);
+  const keptImages = keptImagesReader(options.serverClient ?? client, clock);
   const peers = options.imagePeers ?? noImagePeers;
   const images = new ImageExchange({ runtime, clock, architecture: hostInfo.architecture, origins, peers });
 
@@ -129,7 +132,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     files: options.kernelFiles,
     cgroups: stats.usage.cgroups,
     podDisks: stats.podDisks,
-    images: new ImageGc({ runtime, origins, settings: settings.eviction.images, clock, log }),
+    images: new ImageGc({ runtime, origins, settings: settings.eviction.images, keptImages, clock, log }),
   });
   const registration = new NodeRegistration({
     ...options,

@@ -1,7 +1,9 @@
 /** The tasks that run only on the leader. */
 
+import { publishKeptImages } from "../additions/deploy/releases/publish_images.ts";
 import type { NodeCaller } from "../additions/rpc/operation.ts";
 import { DeletionRecorder } from "../additions/volumes/trash/deletion_recorder.ts";
+import { Client } from "../client/client.ts";
 import type { ControllerMetrics } from "../client/controller_meters.ts";
 import type { CertificateAuthority } from "../control/access/certificate_signing.ts";
 import type { IssueSecretToken } from "../control/access/token_secrets.ts";
@@ -14,6 +16,7 @@ import type { AgentHub } from "./agent_hub/agent_hub.ts";
 import { alertFindings, type FindingSources } from "./alerts/alert_findings.ts";
 import { runAlerts } from "./alerts/alert_loop.ts";
 import type { ApiServer } from "./api/api_server.ts";
+import { componentIdentity, inProcessTransport } from "./api/in_process_transport.ts";
 import type { RequestFilters } from "./api/request_filters.ts";
 import type { Config } from "./config/config.ts";
 import { backupArchive } from "./datastore/backup_archive.ts";
@@ -144,7 +147,11 @@ export function startControlLoops(
       log: log.with({ area: "trash" }),
       retentionMs: config.trashRetentionMs,
     });
-    await Promise.all([runControllers(term, deletions, signal), deletions.run(signal)]);
+    const client = new Client(
+      inProcessTransport(api.core, componentIdentity("system:wherry", "system:masters"), "wherry", term),
+    );
+    const keptImages = publishKeptImages({ client, clock, random, log: log.with({ area: "releases" }) }, signal);
+    await Promise.all([runControllers(term, deletions, signal), deletions.run(signal), keptImages]);
   };
   const runControllers = (term: number, deletions: DeletionRecorder, signal: AbortSignal) =>
     startControllers(

@@ -63,4 +63,6 @@ export interface ServiceInfo {
   readonly variables: Readonly<Record<string, boolean>>;
   /** The variables that get a value from an `env_file`. Undefined if the service has no `env_file`. */
   readonly fromEnvFiles?: readonly string[] | undefined;
+  /** `deploy.update_config.order`, if the file sets it. */
+  readonly updateOrder?: string | undefined;
 }

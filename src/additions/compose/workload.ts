@@ -56,12 +56,14 @@ export async function workloadOf(
     const environment = await Environment.read(context, files, member, memberSpec);
     const { mounts, settings: mountSettings, data } = await mountsOf(context, volumes, member, memberSpec);
     const { variables, fromEnvFiles } = environment;
+    const updateOrder = memberSpec.deploy?.update_config?.order;
     services.push({
       name: context.names.get(member) ?? member,
       workload: name,
       mounts: data,
       variables,
       ...(fromEnvFiles && { fromEnvFiles }),
+      ...(updateOrder && { updateOrder }),
     });
     const containerInputs = {
       environment,

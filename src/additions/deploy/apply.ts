@@ -17,8 +17,11 @@ import { createObject, deleteObject } from "./objects.ts";
 import { checkBundle, type Preview, type PreviewOptions } from "./preview.ts";
 import { type DeploymentRecord, recordLabel } from "./record/record.ts";
 import { isWorkload } from "./record/workloads.ts";
+import { type ReleaseOrigin, ReleaseRecorder } from "./releases/recorder.ts";
 
-export interface ApplyBundleOptions extends PreviewOptions, ExecuteOptions {
+export interface ApplyBundleOptions extends PreviewOptions, Omit<ExecuteOptions, "onRecorded"> {
+  /** Records the deploy as a release. Unnamed manifests have no releases. */
+  readonly release?: ReleaseOrigin | undefined;
   /**
    * Called after the first checks have passed, before anything is written. The `mustRecreate` option is evaluated again
    * afterwards.
@@ -42,6 +45,8 @@ export interface ApplyResult {
    * objects that could not be deleted. Undefined for a set of manifests that has no name.
    */
   readonly record: DeploymentRecord | undefined;
+  /** The number of the new release. Undefined if none was recorded, for example because nothing has changed. */
+  readonly release?: number | undefined;
 }
 
 /**
@@ -49,9 +54,31 @@ export interface ApplyResult {
  * the preview has problems. Once applying has begun, a failed object only blocks the objects that depend on it.
  */
 export async function applyBundle(
-  given: DeployContext,
+  context: DeployContext,
   bundle: Bundle,
   options: ApplyBundleOptions = {},
+): Promise<ApplyResult> {
+  if (options.release === undefined) return checkAndExecute(context, bundle, options, undefined);
+  const recorder = new ReleaseRecorder(context, bundle, options.release, options.only);
+  const report: DeployContext["report"] = (event) => {
+    recorder.events.push(event);
+    return context.report(event);
+  };
+  try {
+    const result = await checkAndExecute({ ...context, report }, bundle, options, recorder);
+    return { ...result, release: await recorder.finish(result.isOk ? "deployed" : "failed") };
+  } catch (error) {
+    recorder.events.push({ type: "error", text: describeError(error) });
+    await recorder.finish("unfinished");
+    throw error;
+  }
+}
+
+async function checkAndExecute(
+  given: DeployContext,
+  bundle: Bundle,
+  options: ApplyBundleOptions,
+  recorder: ReleaseRecorder | undefined,
 ): Promise<ApplyResult> {
   const { context, errors } = collectingErrors(given);
   const first = approved(await checkBundle(context, bundle, options), options.digest);
@@ -66,7 +93,11 @@ export async function applyBundle(
     for (const one of created) await context.report({ type: "object", object: refOf(one), action: "created" });
     const report: DeployContext["report"] = (event) =>
       event.type === "object" && isCreated(keyOf(event.object)) ? undefined : context.report(event);
-    return { checked, preview, record: await execute({ ...locked, report }, checked, options) };
+    const onRecorded = async () => recorder?.start(checked);
+    const record = await execute({ ...locked, report }, checked, { ...options, onRecorded });
+    // The executor does not call `onRecorded` if a pull fails or if nothing changes.
+    await onRecorded();
+    return { checked, preview, record };
   };
   const { checked, preview, record } =
     first.isIdle && !(await needsRecreation(first, options))

@@ -10,7 +10,9 @@ import type { RemovalRequest } from "./plan/plan.ts";
 import { planRemoval } from "./plan/removal.ts";
 import type { Preview, PreviewOptions } from "./preview.ts";
 import { observeRemoval } from "./record/observe.ts";
-import type { RecordedMount } from "./record/record.ts";
+import type { DeploymentId, RecordedMount } from "./record/record.ts";
+import { deleteReleases } from "./releases/content.ts";
+import { savedFilesLabel } from "./route/protocol.ts";
 
 export type RemovalOptions = Pick<PreviewOptions, "digest" | "graceSeconds">;
 
@@ -32,7 +34,22 @@ export async function applyRemoval(
     const record = await execute(locked, checked, options);
     const isForgotten = request.forgets && !request.workloads && record === undefined && errors.length === 0;
     if (name !== undefined && isForgotten && !mayHaveData(checked)) await deleteValues(locked.api, { namespace, name });
+    if (errors.length === 0)
+      for (const id of forgottenDeployments(checked, request)) await deleteReleases(locked.api, id);
     return { isOk: errors.length === 0, errors, preview: checked.preview, record };
+  });
+}
+
+/** The deployments that lose their record or their saved files. Their releases hold the same values. */
+function forgottenDeployments({ plan }: CheckedPlan, request: RemovalRequest): DeploymentId[] {
+  const { namespace, project, forgets, workloads, keepsAttached } = request;
+  if (project !== undefined) {
+    const isForgotten = (plan.record === undefined && !keepsAttached) || (forgets && workloads === undefined);
+    return isForgotten ? [{ type: "compose", name: project, namespace }] : [];
+  }
+  return plan.steps.flatMap((step): DeploymentId[] => {
+    const name = step.type === "delete" ? step.target.object.metadata?.labels?.[savedFilesLabel] : undefined;
+    return name === undefined ? [] : [{ type: "manifests", name, namespace }];
   });
 }
 

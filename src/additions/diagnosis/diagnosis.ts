@@ -59,6 +59,7 @@ export type CauseId =
   | "RolloutStalled"
   | "SourceFails"
   | "SourceWaits"
+  | "SourceRolledBack"
   | "SourceOverridden"
   | "FailingPods"
   | "Gone"

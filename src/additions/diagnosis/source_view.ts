@@ -13,6 +13,8 @@ interface SourceFailure {
   readonly reason: string;
   readonly message: string;
   readonly commit?: { readonly id: string } | undefined;
+  readonly logLines?: readonly string[] | undefined;
+  readonly notRolledBack?: string | undefined;
   /** The risks of the commit, such as data loss, that a user must approve before it is applied. */
   readonly hazards?: readonly { readonly message: string }[] | undefined;
 }

@@ -16,7 +16,7 @@ const invalid = (message: string) => new SourceError("Invalid", message);
 export function withChange(before: Draft, change: SourceChange): Draft {
   const { spec } = before;
   const { url = spec.url, ref = spec.ref, path = spec.path, profiles = spec.profiles, prune = spec.prune } = change;
-  const { intervalSeconds = spec.intervalSeconds } = change;
+  const { intervalSeconds = spec.intervalSeconds, autoRollback = spec.autoRollback } = change;
   const credentials = { ...keptCredentials(before, url, change), ...change.credentials };
   checkCredentials(url, credentials);
   const variables = Object.entries({ ...before.variables, ...change.variables }).flatMap(([name, value]) =>
@@ -26,7 +26,7 @@ export function withChange(before: Draft, change: SourceChange): Draft {
     throw invalid(`the variables are larger than ${maxVariableBytes / 1024} KiB. Put large values in a Secret`);
   return {
     ...before,
-    spec: { url, ref, path, profiles, intervalSeconds, prune },
+    spec: { url, ref, path, profiles, intervalSeconds, prune, ...(autoRollback === undefined ? {} : { autoRollback }) },
     credentials,
     variables: Object.fromEntries(variables),
   };
@@ -66,10 +66,12 @@ function checkCredentials(url: string, { username, token, ca, sshKey, knownHosts
   if (username !== undefined && token === undefined) throw invalid("a user name requires a token");
 }
 
+const unrelatedSettings = { intervalSeconds: 0, autoRollback: false };
+
 /**
- * Whether both definitions would deploy the same objects from a given commit. The poll interval and the credentials are
- * ignored.
+ * Whether both definitions would deploy the same objects from a given commit. The poll interval, automatic rollback
+ * and the credentials are ignored.
  */
 export const deploysAlike = (a: Draft, b: Draft): boolean =>
-  equalJson({ ...a.spec, intervalSeconds: 0 }, { ...b.spec, intervalSeconds: 0 }) &&
+  equalJson({ ...a.spec, ...unrelatedSettings }, { ...b.spec, ...unrelatedSettings }) &&
   equalJson(a.variables, b.variables);

@@ -52,3 +52,13 @@ export function previousObjects(objects: Inventory, others: readonly SourceStatu
     object.uid === undefined || shared.has(keyOf(object)) ? { ...plainObject(object), isAdopted: true } : object,
   );
 }
+
+/** The inventory after a rollback, whose changes omit the objects that it leaves alone. */
+export function inventoryAfterRollback(
+  before: Inventory,
+  changes: readonly Change[],
+  recorded: readonly RecordedObject[],
+): Inventory {
+  const planned = new Set(changes.map(({ object }) => keyOf(object)));
+  return [...before.filter((object) => !planned.has(keyOf(object))), ...nextInventory(before, changes, recorded)];
+}

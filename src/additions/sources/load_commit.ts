@@ -86,7 +86,10 @@ export async function loadCommit(
       const chosen = read.project === undefined ? undefined : namespace;
       const bundle = await resolveBundle(attempt.api, read, chosen, namespace ?? defaultNamespace);
       const owner = { type: "source", name } as const;
-      const owned = bundle.project === undefined ? { ...bundle, name, owner } : { ...bundle, generated, owner };
+      const owned =
+        bundle.project === undefined
+          ? { ...bundle, name, owner }
+          : { ...bundle, generated, owner, overlapsVersions: spec.autoRollback };
       return { commit, bundle: owned, notes: [...notes, ...otherNamespaceNotes(bundle)] };
     } catch (error) {
       if (error instanceof SourceError && error.reason !== "Unreachable") return { commit, error };

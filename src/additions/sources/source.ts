@@ -38,12 +38,21 @@ const settings = {
       "must be 1 second to 24 hours",
     ),
   prune: z.boolean(),
+  /** Undefined if an earlier version has added the source, which means false. */
+  autoRollback: z.boolean().optional(),
 };
 
 export const SourceSpec = z.object({ url: z.string().max(1000), ...settings });
 export type SourceSpec = z.infer<typeof SourceSpec>;
 
-export const defaultSettings = { ref: "", path: "", profiles: [], intervalSeconds: 60, prune: false };
+export const defaultSettings = {
+  ref: "",
+  path: "",
+  profiles: [],
+  intervalSeconds: 60,
+  prune: false,
+  autoRollback: true,
+};
 
 const credential = z.string().trim().min(1).max(65_536);
 
@@ -131,6 +140,10 @@ const Failure = z.object({
   commit: Commit.optional(),
   /** The commit's hazards. Set if the reason is "NeedsApproval". */
   hazards: z.array(SourceHazard).optional(),
+  /** The end of the failing container's log, with the values of its Secrets masked. */
+  logLines: z.array(z.string()).optional(),
+  /** Why a failed commit was not rolled back automatically. */
+  notRolledBack: z.string().optional(),
 });
 export type Failure = z.infer<typeof Failure>;
 
@@ -164,6 +177,23 @@ export type Rollout = z.infer<typeof Rollout>;
 const AwaitedJob = z.object({ object: SourceObject, uid: z.string(), missingSinceMs: z.number().optional() });
 export type AwaitedJob = z.infer<typeof AwaitedJob>;
 
+/** The watch over a commit's workloads (trial.ts). It spans several commits if none of them runs. */
+const Trial = z.object({
+  startedAt: z.string(),
+  /** The number of the release that ran before. */
+  fallback: z.number().optional(),
+  workloads: z.array(SourceObject),
+  /** What may have migrated the data. Once it is set, the trial cannot end in a rollback. */
+  migration: z.string().optional(),
+  /** The workloads run, but the apply had other errors. The trial is kept only for the next commit to continue. */
+  hasPassed: z.boolean().optional(),
+  /** Set when the applied commit has failed, and stays until its rollback has finished or its workloads recover. */
+  failure: z
+    .object({ message: z.string(), logLines: z.array(z.string()), notRolledBack: z.string().optional() })
+    .optional(),
+});
+export type Trial = z.infer<typeof Trial>;
+
 export const SourceStatus = z.object({
   /** The `Source.revision` that the leader last processed. */
   revision: z.string().default(""),
@@ -180,9 +210,12 @@ export const SourceStatus = z.object({
   applied: z.object({ commit: Commit, revision: z.string(), at: z.string(), error: Failure.optional() }).optional(),
   error: Failure.optional(),
   /** The last applies, newest first. */
-  history: z.array(z.object({ commit: Commit, at: z.string(), isOk: z.boolean() })).optional(),
+  history: z
+    .array(z.object({ commit: Commit, at: z.string(), isOk: z.boolean(), release: z.number().optional() }))
+    .optional(),
   /** The deployment that this source manages. It is set at the first poll. */
   deployment: z.object({ type: SourceType, name: z.string(), namespace: z.string() }).optional(),
+  trial: Trial.optional(),
   rollouts: z.array(Rollout).optional(),
   awaitedJobs: z.array(AwaitedJob).optional(),
   drift: z.array(Drift).default([]),

@@ -12,6 +12,8 @@ export const failureReasons = [
   "NeedsApproval",
   /** The commit was applied, but one of its workloads is failing. */
   "Degraded",
+  /** The commit's pods failed, so an earlier release was deployed again. */
+  "RolledBack",
 ] as const;
 
 export type FailureReason = (typeof failureReasons)[number];

@@ -17,13 +17,15 @@ import { recordApplied } from "../deploy/record/adopt.ts";
 import { restoreMembership } from "../deploy/record/restore_membership.ts";
 import { readRecord } from "../deploy/record/store.ts";
 import { command } from "../diagnosis/command_text.ts";
+import { markTrialReleases, nextTrial, rollBack } from "./auto_rollback.ts";
 import { requireConfirmed, requireNoProblems, switchHazards } from "./commit_check.ts";
 import type { SourceContext } from "./context.ts";
 import { driftOf } from "./drift.ts";
 import { earlierDeployment, recordWithoutCommit, withCreatedUids } from "./earlier_release.ts";
 import { checkExpiringJobs, expiringJobs } from "./expiring_jobs.ts";
 import type { Commit } from "./git/git.ts";
-import { appliedObjects, nextInventory, previousObjects } from "./inventory.ts";
+import { appliedObjects, inventoryAfterRollback, nextInventory, plainObject, previousObjects } from "./inventory.ts";
+import { lastLogLines } from "./last_log_lines.ts";
 import {
   type Attempt,
   attemptOf,
@@ -34,13 +36,14 @@ import {
   type RejectedCommit,
   withoutSecrets,
 } from "./load_commit.ts";
-import type { Failure, SourceStatus } from "./source.ts";
+import type { Failure, SourceStatus, Trial } from "./source.ts";
 import { SourceError } from "./source_error.ts";
 import { secretOfSource } from "./source_secrets.ts";
 import { objectText, shortCommit } from "./source_text.ts";
 import { authorizeSource } from "./source_user.ts";
 import { requireNoNewStop, StoppedError, stopsOf } from "./stops.ts";
 import { encodeValue, type StoredSource, typeOf } from "./stored_source.ts";
+import { verdictOf } from "./trial.ts";
 import { type LiveWorkload, readWorkloads, rolloutsOf, takenEntrances, vanishedFailures } from "./workloads.ts";
 
 export interface SyncContext extends SourceContext {
@@ -94,6 +97,7 @@ export class SourceSync {
       await this.#adoptEarlierObjects(source, attempt);
       this.#failure = await this.#deploy(source, attempt);
       const workloads = await this.#checkWorkloads(attempt);
+      await this.#checkTrial(source, attempt, workloads);
       await restoreMembership(attempt, this.#status.deployment, appliedObjects(this.#status));
       await this.#measureDrift(source, attempt, workloads);
       this.#hasPollFailed = false;
@@ -108,6 +112,7 @@ export class SourceSync {
     await this.#run(source, signal, async () => {
       const wasProgressing = this.isProgressing;
       const workloads = await this.#checkWorkloads(attempt);
+      await this.#checkTrial(source, attempt, workloads);
       if (wasProgressing && !this.isProgressing) await this.#measureDrift(source, attempt, workloads);
     });
   }
@@ -147,6 +152,7 @@ export class SourceSync {
     }
     signal.throwIfAborted();
     error = this.#failure ?? error ?? this.#degradation(source);
+    error = error && this.#withTrialFailure(error);
     if (error !== undefined && error.message !== this.#status.error?.message)
       this.#context.log.warn("a Git source failed", { source: source.name, reason: error.reason });
     this.#update({ revision, error, applying: undefined });
@@ -188,6 +194,7 @@ export class SourceSync {
 
   /** Adopts a commit that a previous leader or an older release has already applied. Only its record is written. */
   async #adopt(source: StoredSource, attempt: Attempt, loaded: LoadedCommit): Promise<void> {
+    if (this.#status.applied?.error?.reason === "RolledBack") return;
     this.#current = loaded;
     if (this.#hasRecord) return;
     const { deployment } = this.#status;
@@ -230,7 +237,8 @@ export class SourceSync {
     requireNoProblems(checked, switches);
     const nextStep = `Nothing was changed. To accept that, run: wherry source approve ${name} ${shortCommit(commit)}`;
     requireConfirmed([...switches, ...checked.hazards], allow, nextStep);
-    const onChecked = async () => {
+    const onChecked = async ({ changes }: Preview) => {
+      const trial = await nextTrial(attempt, { name, status: this.#status }, deploymentIdOf(bundle), changes);
       // Check again, because a stop command may have taken the deploy lock since the first check.
       if (isRetry) await requireNoNewStop(attempt.api, bundle, unfinished.stops);
       else this.#update({ unfinished: { commitId: commit.id, revision, stops: await stopsOf(attempt.api, bundle) } });
@@ -238,11 +246,13 @@ export class SourceSync {
       // Clear the earlier commit's revision, because that commit is no longer fully applied if this apply is
       // interrupted.
       const applied = before && { ...before, revision: "" };
-      this.#update({ applying: commit, applied, error: undefined, deployment: deploymentIdOf(bundle) });
+      this.#update({ applying: commit, applied, trial, error: undefined, deployment: deploymentIdOf(bundle) });
       await this.#store(source);
     };
     const holder = sourceHolder(name, shortCommit(commit));
-    const result = await applyBundle({ ...attempt, holder }, bundle, { ...options, onChecked }).catch((cause) => {
+    const release = { via: "git", user: definition.user.name, source: name, commit } as const;
+    const applyOptions = { ...options, onChecked, release };
+    const result = await applyBundle({ ...attempt, holder }, bundle, applyOptions).catch((cause) => {
       if (cause instanceof HazardError) requireConfirmed(cause.hazards, [], nextStep);
       // Admission rejected the commit in a new namespace. Do not retry, because each retry would create and delete that
       // namespace.
@@ -268,7 +278,7 @@ export class SourceSync {
       removed: driftOf(name, bundle, changes, []).removed,
       notes: [...loaded.notes, ...notes].slice(0, 50).map((note) => withoutSecrets(note, definition).slice(0, 1000)),
       applied: { commit, revision, at, error: result.isOk ? undefined : failureOf(failure, definition, commit) },
-      history: [{ commit, at, isOk: result.isOk }, ...history].slice(0, historyLength),
+      history: [{ commit, at, isOk: result.isOk, release: result.release }, ...history].slice(0, historyLength),
     });
     log.info("applied a commit", { source: name, commit: commit.id, user: definition.user.name });
   }
@@ -282,6 +292,7 @@ export class SourceSync {
     this.#current = loaded;
     this.#update({
       unfinished: undefined,
+      trial: undefined,
       applied: { commit, revision, at, error: failureOf(new SourceError("ApplyFailed", text), definition, commit) },
       history: [{ commit, at, isOk: false }, ...(this.#status.history ?? [])].slice(0, historyLength),
     });
@@ -306,6 +317,79 @@ export class SourceSync {
       awaitedJobs: jobs.awaited.length === 0 ? undefined : jobs.awaited,
     });
     return workloads;
+  }
+
+  /** Ends the trial of the applied commit if its workloads run, and rolls the commit back if they fail. */
+  async #checkTrial(source: StoredSource, attempt: Attempt, workloads: readonly LiveWorkload[]): Promise<void> {
+    const { name, definition } = source;
+    const { applied, unfinished, rollouts = [] } = this.#status;
+    let { trial } = this.#status;
+    if (trial === undefined || trial.hasPassed || applied === undefined || unfinished !== undefined) return;
+    const verdict = verdictOf(trial, rollouts, workloads, this.#context.clock.now() - Date.parse(applied.at));
+    if (typeof verdict === "object" && trial.failure === undefined) {
+      const message = `${objectText(verdict.object, definition.namespace)}: ${verdict.message}`;
+      trial = { ...trial, failure: { message, logLines: await lastLogLines(attempt, verdict.object) } };
+      await markTrialReleases(attempt, { name, status: this.#status }, "failed");
+      // Store the failure first, so that the next leader finishes an interrupted rollback.
+      this.#update({ trial });
+      await this.#store(source);
+    }
+    const { failure } = trial;
+    if (failure !== undefined && failure.notRolledBack === undefined && definition.spec.autoRollback)
+      return this.#rollBack(source, attempt, trial, failure);
+    if (verdict !== "passed") return;
+    if (applied.error !== undefined) return this.#update({ trial: { ...trial, hasPassed: true } });
+    if (failure !== undefined) await markTrialReleases(attempt, { name, status: this.#status }, "deployed");
+    this.#update({ trial: undefined });
+  }
+
+  async #rollBack(source: StoredSource, attempt: Attempt, trial: Trial, failure: NonNullable<Trial["failure"]>) {
+    const { name, definition } = source;
+    const { applied, objects, history = [] } = this.#status;
+    if (applied === undefined) return;
+    const outcome = await rollBack(attempt, source, this.#status, this.#options(source));
+    attempt.signal.throwIfAborted();
+    if ("obstacle" in outcome) {
+      const notRolledBack = withoutSecrets(outcome.obstacle, definition).slice(0, 1000);
+      return this.#update({
+        trial: { ...trial, migration: outcome.migration, failure: { ...failure, notRolledBack } },
+      });
+    }
+    const { result, release } = outcome;
+    const { changes } = result.preview;
+    const message = [
+      result.isOk
+        ? `it was rolled back to release ${release}, because ${failure.message}`
+        : `${failure.message}, and the rollback to release ${release} failed too:`,
+      ...result.errors,
+      `Data was left as it is. Push a fix, or try the commit again with: wherry source sync ${name}`,
+    ].join("\n");
+    const error = {
+      ...failureOf(new SourceError("RolledBack", message), definition, applied.commit),
+      logLines: failure.logLines,
+    };
+    // Keep the error of a newer commit that was rejected.
+    if (this.#failure === undefined || this.#failure === applied.error) this.#failure = error;
+    this.#current = undefined;
+    this.#update({
+      trial: undefined,
+      rollouts: undefined,
+      drift: [],
+      objects: inventoryAfterRollback(objects, changes, result.record?.objects ?? []),
+      removed: changes.flatMap(({ object, action }) => (action === "orphan" ? plainObject(object) : [])),
+      // The commit stays the applied one, so that later polls do not try it again.
+      applied: { ...applied, at: rfc3339(this.#context.clock.now()), error },
+      history: history.map((entry, index) => (index === 0 ? { ...entry, isOk: false } : entry)),
+    });
+    this.#context.log.warn("rolled back a commit", { source: name, commit: applied.commit.id, release });
+  }
+
+  /** Adds the log lines, and the reason why there was no rollback, to an error of the applied commit. */
+  #withTrialFailure(error: Failure): Failure {
+    const { trial, applied } = this.#status;
+    if (trial?.failure === undefined || error.commit?.id !== applied?.commit.id) return error;
+    const { logLines, notRolledBack } = trial.failure;
+    return { ...error, logLines, notRolledBack };
   }
 
   #degradation({ definition }: StoredSource): Failure | undefined {

@@ -48,4 +48,16 @@ export const sourcesCommands: readonly CommandEntry[] = [
       },
     ],
   },
+  {
+    name: "releases",
+    group: "workloads",
+    summary: "List an app's releases, or show one",
+    load: () => import("../commands/releases/releases.ts"),
+  },
+  {
+    name: "rollback",
+    group: "workloads",
+    summary: "Restore an earlier release of an app",
+    load: () => import("../commands/releases/rollback.ts"),
+  },
 ];

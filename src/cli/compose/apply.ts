@@ -102,7 +102,14 @@ export async function applyProject(cli: Cli, deployment: Deployment, options: Pr
   };
   const mustRecreate = (manifest: Manifest) => outdated.has(manifest.name) || isRebuilt(built, manifest);
   const result = await withHazardHints(
-    applyBundle({ ...context, report }, bundle, { only: isSelected, allow, onPreviewed, write, mustRecreate }),
+    applyBundle({ ...context, report }, bundle, {
+      only: isSelected,
+      allow,
+      onPreviewed,
+      write,
+      mustRecreate,
+      release: { via: "cli" },
+    }),
     2,
   );
   const orphans = result.preview.changes.filter(({ action }) => action === "orphan");

@@ -210,6 +210,7 @@ export async function applyDeployment(cli: Cli, deployment: Deployment, options:
     prunes,
     mustRecreate,
     onPreviewed,
+    release: { via: "cli" },
   });
   return (await withHazardHints(applying)).isOk;
 }

@@ -33,6 +33,7 @@ export function storedObjects(
       return withServerFields(key, object);
     };
     if (plural === "selfsubjectaccessreviews") return { status: { allowed: true } };
+    if (plural === "selfsubjectreviews") return { status: { userInfo: { username: "ada" } } };
     if (method === "POST") return save(`${path}/${anyObject(body).metadata?.name}`, body);
     if (search.includes("watch")) return new Response("");
     if (name === undefined) {

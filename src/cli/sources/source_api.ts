@@ -99,6 +99,8 @@ export async function reportSync(
   if (error !== undefined) {
     const commit = error.commit === undefined ? "" : `commit ${shortCommit(error.commit)}: `;
     await cli.warn(printableLines(`error: ${commit}${error.message}`));
+    if (error.notRolledBack) await cli.warn(printableLines(`It was not rolled back, because ${error.notRolledBack}`));
+    if (error.logLines?.length) await cli.warn(printableLines(["Last log lines:", ...error.logLines].join("\n  ")));
     throw new ExitError(1);
   }
   if (output === undefined && applied !== undefined)

@@ -65,6 +65,8 @@ export function sourceDetails(source: Source, nowMs: number): string {
       ? [
           ["Failed commit", commitText(error?.commit)],
           ["Error", error?.message],
+          ["Not rolled back", error?.notRolledBack],
+          ["Last log lines", error?.logLines?.join("\n")],
         ]
       : [
           ["Waiting commit", commitText(error.commit)],
@@ -88,6 +90,7 @@ export function sourceDetails(source: Source, nowMs: number): string {
     ["Runs as", source.user],
     ["Interval", durationText(spec.intervalSeconds * 1000)],
     ["Prune", String(spec.prune)],
+    ["Auto rollback", String(spec.autoRollback === true)],
     ["Last check", ago(source.checkedAt, nowMs)],
     ["Commit", commitText(applied?.commit) ?? "<none>"],
     ["Applied", applied && ago(applied.at, nowMs)],

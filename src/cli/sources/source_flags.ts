@@ -19,6 +19,8 @@ export function commandWithSettings() {
     .option("--interval <duration>", "How often to check the repository (default: 1m)", durationMs)
     .option("--prune", "Delete objects that the source created when they are removed from Git, except volumes")
     .option("--no-prune", "Keep objects that are removed from Git (the default)")
+    .option("--auto-rollback", "Roll back a commit whose pods fail (the default for a new source)")
+    .option("--no-auto-rollback", "Leave a commit whose pods fail in place")
     .option("--profile <name>", "Enable a Compose profile; can be repeated", collect)
     .option("--env-file <file>", "Read Compose variables from a local file; can be repeated", collect)
     .option("-e, --env <name=value>", "Set a Compose variable, or remove it with NAME-; can be repeated", collect)
@@ -64,6 +66,7 @@ export async function settingsOf(cli: Cli, flags: SettingFlags): Promise<SourceC
     path: flags.path,
     intervalSeconds: flags.interval === undefined ? undefined : flags.interval / 1000,
     prune: flags.prune,
+    autoRollback: flags.autoRollback,
     allow: flags.allow,
     profiles: flags.profile?.filter((profile) => profile !== ""),
     variables: unlessEmpty({ ...fromFiles, ...variables }),

@@ -1,4 +1,5 @@
 /** Applies the settings of a Compose service (wherry_api/deploy/compose_settings.ts) to its container. Pure. */
+
 import { z } from "zod";
 import {
   type ContainerSettings,
@@ -8,6 +9,7 @@ import {
   needsHostAccess,
   readComposeSettings,
 } from "../../additions/wherry_api/deploy/compose_settings.ts";
+import { imagePortName } from "../../additions/wherry_api/deploy/image_ports.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { integerValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
@@ -138,8 +140,19 @@ export function imagePortsMessage(pod: Observed<Pod>, containers: readonly Obser
   return latest?.labels[imagePortsLabel] || undefined;
 }
 
+/** Resolves a startup probe of the image's port. If the image exposes no port, the probe is dropped. */
+function withImagePort(spec: AnyContainer, labels: ObservedContainer["labels"]): AnyContainer {
+  const { startupProbe, ...withoutProbe } = spec;
+  const exposedPorts = labels[imagePortsLabel] ?? "";
+  if (startupProbe?.tcpSocket?.port !== imagePortName || spec.ports?.some(({ name }) => name === imagePortName))
+    return spec;
+  const port = Number(exposedPorts.split(",")[0]);
+  return port > 0 ? { ...spec, startupProbe: { ...startupProbe, tcpSocket: { port } } } : withoutProbe;
+}
+
 /** Returns the container's spec with probes added for its image's HEALTHCHECK. */
-export function withImageProbes(spec: AnyContainer, { labels }: ObservedContainer): AnyContainer {
+export function withImageProbes(declared: AnyContainer, { labels }: ObservedContainer): AnyContainer {
+  const spec = withImagePort(declared, labels);
   const text = labels[healthCheckLabel];
   if (!text || spec.readinessProbe !== undefined) return spec;
   try {

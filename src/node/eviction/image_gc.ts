@@ -2,10 +2,12 @@
  * Image garbage collection. Removes unused images that Wherry pulled for pods. An image is removed when it exceeds the
  * maximum age, or when the disk is too full, in which case the least recently used images go first.
  */
+
 import type { Clock } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { type ContainerRuntime, type ObservedImage, RuntimeError } from "../container/runtime.ts";
 import type { ImageOrigins } from "../images/origins.ts";
+import { normalizedName } from "../images/reference.ts";
 import type { FileSystemStats } from "../metrics/disk_stats.ts";
 
 export interface ImageSettings {
@@ -54,6 +56,8 @@ export interface ImageGcOptions {
   readonly runtime: ContainerRuntime;
   readonly origins: ImageOrigins;
   readonly settings: ImageSettings;
+  /** The IDs, digests and names of the images that rollbacks need. If they are unknown, nothing is removed. */
+  keptImages(): Promise<readonly string[] | undefined>;
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -73,13 +77,33 @@ export class ImageGc {
   async collect(disk: FileSystemStats | undefined): Promise<{ readonly wanted: number; readonly freed: number }> {
     const { settings, clock } = this.#options;
     const wanted = disk === undefined ? 0 : bytesToFree(settings, disk);
-    const selected = imagesToRemove(await this.#listUnused(), settings, wanted, clock.monotonicMs());
+    const unused = await this.#listUnused();
+    const select = (images: readonly KnownImage[]) => imagesToRemove(images, settings, wanted, clock.monotonicMs());
+    // Send no API request unless an image is due for removal.
+    const selected = select(unused).length === 0 ? [] : select(await this.#withoutKept(unused));
     return { wanted, freed: await this.#remove(selected) };
   }
 
   /** Removes all unused images regardless of age, to avoid evicting pods. Returns the number of bytes freed. */
   async removeUnused(): Promise<number> {
-    return this.#remove(await this.#listUnused());
+    return this.#remove(await this.#withoutKept(await this.#listUnused()));
+  }
+
+  async #withoutKept(images: readonly KnownImage[]): Promise<KnownImage[]> {
+    const { runtime, origins, keptImages } = this.#options;
+    const references = images.length === 0 ? undefined : await keptImages();
+    if (references === undefined) return [];
+    const kept = new Set(references.flatMap((reference) => [reference, normalizedName(reference)]));
+    const keptIds = new Set<string>();
+    for (const image of await runtime.listImages()) {
+      // An image that another node has served has its digest only in the record of pulls.
+      const pulledAs = await Promise.all(
+        image.tags.map(async (tag) => (await origins.policy(image, tag)).digest ?? tag),
+      );
+      const names = [...image.tags, ...(image.digests ?? []), ...pulledAs];
+      if (kept.has(image.id) || names.some((name) => kept.has(normalizedName(name)))) keptIds.add(image.id);
+    }
+    return images.filter(({ id }) => !keptIds.has(id));
   }
 
   async #listUnused(): Promise<KnownImage[]> {

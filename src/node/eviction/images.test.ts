@@ -46,7 +46,7 @@ test("collects only images that Wherry pulled and no user has tagged, even after
   docker.tagImage("shop:1", "shop-known-good:1");
   docker.moveTag("shop:1");
   const restarted = new ImageOrigins(files, "/data", runtime);
-  const gc = new ImageGc({ runtime, origins: restarted, settings, clock, log });
+  const gc = new ImageGc({ runtime, origins: restarted, settings, keptImages: async () => [], clock, log });
   expect(await clock.complete(gc.removeUnused(), 10_000)).toBe(2_000_000);
   const remainingTags = docker.images().map(({ tags }) => tags.join());
   expect(remainingTags.sort()).toEqual([
@@ -60,4 +60,22 @@ test("collects only images that Wherry pulled and no user has tagged, even after
   // A user reloads a collected image by hand. It must not be collected again, because its registry may have lost it.
   docker.addImage("tool:1");
   expect(await clock.complete(gc.removeUnused(), 10_000)).toBe(0);
+});
+
+test("does not collect the images of recent releases, or any image while their list is unknown", async () => {
+  const clock = new VirtualClock();
+  const docker = new SimDocker({ clock, random: new SeededRandom(1), images: [] });
+  const runtime = docker.forCluster("cluster");
+  const origins = new ImageOrigins(new SimPodFiles(), "/data", runtime);
+  for (const name of ["id:1", "digest:1", "name:1", "unused:1"]) {
+    docker.addImage(name, true);
+    const pull = { isPublic: true, digest: undefined, isAdded: true };
+    await origins.record(name, { id: docker.image(name)?.id ?? "" }, pull);
+  }
+  let kept: string[] | undefined;
+  const gc = new ImageGc({ runtime, origins, settings, keptImages: async () => kept, clock, log });
+  expect(await clock.complete(gc.removeUnused(), 10_000)).toBe(0);
+  kept = [docker.image("id:1")?.id ?? "", `docker.io/library/${docker.image("digest:1")?.digests?.[0]}`, "name:1"];
+  await clock.complete(gc.removeUnused(), 10_000);
+  expect(docker.images().flatMap(({ tags }) => tags)).toEqual(["id:1", "digest:1", "name:1"]);
 });

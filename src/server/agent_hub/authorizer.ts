@@ -3,6 +3,7 @@
  * also runs the proxy, DNS, NetworkPolicy enforcement and a volume provisioner. restriction.ts limits an agent's writes
  * to the agent's own objects.
  */
+import { keptImagesConfigMap } from "../../additions/wherry_api/deploy/kept_images.ts";
 import type { Attributes, Authorizer, Decision, EffectiveRules, ResourceAttributes } from "../../api/authorization.ts";
 import { agentNameOf } from "../../api/rbac/node_authorizer.ts";
 import type { NodeIndex } from "../../api/rbac/node_index.ts";
@@ -25,6 +26,8 @@ const rules = [
   on("update", "", "persistentvolumeclaims/status"),
   on("get create update", "storage.k8s.io", "csistoragecapacities"),
 ].map((rule) => rule());
+
+const systemConfigMaps: readonly string[] = [...dnsConfigMapNames, keptImagesConfigMap.name];
 
 export interface AgentAuthorizerOptions {
   readonly registry: Pick<AgentRegistry, "get">;
@@ -56,7 +59,7 @@ export class AgentAuthorizer implements Authorizer {
     const isForRoutes = () => registry.get(agent)?.ingress === true && isRouteReference(namespace, name);
     switch (`${group}/${resource}`) {
       case "/configmaps":
-        return isRead && ((namespace === "kube-system" && dnsConfigMapNames.includes(name)) || isForRoutes());
+        return isRead && ((namespace === "kube-system" && systemConfigMaps.includes(name)) || isForRoutes());
       case "coordination.k8s.io/leases":
         // Leases record which node holds each load balancer address.
         return isRead && namespace === "kube-system";

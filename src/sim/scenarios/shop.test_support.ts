@@ -4,6 +4,7 @@
  */
 import { expect, test } from "bun:test";
 import { DeploymentRecord } from "../../additions/deploy/record/record.ts";
+import { parseReleases } from "../../additions/deploy/releases/release.ts";
 import { type DeployRequest, deployPath } from "../../additions/deploy/route/protocol.ts";
 import { Source } from "../../additions/sources/source.ts";
 import { loadLazyModules } from "../lazy_modules.test_support.ts";
@@ -55,6 +56,23 @@ export class Shop {
 
   async source(name: string): Promise<Source> {
     return Source.parse(JSON.parse((await this.run(`source show ${name} -o json`)).stdout));
+  }
+
+  /** The number and the outcome of each release, newest first. */
+  async outcomes(): Promise<string[]> {
+    const { items } = JSON.parse(await this.must("releases shop -o json"));
+    return parseReleases(JSON.stringify(items)).map(({ number, outcome }) => `${number} ${outcome}`);
+  }
+
+  /** The variable LEVEL of each running service that has it, after terminating containers have exited. */
+  async levels(): Promise<Record<string, string>> {
+    await this.cluster.sleep(3000);
+    const levels: Record<string, string> = {};
+    for (const { environment } of await this.cluster.containers("shop")) {
+      const { SERVICE: name = "", LEVEL: level } = environment;
+      if (level !== undefined) levels[name] = [levels[name] ?? [], level].flat().join();
+    }
+    return levels;
   }
 
   async containerIds(): Promise<string[]> {

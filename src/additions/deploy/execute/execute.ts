@@ -36,6 +36,8 @@ export interface ExecuteOptions extends Pick<PreviewOptions, "graceSeconds"> {
   readonly write?: ((manifest: Manifest) => Promise<Applied>) | undefined;
   /** Workloads that are not applied, but whose dependents must wait for them. */
   readonly awaited?: readonly Manifest[] | undefined;
+  /** Called when the images are pulled and the record is written, before the first workload changes. */
+  readonly onRecorded?: (() => Promise<void>) | undefined;
 }
 
 type StepOf<Type extends Step["type"]> = Extract<Step, { readonly type: Type }>;
@@ -88,7 +90,10 @@ class Execution {
     if (credentials.length > 0) await this.#saveRecord();
     for (const step of credentials) await this.#start(step);
     if (!(await this.#startAll(pulls))) return credentials.length > 0 ? this.#saveRecord() : observed.record;
-    if (!isIdle) await this.#saveRecord();
+    if (!isIdle) {
+      await this.#saveRecord();
+      await this.#options.onRecorded?.();
+    }
     for (const group of inGroups(plan.steps)) {
       const isOk = await this.#startAll(group);
       if (!isOk && group[0]?.type === "release") break;

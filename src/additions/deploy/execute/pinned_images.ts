@@ -63,6 +63,37 @@ function imagesBeforeStop({ object }: LiveObject): LastImages["containers"] {
     : [];
 }
 
+interface ImageSpec {
+  readonly image: string;
+  readonly imagePullPolicy: string | undefined;
+}
+
+const isPulledAtStart = ({ image, imagePullPolicy }: ImageSpec) => imagePullPolicy === "Always" && !image.includes("@");
+
+/**
+ * Finds a reference to the image that a container ran. Returns "tagged" if the container's own reference still names
+ * that image, "missing" if the node no longer has it, and "unknown" if the node cannot provide a reference.
+ */
+export async function findRanImage(
+  inspect: InspectImage,
+  container: ImageSpec,
+  { node, id }: { readonly node: string; readonly id: string },
+): Promise<{ readonly reference: string } | "tagged" | "missing" | "unknown"> {
+  const isPulled = isPulledAtStart(container);
+  const tagged = isPulled ? undefined : await inspect(node, container.image);
+  if (tagged === "unknown") return "unknown";
+  if (tagged?.id === id) return "tagged";
+  const ran = await inspect(node, id);
+  if (ran === "unknown") return "unknown";
+  if (ran !== undefined && ran.id === tagged?.id) return "tagged";
+  // `id` is Docker's image ID for a Compose service, but can be a registry digest for other containers.
+  const digest = id.includes("@") ? id : ran?.pulledAs;
+  // Prefer a digest, because other nodes can pull a digest, but not an ID.
+  const reference = ran?.digests[0] ?? (isPulled ? digest : (ran?.id ?? digest));
+  if (reference !== undefined) return { reference };
+  return isPulled ? "unknown" : "missing";
+}
+
 /**
  * Returns a map from container name to the exact image that the container last ran. Includes only containers whose tag
  * now points to another image, or whose pull policy is Always. `imagesOfPods` returns the images of a workload that
@@ -81,22 +112,14 @@ export async function pinnedImages(
     for (const { name, node, id } of running.length > 0 ? running : imagesBeforeStop(workload)) {
       const { image, imagePullPolicy } = containersOf(workload.object).find((one) => one.name === name) ?? {};
       if (image === undefined || images.has(name)) continue;
-      const isPulled = imagePullPolicy === "Always" && !image.includes("@");
-      const tagged = isPulled ? undefined : await inspect(node, image);
-      if (tagged === "unknown" || tagged?.id === id) continue;
-      const ran = await inspect(node, id);
-      if (ran === "unknown" || (ran !== undefined && ran.id === tagged?.id)) continue;
-      // `id` is Docker's image ID for a Compose service, but can be a registry digest for an injected sidecar.
-      const digest = id.includes("@") ? id : ran?.pulledAs;
-      // Prefer a digest, because other nodes can pull a digest, but not an ID.
-      const pinned = ran?.digests[0] ?? (isPulled ? digest : (ran?.id ?? digest));
-      if (pinned === undefined && isPulled) continue;
-      if (pinned === undefined)
+      const ran = await findRanImage(inspect, { image, imagePullPolicy }, { node, id });
+      if (ran === "tagged" || ran === "unknown") continue;
+      if (ran === "missing")
         throw new DeployError(
           `nothing was changed, because ${name} ran an image that ${node} no longer has, and would get the current ${image}. To accept that, ${howToUpdate}`,
         );
-      images.set(name, pinned);
-      const text = `${name} keeps its image, although ${image} ${isPulled ? "may be" : "is"} now another one. To update it, ${howToUpdate}`;
+      images.set(name, ran.reference);
+      const text = `${name} keeps its image, although ${image} ${isPulledAtStart({ image, imagePullPolicy }) ? "may be" : "is"} now another one. To update it, ${howToUpdate}`;
       await report({ type: "note", text });
     }
   }

@@ -2,11 +2,10 @@
  * Plans a deploy without doing any I/O. The plan contains the steps, the hazards (risky changes that the user must
  * confirm) and the deployment record to store afterwards. See "The plan" in ../DESIGN.md.
  */
-import { dnsAliasesOf } from "../../../kinds/core/service/annotations.ts";
 
+import { dnsAliasesOf } from "../../../kinds/core/service/annotations.ts";
 import type { Bundle } from "../bundle.ts";
 import { keyOf, refOf } from "../manifest.ts";
-
 import { isKind, projectOf, targetKey } from "../record/workloads.ts";
 import { type Comparison, serviceChanges } from "./comparison.ts";
 import { blankHazards } from "./hazards/blank.ts";
@@ -23,10 +22,12 @@ import { leftoversOf, whyNotPruned } from "./leftovers.ts";
 import { nextRecord } from "./next_record.ts";
 import type { KeptObject, LiveObject, Observed, Plan, PlanOptions } from "./plan.ts";
 import { removalSteps } from "./removal_steps.ts";
+import { withRollingUpdates } from "./rolling_updates.ts";
 import { orderedSteps } from "./steps.ts";
 
 export function planDeploy(observed: Observed, given: Bundle, options: PlanOptions = {}): Plan {
-  const { bundle, notes } = keepData(observed, given);
+  const { bundle: withData, notes } = keepData(observed, given);
+  const bundle = withRollingUpdates(observed, withData);
   const comparison = compare(observed, bundle, given, options);
   const leftovers = leftoversOf(comparison);
   const { superseded, closed, environments, orphans } = leftovers;

@@ -6,7 +6,7 @@ import { fieldOf } from "../../../lib/record.ts";
 import { environmentLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { keyOf } from "../manifest.ts";
 import { routesOf } from "../record/exposure.ts";
-import { appliersOf, isGitManager } from "../record/managers.ts";
+import { appliersOf, isGitManager, isRollbackManager } from "../record/managers.ts";
 import { imageVolumeClaims, servicesOf } from "../record/services.ts";
 import { isKind, isServiceOf, projectOf, targetKey } from "../record/workloads.ts";
 import { type Comparison, isDeclared } from "./comparison.ts";
@@ -31,7 +31,9 @@ export function leftoversOf(comparison: Comparison): Leftovers {
   const { project, namespace } = bundle;
   const current = new Set(bundle.manifests.map(targetKey));
   const recorded = new Set(observed.record?.objects.map(keyOf));
-  const left = observed.objects.filter((one) => !current.has(targetKey(one)));
+  const left = observed.objects.filter(
+    (one) => !current.has(targetKey(one)) && comparison.options.scope?.(one) !== false,
+  );
   if (project === undefined) {
     const previous = new Set(comparison.options.previous?.map(keyOf));
     const orphans = left.filter((one) => recorded.has(targetKey(one)) || previous.has(targetKey(one)));
@@ -107,9 +109,11 @@ export function whyNotPruned({ observed, bundle, options }: Comparison, orphan: 
   if (other !== undefined) return `the deployment ${other.id.name} also has it`;
   const isSource = bundle.owner?.type === "source";
   const appliers = appliersOf(object);
-  const stranger = appliers.find((manager) =>
-    isSource ? !isGitManager(manager) : bundle.project === undefined && !manager.endsWith(" (console)"),
-  );
+  const stranger = appliers
+    .filter((manager) => !isRollbackManager(manager))
+    .find((manager) =>
+      isSource ? !isGitManager(manager) : bundle.project === undefined && !manager.endsWith(" (console)"),
+    );
   if (stranger !== undefined) return `${stranger} has applied it since`;
   const entry = (isSource ? options.previous : observed.record?.objects)?.find((one) => keyOf(one) === key);
   // A Compose project never adopts objects that lack its label, so every object from its previous deploy is safe to

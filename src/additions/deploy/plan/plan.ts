@@ -89,6 +89,8 @@ export interface PlanOptions {
   readonly recreatedJobs?: readonly string[] | undefined;
   /** Selects the objects to apply (default: all). The others are not changed, and not waited for. */
   readonly only?: ((manifest: Manifest) => boolean) | undefined;
+  /** Selects the live objects that can count as removed from the files (default: all). */
+  readonly scope?: ((target: Target) => boolean) | undefined;
   /**
    * Whether to delete objects that were removed from the files, except volumes. Set by `--remove-orphans`, or by a Git
    * source's `prune` setting.

@@ -5,6 +5,7 @@ import { lastAppliedAnnotation } from "../patch/last_applied.ts";
 import { listAt } from "./workloads.ts";
 
 export const isGitManager = (manager: string): boolean => manager.endsWith(" (Git)");
+export const isRollbackManager = (manager: string): boolean => manager.endsWith(" (rollback)");
 
 /**
  * Returns the field managers that applied the object: those that wrote its last-applied annotation, used server-side

@@ -21,7 +21,7 @@ const attempts = 5;
 export const recordName = ({ type, name }: DeploymentId): string =>
   type === "compose" ? `wherry-project.${objectName(name)}` : `wherry-manifests.${name}`;
 
-const pathOf = (id: DeploymentId) => resourcePath(configMapKind, id.namespace, recordName(id));
+export const recordPath = (id: DeploymentId): string => resourcePath(configMapKind, id.namespace, recordName(id));
 
 /** An error handler that turns 403 and 404 into undefined, and rethrows other errors. */
 export function undefinedIfHidden(error: unknown): undefined {
@@ -50,7 +50,7 @@ function parse(object: AnyObject | undefined): DeploymentRecord | undefined {
  * my-app.
  */
 export async function readRecord(api: RestClient, id: DeploymentId): Promise<DeploymentRecord | undefined> {
-  return parse(await findObject(api, pathOf(id)).catch(undefinedIfHidden));
+  return parse(await findObject(api, recordPath(id)).catch(undefinedIfHidden));
 }
 
 /**
@@ -74,15 +74,15 @@ export async function writeRecord(api: RestClient, record: DeploymentRecord): Pr
   const data = { [recordKey]: canonicalJson(JSON.parse(JSON.stringify(record))) };
   for (let attempt = 1; ; attempt++)
     try {
-      const present = await findObject(api, pathOf(id));
+      const present = await findObject(api, recordPath(id));
       if (fieldOf(present, "data", recordKey) === data[recordKey]) return true;
       if (present !== undefined && present.metadata?.labels?.[recordLabel] === undefined) return false;
       const metadata = present?.metadata ?? { name: recordName(id), labels: { [recordLabel]: id.type } };
-      const body = { apiVersion: "v1", kind: "ConfigMap", metadata, data };
+      const body = { apiVersion: "v1", kind: "ConfigMap", metadata, data: Object.assign({}, present?.data, data) };
       await api.json(
         present === undefined
           ? { method: "POST", path: resourcePath(configMapKind, id.namespace), body }
-          : { method: "PUT", path: pathOf(id), body },
+          : { method: "PUT", path: recordPath(id), body },
       );
       return true;
     } catch (error) {

@@ -17,12 +17,12 @@ import type { SavedName } from "./saved_files.ts";
 const [maxEntries, maxLogLength] = [10, 4000];
 
 /** Formats the events as a log. A long log is truncated at the start, because errors come last. */
-export function logOf(events: readonly DeployEvent[]): string {
+export function logOf(events: readonly DeployEvent[], maxLength = maxLogLength): string {
   const lines = events.flatMap((event) => {
     if (event.type !== "object") return event.type === "progress" ? event.text : `${event.type}: ${event.text}`;
     return event.action === "unchanged" ? [] : `${event.object.kind} ${event.object.name} ${event.action}`;
   });
-  return lines.join("\n").slice(-maxLogLength) || "nothing was changed";
+  return lines.join("\n").slice(-maxLength) || "nothing was changed";
 }
 
 function parseHistory(stored: unknown): unknown[] {

@@ -85,7 +85,7 @@ test("previews, applies and updates a Compose project", async () => {
       "created Deployment/old",
       "ok",
     ]);
-    expect(await names(secrets)).toEqual(["wherry-deploy-shop"]);
+    expect(await names(secrets)).toEqual(["wherry-deploy-shop", "wherry-project.shop.release-1"]);
     expect((await preview(first)).changed).toEqual([]);
 
     const second = await preview(oneFile(shop("nginx:2")));

@@ -44,20 +44,24 @@ export function objectsIn(secret: AnyObject | undefined, ownNamespace: string): 
   }
 }
 
+/** Returns the request without the options that apply to one deploy only. */
+export function savedPartOf({ files, paths, variables, profiles, name, namespace }: DeployRequest): DeployRequest {
+  return { files, paths, variables, profiles, name, namespace };
+}
+
 /** Saves the request's files. Throws if an unrelated Secret with the same name exists. */
 export async function saveFiles(
   api: RestClient,
   saved: SavedName,
-  { files, paths, variables, profiles, name: deployment, namespace }: DeployRequest,
+  request: DeployRequest,
   objects: readonly ObjectRef[],
 ): Promise<void> {
   const name = savedFilesSecret(saved.name);
   const present = await findObject(api, pathOf(saved));
   if (present !== undefined && present.metadata?.labels?.[savedFilesLabel] !== saved.name)
     throw new Error(`the Secret ${name} exists and is used for something else`);
-  const request = { files, paths, variables, profiles, name: deployment, namespace };
   const before = isRecord(present?.data) ? present.data : {};
-  const data = { ...before, [savedRequestKey]: encoded(request), [savedObjectsKey]: encoded(objects) };
+  const data = { ...before, [savedRequestKey]: encoded(savedPartOf(request)), [savedObjectsKey]: encoded(objects) };
   if (equalJson(before, data)) return;
   const body: AnyObject = {
     apiVersion: "v1",

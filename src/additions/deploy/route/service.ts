@@ -28,7 +28,7 @@ import type {
 } from "./protocol.ts";
 import { inputOf } from "./request.ts";
 import { Run } from "./runs.ts";
-import { type SavedName, savedObjects, saveFiles } from "./saved_files.ts";
+import { type SavedName, savedObjects, savedPartOf, saveFiles } from "./saved_files.ts";
 import { joinDigest, seededRandom, splitDigest } from "./seed.ts";
 
 export interface DeployServiceOptions {
@@ -169,13 +169,19 @@ export class DeployService {
         return context.report({ type: "note", text });
       });
     };
-    const { isOk } = await applyBundle({ ...context, report }, bundle, { ...options, digest, onChecked }).catch(
-      async (error: unknown) => {
-        events.push({ type: "error", text: describeError(error) });
-        await recordInHistory(false);
-        throw error;
-      },
-    );
+    // The saved files are in the namespace of the first object, which may have other readers than the record's.
+    const savedRequest = saved?.namespace === bundle.namespace ? savedPartOf(request) : undefined;
+    const release = { via: "console", user: caller.name, request: savedRequest } as const;
+    const { isOk } = await applyBundle({ ...context, report }, bundle, {
+      ...options,
+      digest,
+      onChecked,
+      release,
+    }).catch(async (error: unknown) => {
+      events.push({ type: "error", text: describeError(error) });
+      await recordInHistory(false);
+      throw error;
+    });
     await recordInHistory(isOk);
     const fields = { area: "deploy", user: caller.name, namespace: bundle.namespace, name: saved?.name, isOk };
     this.#options.log.info("applied a user's files", fields);

@@ -39,6 +39,7 @@ const apps = {
   SourceFails: alert("medium", "A [Git source](../guides/git-sources.md#states) cannot be read, or its commit cannot be applied", showSource),
   SourceWaits: alert("medium", "A source's commit has hazards", "Push another commit, or run `wherry source approve`"),
   SourceDegraded: alert("medium", "A source's commit is applied, but its rollout, pods or Jobs fail", "Revert the commit"),
+  SourceRolledBack: alert("medium", "A source's commit failed, and [was rolled back](../guides/releases.md#automatic-rollback)", "Push a fix"),
   SourceOverridden: alert("medium", "A source's app is stopped or deleted, or a setting outranks Git", showSource),
   SourceDrifted: alert("low", "Objects differ from their source", "`wherry source sync NAME`"),
 };

@@ -28,6 +28,7 @@ export function sourceFindings(sources: readonly SourceView[], hasGit?: boolean)
 
 const remedies = {
   SourceFails: "Read the source's error",
+  SourceRolledBack: "Read why the commit failed",
   SourceWaits: "Review what the commit would lose",
   SourceOverridden: "To run what Git says again",
 } as const;
@@ -88,15 +89,30 @@ const firstCause = (message: string) => message.replace(/:\n\s*/g, ": ").split("
 
 function errorProblem(name: string, error: NonNullable<SourceView["status"]["error"]>, command: string): Problem {
   const commit = error.commit && `the commit ${error.commit.id.slice(0, 7)}`;
+  const { notRolledBack, logLines = [] } = error;
+  const details = [
+    error.hazards?.[0]?.message ?? firstCause(error.message),
+    ...(notRolledBack === undefined ? [] : [`It was not rolled back, because ${firstCause(notRolledBack)}`]),
+    ...(logLines.length === 0
+      ? []
+      : [
+          `Last log lines: ${logLines
+            .slice(-3)
+            .map((line) => JSON.stringify(line))
+            .join(", ")}`,
+        ]),
+  ];
   const problem = (id: Problem["id"], what: string, risk: string): Problem => ({
     id,
     severity: "medium",
-    finding: `the Git source ${name} ${what}: ${error.hazards?.[0]?.message ?? firstCause(error.message)}`,
+    finding: `the Git source ${name} ${what}: ${details.join(". ")}`,
     risk,
     command,
   });
   if (error.reason === "NeedsApproval")
     return problem("SourceWaits", `waits for approval of ${commit}`, "changes in Git are not deployed until then");
+  if (error.reason === "RolledBack")
+    return problem("SourceRolledBack", `does not run ${commit}`, "the commit's changes are not deployed");
   if (error.reason === "Degraded")
     return problem("SourceDegraded", `applied ${commit}, but it does not run`, "an earlier version runs, or none");
   return problem("SourceFails", commit ? `cannot deploy ${commit}` : "fails", "changes in Git are not deployed");

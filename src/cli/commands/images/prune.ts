@@ -1,4 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
+import { listKeptImages } from "../../../additions/deploy/releases/ledger.ts";
 import { readAnyList, readList } from "../../../client/rest/object.ts";
 import { readLines } from "../../../client/rest/watch.ts";
 import { describeError } from "../../../env/log.ts";
@@ -23,7 +24,7 @@ import { readOutput } from "../../ssh.ts";
 export function define(cli: Cli) {
   return new Command()
     .description(
-      "Remove unused images from the nodes. An image is removed only if no container uses it, no workload refers to it, and Wherry pulled it from a registry under each of its tags",
+      "Remove unused images from the nodes. An image is removed only if no container uses it, no workload or recent release refers to it, and Wherry pulled it from a registry under each of its tags",
     )
     .option("--to <server>", "Target server as USER@HOST; may be repeated (default: all nodes)", collect)
     .option("-y, --yes", "Do not ask for confirmation")
@@ -113,11 +114,11 @@ const workloadKinds = [
   cronJobKind,
 ] as const;
 
-/** Every image that a pod or workload refers to, anywhere in its spec. */
+/** Every image that a recent release ran, or that a pod or workload refers to anywhere in its spec. */
 async function referencedImages(cli: Cli): Promise<string[]> {
   const { api } = await cli.session();
   const lists = await Promise.all(workloadKinds.map((kind) => readAnyList(api, kind, undefined, {})));
-  const names = new Set<string>();
+  const names = new Set(await listKeptImages(api));
   const visit = (value: unknown) => {
     if (Array.isArray(value)) for (const item of value) visit(item);
     else if (isRecord(value))

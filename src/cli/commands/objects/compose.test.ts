@@ -71,6 +71,7 @@ test("delete removes orphaned objects, and removes volumes only after confirmati
   expect([kept.code, kept.err]).toEqual([0, "volumes were not deleted: data (use --volumes to delete them)\n"]);
   expect([...stored.keys()].filter((key) => !key.includes("/configmaps/wherry-"))).toEqual([
     "/api/v1/namespaces/default/persistentvolumeclaims/data",
+    "/api/v1/namespaces/default/secrets/wherry-project.shop.release-1",
   ]);
   const confirmed = { files, respond, terminal: true, input: "yes\n" };
   expect((await wherry(["delete", "-f", "compose.yaml", "--no-wait"], confirmed)).out).toContain(

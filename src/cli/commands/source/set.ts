@@ -7,7 +7,13 @@ import { commandWithSettings, settingsOf } from "../../sources/source_flags.ts";
  * The settings of a Git source that do not affect what is deployed. They take effect even if a commit is waiting for
  * the user's approval.
  */
-const nonDeploymentSettings: readonly string[] = ["intervalSeconds", "credentials", "keepCredentials", "takeOver"];
+const nonDeploymentSettings: readonly string[] = [
+  "intervalSeconds",
+  "autoRollback",
+  "credentials",
+  "keepCredentials",
+  "takeOver",
+];
 
 export function define(cli: Cli) {
   return commandWithSettings()

@@ -41,7 +41,13 @@ export interface Removal {
   readonly killAfterMs?: number;
 }
 
-export type Operation = Edit | Deploy | Removal | { readonly type: "stop" | "restart" | "remove-source" };
+/** Restores an earlier release, chosen by `choice`. */
+export interface Rollback extends Omit<Deploy, "type" | "entry"> {
+  readonly type: "rollback";
+  readonly choice: number;
+}
+
+export type Operation = Edit | Deploy | Rollback | Removal | { readonly type: "stop" | "restart" | "remove-source" };
 
 export interface Plan {
   readonly setup: Setup;
@@ -115,6 +121,12 @@ export function drawPlan(seed: number, { deploys, isReal = false }: PlanLimits =
     if (random.chance(0.3)) operations.push(command());
     operations.push(...Array.from({ length: random.pick([0, 1, 1, 1, 2, 2, 3]) }, edit).flat());
     operations.push(deploy(random.chance(0.35) ? otherEntry : usualEntry));
+  }
+  if (!isReal && random.chance(0.4)) {
+    const positions = operations.flatMap(({ type }, index) => (type === "deploy" && index > 0 ? index + 1 : []));
+    const { type: _type, entry: _entry, ...options } = deploy(usual);
+    const rollback: Rollback = { type: "rollback", ...options, choice: random.below(60) };
+    operations.splice(positions[random.below(positions.length || 1)] ?? operations.length, 0, rollback);
   }
   return { setup, operations };
 }

@@ -9,10 +9,19 @@ import { describeFields, type SequenceResult } from "../sequences.ts";
 import type { DeployCluster, Reference } from "./cluster.ts";
 import { Comparison } from "./comparison.ts";
 import { edited } from "./edits.ts";
+import type { Version } from "./history.ts";
 import { markerFile } from "./markers.ts";
 import { Model } from "./model.ts";
 import { idsOf, unlisted } from "./observations.ts";
-import { type Deploy, firstProject, neighbourProject, type Operation, type Plan, type Removal } from "./plan.ts";
+import {
+  type Deploy,
+  firstProject,
+  neighbourProject,
+  type Operation,
+  type Plan,
+  type Removal,
+  type Rollback,
+} from "./plan.ts";
 import { composeFile, dataOf, type Project, type Site, sharedKey } from "./project.ts";
 import { type Attempt, type Outcome, User } from "./user.ts";
 
@@ -45,8 +54,11 @@ class Sequence {
   readonly #compose: Comparison | undefined;
   /** True if the Git source took over existing objects, which it never prunes. */
   #sourceHasAdopted = false;
+  /** The version behind each release number. It is tracked only if the plan has a rollback. */
+  readonly #releases: Map<number, Version> | undefined;
 
-  constructor(model: Model, { setup }: Plan, compose: Comparison | undefined) {
+  constructor(model: Model, { setup, operations }: Plan, compose: Comparison | undefined) {
+    this.#releases = operations.some(({ type }) => type === "rollback") ? new Map() : undefined;
     this.#model = model;
     this.#neighbour = setup.neighbour;
     this.#compose = compose;
@@ -81,6 +93,9 @@ class Sequence {
         return;
       case "deploy":
         await this.#deploy(operation);
+        break;
+      case "rollback":
+        await this.#rollBack(operation);
         break;
       case "down":
       case "delete":
@@ -127,7 +142,32 @@ class Sequence {
     }
   }
 
-  async #deploy(operation: Deploy): Promise<void> {
+  /** A rollback must behave like a deploy of the earlier files. */
+  async #rollBack({ choice, ...options }: Rollback): Promise<void> {
+    const model = this.#model;
+    const earlier = (await model.user.releases())
+      .slice(1)
+      .filter(({ number, outcome }) => outcome === "deployed" && this.#releases?.has(number));
+    const number = earlier[choice % earlier.length]?.number ?? 0;
+    const version = this.#releases?.get(number);
+    if (version === undefined) return;
+    // The model has no paused sources. Without its source, a commit is equivalent to the same files in the console.
+    await model.user.removeSource();
+    model.project = { ...version.project, serial: model.project.serial };
+    const entry = version.entry === "git" ? "route" : version.entry;
+    await this.#deploy({ ...options, type: "deploy", entry }, number);
+  }
+
+  async #noteRelease(version: Version): Promise<void> {
+    if (this.#releases === undefined) return;
+    const [newest] = await this.#model.user.releases();
+    if (newest === undefined) return;
+    if (newest.outcome !== "deployed")
+      this.#model.violations.report("command-fails", `the deploy succeeded, but its release is ${newest.outcome}`);
+    this.#releases.set(newest.number, version);
+  }
+
+  async #deploy(operation: Deploy, restoredRelease?: number): Promise<void> {
     const model = this.#model;
     const { project, user, history, violations, running } = model;
     const { entry, prunes } = operation;
@@ -146,7 +186,11 @@ class Sequence {
     model.deploying = project;
     // A source continues by itself after its server has restarted, so the user waits for the result.
     const options = { ...operation, repeats: operation.repeats === true || entry === "git" };
-    const outcome = await this.#attempt(options, (attempt) => user.deploy(project, entry, prunes, attempt));
+    const outcome = await this.#attempt(options, (attempt) =>
+      restoredRelease === undefined
+        ? user.deploy(project, entry, prunes, attempt)
+        : user.rollBack(restoredRelease, prunes, attempt),
+    );
     model.deploying = undefined;
     const isStopped = outcome.hazards.length > 0 && !outcome.wasKilled;
     if (isStopped) rollBackHistory();
@@ -162,6 +206,7 @@ class Sequence {
       model.accepted = project;
       await this.#checkRunning(project, ["up", "-d", ...(outcome.prunes ? ["--remove-orphans"] : [])]);
       model.running = version;
+      await this.#noteRelease(version);
       const isUnchanged = running?.entry === entry && JSON.stringify(running.project) === JSON.stringify(project);
       const remainingIds = idsOf(await model.containers()).split(" ");
       const isListed = (name = "") => project.services.some((service) => service.name === name);

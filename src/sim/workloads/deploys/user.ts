@@ -3,6 +3,7 @@
  * Git source. A hazard is a risk that stops a command until the user confirms it with `--allow ID`.
  */
 import { z } from "zod";
+import { parseReleases, type Release } from "../../../additions/deploy/releases/release.ts";
 import { deployPath } from "../../../additions/deploy/route/protocol.ts";
 import type { Checkout, DeployCluster } from "./cluster.ts";
 import type { EntryPoint, Removal } from "./plan.ts";
@@ -84,6 +85,19 @@ export class User {
     const outcome = await this.run(project, argv, attempt);
     const namespace = outcome.status === "failed" ? /add -n ([\w-]+)/.exec(outcome.output)?.[1] : undefined;
     return namespace === undefined ? outcome : this.run(project, [...argv, "-n", namespace], attempt);
+  }
+
+  /** Runs the release's Jobs too, so that the result can be checked like that of a deploy. */
+  async rollBack(number: number, prunes: boolean, { allow, killAfterMs }: Attempt): Promise<Outcome> {
+    const flags = ["--run-jobs", "--timeout", "0", ...(prunes ? ["--remove-orphans"] : []), ...allowFlags(allow)];
+    return { ...(await this.#wherry(["rollback", this.#site.project, String(number), ...flags], killAfterMs)), prunes };
+  }
+
+  /** The project's releases, newest first. Empty if the project is not found, or its name is ambiguous. */
+  async releases(): Promise<Release[]> {
+    const argv = ["releases", this.#site.project, "-o", "json"];
+    const { code, stdout } = await this.#cluster.wherry(this.#checkout, argv, commandLimitMs);
+    return code === 0 ? parseReleases(JSON.stringify(JSON.parse(stdout).items)) : [];
   }
 
   async removeSource(): Promise<void> {

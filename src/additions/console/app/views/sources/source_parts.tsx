@@ -14,6 +14,7 @@ const tones = {
   Drifted: "warning",
   Waiting: "warning",
   Degraded: "bad",
+  RolledBack: "bad",
   Failed: "bad",
   Paused: "neutral",
 } as const;
@@ -56,7 +57,8 @@ export function StateNotice({ source: { name, pausedBy, state, status }, childre
       </Notice>
     ) : null;
   const { commit, hazards, reason, message } = error;
-  const title = hazards ? strings.waiting : reason === "Degraded" ? strings.degraded : strings.rejected;
+  const failure = reason === "Degraded" ? strings.degraded : reason === "RolledBack" ? strings.rolledBack : undefined;
+  const title = hazards ? strings.waiting : (failure ?? strings.rejected);
   return (
     <Notice tone={hazards ? "warning" : "bad"}>
       <strong>

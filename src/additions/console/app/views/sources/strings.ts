@@ -24,6 +24,7 @@ export const strings = {
   waiting: "Waiting for approval:",
   approve: "Review and approve",
   degraded: "Applied, but not running:",
+  rolledBack: "Rolled back:",
   apps: "Apps",
   project: (name: string) => `Project ${name}`,
   history: "History",

@@ -1,0 +1,89 @@
+/**
+ * Compose stops a container before it starts the replacement. This file rewrites a stateless service, so that its old
+ * pod serves requests until the new pod accepts connections.
+ */
+import type { AnyObject } from "../../../client/rest/object.ts";
+import { equalJson } from "../../../lib/json/fields.ts";
+import { fieldOf, isRecord } from "../../../lib/record.ts";
+import type { Bundle } from "../bundle.ts";
+import type { Manifest } from "../manifest.ts";
+import { lastApplied } from "../patch/last_applied.ts";
+import { imageVolumeClaims } from "../record/services.ts";
+import { containersOf, findIn, isKind, listAt } from "../record/workloads.ts";
+import type { Observed } from "./plan.ts";
+import { dataOf, podTemplateOf, selects } from "./usage.ts";
+
+/**
+ * How long a new pod must stay ready before the old pod stops, so that a crash at startup leaves the old pod running.
+ */
+const minReadySeconds = 3;
+
+export function withRollingUpdates(observed: Observed, bundle: Bundle): Bundle {
+  if (bundle.project === undefined) return bundle;
+  const manifests = bundle.manifests.map((manifest) => {
+    if (!isKind(manifest, "Deployment")) return manifest;
+    const live = findIn(observed.objects, "Deployment", manifest.namespace, manifest.name)?.object;
+    const applied = live && lastApplied(live);
+    const rolling = asRolling(manifest, bundle);
+    const isRolling = mayOverlap(observed, bundle, manifest, live);
+    const [preferred, other] = isRolling ? [rolling, manifest] : [manifest, rolling];
+    const hasAppliedTemplate = ({ object }: Manifest) =>
+      equalJson(fieldOf(object, "spec", "template"), fieldOf(applied, "spec", "template"));
+    // Switch only when the pods are replaced anyway, because adding or removing the probe restarts them.
+    if (hasAppliedTemplate(preferred) || !hasAppliedTemplate(other)) return preferred;
+    return other === manifest || fieldOf(applied, "spec", "minReadySeconds") !== undefined ? other : preferred;
+  });
+  return { ...bundle, manifests };
+}
+
+/** Whether the old and the new pod may run at the same time. */
+function mayOverlap({ objects }: Observed, bundle: Bundle, manifest: Manifest, live: AnyObject | undefined): boolean {
+  const { name, namespace, object } = manifest;
+  const order = bundle.services.find((service) => service.name === name)?.updateOrder;
+  // A service without ports may be a worker that must not run twice.
+  const isDefault = order === undefined && bundle.overlapsVersions === true && targetPorts(bundle, object).length > 0;
+  if (order !== "start-first" && !isDefault) return false;
+  const hasImageVolume = imageVolumeClaims(objects, namespace, bundle.project).some((one) => one.workload === name);
+  return !hasImageVolume && isStateless(object) && (live === undefined || isStateless(live));
+}
+
+function isStateless(workload: AnyObject): boolean {
+  const spec = podTemplateOf(workload)?.spec;
+  const hasHostPort = containersOf(workload).some((one) => one.ports?.some(({ hostPort }) => hostPort));
+  const hasClaim = spec?.volumes?.some(({ persistentVolumeClaim }) => persistentVolumeClaim);
+  return dataOf(workload).length === 0 && !hasClaim && !hasHostPort && !spec?.hostNetwork;
+}
+
+/**
+ * The TCP ports of the pod that routes forward to. Without a route, the ports that the service publishes or exposes.
+ */
+function targetPorts({ manifests }: Bundle, workload: AnyObject): unknown[] {
+  const services = manifests.filter((one) => isKind(one, "Service") && selects(one.object, workload));
+  const portsOf = ({ object }: Manifest) =>
+    listAt(object, "spec", "ports").filter((port) => (fieldOf(port, "protocol") ?? "TCP") === "TCP");
+  const backends = manifests
+    .filter((one) => isKind(one, "Ingress"))
+    .flatMap(({ object }) => listAt(object, "spec", "rules"))
+    .flatMap((rule) => listAt(rule, "http", "paths"))
+    .map((path) => fieldOf(path, "backend", "service"));
+  const isRouted = (service: Manifest, port: unknown) =>
+    backends.some(
+      (one) => fieldOf(one, "name") === service.name && fieldOf(one, "port", "number") === fieldOf(port, "port"),
+    );
+  const routed = services.flatMap((service) => portsOf(service).filter((port) => isRouted(service, port)));
+  const ports = routed.length > 0 ? routed : services.flatMap(portsOf);
+  return [...new Set(ports.map((port) => fieldOf(port, "targetPort") ?? fieldOf(port, "port")))];
+}
+
+function asRolling(manifest: Manifest, bundle: Bundle): Manifest {
+  const object = structuredClone(manifest.object);
+  const [container] = podTemplateOf(object)?.spec.containers ?? [];
+  if (!isRecord(object.spec) || container === undefined) return manifest;
+  // With several ports, it is unknown which of them the service really listens on.
+  const [port, ...otherPorts] = targetPorts(bundle, object);
+  const hasProbe = containersOf(object).some(({ readinessProbe, startupProbe }) => readinessProbe ?? startupProbe);
+  if (port !== undefined && otherPorts.length === 0 && !hasProbe)
+    Object.assign(container, { startupProbe: { tcpSocket: { port }, periodSeconds: 1, failureThreshold: 1_000_000 } });
+  const { strategy: _, ...spec } = object.spec;
+  return { ...manifest, object: { ...object, spec: { ...spec, minReadySeconds } } };
+}

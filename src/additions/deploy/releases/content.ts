@@ -1,0 +1,119 @@
+/** The Secret that holds what a release has deployed, and its log. Any editor of the namespace can write it. */
+import { gunzipSync, gzipSync } from "node:zlib";
+import * as z from "zod/mini";
+import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
+import { findObject, readAnyList } from "../../../client/rest/object.ts";
+import { secretKind } from "../../../kinds/core/secret.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import { Mount } from "../../compose/mounts.ts";
+import { objectName } from "../../compose/names.ts";
+import { deleteObject } from "../objects.ts";
+import { limits } from "../read/input.ts";
+import type { DeploymentId } from "../record/record.ts";
+import { recordName, undefinedIfHidden } from "../record/store.ts";
+import { readReleases, updateReleases } from "./ledger.ts";
+
+/** On a release's Secret: the deployment's name. */
+export const releaseLabel = "wherry.io/release-of";
+const [contentKey, logKey] = ["content.json.gz", "log"];
+/** Leaves room for the log in a Secret's 1 MiB. */
+const maxStoredBytes = 1_000_000;
+const maxExpandedBytes = 2 * limits.objectBytes;
+
+const StoredObject = z.looseObject({
+  apiVersion: z.string(),
+  kind: z.string(),
+  metadata: z.looseObject({ name: z.string(), namespace: z.optional(z.string()) }),
+});
+
+const StoredService = z.object({
+  name: z.string(),
+  workload: z.string(),
+  mounts: z.array(Mount),
+  variables: z.record(z.string(), z.boolean()),
+  fromEnvFiles: z.optional(z.array(z.string())),
+  updateOrder: z.optional(z.string()),
+});
+
+const ReleaseContent = z.object({
+  version: z.literal(1),
+  /** The objects have no namespace, because a namespace can be restored under another name. */
+  objects: z.array(StoredObject).check(z.maxLength(4 * limits.objects)),
+  /** `services`, `declared` and `overlapsVersions` are as in `Bundle`. */
+  services: z.array(StoredService),
+  declared: z.array(z.string()),
+  overlapsVersions: z.optional(z.boolean()),
+  /** The objects that are not stored, because they are outside the release's scope. */
+  omitted: z.array(z.object({ title: z.string(), isWorkload: z.boolean() })),
+  /** The console's request, with the files and variables that the user edits. */
+  request: z.optional(z.unknown()),
+});
+export type ReleaseContent = z.infer<typeof ReleaseContent>;
+
+const secretName = (id: DeploymentId, number: number) => `${recordName(id)}.release-${number}`;
+const pathOf = (id: DeploymentId, number: number) => resourcePath(secretKind, id.namespace, secretName(id, number));
+const decoded = (secret: unknown, key: string) => Buffer.from(String(fieldOf(secret, "data", key) ?? ""), "base64");
+
+/** Stores the log, and the content unless it is undefined or too large. Returns whether the content was stored. */
+export async function writeContent(
+  api: RestClient,
+  id: DeploymentId,
+  number: number,
+  content: ReleaseContent | undefined,
+  log: string,
+): Promise<boolean> {
+  const json = Buffer.from(content === undefined ? "" : JSON.stringify(content));
+  const compressed = gzipSync(json);
+  const isStored = content !== undefined && json.length <= maxExpandedBytes && compressed.length <= maxStoredBytes;
+  const name = secretName(id, number);
+  const present = await findObject(api, pathOf(id, number));
+  if (present !== undefined && present.metadata?.labels?.[releaseLabel] === undefined)
+    throw new Error(`the Secret ${name} exists and is used for something else`);
+  const body = {
+    apiVersion: "v1",
+    kind: "Secret",
+    metadata: present?.metadata ?? { name, labels: { [releaseLabel]: objectName(id.name) } },
+    data: {
+      [logKey]: Buffer.from(log).toString("base64"),
+      ...(isStored ? { [contentKey]: compressed.toString("base64") } : {}),
+    },
+  };
+  await api.json(
+    present === undefined
+      ? { method: "POST", path: resourcePath(secretKind, id.namespace), body }
+      : { method: "PUT", path: pathOf(id, number), body },
+  );
+  return isStored;
+}
+
+/** Returns undefined if the content is missing or damaged. */
+export async function readContent(api: RestClient, id: DeploymentId, number: number) {
+  const secret = await findObject(api, pathOf(id, number));
+  try {
+    const json = gunzipSync(decoded(secret, contentKey), { maxOutputLength: maxExpandedBytes });
+    return ReleaseContent.parse(JSON.parse(json.toString()));
+  } catch {
+    return undefined;
+  }
+}
+
+export async function readLog(api: RestClient, id: DeploymentId, number: number): Promise<string> {
+  return decoded(await findObject(api, pathOf(id, number)), logKey).toString();
+}
+
+/** Deletes the Secrets of the releases that are no longer listed. */
+export async function deleteUnlistedContent(api: RestClient, id: DeploymentId): Promise<void> {
+  const labelSelector = `${releaseLabel}=${objectName(id.name)}`;
+  // List the Secrets first, because a concurrent deploy lists its release before it writes the Secret.
+  const { items } = await readAnyList(api, secretKind, id.namespace, { labelSelector });
+  const listed = (await readReleases(api, id)).map(({ number }) => secretName(id, number));
+  for (const { metadata: { name = "", uid } = {} } of items)
+    if (name.startsWith(`${recordName(id)}.release-`) && !listed.includes(name))
+      await deleteObject(api, { kind: secretKind, namespace: id.namespace, name }, { uid }).catch(undefinedIfHidden);
+}
+
+/** Deletes all releases of a deployment, as far as the caller may. */
+export async function deleteReleases(api: RestClient, id: DeploymentId): Promise<void> {
+  await updateReleases(api, id, () => []).catch(undefinedIfHidden);
+  await deleteUnlistedContent(api, id).catch(undefinedIfHidden);
+}

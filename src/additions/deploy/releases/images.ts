@@ -1,0 +1,86 @@
+/** Makes a stored workload run the images that it ran, although their tags may have moved. */
+import { equalJson } from "../../../lib/json/fields.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import { DeployError } from "../context.ts";
+import { findRanImage, type InspectImage } from "../execute/pinned_images.ts";
+import { type Manifest, refOf } from "../manifest.ts";
+import { lastApplied } from "../patch/last_applied.ts";
+import type { LiveObject } from "../plan/plan.ts";
+import { podTemplateOf } from "../plan/usage.ts";
+import { containersOf, isKind } from "../record/workloads.ts";
+import { currentPodsOf, findWorkload, imageIdOf } from "./pods.ts";
+import type { Release, ReleaseImage } from "./release.ts";
+import { titleOfObject } from "./scope.ts";
+
+export interface PinnedManifest {
+  readonly manifest: Manifest;
+  readonly notes: readonly string[];
+}
+
+/** `objects` are the live workloads and pods. Throws DeployError if a node no longer has an image. */
+export async function withReleaseImages(
+  manifest: Manifest,
+  release: Release,
+  objects: readonly LiveObject[],
+  inspect: InspectImage,
+): Promise<PinnedManifest> {
+  const title = titleOfObject(refOf(manifest));
+  const entries = release.images.filter(({ workload }) => workload === title);
+  const running = asRunning(manifest, entries, objects);
+  if (running !== undefined) return { manifest: running, notes: [] };
+  const references = new Map<string, string>();
+  const notes: string[] = [];
+  let preferredNode: string | undefined;
+  for (const { name = "", image = "", imagePullPolicy } of containersOf(manifest.object)) {
+    if (image.includes("@")) continue;
+    const { id, node } = entries.find(({ container }) => container === name) ?? {};
+    if (id === undefined || node === undefined) {
+      notes.push(`${name} gets the current ${image}, because release ${release.number} did not record its image`);
+      continue;
+    }
+    const ran = await findRanImage(inspect, { image, imagePullPolicy }, { node, id });
+    if (ran === "missing")
+      throw new DeployError(
+        `nothing was changed, because ${name} ran an image that ${node} no longer has. To use the current ${image} instead, add --by-tag`,
+      );
+    const reference = ran === "tagged" ? image : ran === "unknown" ? id : ran.reference;
+    if (reference.startsWith("sha256:")) preferredNode = node;
+    if (reference === image) continue;
+    references.set(name, reference);
+    notes.push(`${name} gets the image that it ran, because ${image} may now be another one: ${reference}`);
+  }
+  const pinned = withImages(manifest, references);
+  return { manifest: preferredNode === undefined ? pinned : withPreferredNode(pinned, preferredNode), notes };
+}
+
+/** Returns the manifest with the live image references if its pods already run, so that they are not restarted. */
+function asRunning(manifest: Manifest, entries: readonly ReleaseImage[], objects: readonly LiveObject[]) {
+  const live = findWorkload(objects, titleOfObject(refOf(manifest)));
+  const applied = live && lastApplied(live.object);
+  if (live === undefined || applied === undefined) return undefined;
+  const pods = currentPodsOf(objects, live);
+  const runsImage = ({ container, id }: ReleaseImage) =>
+    id !== undefined && pods.length > 0 && pods.every((pod) => imageIdOf(pod, container) === id);
+  if (entries.length === 0 || !entries.every(runsImage)) return undefined;
+  const candidate = withImages(manifest, new Map(containersOf(live.object).map((one) => [one.name, one.image])));
+  const templates = [candidate.object, applied].map((object) => fieldOf(object, "spec", "template"));
+  return templates[0] !== undefined && equalJson(templates[0], templates[1]) ? candidate : undefined;
+}
+
+function withImages(manifest: Manifest, images: ReadonlyMap<string | undefined, string | undefined>): Manifest {
+  const object = structuredClone(manifest.object);
+  for (const container of containersOf(object))
+    Object.assign(container, { image: images.get(container.name) ?? container.image });
+  return { ...manifest, object };
+}
+
+/** Other nodes can neither pull an image by its ID nor request it from a peer. */
+function withPreferredNode(manifest: Manifest, node: string): Manifest {
+  const object = structuredClone(manifest.object);
+  const spec = podTemplateOf(object)?.spec;
+  if (spec === undefined || spec.affinity?.nodeAffinity || isKind(manifest, "DaemonSet", "Pod")) return manifest;
+  const preference = { matchFields: [{ key: "metadata.name", operator: "In", values: [node] }] };
+  const nodeAffinity = { preferredDuringSchedulingIgnoredDuringExecution: [{ weight: 100, preference }] };
+  Object.assign(spec, { affinity: { ...spec.affinity, nodeAffinity } });
+  return { ...manifest, object };
+}

@@ -1,0 +1,50 @@
+/** Stores the list of releases beside the record, in the same ConfigMap. */
+import type { RestClient } from "../../../client/rest/api_connection.ts";
+import { findObject, readAnyList } from "../../../client/rest/object.ts";
+import { configMapKind } from "../../../kinds/core/config_map.ts";
+import { isConflict } from "../../../kinds/meta/status_error.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import { recordLabel, releasesKey } from "../record/keys.ts";
+import type { DeploymentId } from "../record/record.ts";
+import { recordPath } from "../record/store.ts";
+import { keptImages, keptReleases, parseReleases, type Release } from "./release.ts";
+
+const attempts = 5;
+
+/** Newest first. */
+export async function readReleases(api: RestClient, id: DeploymentId): Promise<Release[]> {
+  return parseReleases(fieldOf(await findObject(api, recordPath(id)), "data", releasesKey));
+}
+
+/** Returns the stored list, or undefined if the deployment has no record. `change` is called again after a conflict. */
+export async function updateReleases(
+  api: RestClient,
+  id: DeploymentId,
+  change: (releases: readonly Release[]) => readonly Release[],
+): Promise<Release[] | undefined> {
+  for (let attempt = 1; ; attempt++) {
+    const present = await findObject(api, recordPath(id));
+    if (present?.metadata?.labels?.[recordLabel] === undefined) return undefined;
+    const stored = fieldOf(present, "data", releasesKey);
+    const releases = keptReleases(change(parseReleases(stored)));
+    const text = JSON.stringify(releases);
+    if (text === (stored ?? "[]")) return releases;
+    const data = Object.assign({}, present.data, { [releasesKey]: text });
+    try {
+      await api.json({ method: "PUT", path: recordPath(id), body: { ...present, data } });
+      return releases;
+    } catch (error) {
+      if (attempt === attempts || !isConflict(error)) throw error;
+    }
+  }
+}
+
+export function updateRelease(api: RestClient, id: DeploymentId, number: number, change: Partial<Release>) {
+  return updateReleases(api, id, (all) => all.map((one) => (one.number === number ? { ...one, ...change } : one)));
+}
+
+/** The images that the releases of all deployments need. */
+export async function listKeptImages(api: RestClient): Promise<string[]> {
+  const { items } = await readAnyList(api, configMapKind, undefined, { labelSelector: recordLabel });
+  return items.flatMap((record) => keptImages(parseReleases(fieldOf(record, "data", releasesKey))));
+}

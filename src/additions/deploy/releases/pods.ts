@@ -1,0 +1,78 @@
+/** Finds the pods of a workload's current version, and the images that they run. */
+import type { RestClient } from "../../../client/rest/api_connection.ts";
+import type { AnyObject } from "../../../client/rest/object.ts";
+import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
+import { deploymentKind } from "../../../kinds/apps/deployment.ts";
+import { replicaSetKind } from "../../../kinds/apps/replica_set.ts";
+import { statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
+import { cronJobKind } from "../../../kinds/batch/cron_job.ts";
+import { jobKind } from "../../../kinds/batch/job.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import { refOf } from "../manifest.ts";
+import type { LiveObject } from "../plan/plan.ts";
+import { isOwnedBy } from "../plan/usage.ts";
+import { LiveObjects } from "../record/live_objects.ts";
+import { containersOf, isKind, listAt } from "../record/workloads.ts";
+import { ReleaseImage } from "./release.ts";
+import { titleOfObject } from "./scope.ts";
+
+const workloadKinds = [deploymentKind, replicaSetKind, statefulSetKind, daemonSetKind, jobKind, cronJobKind, podKind];
+
+/** The workloads and pods of a namespace, as far as the caller may list them. */
+export async function listWorkloads(api: RestClient, namespace: string): Promise<LiveObjects> {
+  const live = new LiveObjects(api);
+  await live.list(workloadKinds.map((kind) => ({ kind, namespace })));
+  return live;
+}
+
+export const findWorkload = (objects: readonly LiveObject[], title: string): LiveObject | undefined =>
+  objects.find((one) => titleOfObject(refOf(one)) === title);
+
+export const containerStatuses = (pod: AnyObject): unknown[] => [
+  ...listAt(pod, "status", "initContainerStatuses"),
+  ...listAt(pod, "status", "containerStatuses"),
+];
+
+/** The pods of all versions of the workload. */
+export function podsOf(objects: readonly LiveObject[], workload: LiveObject): AnyObject[] {
+  if (isKind(workload, "Pod")) return [workload.object];
+  return objects.filter((one) => isKind(one, "Pod") && isOwnedBy(one.object, workload.object)).map((one) => one.object);
+}
+
+export function currentPodsOf(objects: readonly LiveObject[], workload: LiveObject): AnyObject[] {
+  const { object } = workload;
+  const status = (key: string) => fieldOf(object, "status", key);
+  const pods = podsOf(objects, workload).filter(({ metadata }) => metadata?.deletionTimestamp === undefined);
+  if (isKind(workload, "Pod", "Job")) return pods;
+  if (status("observedGeneration") !== object.metadata?.generation) return [];
+  if (isKind(workload, "StatefulSet"))
+    return pods.filter(({ metadata }) => metadata?.labels?.["controller-revision-hash"] === status("updateRevision"));
+  if (isKind(workload, "DaemonSet"))
+    return status("updatedNumberScheduled") === status("currentNumberScheduled") ? pods : [];
+  const revisionOf = ({ metadata }: AnyObject) => metadata?.annotations?.["deployment.kubernetes.io/revision"];
+  const replicaSet = objects.find(
+    (one) =>
+      isKind(one, "ReplicaSet") && isOwnedBy(one.object, object) && revisionOf(one.object) === revisionOf(object),
+  );
+  return pods.filter((pod) => replicaSet !== undefined && isOwnedBy(pod, replicaSet.object));
+}
+
+/** Docker's ID or the registry's digest. Undefined if the container has not been created. */
+export function imageIdOf(pod: AnyObject, container: string): string | undefined {
+  const status = containerStatuses(pod).find((one) => fieldOf(one, "name") === container);
+  return String(fieldOf(status, "imageID") ?? "").replace("docker://", "") || undefined;
+}
+
+/** Adds the missing image IDs, from the current pods that run the same reference. */
+export function withImageIds(images: readonly ReleaseImage[], objects: readonly LiveObject[]): ReleaseImage[] {
+  return images.map((entry) => {
+    const workload = entry.id === undefined ? findWorkload(objects, entry.workload) : undefined;
+    const hasSameImage = (pod: AnyObject) =>
+      containersOf(pod).some(({ name, image }) => name === entry.container && image === entry.image);
+    const pods = workload === undefined ? [] : currentPodsOf(objects, workload);
+    const pod = pods.find((one) => hasSameImage(one) && imageIdOf(one, entry.container) !== undefined);
+    const observed = pod && { ...entry, id: imageIdOf(pod, entry.container), node: fieldOf(pod, "spec", "nodeName") };
+    return ReleaseImage.safeParse(observed).data ?? entry;
+  });
+}

@@ -1,0 +1,78 @@
+/** Runs on the leader, and lists the images of recent releases for the nodes, which may not read the records. */
+import type { Client } from "../../../client/client.ts";
+import { Informer } from "../../../client/informer.ts";
+import { type Clock, sleep } from "../../../env/clock.ts";
+import { describeError, type Log } from "../../../env/log.ts";
+import type { Random } from "../../../env/random.ts";
+import { type ConfigMap, configMapKind } from "../../../kinds/core/config_map.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { isNotFound } from "../../../kinds/meta/status_error.ts";
+import { keptImagesConfigMap, keptImagesKey } from "../../wherry_api/deploy/kept_images.ts";
+import { recordLabel, releasesKey } from "../record/keys.ts";
+import { keptImages, parseReleases } from "./release.ts";
+
+export interface PublishOptions {
+  readonly client: Client;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: Log;
+}
+
+const maxBytes = 900_000;
+/** Changes within this time are combined into one write. A failed write is retried after `retryMs`. */
+const [batchMs, retryMs] = [1000, 10_000];
+
+/** Takes images from the namespaces in turn, so that one namespace cannot fill the list. Pure. */
+export function imageList(records: readonly Pick<Observed<ConfigMap>, "metadata" | "data">[]): string {
+  const ranked = [...Map.groupBy(records, ({ metadata }) => metadata.namespace).values()].flatMap((group) =>
+    group
+      .flatMap(({ data }) => keptImages(parseReleases(data?.[releasesKey])))
+      .filter((image) => /^[!-~]+$/.test(image))
+      .map((image, rank) => ({ image, rank })),
+  );
+  const images = new Set(ranked.sort((a, b) => a.rank - b.rank).map(({ image }) => image));
+  let bytes = 0;
+  const fits = (image: string) => {
+    bytes += image.length + 1;
+    return bytes <= maxBytes;
+  };
+  return [...images].filter(fits).sort().join("\n");
+}
+
+async function publish(client: Client, text: string): Promise<void> {
+  const present = await client.get(configMapKind, keptImagesConfigMap).catch((error: unknown) => {
+    if (!isNotFound(error)) throw error;
+  });
+  if (text === (present?.data?.[keptImagesKey] ?? "")) return;
+  const data = { [keptImagesKey]: text };
+  if (present) await client.patch(configMapKind, keptImagesConfigMap, "application/merge-patch+json", { data });
+  else await client.create(configMapKind, { metadata: keptImagesConfigMap, data });
+}
+
+export async function publishKeptImages(options: PublishOptions, signal: AbortSignal): Promise<void> {
+  const { client, clock, log } = options;
+  const records = new Informer(configMapKind, { ...options, select: { labelSelector: recordLabel } });
+  let isOutdated = false;
+  let publishing: Promise<void> | undefined;
+  const publishChanges = async () => {
+    await sleep(clock, batchMs, signal);
+    while (isOutdated && !signal.aborted) {
+      isOutdated = false;
+      try {
+        await publish(client, imageList(records.list()));
+      } catch (error) {
+        isOutdated = true;
+        if (!signal.aborted) log.warn("cannot list the images of releases; retrying", { error: describeError(error) });
+      }
+      await sleep(clock, isOutdated ? retryMs : batchMs, signal);
+    }
+    publishing = undefined;
+  };
+  const changed = () => {
+    isOutdated = true;
+    publishing ??= publishChanges();
+  };
+  records.on({ add: changed, update: changed, delete: changed });
+  await records.run(signal);
+  await publishing;
+}

@@ -1,0 +1,130 @@
+/** Records one deploy as a release. A failure to record is reported as a note, and never fails the deploy. */
+import type { RestClient } from "../../../client/rest/api_connection.ts";
+import { rfc3339 } from "../../../env/clock.ts";
+import { describeError } from "../../../env/log.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import type { Bundle } from "../bundle.ts";
+import type { DeployContext, DeployEvent } from "../context.ts";
+import type { CheckedPlan } from "../dry_run.ts";
+import { missingRight } from "../failure_text.ts";
+import type { PlanOptions } from "../plan/plan.ts";
+import type { DeploymentId } from "../record/record.ts";
+import { undefinedIfHidden } from "../record/store.ts";
+import { logOf } from "../route/history.ts";
+import { deleteUnlistedContent, type ReleaseContent, writeContent } from "./content.ts";
+import { readReleases, updateReleases } from "./ledger.ts";
+import { listWorkloads, withImageIds } from "./pods.ts";
+import type { Release } from "./release.ts";
+import { changeSummary, type Snapshot, snapshotOf } from "./snapshot.ts";
+
+/** Describes where a deploy comes from. */
+export interface ReleaseOrigin extends Pick<Release, "source" | "commit" | "restores"> {
+  readonly via: "cli" | "console" | "git";
+  /** Default: the user of the context's client. */
+  readonly user?: string | undefined;
+  readonly request?: ReleaseContent["request"];
+  /** Objects outside the release's scope that the bundle lacks, because it was restored from a release. */
+  readonly omitted?: ReleaseContent["omitted"] | undefined;
+}
+
+/** At three bytes for each character, this fits beside the largest content. */
+const maxLogLength = 15_000;
+
+export class ReleaseRecorder {
+  /** The deploy's events, which become the release's log. */
+  readonly events: DeployEvent[] = [];
+  readonly #context: DeployContext;
+  readonly #bundle: Bundle;
+  readonly #origin: ReleaseOrigin;
+  readonly #only: PlanOptions["only"];
+  #hasStarted = false;
+  #started: { readonly id: DeploymentId; readonly number: number; readonly snapshot: Snapshot } | undefined;
+
+  constructor(context: DeployContext, bundle: Bundle, origin: ReleaseOrigin, only: PlanOptions["only"]) {
+    this.#context = context;
+    this.#bundle = bundle;
+    this.#origin = origin;
+    this.#only = only;
+  }
+
+  /** Lists the release as unfinished. The record must exist. Later calls do nothing. */
+  async start(checked: CheckedPlan): Promise<void> {
+    const id = checked.plan.record?.id;
+    if (id === undefined || this.#hasStarted) return;
+    this.#hasStarted = true;
+    await this.#noteFailure(() => this.#start(id, checked));
+  }
+
+  /** Stores the outcome, the objects and the log. Returns the release's number, or undefined if there is no release. */
+  async finish(outcome: Release["outcome"]): Promise<number | undefined> {
+    if (this.#started === undefined) return undefined;
+    const { id, number, snapshot } = this.#started;
+    const { api } = this.#context;
+    const { request, omitted = snapshot.content.omitted } = this.#origin;
+    let isSaved = false;
+    await this.#noteFailure(async () => {
+      const content = { ...snapshot.content, omitted, request };
+      isSaved = await writeContent(api, id, number, content, logOf(this.events, maxLogLength));
+      if (!isSaved) throw new Error("its objects are larger than 1 MB after compression");
+    });
+    await this.#noteFailure(async () => {
+      const { objects } = await listWorkloads(api, id.namespace);
+      await updateReleases(api, id, (releases) =>
+        releases.map((one, index) => {
+          if (one.number !== number) return one;
+          // If a newer deploy has started, the pods may already be that deploy's.
+          return { ...one, outcome, isSaved, images: index === 0 ? withImageIds(one.images, objects) : one.images };
+        }),
+      );
+      await deleteUnlistedContent(api, id).catch(undefinedIfHidden);
+    });
+    return number;
+  }
+
+  async #start(id: DeploymentId, { observed, preview, isIdle }: CheckedPlan): Promise<void> {
+    const { api, clock } = this.#context;
+    const { via, source, commit, restores } = this.#origin;
+    // Without the right to read ConfigMaps there is no record either, which the executor has already reported.
+    const earlier = await readReleases(api, id).catch(undefinedIfHidden);
+    if (earlier === undefined) return;
+    const [latest] = earlier;
+    // A rollback counts even if it changes nothing, so that the next rollback goes further back.
+    const isSameRelease = restores === undefined || restores === (latest?.restores ?? latest?.number);
+    if (isIdle && isSameRelease && latest?.outcome === "deployed") return;
+    const snapshot = snapshotOf(this.#bundle, observed, this.#only);
+    const entry = {
+      at: rfc3339(clock.now()),
+      user: (this.#origin.user ?? (await currentUser(api))).slice(0, 300),
+      ...{ via, source, restores },
+      commit: commit && { id: commit.id, subject: commit.subject.slice(0, 300), author: commit.author.slice(0, 300) },
+      outcome: "unfinished" as const,
+      images: [...snapshot.images],
+      changes: changeSummary(id.namespace, preview.changes),
+    };
+    const releases = await updateReleases(api, id, ([newest, ...older]) => [
+      { number: (newest?.number ?? 0) + 1, ...entry },
+      // The previous release may have ended before its containers started.
+      ...(newest ? [{ ...newest, images: withImageIds(newest.images, observed.objects) }] : []),
+      ...older,
+    ]);
+    if (releases?.[0] !== undefined) this.#started = { id, number: releases[0].number, snapshot };
+  }
+
+  async #noteFailure(work: () => Promise<void>): Promise<void> {
+    try {
+      await work();
+    } catch (error) {
+      if (this.#context.signal?.aborted) return;
+      const text = `you cannot roll back to this deploy later, because it was not saved: ${missingRight(error) ?? describeError(error)}`;
+      await this.#context.report({ type: "note", text });
+    }
+  }
+}
+
+export async function currentUser(api: RestClient): Promise<string> {
+  const body = { apiVersion: "authentication.k8s.io/v1", kind: "SelfSubjectReview" };
+  const review = await api
+    .json({ method: "POST", path: "/apis/authentication.k8s.io/v1/selfsubjectreviews", body })
+    .catch(undefinedIfHidden);
+  return String(fieldOf(review, "status", "userInfo", "username") ?? "unknown");
+}

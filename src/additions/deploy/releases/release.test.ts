@@ -1,0 +1,54 @@
+import { expect, test } from "bun:test";
+import { imageList } from "./publish_images.ts";
+import { keptImages, keptReleases, parseReleases, previousRelease, type Release } from "./release.ts";
+
+/** Parses a history, oldest first: "d" is deployed, "f" is failed, and a digit is a rollback to that release. */
+function history(text: string): Release[] {
+  const releases = [...text].map(
+    (letter, index): Release => ({
+      ...{ number: index + 1, at: "", user: "ada", via: "cli", changes: [] },
+      outcome: letter === "f" ? "failed" : "deployed",
+      restores: Number(letter) || undefined,
+      images: [{ workload: "Deployment/web", container: "web", image: `web:${index + 1}` }],
+    }),
+  );
+  return releases.reverse();
+}
+
+test.each([
+  ["d", undefined],
+  ["dd", 1],
+  ["ddff", 2],
+  ["dfd", 1],
+  ["ddd2", 1],
+  ["ddf2", 1],
+  ["dd1", undefined],
+  ["dd1d", 3],
+  ["dd1f", 3],
+])("after the history %s, a rollback restores release %p", (text, number) => {
+  expect(previousRelease(history(text))?.number).toBe(number);
+});
+
+test("failed releases do not displace the deployed releases or their images", () => {
+  const kept = keptReleases(history("d".repeat(8) + "f".repeat(20)));
+  expect(kept.map(({ number }) => number).slice(9)).toEqual([19, 8, 7, 6, 5, 4, 3]);
+  expect(keptImages(kept)).toEqual([28, 8, 7, 6, 5, 4, 3].map((number) => `web:${number}`));
+});
+
+test("damaged entries are dropped", () => {
+  const [valid] = history("d");
+  const badNode = { ...valid, images: [{ workload: "", container: "", image: "", node: ".." }] };
+  expect(parseReleases(JSON.stringify([null, { number: "1" }, badNode, valid]))).toHaveLength(1);
+  for (const stored of [undefined, "{", "{}"]) expect(parseReleases(stored)).toEqual([]);
+});
+
+test("one namespace cannot fill the list of kept images", () => {
+  const record = (namespace: string, names: readonly string[]) => {
+    const images = names.map((image) => ({ workload: "", container: "", image }));
+    const data = { "releases.json": JSON.stringify([{ ...history("d")[0], images }]) };
+    return { metadata: { namespace, name: "", uid: "", resourceVersion: "", creationTimestamp: "" }, data };
+  };
+  const many = Array.from({ length: 3000 }, (_, index) => String(index).padEnd(500, "a"));
+  const list = imageList([record("greedy", many), record("shop", ["web:1"])]);
+  expect([list.length <= 900_000, list.split("\n").includes("web:1")]).toEqual([true, true]);
+});

@@ -1,0 +1,80 @@
+/** The list of a deployment's releases. It contains no secret values. Pure. */
+import * as z from "zod/mini";
+
+const text = (maxLength: number) => z.string().check(z.maxLength(maxLength));
+
+export const ReleaseImage = z.object({
+  /** Such as "Deployment/web". */
+  workload: text(300),
+  container: text(100),
+  /** The reference in the workload's spec. */
+  image: text(600),
+  /** Docker's ID, or REPOSITORY@DIGEST. Undefined until a container has started. */
+  id: z.optional(text(400).check(z.regex(/^([\w.:/-]+@)?sha256:[0-9a-f]{64}$/))),
+  /** A node that has run the image. */
+  node: z.optional(text(253).check(z.regex(/^[a-z0-9][a-z0-9.-]*$/))),
+});
+export type ReleaseImage = z.infer<typeof ReleaseImage>;
+
+export const Release = z.object({
+  number: z.int().check(z.minimum(1), z.maximum(1e9)),
+  /** When the deploy started, as RFC 3339. */
+  at: text(40),
+  user: text(300),
+  /** The entry point: "cli", "console" or "git". */
+  via: text(20),
+  /** The Git source that made the release. */
+  source: z.optional(text(63)),
+  commit: z.optional(z.object({ id: text(64), subject: text(300), author: text(300) })),
+  /** Set for a rollback: the number of the release that was first deployed with this content. */
+  restores: z.optional(z.int()),
+  outcome: z.enum(["unfinished", "deployed", "failed"]),
+  images: z.array(ReleaseImage),
+  /** The changed objects, with the names of their changed fields. */
+  changes: z.array(z.object({ object: text(300), action: text(20), fields: z.array(text(200)) })),
+  /** Whether the release's Secret was written. */
+  isSaved: z.optional(z.boolean()),
+});
+export type Release = z.infer<typeof Release>;
+
+const maxReleases = 10;
+/** The running release and the five before it. */
+const maxRestorable = 6;
+
+/** Parses a stored list, newest first. Damaged entries are dropped. */
+export function parseReleases(stored: unknown): Release[] {
+  try {
+    const entries = z.array(z.unknown()).parse(JSON.parse(String(stored)));
+    const valid = entries.slice(0, maxReleases + maxRestorable).flatMap((one) => Release.safeParse(one).data ?? []);
+    return valid.toSorted((a, b) => b.number - a.number);
+  } catch {
+    return [];
+  }
+}
+
+const newestDeployed = (releases: readonly Release[]) =>
+  releases.filter(({ outcome }) => outcome === "deployed").slice(0, maxRestorable);
+
+/** Drops old releases. A series of failures cannot displace the releases that worked. */
+export function keptReleases(releases: readonly Release[]): Release[] {
+  const deployed = newestDeployed(releases);
+  return releases.filter((release, index) => index < maxReleases || deployed.includes(release));
+}
+
+/** The images that must not be collected, by ID. An image whose ID is not known yet is listed by its name. */
+export function keptImages(releases: readonly Release[]): string[] {
+  const images = [...releases.slice(0, 1), ...newestDeployed(releases)].flatMap((release) => release.images);
+  return [...new Set(images.map(({ id, image }) => id ?? image))];
+}
+
+/**
+ * The release that a rollback restores by default: the newest deployed one before the running content. A second
+ * rollback therefore goes further back, instead of returning to the release that the first one replaced.
+ */
+export function previousRelease(releases: readonly Release[]): Release | undefined {
+  const [newest, ...older] = releases;
+  const deployed = older.filter(({ outcome }) => outcome === "deployed");
+  if (newest?.outcome !== "deployed") return deployed[0];
+  const running = newest.restores ?? newest.number;
+  return deployed.find(({ number, restores = number }) => restores < running);
+}

@@ -1,0 +1,173 @@
+/** Deploys a stored release again, with the caller's rights. */
+import { describeError } from "../../../env/log.ts";
+import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import { fieldOf, isRecord } from "../../../lib/record.ts";
+import { type ApplyBundleOptions, type ApplyResult, applyBundle } from "../apply.ts";
+import { type Bundle, resolveBundle } from "../bundle.ts";
+import { userManager } from "../change_author.ts";
+import { type DeployContext, DeployError } from "../context.ts";
+import { type InspectImage, inspectThroughApi } from "../execute/pinned_images.ts";
+import { missingRight } from "../failure_text.ts";
+import { type Manifest, refOf } from "../manifest.ts";
+import type { LiveObject, PlanOptions } from "../plan/plan.ts";
+import { belongsToAny } from "../plan/usage.ts";
+import type { Preview } from "../preview.ts";
+import type { DeploymentId, Owner } from "../record/record.ts";
+import { findIn, isKind, isTopWorkload } from "../record/workloads.ts";
+import { parseRequest } from "../route/request.ts";
+import { saveFiles } from "../route/saved_files.ts";
+import { type ReleaseContent, readContent } from "./content.ts";
+import { withReleaseImages } from "./images.ts";
+import { readReleases } from "./ledger.ts";
+import { listWorkloads } from "./pods.ts";
+import { currentUser, type ReleaseOrigin } from "./recorder.ts";
+import { previousRelease, type Release } from "./release.ts";
+import { isInScope, titleOfObject } from "./scope.ts";
+
+export interface RollbackRequest {
+  readonly id: DeploymentId;
+  /** The deployment's present owner, which the caller has verified. A rollback does not change it. */
+  readonly owner: Owner;
+  /** Default: see `previousRelease`. */
+  readonly number?: number | undefined;
+  /** Also restores the Jobs, which runs those that differ. */
+  readonly runsJobs?: boolean | undefined;
+  /** Uses the images that the tags name now. */
+  readonly usesTags?: boolean | undefined;
+}
+
+export interface Rollback {
+  readonly id: DeploymentId;
+  readonly release: Release;
+  readonly content: ReleaseContent;
+  readonly bundle: Bundle;
+  /** Must be passed to the planner together with `bundle`. */
+  readonly options: { readonly only: (manifest: Manifest) => boolean; readonly scope: PlanOptions["scope"] };
+}
+
+/** Only reads. Throws DeployError if the release cannot be restored. */
+export async function prepareRollback(
+  context: DeployContext,
+  request: RollbackRequest,
+  inspect: InspectImage = inspectThroughApi(context),
+): Promise<Rollback> {
+  const { api } = context;
+  const { id, owner } = request;
+  const { namespace, name, type } = id;
+  const release = chooseRelease(await readReleases(api, id), request);
+  const content = await readRestorable(context, id, release);
+  const objects = content.objects.map((object) => ({ source: `release ${release.number}`, object }));
+  const project = type === "compose" ? name : undefined;
+  const { services, declared, overlapsVersions } = content;
+  const read = { objects, project, services, declared, notes: [], variables: [], missingFiles: [] };
+  const stored = await resolveBundle(api, read, namespace);
+  const live = await listWorkloads(api, namespace);
+  await live.list([{ kind: persistentVolumeClaimKind, namespace }]);
+  const skippedJobs = request.runsJobs ? [] : stored.manifests.filter((one) => isKind(one, "Job"));
+  const notes = skippedNotes(skippedJobs, content);
+  const manifests: Manifest[] = [];
+  for (const manifest of stored.manifests) {
+    const isPinned = isTopWorkload(manifest) && !skippedJobs.includes(manifest) && !request.usesTags;
+    const pinned = isPinned ? await withReleaseImages(manifest, release, live.objects, inspect) : undefined;
+    manifests.push(pinned?.manifest ?? withPresentSize(manifest, live.objects));
+    notes.push(...(pinned?.notes ?? []));
+  }
+  const jobs = skippedJobs.map(({ object }) => object);
+  const others = stored.manifests.filter((one) => isTopWorkload(one) && !skippedJobs.includes(one));
+  const restored = others.map(({ object }) => object);
+  const only = ({ object }: Manifest) =>
+    object.kind === "Job" ? jobs.length === 0 : belongsToAny(object, restored) || !belongsToAny(object, jobs);
+  const bundle = {
+    ...stored,
+    manifests,
+    notes,
+    owner,
+    overlapsVersions,
+    name: project === undefined ? name : undefined,
+  };
+  return { id, release, content, bundle, options: { only, scope: (target) => isInScope(namespace, refOf(target)) } };
+}
+
+/** Applies a prepared rollback as a new release. Throws as `applyBundle` does. */
+export async function applyRollback(
+  context: DeployContext,
+  { id, release, content, bundle, options: planOptions }: Rollback,
+  origin: Pick<ReleaseOrigin, "via" | "user" | "source">,
+  options: Omit<ApplyBundleOptions, "only" | "scope" | "release" | "onChecked">,
+): Promise<ApplyResult> {
+  const user = origin.user ?? (await currentUser(context.api));
+  const { commit, number, restores = number } = release;
+  const { request, omitted } = content;
+  const onChecked = (preview: Preview) => restoreSavedFiles(context, id, request, preview);
+  return applyBundle({ manager: userManager(user, "rollback"), ...context }, bundle, {
+    ...options,
+    ...planOptions,
+    onChecked,
+    release: { ...origin, user, commit, restores, request, omitted },
+  });
+}
+
+function chooseRelease(releases: readonly Release[], { id, number }: RollbackRequest): Release {
+  const list = `To list the releases, run: wherry releases ${id.name} -n ${id.namespace}`;
+  const release = number === undefined ? previousRelease(releases) : releases.find((one) => one.number === number);
+  if (release === undefined)
+    throw new DeployError(`${id.name} has no ${number ? `release ${number}` : "earlier release that worked"}. ${list}`);
+  if (release.outcome !== "deployed")
+    throw new DeployError(
+      `release ${number} cannot be restored, because it ${release.outcome === "failed" ? "failed" : "did not finish"}. ${list}`,
+    );
+  return release;
+}
+
+async function readRestorable({ api }: DeployContext, id: DeploymentId, release: Release): Promise<ReleaseContent> {
+  const failure = (cause: string) => new DeployError(`release ${release.number} cannot be restored, because ${cause}`);
+  const content = release.isSaved ? await readContent(api, id, release.number) : undefined;
+  if (content === undefined) throw failure("its Secret is missing or damaged");
+  for (const { apiVersion, kind, metadata } of content.objects) {
+    const { name, namespace = id.namespace } = metadata;
+    if (!isInScope(id.namespace, { apiVersion, kind, name, namespace }))
+      throw failure(`its Secret was edited: a release cannot contain ${titleOfObject({ kind, name })}`);
+  }
+  const elsewhere = content.omitted.find(({ isWorkload }) => isWorkload);
+  if (elsewhere !== undefined)
+    throw failure(`${elsewhere.title} is outside the namespace ${id.namespace}. Deploy the earlier files instead`);
+  return content;
+}
+
+function skippedNotes(jobs: readonly Manifest[], { omitted }: ReleaseContent): string[] {
+  const titles = omitted.slice(0, 10).map(({ title }) => title);
+  return [
+    ...jobs.map(({ name }) => `the Job ${name} is not restored, because it would run again. To run it, add --run-jobs`),
+    ...(titles.length === 0
+      ? []
+      : [`these objects stay as they are, because a release holds only what editors may write: ${titles.join(", ")}`]),
+  ];
+}
+
+/** Keeps the size of an existing claim, because a claim cannot shrink. */
+function withPresentSize(manifest: Manifest, objects: readonly LiveObject[]): Manifest {
+  const { object, namespace, name } = manifest;
+  const claim = isKind(manifest, "PersistentVolumeClaim") && findIn(objects, "PersistentVolumeClaim", namespace, name);
+  if (!claim || !isRecord(object.spec)) return manifest;
+  const resources = fieldOf(claim.object, "spec", "resources");
+  return { ...manifest, object: { ...object, spec: { ...object.spec, resources } } };
+}
+
+/** Restores the files and variables that the console offers for editing, so that the next edit starts from them. */
+async function restoreSavedFiles(context: DeployContext, id: DeploymentId, stored: unknown, preview: Preview) {
+  if (stored === undefined) return;
+  const objects = id.type === "compose" ? [] : preview.changes.filter(({ action }) => action !== "delete");
+  try {
+    const request = parseRequest(Buffer.from(JSON.stringify(stored)));
+    const saved = { namespace: id.namespace, name: preview.project ?? id.name };
+    await saveFiles(
+      context.api,
+      saved,
+      request,
+      objects.map(({ object }) => object),
+    );
+  } catch (error) {
+    const text = `the console still has the newer files: ${missingRight(error) ?? describeError(error)}`;
+    await context.report({ type: "note", text });
+  }
+}

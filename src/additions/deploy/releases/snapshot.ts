@@ -1,0 +1,108 @@
+/** Describes what runs after a deploy, in the form that a rollback applies. Pure. */
+import { anyObject } from "../../../client/rest/object.ts";
+import type { ServiceInfo } from "../../compose/mounts.ts";
+import type { Bundle } from "../bundle.ts";
+import { type Manifest, refOf } from "../manifest.ts";
+import { lastApplied } from "../patch/last_applied.ts";
+import type { LiveObject, Observed, PlanOptions } from "../plan/plan.ts";
+import { belongsToAny } from "../plan/usage.ts";
+import type { Change } from "../preview_types.ts";
+import type { RecordedService } from "../record/record.ts";
+import { containersOf, isKind, isTopWorkload, projectOf, targetKey } from "../record/workloads.ts";
+import type { ReleaseContent } from "./content.ts";
+import type { Release, ReleaseImage } from "./release.ts";
+import { isInScope, titleOfObject } from "./scope.ts";
+
+export interface Snapshot {
+  readonly content: ReleaseContent;
+  readonly images: readonly ReleaseImage[];
+}
+
+const [maxChanges, maxFields, maxImages] = [20, 8, 100];
+
+/**
+ * If the deploy applies only some services, the snapshot has the other services as they run, not as the files have
+ * them.
+ */
+export function snapshotOf(bundle: Bundle, observed: Observed, only: PlanOptions["only"]): Snapshot {
+  const isApplied = (manifest: Manifest) => only?.(manifest) !== false;
+  const untouched = untouchedObjects(bundle, observed, isApplied);
+  const liveVersions = new Map(untouched.map((one) => [targetKey(one), one]));
+  const fileKeys = new Set(bundle.manifests.map(targetKey));
+  // Keep the files' order, because it follows `depends_on`.
+  const all: LiveObject[] = [
+    ...untouched.filter((one) => !fileKeys.has(targetKey(one))),
+    ...bundle.manifests.flatMap((one) => (isApplied(one) ? one : (liveVersions.get(targetKey(one)) ?? []))),
+  ];
+  const stored = all.filter((one) => isInScope(bundle.namespace, refOf(one)));
+  const hasWorkload = (objects: readonly LiveObject[], name: string) =>
+    objects.some((one) => isTopWorkload(one) && one.name === name);
+  const recorded = bundle.project === undefined ? [] : (observed.record?.services ?? []);
+  const services = [
+    ...bundle.services.filter(({ workload }) => hasWorkload(bundle.manifests.filter(isApplied), workload)),
+    ...recorded.filter(({ workload }) => hasWorkload(untouched, workload)).map(serviceInfoOf),
+  ];
+  const content: ReleaseContent = {
+    version: 1,
+    objects: stored.map(({ kind, name, object }) => ({
+      ...object,
+      apiVersion: kind.apiVersion,
+      kind: kind.kind,
+      metadata: { ...object.metadata, name, namespace: undefined },
+    })),
+    services: services.map((one) => ({ ...one, mounts: [...one.mounts], fromEnvFiles: one.fromEnvFiles?.slice() })),
+    declared: [...bundle.declared],
+    overlapsVersions: bundle.overlapsVersions,
+    omitted: all
+      .filter((one) => !stored.includes(one) && !isKind(one, "Namespace"))
+      .map((one) => ({ title: titleOfObject(refOf(one)), isWorkload: isTopWorkload(one) })),
+  };
+  return { content, images: stored.flatMap(imagesOf).slice(0, maxImages) };
+}
+
+/** The last applied configurations of the workloads that the deploy skips, and of the objects that belong to them. */
+function untouchedObjects(bundle: Bundle, { objects }: Observed, isApplied: (manifest: Manifest) => boolean) {
+  const keysOf = (manifests: readonly Manifest[]) => new Set(manifests.map(targetKey));
+  const [applied, inFiles] = [keysOf(bundle.manifests.filter(isApplied)), keysOf(bundle.manifests)];
+  const isOwn = (one: LiveObject) =>
+    bundle.project === undefined ? inFiles.has(targetKey(one)) : projectOf(one) === bundle.project;
+  const candidates = objects.flatMap((one): LiveObject[] => {
+    const original = isOwn(one) && !applied.has(targetKey(one)) ? lastApplied(one.object) : undefined;
+    return original === undefined ? [] : [{ ...one, object: anyObject(original) }];
+  });
+  const workloads = candidates.filter((one) => isTopWorkload(one) && inFiles.has(targetKey(one)));
+  const workloadObjects = workloads.map(({ object }) => object);
+  return candidates.filter((one) =>
+    isTopWorkload(one) ? workloads.includes(one) : belongsToAny(one.object, workloadObjects),
+  );
+}
+
+function serviceInfoOf({ name, workload, mounts, interpolated = [], fromEnvFiles }: RecordedService): ServiceInfo {
+  const variables = Object.fromEntries(interpolated.map((variable) => [variable, true]));
+  return {
+    name,
+    workload,
+    variables,
+    fromEnvFiles,
+    mounts: mounts.filter((one) => one.backing.type !== "imageVolume"),
+  };
+}
+
+const imagesOf = (workload: LiveObject): ReleaseImage[] =>
+  containersOf(workload.object).map(({ name = "", image = "" }) => ({
+    workload: titleOfObject(refOf(workload)),
+    container: name,
+    image: image.slice(0, 600),
+  }));
+
+/** The names of the changed objects and fields, without their values. */
+export function changeSummary(namespace: string, changes: readonly Change[]): Release["changes"] {
+  return changes
+    .filter(({ object, action }) => action !== "unchanged" && action !== "orphan" && object.namespace === namespace)
+    .slice(0, maxChanges)
+    .map(({ object, action, fields }) => ({
+      object: titleOfObject(object).slice(0, 300),
+      action,
+      fields: action === "create" ? [] : fields.slice(0, maxFields).map(({ path }) => path.slice(0, 200)),
+    }));
+}

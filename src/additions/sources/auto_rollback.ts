@@ -1,0 +1,111 @@
+/** Starts a commit's trial (trial.ts), and rolls back a commit that fails it. All requests have the source's rights. */
+import { rfc3339 } from "../../env/clock.ts";
+import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
+import { isForbidden } from "../../kinds/meta/status_error.ts";
+import { equalJson } from "../../lib/json/fields.ts";
+import type { ApplyResult } from "../deploy/apply.ts";
+import { DeployError } from "../deploy/context.ts";
+import { LockLostError } from "../deploy/execute/lock.ts";
+import { missingRight } from "../deploy/failure_text.ts";
+import type { Change, PreviewOptions } from "../deploy/preview.ts";
+import type { DeploymentId } from "../deploy/record/record.ts";
+import { undefinedIfHidden } from "../deploy/record/store.ts";
+import { readReleases, updateReleases } from "../deploy/releases/ledger.ts";
+import { listWorkloads } from "../deploy/releases/pods.ts";
+import type { Release } from "../deploy/releases/release.ts";
+import { applyRollback, prepareRollback } from "../deploy/releases/rollback.ts";
+import type { Attempt } from "./load_commit.ts";
+import type { SourceStatus, Trial } from "./source.ts";
+import { stopsOf } from "./stops.ts";
+import type { StoredSource } from "./stored_source.ts";
+import { possibleMigration, watchedWorkloads } from "./trial.ts";
+
+const visibleReleases = async ({ api }: Attempt, id: DeploymentId) =>
+  (await readReleases(api, id).catch(undefinedIfHidden)) ?? [];
+
+/**
+ * Returns the trial for a commit that is about to be applied, or undefined if no workload changes. If the previous
+ * commit does not run, its trial continues, so that the release to fall back to is one that worked.
+ */
+export async function nextTrial(
+  attempt: Attempt,
+  { name, status }: Pick<StoredSource, "name" | "status">,
+  id: DeploymentId | undefined,
+  changes: readonly Change[],
+): Promise<Trial | undefined> {
+  if (id === undefined) return undefined;
+  const { trial, rollouts, unfinished, applied, deployment } = status;
+  const releases = await visibleReleases(attempt, id);
+  const isUnsettled = (rollouts ?? unfinished ?? applied?.error) !== undefined;
+  if (trial !== undefined && isUnsettled && equalJson(deployment, id) && releases[0]?.source === name) {
+    // Check now, because the new commit replaces the pods that are the evidence.
+    const migration = await findMigration(attempt, id, trial, releases);
+    const { startedAt, fallback } = trial;
+    return { startedAt, fallback, migration, workloads: watchedWorkloads(trial.workloads, changes) };
+  }
+  const workloads = watchedWorkloads([], changes);
+  // Do not fall back past a failed release, because it is unknown whether that release has migrated data.
+  const fallback = releases[0]?.outcome === "deployed" ? releases[0].number : undefined;
+  return workloads.length === 0 ? undefined : { startedAt: rfc3339(attempt.clock.now()), fallback, workloads };
+}
+
+async function findMigration({ api }: Attempt, id: DeploymentId, trial: Trial, releases: readonly Release[]) {
+  const fallback = releases.find(({ number }) => number === trial.fallback);
+  if (trial.migration !== undefined || fallback === undefined) return trial.migration;
+  const live = await listWorkloads(api, id.namespace);
+  await live.list([{ kind: persistentVolumeClaimKind, namespace: id.namespace }]);
+  const hidden = live.unreadable.find(({ kind }) => ["Pod", "PersistentVolumeClaim"].includes(kind.kind));
+  if (hidden !== undefined) return `the source's user may not list ${hidden.kind.plural} to rule out a migration`;
+  return possibleMigration(trial, fallback, live.objects);
+}
+
+/** Sets the outcome of the releases that the source has made during the trial. */
+export async function markTrialReleases(
+  { api }: Attempt,
+  { name, status }: Pick<StoredSource, "name" | "status">,
+  outcome: "deployed" | "failed",
+): Promise<void> {
+  const { deployment, trial, applied } = status;
+  if (deployment === undefined || trial === undefined) return;
+  const isAffected = ({ source, restores, at, commit }: Release, index: number) =>
+    source === name &&
+    restores === undefined &&
+    at >= trial.startedAt &&
+    (outcome === "failed" || (index === 0 && commit?.id === applied?.commit.id));
+  const mark = (releases: readonly Release[]) =>
+    releases.map((one, index) => (isAffected(one, index) && one.number !== trial.fallback ? { ...one, outcome } : one));
+  await updateReleases(api, deployment, mark).catch(undefinedIfHidden);
+}
+
+export type RollbackOutcome =
+  | { readonly result: ApplyResult; readonly release: number }
+  /** `obstacle` completes "it was not rolled back, because ...". `migration` is set if the data may have changed. */
+  | { readonly obstacle: string; readonly migration?: string };
+
+/** Throws if the rollback should be tried again. */
+export async function rollBack(
+  attempt: Attempt,
+  { name, definition }: StoredSource,
+  { deployment: id, trial }: SourceStatus,
+  options: PreviewOptions,
+): Promise<RollbackOutcome> {
+  const number = trial?.fallback;
+  if (id === undefined || trial === undefined || number === undefined)
+    return { obstacle: "no earlier release is known to work" };
+  const releases = await visibleReleases(attempt, id);
+  if (releases[0]?.source !== name) return { obstacle: "the newest release is not the source's" };
+  const migration = await findMigration(attempt, id, trial, releases);
+  if (migration !== undefined)
+    return { obstacle: `${migration}, so the data may no longer fit release ${number}`, migration };
+  try {
+    const rollback = await prepareRollback(attempt, { id, owner: { type: "source", name }, number });
+    if ((await stopsOf(attempt.api, rollback.bundle)).length > 0) return { obstacle: "a service was stopped" };
+    const origin = { via: "git", user: definition.user.name, source: name } as const;
+    return { result: await applyRollback(attempt, rollback, origin, options), release: number };
+  } catch (error) {
+    if (error instanceof LockLostError) return { obstacle: "another command has interrupted the rollback" };
+    if (isForbidden(error)) return { obstacle: missingRight(error) ?? "the source's user lacks a right" };
+    if (!(error instanceof DeployError)) throw error;
+    return { obstacle: error.message.replace(/^nothing was changed, because:?\s*/, "") };
+  }
+}

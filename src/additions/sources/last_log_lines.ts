@@ -1,0 +1,67 @@
+/** Reads the end of a failing workload's log, for the source's status and its alert. */
+import { query, resourcePath } from "../../client/rest/api_connection.ts";
+import { type AnyObject, readAnyList } from "../../client/rest/object.ts";
+import { readLines } from "../../client/rest/watch.ts";
+import { abortAfter } from "../../env/clock.ts";
+import { podKind } from "../../kinds/core/pod.ts";
+import { secretKind } from "../../kinds/core/secret.ts";
+import { fieldOf } from "../../lib/record.ts";
+import type { DeployContext } from "../deploy/context.ts";
+import { uses } from "../deploy/plan/usage.ts";
+import { valuesIn } from "../deploy/record/variables.ts";
+import { findIn } from "../deploy/record/workloads.ts";
+import { containerStatuses, currentPodsOf, listWorkloads } from "../deploy/releases/pods.ts";
+import type { SourceObject } from "./source.ts";
+
+const [maxLines, maxLineLength, timeoutMs] = [10, 300, 5000];
+
+/** Returns no lines if the log cannot be read, or if the pod's Secrets cannot be read to mask their values. */
+export async function lastLogLines(context: DeployContext, { kind, namespace = "", name }: SourceObject) {
+  const { api, clock } = context;
+  const limit = abortAfter(clock, timeoutMs);
+  try {
+    const { objects } = await listWorkloads(api, namespace);
+    const workload = findIn(objects, kind, namespace, name);
+    const containers = (workload === undefined ? [] : currentPodsOf(objects, workload)).flatMap((pod) =>
+      containerStatuses(pod).map((status) => ({ pod, status })),
+    );
+    const [worst] = containers.toSorted((a, b) => failureRank(b.status) - failureRank(a.status));
+    if (worst === undefined) return [];
+    const { pod, status } = worst;
+    const isRestarted = fieldOf(status, "state", "running") !== undefined && restartsOf(status) > 0;
+    const parameters = { container: String(fieldOf(status, "name")), tailLines: maxLines, limitBytes: 65_536 };
+    const request = {
+      method: "GET",
+      path: `${resourcePath(podKind, namespace, pod.metadata?.name ?? "")}/log`,
+      query: query({ ...parameters, previous: isRestarted ? "true" : undefined }),
+    } as const;
+    const lines = await Array.fromAsync(readLines(await api.stream(request, limit.signal)));
+    const secrets = (await readAnyList(api, secretKind, namespace, {})).items.filter((secret) => uses(pod, secret));
+    return lines.map((line) =>
+      masked(line, secrets)
+        .replace(/\p{Cc}/gu, " ")
+        .slice(0, maxLineLength),
+    );
+  } catch {
+    return [];
+  } finally {
+    limit.cancel();
+  }
+}
+
+const restartsOf = (status: unknown) => Number(fieldOf(status, "restartCount") ?? 0);
+
+/** Ranks containers that have failed above those that are only not ready. */
+function failureRank(status: unknown): number {
+  if (restartsOf(status) > 0 || fieldOf(status, "state", "terminated", "exitCode")) return 2;
+  return fieldOf(status, "state", "running") && !fieldOf(status, "ready") ? 1 : 0;
+}
+
+/** Short values are left, because they could match unrelated text. */
+function masked(line: string, secrets: readonly AnyObject[]): string {
+  return secrets
+    .flatMap((secret) => [...valuesIn(secret).values()].flatMap((value) => value.split("\n")))
+    .filter((value) => value.length >= 6)
+    .sort((a, b) => b.length - a.length)
+    .reduce((text, value) => text.replaceAll(value, "***"), line);
+}

@@ -1,0 +1,37 @@
+import { Command } from "@commander-js/extra-typings";
+import { readLog } from "../../../additions/deploy/releases/content.ts";
+import { readReleases } from "../../../additions/deploy/releases/ledger.ts";
+import { isForbidden } from "../../../kinds/meta/status_error.ts";
+import type { Cli } from "../../cli.ts";
+import { appArgument, findApp } from "../../releases/find_app.ts";
+import { parseReleaseNumber } from "../../releases/release_number.ts";
+import { releaseDetails, releaseTable } from "../../releases/release_text.ts";
+import { jsonOption, printJson } from "../../sources/source_api.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("List an app's releases, newest first, or show one release with its images, changes and log")
+    .argument("<app>", appArgument)
+    .argument("[number]", "Release to show", parseReleaseNumber)
+    .addOption(jsonOption)
+    .addHelpText("after", "\nExamples:\n  wherry releases shop\n  wherry releases shop 12")
+    .action(async (app, number, { output }) => {
+      const { api } = await cli.session();
+      const { id } = await findApp(cli, app);
+      const items = await readReleases(api, id);
+      if (number === undefined) {
+        if (output === "json") return printJson(cli, { items });
+        if (items.length === 0) return cli.warn(`${app} has no releases yet. Its next deploy becomes release 1.`);
+        return cli.print(releaseTable(items, cli.env.clock.now()));
+      }
+      const release = items.find((one) => one.number === number);
+      if (release === undefined)
+        throw new Error(`${app} has no release ${number}. To list the releases, run: wherry releases ${app}`);
+      const log = await readLog(api, id, number).catch(async (error: unknown) => {
+        if (!isForbidden(error)) throw error;
+        await cli.warn(`note: the log is not shown, because you may not read Secrets in the namespace ${id.namespace}`);
+        return "";
+      });
+      await (output === "json" ? printJson(cli, { ...release, log }) : cli.print(releaseDetails(release, log)));
+    });
+}

@@ -1,0 +1,51 @@
+/** Finds the deployment that a user names in `releases` and `rollback`, and the Git source that deploys it. */
+import { projectNamespace } from "../../additions/compose/namespace.ts";
+import type { DeploymentRecord } from "../../additions/deploy/record/record.ts";
+import { listRecords } from "../../additions/deploy/record/store.ts";
+import type { Source } from "../../additions/sources/source.ts";
+import { isForbidden, isNotFound } from "../../kinds/meta/status_error.ts";
+import { equalJson } from "../../lib/json/fields.ts";
+import type { Cli } from "../cli.ts";
+import { printable } from "../output/table.ts";
+import { requestSource } from "../sources/source_api.ts";
+
+export const appArgument = "Name of a Compose project, a Git source, or manifests deployed in the console";
+
+/** Without -n, all namespaces are searched. A name that matches more than once is rejected. */
+export async function findApp(cli: Cli, app: string): Promise<DeploymentRecord> {
+  const { api, namespace } = await cli.session();
+  const likely = /^[a-z0-9][a-z0-9_-]*$/.test(app) ? [namespace, projectNamespace(app)] : [namespace];
+  const records = await listRecords(api, cli.flags.namespace, cli.flags.namespace ? [] : [...new Set(likely)]);
+  const matches = records.filter(({ id, owner }) =>
+    [id.name, `${id.type}/${id.name}`, owner.type === "source" && owner.name].includes(app),
+  );
+  const [match] = matches;
+  if (match === undefined)
+    throw new Error(
+      `there is no app "${app}" that you may see. Only Compose projects, Git sources and the console's deploys have releases. For a Deployment, use: wherry rollout history`,
+    );
+  if (matches.length === 1) return match;
+  const choices = matches.slice(0, 10).map(({ id }) => printable(`  ${id.type}/${id.name} -n ${id.namespace}`));
+  throw new Error(`several apps are named "${app}". Use one of these instead:\n${choices.join("\n")}`);
+}
+
+/** Returns the source that owns the app. The source must confirm that, because editors can write the record. */
+export async function findOwningSource(cli: Cli, { id, owner }: DeploymentRecord): Promise<Source | undefined> {
+  if (owner.type !== "source") return undefined;
+  const name = printable(owner.name);
+  const isValidName = /^[a-z0-9][a-z0-9-]*$/.test(owner.name);
+  const source = isValidName
+    ? await requestSource(cli, "GET", [owner.name]).catch((error: unknown) => {
+        if (!isNotFound(error) && !isForbidden(error)) throw error;
+      })
+    : undefined;
+  if (!source)
+    throw new Error(
+      `nothing was changed, because the Git source ${name} deploys this app and must be paused first. That needs the rights to get and patch sources in the namespace ${id.namespace}`,
+    );
+  if (!equalJson(source.status.deployment, id))
+    throw new Error(
+      `nothing was changed, because the app's record names the source ${name}, which deploys another app`,
+    );
+  return source;
+}

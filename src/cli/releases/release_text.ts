@@ -1,0 +1,50 @@
+/** The text of `wherry releases`. Editors can write a release, so control characters are removed from every field. */
+import type { Release } from "../../additions/deploy/releases/release.ts";
+import { shortCommit } from "../../additions/sources/source_text.ts";
+import { ageOf } from "../../lib/duration.ts";
+import { alignTabs, describeStops, tableStops } from "../output/tab_writer.ts";
+import { printable } from "../output/table.ts";
+
+function descriptionOf({ restores, source, commit, changes }: Release): string {
+  if (restores !== undefined) return `${source === undefined ? "rollback" : "automatic rollback"} to ${restores}`;
+  if (commit !== undefined) return commit.subject;
+  const objects = changes.slice(0, 3).map(({ object }) => object);
+  return [...objects, ...(changes.length > objects.length ? ["..."] : [])].join(", ") || "no changes";
+}
+
+export function releaseTable(releases: readonly Release[], nowMs: number): string {
+  const rows = releases.map((release) => [
+    String(release.number),
+    release.outcome,
+    ageOf(release.at, nowMs),
+    release.user,
+    release.via,
+    release.commit === undefined ? "<none>" : shortCommit(release.commit),
+    descriptionOf(release),
+  ]);
+  const head = ["RELEASE", "OUTCOME", "AGE", "USER", "VIA", "COMMIT", "DESCRIPTION"];
+  return alignTabs([head, ...rows].map((row) => row.map(printable).join("\t")).join("\n"), tableStops);
+}
+
+export function releaseDetails(release: Release, log: string): string {
+  const { commit, images, changes } = release;
+  const rows: [title: string, lines: readonly string[]][] = [
+    ["Release", [String(release.number)]],
+    ["Outcome", [release.outcome]],
+    ["Started", [release.at]],
+    ["User", [release.user]],
+    ["Via", [release.source === undefined ? release.via : `the Git source ${release.source}`]],
+    ["Restores", release.restores === undefined ? [] : [`release ${release.restores}`]],
+    ["Commit", commit === undefined ? [] : [`${shortCommit(commit)} ${commit.subject} (${commit.author})`]],
+    ["Images", images.map(({ container, image, id }) => `${container}: ${image}${id ? ` (${id})` : ""}`)],
+    [
+      "Changes",
+      changes.flatMap(({ object, action, fields }) => [`${action} ${object}`, ...fields.map((f) => `  ${f}`)]),
+    ],
+    ["Log", log === "" ? [] : log.split("\n")],
+  ];
+  const lines = rows.flatMap(([title, texts]) =>
+    texts.map((text, index) => `${index === 0 ? `${title}:` : ""}\t${printable(text)}`),
+  );
+  return alignTabs(lines.join("\n"), describeStops);
+}

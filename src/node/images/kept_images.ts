@@ -1,0 +1,31 @@
+import { keptImagesConfigMap, keptImagesKey } from "../../additions/wherry_api/deploy/kept_images.ts";
+import type { Client } from "../../client/client.ts";
+import { type Clock, sleep } from "../../env/clock.ts";
+import { configMapKind } from "../../kinds/core/config_map.ts";
+import { isForbidden, isNotFound } from "../../kinds/meta/status_error.ts";
+
+/** Short, because eviction waits for the result. */
+const timeoutMs = 2000;
+
+/**
+ * Returns a function that reads the images of recent releases. While the API is unreachable, that function returns the
+ * last list that it has read, or undefined if it has read none.
+ */
+export function keptImagesReader(client: Client, clock: Clock): () => Promise<readonly string[] | undefined> {
+  let lastList: readonly string[] | undefined;
+  const read = async () => {
+    try {
+      const { data } = await client.get(configMapKind, keptImagesConfigMap);
+      lastList = (data?.[keptImagesKey] ?? "").split("\n").filter(Boolean);
+    } catch (error) {
+      // A server of an earlier version denies the request.
+      if (isNotFound(error) || isForbidden(error)) lastList = [];
+    }
+  };
+  return async () => {
+    const done = new AbortController();
+    await Promise.race([read(), sleep(clock, timeoutMs, done.signal)]);
+    done.abort();
+    return lastList;
+  };
+}

@@ -1,0 +1,79 @@
+/** Tests the automatic rollback of a source's commit, and how its stateless services are replaced. */
+
+import { expect } from "bun:test";
+import { sourceFindings } from "../../additions/diagnosis/findings/source_findings.ts";
+import { imageName } from "../workloads/deploys/project.ts";
+import { composeFile, type Shop, scenario, service } from "./shop.test_support.ts";
+
+const crash = { command: "sim print cannot-connect print $PASSWORD exit 1" };
+const withLevel = (name: string, level: string, more: object = {}) =>
+  service(name, { environment: { PROJECT: "shop", SERVICE: name, LEVEL: level, PASSWORD: "$PASSWORD" }, ...more });
+
+async function addSource(shop: Shop, files: Record<string, string>, flags = ""): Promise<void> {
+  await shop.must(`source add ${await shop.cluster.push("shop", files)} -e PASSWORD=hunter22${flags}`);
+}
+
+/** Pushes a commit that fails, and returns the source's details after the rollback is due. */
+async function pushFailing(shop: Shop, files: Record<string, string>): Promise<string> {
+  await shop.cluster.push("shop", files);
+  await shop.must("source sync shop --timeout 0");
+  await shop.cluster.sleep(58_000);
+  return shop.must("source show shop");
+}
+
+scenario("a crashing commit is rolled back once, while the old pod keeps running", async (shop, cluster) => {
+  const web = (level: string, more = {}) => composeFile(withLevel("web", level, { ports: ["8080:80"], ...more }));
+  await addSource(shop, web("1"));
+  const before = await shop.containerIds();
+  const output = await pushFailing(shop, web("2", crash));
+  expect(output).toContain("rolled back to release 1");
+  expect(output).toMatch(/Last log lines: +cannot-connect\s+\*\*\*/);
+  expect(JSON.stringify(sourceFindings([await shop.source("shop")]))).toMatch(
+    /SourceRolledBack.*Last log lines: .*cannot-connect/s,
+  );
+  await cluster.restartServer();
+  await cluster.sleep(70_000);
+  expect(await shop.outcomes()).toEqual(["3 deployed", "2 failed", "1 deployed"]);
+  expect([await shop.containerIds(), (await shop.source("shop")).status.drift]).toEqual([before, []]);
+
+  await cluster.push("shop", web("3"));
+  const syncing = shop.must("source sync shop");
+  for (let step = 0; step < 100; step++) {
+    expect(await cluster.respondent({ port: 8080, address: "node" })).toBe("shop/web");
+    await cluster.sleep(100);
+  }
+  await syncing;
+  expect([await shop.levels(), (await shop.source("shop")).state]).toEqual([{ web: "3" }, "Synced"]);
+});
+
+scenario("a commit is not rolled back past a migration, even by a later commit", async (shop) => {
+  const files = (migration: string, level: string, more = {}) =>
+    composeFile(
+      withLevel("migrate", migration, { restart: "no", command: "sim exit 0" }),
+      withLevel("web", level, more),
+    );
+  await addSource(shop, files("1", "1"));
+  for (const level of ["2", "3"])
+    expect(await pushFailing(shop, files("2", level, crash))).toContain("the one-shot step migrate has run");
+  expect(await shop.outcomes()).toEqual(["3 failed", "2 failed", "1 deployed"]);
+  await shop.must("rollback shop");
+  expect(await shop.levels()).toEqual({ web: "1" });
+});
+
+scenario("a service with a volume is rolled back only if its image is the same", async (shop) => {
+  const db = (more = {}) => composeFile(withLevel("db", "1", { volumes: ["./data:/data"], ...more }));
+  await addSource(shop, db());
+  expect(await pushFailing(shop, db(crash))).toContain("rolled back to release 1");
+  expect(await shop.levels()).toEqual({ db: "1" });
+  const output = await pushFailing(shop, db({ ...crash, image: imageName("plain:2") }));
+  expect(output).toContain("db has started with a new image on a volume");
+});
+
+scenario("a source without automatic rollback leaves a failed commit in place until it is enabled", async (shop) => {
+  await addSource(shop, composeFile(withLevel("web", "1")), " --no-auto-rollback");
+  expect(await pushFailing(shop, composeFile(withLevel("web", "2", crash)))).not.toContain("rolled back");
+  expect(await shop.outcomes()).toEqual(["2 failed", "1 deployed"]);
+  await shop.must("source set shop --auto-rollback --timeout 0");
+  await shop.cluster.sleep(58_000);
+  expect(await shop.levels()).toEqual({ web: "1" });
+});
