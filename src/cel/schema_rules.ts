@@ -50,6 +50,7 @@ export interface CompiledRule {
   readonly rule: SchemaRule;
   /** The compiled rule, or the compile error as a string. */
   readonly program: Program | string;
+  /** The compiled `messageExpression`, or its compile error. */
   readonly message: Program | string | undefined;
   readonly readsOldSelf: boolean;
 }

@@ -152,7 +152,7 @@ function forwardRecords(directive: Directive, zones: readonly string[]): Partial
     if (!forwardTuning.has(option.words[0] ?? ""))
       ignored.push({ line: lineOf(option), reason: 'this option of "forward" is not supported' });
   const covered = from === "." ? zones : [zoneOf(from)];
-  // The host's servers are the default.
+  // Omit the root zone if it is forwarded to the host's DNS servers, because that is already the default.
   const isDefault = (zone: string) => zone === "." && servers.every((server) => server === hostServers);
   const forwarded = servers.length === 0 ? [] : covered.filter((zone) => !isDefault(zone));
   return { forwards: forwarded.map((zone) => ({ zone, servers })), ignored };

@@ -278,7 +278,7 @@ export function peerLinkContract(name: string, createSubject: () => Promise<Peer
       await waitUntilConnected(b);
     });
 
-    test("a process with a different key is not accepted as the dialled peer", async () => {
+    test("a peer with a different key is not accepted as the dialled peer", async () => {
       const c = await newProcess("c");
       await a.admit(b, c).open();
       await b.admit(a).open();

@@ -14,7 +14,10 @@ export interface HttpState {
    * one.
    */
   readonly certificates: readonly HttpCertificate[];
-  /** Large client CAs and revocation lists, by the digest that replaces them in the filters. See `withSharedCas`. */
+  /**
+   * Large client CAs and revocation lists, keyed by digest. Filters contain the digest instead of the PEM text. See
+   * `withSharedCas`.
+   */
   readonly sharedPems?: Readonly<Record<string, string>>;
   /** If a setting is absent, its default applies. */
   readonly settings?: Partial<HttpSettings>;
@@ -24,7 +27,9 @@ export interface HttpState {
   readonly restrictedFrontends?: RestrictedFrontends;
 }
 
-/** The Service addresses and ports (frontends) from which the kernel forwards TCP to pods that have a NetworkPolicy. */
+/**
+ * The Service addresses and ports (frontends) whose TCP traffic the kernel forwards to pods that have a NetworkPolicy.
+ */
 export interface RestrictedFrontends {
   /** Frontends with a specific address, as "ADDRESS:PORT". */
   readonly addressed: readonly string[];
@@ -117,7 +122,7 @@ export interface HttpRoute {
    * Limits on retrying with other endpoints. A non-idempotent request is never resent once any of it has been written.
    */
   readonly retries?: { readonly maxAttempts?: number; readonly timeoutMs?: number };
-  /** The Gateway API's retry policy, which replaces `retries`. `attempts` does not include the initial attempt. */
+  /** The Gateway API's retry policy. If set, `retries` is ignored. `attempts` does not include the initial attempt. */
   readonly retryPolicy?: { readonly attempts: number; readonly codes: readonly number[]; readonly backoffMs: number };
   /** The timeout from the start of an attempt until the response headers. Exceeding it gives 504. */
   readonly responseTimeoutMs?: number;
@@ -182,7 +187,7 @@ export interface HttpHeaderChange {
   readonly set?: readonly { readonly name: string; readonly value: string }[];
   readonly add?: readonly { readonly name: string; readonly value: string }[];
   readonly remove?: readonly string[];
-  /** For a response: applies only to these status codes. */
+  /** If set, a response is changed only if it has one of these status codes. */
   readonly statuses?: readonly number[];
 }
 

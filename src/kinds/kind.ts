@@ -91,11 +91,11 @@ export interface CheckOptions {
    */
   readonly fillRequired?: boolean;
   /**
-   * Canonicalizes every quantity ("+1" becomes "1"), for comparing objects. By default, a quantity keeps its original
-   * spelling in the same cases as in Kubernetes.
+   * If true, every quantity is canonicalized ("+1" becomes "1"), for comparing objects. By default, a quantity keeps
+   * its original spelling in the same cases as in Kubernetes.
    */
   readonly onlyCanonicalQuantities?: boolean;
-  /** Keeps fields whose feature gate is off, for tests of the codecs. Default false. */
+  /** If true, fields whose feature gate is off are kept. For tests of the codecs (default: false). */
   readonly keepDisabled?: boolean;
 }
 
@@ -190,7 +190,10 @@ export interface KindDefinition<T extends KubeObject> {
   readonly columns: readonly Column<T>[];
   /** Field selectors beyond metadata.name and metadata.namespace. */
   readonly selectableFields?: Readonly<Record<string, FieldGetter<T>>>;
-  /** Replaces the type check against `schema`, for kinds that `schema` cannot fully describe. Throws TypeMismatch. */
+  /**
+   * A custom type check, used instead of the check against `schema` if `schema` cannot fully describe the kind. Throws
+   * TypeMismatch.
+   */
   check?(value: unknown, options?: CheckOptions): Checked<T>;
   /** The grace period of a DELETE request that specifies none. If 0 or absent, the object is deleted immediately. */
   gracePeriodSeconds?(object: Observed<T>): number;

@@ -97,7 +97,8 @@ const reaches = (log: LogPosition, mark: LogPosition): boolean =>
   log.lastTerm > mark.lastTerm || (log.lastTerm === mark.lastTerm && log.lastIndex >= mark.lastIndex);
 
 /**
- * A register that completes calls in random order, sometimes fails after a successful swap, and records its history.
+ * A compare-and-swap register that holds the witness's record. It completes calls in random order, sometimes fails
+ * after a successful swap, and records its history.
  */
 class FlakyRegister implements WitnessRegister<number> {
   record: WitnessRecord = emptyWitnessRecord;
@@ -168,7 +169,7 @@ describe("A witness's register", () => {
         await Promise.resolve();
         await Promise.resolve();
       }
-      // The term and the mark never decreased.
+      // The term and the last acknowledged entry (the mark) never decreased.
       let before = emptyWitnessRecord;
       for (const record of register.history) {
         expect(record.term).toBeGreaterThanOrEqual(before.term);

@@ -5,7 +5,7 @@
 
 /** GET returns an `UpgradeOverview`. POST takes an `UpgradeRequest` and returns an `Upgrade`. */
 export const upgradePath = "/wherry/v1/upgrade";
-/** PUT takes an `ArchiveChunk`, and returns the `node` that stores the archive. Send chunks in order. */
+/** PUT takes an `ArchiveChunk`, and returns the name of the node that stores the archive. Send chunks in order. */
 export const archivePath = `${upgradePath}/archive`;
 
 export const chunkBytes = 1024 * 1024;

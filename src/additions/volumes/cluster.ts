@@ -13,7 +13,7 @@ export interface VolumeCluster {
   readonly clock: Clock;
 }
 
-/** Returns a `VolumeCluster` that sends all requests through `api`, and so has its permissions. */
+/** Returns a `VolumeCluster` that sends all requests through `api`, with the permissions of that client. */
 export function connectedCluster(api: RestClient, clock: Clock): VolumeCluster {
   const caller = nodeCaller(
     ({ nodeName, operation, body, signal }) =>

@@ -467,7 +467,7 @@ describe("watches", () => {
     expect(await response.text()).toBe("");
   });
 
-  test("only the first event of a table has column definitions", async () => {
+  test("only the first event of a watch in Table format has column definitions", async () => {
     const server = testServer();
     server.core.events = async function* () {
       yield { type: "ADDED", object: pod("a") };

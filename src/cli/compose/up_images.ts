@@ -21,8 +21,8 @@ export interface ImageFlags {
   readonly pull?: string | undefined;
   readonly quietPull?: boolean | undefined;
   /**
-   * Also pull missing images now, instead of leaving that to the nodes. Set if the services are about to be removed and
-   * re-created, so that they are not down during the pull.
+   * If true, missing images are pulled now instead of later by the nodes. Set if the services are about to be removed
+   * and re-created, so that they are not down during the pull.
    */
   readonly pullsMissing?: boolean | undefined;
 }

@@ -38,6 +38,7 @@ export function parseTargets(kinds: KindRegistry, args: readonly string[], verb:
   const targets: Target[] = [];
   for (const resourceType of first.split(",").filter((part) => part !== "")) {
     const category = names.length === 0 ? inDiscoveryOrder(kinds.inCategory(resourceType.toLowerCase())) : [];
+    // Generation 1 means that discovery has not run yet, so only the built-in kinds are known.
     if (category.length > 0 && kinds.generation === 1)
       throw new UnknownKind(`the category "${resourceType}" may include custom resources`);
     if (category.length > 0) for (const kind of category) targets.push({ kind, names: [] });

@@ -44,6 +44,7 @@ type Input = Pick<
   "nowMs" | "nodes" | "pods" | "volumes" | "claims" | "backups" | "backupObjects" | "servers" | "nodeStorage"
 >;
 
+/** Returns the findings of high and medium severity. */
 export const volumeProblemsOf = (input: Input) =>
   [...volumeFindings(input), ...protectionFindings(input)].filter(({ severity }) => severity !== "low");
 
@@ -76,8 +77,8 @@ function volumeStatus(row: VolumeProtection, copyAgeMs: number | undefined, nowM
 }
 
 /**
- * Formats the volumes, then the `otherData` lines, then the problems. The problems come last, because they can be about
- * volumes or about the other data.
+ * Formats the volumes, then the `otherData` lines (about data outside volumes), then the problems, which can concern
+ * either.
  */
 export function volumeLines({ volumes, volumeProblems }: VolumesReport, otherData: readonly string[] = []): string[] {
   const width = Math.max(0, ...volumes.map(({ namespace, claim }) => `${namespace}/${claim}`.length));

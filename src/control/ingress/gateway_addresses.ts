@@ -55,7 +55,7 @@ function gatewayService({ gateway, ports }: GatewayReport): Service {
   const requested = gateway.spec.addresses?.find(
     ({ type = "IPAddress", value }) => type === "IPAddress" && value,
   )?.value;
-  // A Service needs a port, even if no listener is accepted.
+  // Include the ports of all listeners, because a Service needs a port even if no listener is accepted.
   const declared = gateway.spec.listeners.map(
     ({ port, protocol }) => ({ port, transport: protocol === "UDP" ? protocol : "TCP" }) as const,
   );

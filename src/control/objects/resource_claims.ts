@@ -64,7 +64,8 @@ export function runResourceClaims(context: ControlContext, signal: AbortSignal):
       const resourceClaimName = await ensureClaim(pod, name, template).catch((error: unknown) => {
         const message = `PodResourceClaim ${name}: ${describeError(error)}`;
         events.report(pod, "Warning", "FailedResourceClaimCreation", message);
-        // Throw a new error, because a NotFound error would not be retried, and the template may be created later.
+        // Wrap the error, because the controller does not retry a NotFound error. A retry is needed, because the
+        // template may be created later.
         throw new Error(message);
       });
       resourceClaimStatuses.push({ name, resourceClaimName });

@@ -115,6 +115,7 @@ test("an annotation that is repeated under the old prefix counts once", () => {
 });
 
 describe("an annotation for the whole host", () => {
+  /** Returns the responses to three requests, followed by the names of the other Ingresses that got an event. */
   function responses(annotations: Values, host = "shop.test") {
     const ingresses = [
       ingressOf("guarded", { annotations, paths: [{ host, path: "/a", to: "a" }] }),

@@ -176,9 +176,9 @@ export interface ContainerConfig {
   readonly deviceCgroupRules?: readonly string[];
   readonly pidsLimit?: number;
   readonly ulimits?: readonly Ulimit[];
-  /** The container gets a network namespace with only a loopback interface, instead of the sandbox's. */
+  /** If set, the container gets a network namespace with only a loopback interface, instead of the sandbox's. */
   readonly noNetwork?: { readonly hostname: string };
-  /** The runtime's init process runs as PID 1. */
+  /** If true, the runtime's init process runs as PID 1. */
   readonly init?: true;
   readonly stdin: boolean;
   readonly stdinOnce: boolean;
@@ -196,10 +196,11 @@ export interface Mount {
   readonly containerPath: string;
   readonly readOnly: boolean;
   /**
-   * Makes the submounts of a read-only mount read-only too. If absent, they keep the mode that they have on the host.
+   * If true, the submounts of a read-only mount are read-only too. If absent, they keep the mode that they have on the
+   * host.
    */
   readonly recursiveReadOnly?: true;
-  /** Makes the submounts of a read-only mount read-only if the runtime supports it, which is `docker run`'s default. */
+  /** Like `recursiveReadOnly`, but only if the runtime supports it. This is the default of `docker run`. */
   readonly defaultReadOnly?: true;
   /** If absent, later mounts propagate in neither direction (rprivate). */
   readonly propagation?: "rslave" | "rshared";
@@ -208,7 +209,7 @@ export interface Mount {
    * its owner and mode.
    */
   readonly fillFromImage?: true;
-  /** A new tmpfs with these options is mounted instead of `hostPath`. */
+  /** If set, a new tmpfs with these options is mounted instead of `hostPath`. */
   readonly tmpfs?: readonly string[];
 }
 
@@ -263,8 +264,8 @@ export interface ObservedContainer {
   /** The runtime's error message, if the container could not start. */
   readonly error?: string;
   /**
-   * The container was removed while running, so its exit was not observed. Set by removed_containers.ts, never by a
-   * runtime.
+   * True if the container was removed while running, so its exit was not observed. Set by removed_containers.ts, never
+   * by a runtime.
    */
   readonly lost?: boolean;
   /**
@@ -318,7 +319,7 @@ export interface ObservedImage {
 export interface RegistryCredentials {
   readonly username: string;
   readonly password: string;
-  /** Replaces the password, if the registry issued a token. */
+  /** A token from the registry. If set, it is used instead of the password. */
   readonly identityToken?: string;
   /** The registry as the Docker config names it, such as "https://index.docker.io/v1/". */
   readonly serverAddress: string;

@@ -140,8 +140,8 @@ export class ContainerStarts {
     }
     const handlers = container.volumeMounts?.some(wantsRecursiveReadOnly) ? (await runtime.version()).handlers : [];
     const canRecurse = handlers.find((one) => one.name === (runtimeHandler ?? ""))?.recursiveReadOnly ?? false;
-    // Reload ConfigMaps and Secrets unless they were just read, so that the container starts with current values even
-    // after a restart, an init container or a slow pull.
+    // The container must start with current ConfigMaps and Secrets, even after a restart, an init container or a slow
+    // pull. So they are reloaded below, unless they were just read.
     const isCurrent = readAtMs >= startedMs && clock.monotonicMs() - readAtMs < sourcesMaxAgeMs;
     // A hold is an annotation that blocks pods from starting on a volume while its data is being replaced or moved.
     if (!isCurrent) await this.#directory.checkHolds(pod);

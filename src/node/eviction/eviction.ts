@@ -202,8 +202,8 @@ export class Eviction {
       const stillStarved = evaluate(await this.#observe()).starved;
       if (stillStarved === undefined) return [];
       await this.#options.emptyTrash?.(stillStarved.threshold);
-      // If a different threshold is now the most urgent, leave it to the next pass, which tries to reclaim before it
-      // evicts.
+      // If a different threshold is now the most urgent, do not evict yet. The next pass first tries to reclaim that
+      // resource.
       if (evaluate(await this.#observe()).starved?.threshold !== stillStarved.threshold) return [];
     }
     const candidates = rankForEviction(await this.#candidates(), resource);

@@ -350,7 +350,7 @@ export class PodWorker {
     return Date.parse(startTime) + Number(seconds) * 1000 - this.#context.clock.now();
   }
 
-  /** Lists the containers if they changed, reads termination messages, updates the probes and publishes the status. */
+  /** Lists the containers again if needed, reads termination messages, updates the probes and publishes the status. */
   async #observe(signal: AbortSignal, changed = true): Promise<void> {
     if (changed) await this.#relist();
     const pod = this.pod;

@@ -78,7 +78,6 @@ function selectKeyFiles(
   items: Items,
   mode: number,
   optional: boolean | undefined,
-  /** The error message for a missing key. */
   missing: string,
   volume: string,
 ): PodFile[] {

@@ -79,7 +79,7 @@ export async function readAgent(store: Store, name: string): Promise<StoredAgent
   return kv && { record: AgentRecord.parse(JSON.parse(text(kv.value))), modRevision: kv.modRevision };
 }
 
-/** Transaction conditions that pass if no node has claimed the CIDR, except for the claim `stale`. */
+/** Returns transaction conditions that pass if the CIDR is unclaimed, or if its only claim is `stale`. */
 function isUnclaimed(podCidr: string, stale: PodCidrClaim | undefined): Compare[] {
   return [
     { key: keyBytes(cidrsPrefix + podCidr), target: "create", result: "=", operand: 0 },

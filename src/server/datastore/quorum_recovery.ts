@@ -61,7 +61,7 @@ export async function startWithQuorumRecovery(
   return startEmbeddedStore(options);
 }
 
-/** Logs the result of a recovery. `aside` is where the old store was moved, and `left` lists the dropped members. */
+/** Logs the result of a recovery. */
 function logRecovery(log: EmbeddedStoreOptions["log"], { aside, left, newest }: ForcedClusterResult): void {
   // Estimate when the newest change was written from the timestamps in its object. An encrypted object shows none.
   const times = new TextDecoder().decode(newest?.value).match(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d/g) ?? [];

@@ -7,7 +7,7 @@ import type { PeerLink, PeerTarget } from "../../env/peer_link.ts";
 
 export interface FallbackAddressOptions {
   readonly peerPort: number;
-  /** The value of --server, such as "https://192.0.2.7:6443". It is also used on starts after the join. */
+  /** The value of --server, such as "https://192.0.2.7:6443". It is used at every start, not only for the join. */
   readonly server: string | undefined;
 }
 

@@ -70,7 +70,7 @@ test.each<[string, Record<string, string>, string?]>([
   expect([await readText(disk, environmentFile), await readText(disk, pointer)]).toEqual([undefined, files[pointer]]);
 });
 
-test("a recovery from a shell uses the service's directory, but not its join settings", async () => {
+test("--recover from a shell uses the service's data directory, but not its join settings", async () => {
   const disk = await diskWith({
     [unitPath]: unit(`up --data-dir /srv/w ${joining.join(" ")}`),
     "/srv/w/cluster-uid": "",

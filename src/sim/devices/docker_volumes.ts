@@ -36,6 +36,7 @@ export class SimDockerVolumes implements DockerVolumes {
     });
   }
 
+  /** Returns the paths of the image's VOLUME instructions. */
   async declaredBy(image: string): Promise<string[]> {
     const path = this.#volumeOf(image);
     return path === undefined ? [] : [path];

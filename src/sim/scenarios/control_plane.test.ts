@@ -50,12 +50,14 @@ async function start(sim: Simulation, options?: ControlPlaneOptions) {
     deployments,
     replicaSets,
     ready,
+    /** Counts the ready endpoints of the Service "web". */
     endpointsReady: () =>
       slices
         .list("default")
         .flatMap(({ metadata, endpoints }) =>
           metadata.name.startsWith("web") ? endpoints.filter(({ conditions }) => conditions?.ready) : [],
         ).length,
+    /** Waits until all three replicas are available and run `image`. */
     rolledOut: (image: string) =>
       clock.runUntil(
         () => {

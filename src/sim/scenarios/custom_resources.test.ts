@@ -37,12 +37,14 @@ async function startWithBoats(sim: Simulation) {
     definitions
       .get(undefined, `${plural}.example.com`)
       ?.status.conditions?.find((condition) => condition.type === type);
+  /** Waits until the API serves the resource, and returns its kind. */
   const served = async (plural: string): Promise<AnyKind> => {
     await clock.runUntil(() => kinds.byResource("example.com", "v1", plural) !== undefined, 10_000, plural);
     const kind = kinds.byResource("example.com", "v1", plural);
     if (kind === undefined) throw new Error(`${plural} is not served`);
     return kind;
   };
+  /** Waits for the object to be deleted. Returns false if it still exists after 20 seconds. */
   const gone = async (kind: AnyKind, name: string) => {
     for (let tries = 0; tries < 100; tries++) {
       try {
@@ -92,7 +94,7 @@ test("a CRD for a built-in resource is not served, and deleting it deletes no ob
     expect((await complete(client.get(leaseKind, lease))).metadata.name).toBe("held");
   }));
 
-test("a CRD is removed after its last object, which may wait for a finalizer", () =>
+test("a deleted CRD remains until all its objects are gone, including one with a finalizer", () =>
   simulate(2, async (sim) => {
     const { client, clock, complete, conditionOf, definitions, boats, kinds } = await startWithBoats(sim);
     const metadata = { namespace: "default", name: "ark", finalizers: ["example.com/moored"] };

@@ -2,8 +2,7 @@
  * Tests undeletes and moves of workloads with several volumes, through the command line on simulated servers.
  *
  * The volumes of one workload form a group, which is restored and moved as a whole. A group is "mixed" if its volumes
- * have data from different times. An image volume is one that the image declares with VOLUME. For a replicated volume,
- * the holder is the node with the primary copy, and the standby is the node with the replica.
+ * have data from different times.
  */
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { sleep } from "../../env/clock.ts";
@@ -146,6 +145,7 @@ async function boot(sim: Simulation, count: 1 | 3, { flags = [] as string[], has
           seen().every((each) => each === text) &&
           (nodeName ?? mounts()[0]?.node.name) === mounts()[0]?.node.name,
       ),
+    /** Applies the objects with their pod on n1, and writes `text` to every volume. */
     async install(text: string, ...items: object[]) {
       for (const { name } of nodes.slice(1)) await wherry(`cordon ${name}`);
       await apply(...items);
@@ -159,6 +159,7 @@ async function boot(sim: Simulation, count: 1 | 3, { flags = [] as string[], has
     },
     trash: async (): Promise<{ id: string; name: string; keptBecause?: string }[]> =>
       JSON.parse((await attempt("undelete --list -o json")).stdout).items,
+    /** Waits until every replicated volume has an up-to-date copy on the node `standby`. */
     protectedOn: async (standby: string) => {
       const isProtected = async () =>
         (await volumes())
@@ -218,7 +219,7 @@ test("one volume of a group is not undeleted next to a newer one without --allow
     await until("the mix", () => seen().join() === "old,new");
   }));
 
-test("deleted data can be undeleted after a restore has reused its volume's name", () =>
+test("deleted data can be undeleted after a restore has reused the name of its volume", () =>
   simulate(1, async (sim) => {
     const { nodes, wherry, install, remove, apply, sees, volumes, complete } = await boot(sim, 1);
     await install("deleted", claim("data"), workload(["data"]));
@@ -237,7 +238,7 @@ test("deleted data can be undeleted after a restore has reused its volume's name
     }
   }));
 
-test("an undeleted image volume replaces the running service's, and a project's restore is undone as a whole", () =>
+test("an undeleted image volume replaces the running service's volume, and an undelete undoes a project's restore as a whole", () =>
   simulate(1, async (sim) => {
     const { wherry, attempt, install, remove, write, sees, volumes, trash, complete } = await boot(sim, 1, {
       hasDocker: true,
@@ -542,7 +543,7 @@ describe.each(Object.entries(losses))("after %s, a cluster restore on the same h
       }),
   );
 
-  test("does not let an undelete report success for deleted data that the restore did not see", () =>
+  test("makes an undelete fail if the deleted data was in a trash that was unmounted during the restore", () =>
     simulate(1, async (sim) => {
       const shop = await boot(sim, 1);
       const { nodes, complete, attempt, wherry, apply, write, remove, sees } = shop;
@@ -575,33 +576,35 @@ describe.each(Object.entries(losses))("after %s, a cluster restore on the same h
     "purges the second",
     "purges the second, whose data is gone",
     "lets the first expire",
-  ])("keeps the other deletion of a claim whose entry the restore did not see, if the user %s", (action) =>
-    simulate(1, async (sim) => {
-      const shop = await boot(sim, 1, { flags: ["--trash-retention", "20m"] });
-      const { nodes, complete, clock, wherry, apply, write, remove, sees } = shop;
-      const [{ files, hostDisk }] = nodes as [SimulatedNode];
-      const trash = "/var/lib/wherry/storage/.trash";
-      await restoreAfter(sim, shop, local, async () => {
-        await write("first");
+  ])(
+    "keeps the other deletion of a twice-deleted claim whose trash was unmounted during the restore, if the user %s",
+    (action) =>
+      simulate(1, async (sim) => {
+        const shop = await boot(sim, 1, { flags: ["--trash-retention", "20m"] });
+        const { nodes, complete, clock, wherry, apply, write, remove, sees } = shop;
+        const [{ files, hostDisk }] = nodes as [SimulatedNode];
+        const trash = "/var/lib/wherry/storage/.trash";
+        await restoreAfter(sim, shop, local, async () => {
+          await write("first");
+          await remove();
+          await complete(hostDisk.rename(trash, `${trash}-unmounted`));
+        });
+        await complete(hostDisk.rename(`${trash}-unmounted`, trash));
+        const before = await complete(hostDisk.list(trash));
+        if (action.endsWith("expire")) await clock.advance(600_000);
+        await write("second");
         await remove();
-        await complete(hostDisk.rename(trash, `${trash}-unmounted`));
-      });
-      await complete(hostDisk.rename(`${trash}-unmounted`, trash));
-      const before = await complete(hostDisk.list(trash));
-      if (action.endsWith("expire")) await clock.advance(600_000);
-      await write("second");
-      await remove();
-      if (action.endsWith("gone"))
-        for (const name of await complete(hostDisk.list(trash)))
-          if (!before.includes(name) && !name.endsWith(".json")) await files.removeTree(`${trash}/${name}`);
-      const [second, first] = (await shop.trash()).map(({ id }) => id);
-      const keepsFirst = action.includes("second");
-      if (action.endsWith("expire")) await clock.advance(900_000);
-      else await wherry(`volume purge --id ${keepsFirst ? second : first} --yes`);
-      await wherry(`undelete pvc data --id ${keepsFirst ? first : second}`);
-      await apply(workload(["data"]));
-      await sees(keepsFirst ? "first" : "second");
-    }),
+        if (action.endsWith("gone"))
+          for (const name of await complete(hostDisk.list(trash)))
+            if (!before.includes(name) && !name.endsWith(".json")) await files.removeTree(`${trash}/${name}`);
+        const [second, first] = (await shop.trash()).map(({ id }) => id);
+        const keepsFirst = action.includes("second");
+        if (action.endsWith("expire")) await clock.advance(900_000);
+        else await wherry(`volume purge --id ${keepsFirst ? second : first} --yes`);
+        await wherry(`undelete pvc data --id ${keepsFirst ? first : second}`);
+        await apply(workload(["data"]));
+        await sees(keepsFirst ? "first" : "second");
+      }),
   );
 
   describe.each([

@@ -33,6 +33,7 @@ export class Alarms {
     return [...this.#raised];
   }
 
+  /** Whether any alarm is active. */
   get any(): boolean {
     return this.#raised.length > 0;
   }

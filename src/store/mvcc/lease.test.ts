@@ -104,7 +104,7 @@ describe("Leases", () => {
     expect(checkpoints.length).toBe(2);
   });
 
-  test("acknowledge a keep-alive only after the saved remaining time has been reset in the log", async () => {
+  test("acknowledge a keep-alive only after the reset of the saved remaining time is committed", async () => {
     const clock = new VirtualClock();
     const log: { rest: number; commit: () => void }[] = [];
     const leases: Leases = new Leases(clock, {
@@ -129,8 +129,7 @@ describe("Leases", () => {
       acknowledged = true;
     });
     await clock.advance(1);
-    // The checkpoint (the entry that saves the remaining time) is still in flight, so the reset must not be proposed
-    // yet.
+    // The checkpoint entry (1800 s remaining) is not committed yet, so the reset to 0 must not be proposed yet.
     expect([log.map(({ rest }) => rest), acknowledged]).toEqual([[1800], false]);
     log[0]?.commit();
     await clock.advance(1);

@@ -178,7 +178,7 @@ export class StateMachine {
         this.leases.grant(command.id, command.ttlSeconds);
         return { type: "done" };
       case "leaseRevoke":
-        // A later leader may have renewed the lease.
+        // Reject a revocation from an earlier term, because a later leader may have renewed the lease.
         checkTerm("A lease revocation", command.term, term);
         for (const name of this.leases.revoke(command.id)) this.mvcc.deleteRange({ low: name, high: undefined });
         return { type: "done" };

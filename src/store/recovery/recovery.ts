@@ -212,11 +212,12 @@ export async function completeRecovery(disk: Disk, directory: string): Promise<v
 }
 
 /**
- * Whether this member has already joined or bootstrapped a cluster. Any snapshot or log file counts, because a power
- * failure can leave the newest snapshot missing, and a member with only a log rejoins automatically.
+ * Whether this member has already joined or bootstrapped a cluster. Any snapshot or log file counts: a power failure
+ * can leave only the previous snapshot, and a member that has only a log rejoins automatically.
  */
 export async function containsStore(disk: Disk, directory: string): Promise<boolean> {
-  // A rebuilt store may still need its final rename. That store already has a member ID and must not request a new one.
+  // Finish an interrupted rebuild first. The rebuilt store already has a member ID, so the member must not request a
+  // new one.
   await completeRecovery(disk, directory);
   for (const path of [snapshotPath(directory), previousSnapshotPath(directory)])
     if (await disk.exists(path)) return true;

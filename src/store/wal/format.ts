@@ -139,6 +139,7 @@ export interface RecordHeader {
   readonly mask: number;
   readonly sequence: number;
   readonly checksum: number;
+  /** The CRC of header bytes 0 to 16, from which the payload's checksum continues. */
   readonly seed: number;
 }
 

@@ -4,9 +4,11 @@ import type { MemberId, Message } from "../../raft/types.ts";
 import type { NewMember } from "../cluster.ts";
 
 /**
- * Processes a Raft message on behalf of a witness (a voter without data) that has no process, and returns the reply.
- * The witness's state is stored in a register: a compare-and-swap value in external storage. Each witness ID has one
- * register, which starts empty. Each data member accesses the register directly and runs the witness's logic itself.
+ * Processes a Raft message on behalf of a register-backed witness, and returns the reply.
+ *
+ * A witness is a voter without data. A register-backed witness has no process: its state is a compare-and-swap value
+ * (the register) in external storage, which starts empty. Each data member runs the witness's logic itself, on that
+ * register.
  */
 export type WitnessRegisters = (message: Message) => Promise<Message | undefined>;
 

@@ -8,11 +8,12 @@ import { lastSeenMs } from "../pod_view.ts";
 
 type SubjectObjects = Pick<Observation, "subject" | "workload" | "pods" | "claims">;
 
+/** A character that Kubernetes uses in random name suffixes. */
+const suffixChar = "[bcdf-hj-np-tv-xz24-9]";
 /**
  * Matches the suffixes that controllers append to their own name: random characters for ReplicaSets and pods, and
  * numbers for a StatefulSet's pods and a CronJob's Jobs.
  */
-const suffixChar = "[bcdf-hj-np-tv-xz24-9]";
 const generatedSuffix = new RegExp(
   `^(-${suffixChar}{5,10})?-${suffixChar}{5}$|^-${suffixChar}{8,10}$|^-\\d+(-${suffixChar}{5})?$`,
 );

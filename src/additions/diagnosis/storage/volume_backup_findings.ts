@@ -59,8 +59,9 @@ function itemFinding(row: ItemProtection, isScheduled: boolean, nowMs: number): 
   return {
     id: kind === "dump" || kind === "image" ? "BackupIncomplete" : id,
     about: claim === undefined ? row.id : `${row.namespace}/${claim}`,
-    // Without a schedule, use low severity: the user ran the backup manually and saw its error, and no later backup
-    // would clear the finding. Use medium severity for an image, because it can usually be rebuilt.
+    // Without a schedule, the severity is low: the user ran the backup manually and saw its error, and no later backup
+    // would clear the finding.
+    // For an image, the severity is medium, because an image can usually be rebuilt.
     severity: !isScheduled ? "low" : kind === "image" ? "medium" : severity,
     finding: `the backup of ${nameOf(row)} ${text}${backup === "overdue" ? "" : `: ${backupProblem}`}`,
     risk:

@@ -1,7 +1,7 @@
 /**
- * Compatibility with the node RPC "backup" of older Wherry releases, used while a cluster is being upgraded. The old
- * request lists only volumes and images: the node itself decides which volumes to capture together, and runs the dump
- * commands of all its pods.
+ * Compatibility with the "backup" node RPC of earlier Wherry releases, used while a cluster is being upgraded. An
+ * earlier request lists only volumes and images. The node itself decides which volumes to capture together, and runs
+ * the dump commands of all its pods.
  */
 import { z } from "zod";
 import { describeError } from "../../../env/log.ts";
@@ -56,7 +56,7 @@ export const earlierBackupOperation: Operation<EarlierRequest, EarlierResult[], 
 
 const volumesOf = ({ groups }: Jobs) => groups.flatMap(({ members }) => members.filter((job) => job.kind === "volume"));
 
-/** Maps each job's item ID to the kind and name that an older release uses for it. */
+/** Maps each job's item ID to the kind and name that an earlier release uses for it. */
 export function earlierNames(jobs: Jobs): Map<string, Pick<EarlierResult, "kind" | "name" | "claim">> {
   return new Map<string, Pick<EarlierResult, "kind" | "name" | "claim">>([
     ...volumesOf(jobs).map(({ item, volume, claim }) => [item, { kind: "volume", name: volume, claim }] as const),
@@ -66,13 +66,13 @@ export function earlierNames(jobs: Jobs): Map<string, Pick<EarlierResult, "kind"
 }
 
 /**
- * Converts a request from an older release into backup jobs. The jobs get ad hoc item IDs, because the old request has
- * none.
+ * Converts a request from an earlier release into backup jobs. The request has no item IDs, so they are made up here.
  */
 export function jobsOfEarlierRequest({ volumes, images }: EarlierRequest, pods: readonly Observed<Pod>[]): Jobs {
   let groups = volumes.map((job): VolumeJob[] => [
     { ...job, kind: "volume", item: `volume/${job.volume}`, title: `volume ${job.claim ?? job.volume}` },
   ]);
+  // Merge the groups of volumes that one pod uses, so that they are captured together.
   for (const pod of pods.filter(({ status }) => status.phase !== "Succeeded" && status.phase !== "Failed")) {
     const used = groups.filter((group) => group.some((job) => usesStorage(pod, job)));
     if (used.length > 1) groups = [...groups.filter((group) => !used.includes(group)), used.flat()];
@@ -88,7 +88,7 @@ export function jobsOfEarlierRequest({ volumes, images }: EarlierRequest, pods: 
   };
 }
 
-/** Runs the jobs on a node that has an older release, and returns a result for every job. */
+/** Runs the jobs on a node that has an earlier release, and returns a result for every job. */
 export async function saveOnEarlierNode(
   caller: NodeCaller,
   node: string,

@@ -1,7 +1,8 @@
 /**
- * The RPCs that a backup's coordinator (the CLI or the leader) sends to nodes. A "survey" checks a node before the
- * backup starts. An "item" is a volume, host path, database dump or image, and a "group" is a set of volumes and paths
- * that must be captured at the same instant.
+ * The RPCs that a backup's coordinator (the CLI or the leader) sends to nodes.
+ *
+ * An item is a volume, host path, database dump or image. A group is a set of volumes and paths that must be captured
+ * at the same instant.
  */
 import { z } from "zod";
 import type { Operation } from "../../rpc/operation.ts";
@@ -27,6 +28,7 @@ const Survey = z.object({
 });
 export type Survey = z.infer<typeof Survey>;
 
+/** Checks a node before the backup starts. */
 export const surveyOperation: Operation<z.infer<typeof SurveyRequest>, Survey> = {
   name: "backup-survey",
   allowed: "admins",
@@ -103,7 +105,7 @@ const JobResult = z.object({
     .optional(),
   /** Why the item failed or is inconsistent. */
   problem: z.string().optional(),
-  /** Why the node must not save this path. */
+  /** Set if the node is not allowed to save this path. The value is the reason. */
   skipped: z.string().optional(),
   /** The exclude patterns that the node added to those of the job. */
   excludes: z.array(z.string()).optional(),
@@ -153,7 +155,7 @@ export const forgetOperation: Operation<ForgetRequest, null> = {
 
 const MaintenanceRequest = z.object({
   repository: Repository,
-  /** If set, verifies the repository first, reading this part of its data. */
+  /** If set, the repository is verified first, by reading part number `part` of `parts` of its data. */
   check: z.object({ part: z.int().min(1), parts: z.int().min(1).max(256) }).optional(),
   /** The backups whose snapshots are forgotten. The last good snapshot of each volume, path and dump is kept. */
   forget: z.array(z.string()),

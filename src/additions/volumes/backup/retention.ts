@@ -1,7 +1,8 @@
 /**
- * Decides which scheduled backups to keep. A backup consists of an "archive" file with the API objects, and restic
- * snapshots of "items" (volumes, host paths, dumps and images). A "group" is a set of items that must be restored
- * together. The user can "release" a backup to allow its deletion. DESIGN.md states the rules.
+ * Decides which scheduled backups to keep. DESIGN.md states the rules.
+ *
+ * A backup consists of an archive file with the API objects, and a restic snapshot of each item (a volume, host path,
+ * dump or image). Items that must be restored together form a group. If the user releases a backup, it may be deleted.
  */
 
 import { normalizedTag } from "../../../node/images/exchange.ts";
@@ -50,6 +51,9 @@ interface Series {
   readonly namespace: string | undefined;
 }
 
+/**
+ * The ways to identify an item across backups: by its ID alone, with its PersistentVolume, and with its claim's UID.
+ */
 const keyFunctions: readonly ((entry: BackupEntry) => string)[] = [
   ({ item }) => item,
   ({ item, volume }) => (volume === undefined ? item : `${item} on ${volume}`),
@@ -73,7 +77,8 @@ export function keptBeyondPolicy(contents: DestinationContents, retention: Omit<
     retainedNames.add(backup);
     kept.set(backup, { backup, reason, namespace });
   };
-  // If the snapshots cannot be listed, the last good backups are unknown. `whyUnknown` then keeps the backups.
+  // Without the list of snapshots, the last good backups are unknown. In that case, the `whyUnknown` loop below keeps
+  // every backup that may have data.
   const series = contents.snapshots === undefined ? [] : seriesOf(backups);
   for (const one of series)
     for (const name of one.tracksSpecificVolume ? [] : retainedOf(one, backups, policy))
@@ -115,7 +120,8 @@ function readBackups(names: readonly string[], contents: DestinationContents): B
   const images = new Set(contents.imagesInUse.map((image) => normalizedTag(image) ?? image));
   const newest = names.map((name) => contents.manifests.get(name)).find((manifest) => manifest !== undefined);
   const claims = new Set(newest?.items.map(({ claim }) => claim?.uid));
-  // Each rollout replaces images and ephemeral volumes, so protecting the old ones would keep every backup.
+  // Protect only the images and ephemeral volumes that are still in use. Each rollout replaces them, so protecting old
+  // ones would keep every backup.
   const isProtected = ({ item, isEphemeral, claimUid }: BackupEntry) => {
     if (isEphemeral === true) return claims.has(claimUid);
     const image = /^image\/([^#]+)/.exec(item)?.[1];

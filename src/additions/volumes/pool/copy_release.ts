@@ -1,7 +1,8 @@
 /**
- * Frees space in a node's pool (its btrfs file system for replicated volumes) by deleting replication snapshots
- * ("releasing" them) when the node's own volumes need the space. It never deletes the last good copy of a volume. A
- * volume's "holder" is the node that serves it, and its "standby" is the node that stores its copy.
+ * Frees space in a node's pool (its btrfs file system for replicated volumes) when the node's own volumes need it, by
+ * deleting replication snapshots. It never deletes the last good copy of a volume.
+ *
+ * A volume's holder is the node that serves it. Its standby is the node that stores its copy.
  */
 import type { Client } from "../../../client/client.ts";
 import type { Informer } from "../../../client/informer.ts";

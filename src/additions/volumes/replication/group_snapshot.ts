@@ -54,6 +54,7 @@ export async function snapshotTogether(
   try {
     await pool.sync();
     const before = await containersOf(effects, specs);
+    // `isAtRest` means that no container can write: each is stopped or already frozen by fencing.
     if (before.isAtRest || freezer === undefined) {
       const snapshots = await takeAll();
       for (const { volume, name } of specs)

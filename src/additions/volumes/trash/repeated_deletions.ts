@@ -1,4 +1,7 @@
-/** Separates the deletions of a claim that a cluster restore brought back with its UID. Pure. */
+/**
+ * A cluster restore can bring back a deleted claim with its old UID, so one UID can be deleted several times. These
+ * pure functions tell such deletions apart.
+ */
 import { dataKeyOf, isSecondaryCopy, mayShareDeletion, releasedAtMsOf, sameDeletionMs } from "./keep.ts";
 import type { KeptSummary } from "./kept_objects.ts";
 import type { TrashEntry } from "./trash.ts";
@@ -6,14 +9,14 @@ import type { TrashEntry } from "./trash.ts";
 const timeOf = (entry: TrashEntry) => releasedAtMsOf(entry) ?? entry.trashedAtMs;
 
 /**
- * Leaves a claim's UID as the key of its latest deletion only. The entries of each earlier deletion get an entry's ID
- * as their `ownKey`.
+ * Gives each deletion of a claim a separate key. The latest deletion keeps the claim's UID as its key. The entries of
+ * each earlier deletion get the ID of one of those entries as their `ownKey`.
  */
 export function separateDeletions<Entry extends TrashEntry>(
   entries: readonly Entry[],
   summaries: readonly KeptSummary[],
 ): (Entry & { readonly ownKey?: string })[] {
-  // A record that an undelete wrote has a node's name, and a time from that node's clock.
+  // Skip the summaries that an undelete wrote, which have a node name, because their times come from that node's clock.
   const recordedMs = new Map(
     summaries
       .filter(({ nodeName }) => nodeName === undefined)
@@ -22,10 +25,10 @@ export function separateDeletions<Entry extends TrashEntry>(
   const ownKeys = new Map<Entry, string>();
   for (const [key, all] of Map.groupBy(entries, dataKeyOf)) {
     const copies = all.filter((each) => !isSecondaryCopy(each)).sort((a, b) => timeOf(b) - timeOf(a));
-    // The record also counts, because the latest deletion's entry may be missing or on an unreachable node.
+    // Include the summary's time, because the latest deletion's entry may be missing or on an unreachable node.
     const latestMs = Math.max(recordedMs.get(key) ?? 0, ...copies.map((each) => releasedAtMsOf(each) ?? 0));
     const isEarlier = (timeMs: number) => timeMs <= latestMs - sameDeletionMs;
-    // A deletion has only one authoritative copy.
+    // A deletion has only one primary copy, so all primary copies but the newest belong to earlier deletions.
     const earlier = copies.filter((each, index) => index > 0 || isEarlier(Math.max(timeOf(each), each.trashedAtMs)));
     for (const copy of earlier) ownKeys.set(copy, copy.id);
     for (const part of all.filter((each) => isSecondaryCopy(each) && isEarlier(timeOf(each))))

@@ -1,7 +1,7 @@
 /**
- * Tracks which ports on node addresses and external IPs are reserved ("held") by each Service. The leader lists them in
- * a condition in the Service's status, called the Service's "record" below. Users of the namespace cannot write that
- * status, and a re-created Service does not inherit it.
+ * Tracks the ports that each Service holds (has reserved) on node addresses and external IPs. The leader lists them in
+ * the Service's PortsHeld status condition, called the "record" below. Users of the namespace cannot write that status,
+ * and a re-created Service does not inherit it.
  */
 
 import type { Service } from "../../../kinds/core/service.ts";
@@ -41,8 +41,8 @@ export function heldPortsOf(service: Observed<Service> | undefined): ReadonlySet
 }
 
 /**
- * Returns the ports that a LoadBalancer Service forwards, excluding ports that it has not reserved. Empty if the
- * Service has no address.
+ * Returns the ports that a LoadBalancer Service forwards, excluding ports that it does not hold. Empty if the Service
+ * has no address.
  */
 export function publishedPortsOf(service: Observed<Service>) {
   const held = heldPortsOf(service);
@@ -62,9 +62,9 @@ export const addressPoolEntry = "address-pool";
 export const formatHeldPorts = (held: Iterable<string>): string => [...held].sort().join(", ");
 
 /**
- * Formats an entry for the `kubernetes` Service's record, which means that Ingresses or Gateways hold the port. An
- * entry with a namespace means that this namespace used the port first, as a node port or a host port, and may keep
- * using it.
+ * Formats an entry for the `kubernetes` Service's record. Without a namespace, the entry means that Ingresses or
+ * Gateways hold the port. With a namespace, it means that this namespace used the port first, as a node port or a host
+ * port, and may keep using it.
  */
 export const httpPortEntry = (port: string, namespace?: string): string =>
   namespace === undefined ? `http:${port}` : `http:${port}@${namespace}`;

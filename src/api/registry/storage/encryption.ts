@@ -37,6 +37,7 @@ export class EncryptionError extends Error {
 }
 
 interface ClusterKey {
+  /** The key's ID, in hex. */
   readonly name: string;
   readonly key: Uint8Array;
 }

@@ -62,7 +62,7 @@ function containerOf({
     imageId: Image,
     variables: Config.Env ?? [],
     isRunning: ["running", "paused", "restarting"].includes(State.Status),
-    /** The container is running and healthy, so it is expected to work after the import. */
+    /** True if the container is running and healthy. It is then expected to work after the import too. */
     isHealthy: State.Status === "running" && (State.Health?.Status ?? "healthy") === "healthy",
     exitCode: State.ExitCode,
     startedAt: State.StartedAt,
@@ -112,8 +112,8 @@ export async function dockerContainers(cli: Cli, filter: string, host?: DockerHo
 }
 
 /**
- * Lists the project's containers. Filters by the container-number label, because any container inherits the project
- * label from an image built by Compose, but only containers created by Compose have a number.
+ * Lists the project's containers. Only containers that Compose created have the container-number label. The project
+ * label is not enough, because any container inherits it from an image that Compose built.
  */
 export const projectContainers = async (cli: Cli, project: string, host?: DockerHost) =>
   (await dockerContainers(cli, `label=${label("container-number")}`, host)).filter(

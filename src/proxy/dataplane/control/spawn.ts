@@ -285,9 +285,9 @@ export interface StopProxyOptions {
   readonly log: Log;
   /** How long open connections may drain. */
   readonly drainMs?: number;
-  /** If true, leaves the nftables table, route and address in place, because another node's proxy uses them. */
+  /** If true, the nftables table, route and address are left in place, because another node's proxy uses them. */
   readonly keepsRules?: boolean;
-  /** If true, leaves the directory in place, because it also contains files that the proxy did not create. */
+  /** If true, the directory is left in place, because it also contains files that the proxy did not create. */
   readonly keepsDirectory?: boolean;
 }
 

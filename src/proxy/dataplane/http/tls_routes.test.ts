@@ -140,7 +140,7 @@ test("a Gateway disconnects clients without a valid certificate, except in insec
 });
 
 test.each([{}, { tlsRoutes: [] }])(
-  "the default host's CA applies without a server name, with %j",
+  "the default host's CA applies to clients that send no server name, with %j",
   async (overrides) => {
     bench = new HttpBench();
     const to = [bench.backend(() => new Response())];

@@ -17,7 +17,7 @@ const protocols: Readonly<Record<string, number>> = { tcp: 6, udp: 17 };
 const elementsPerMessage = 200;
 
 /**
- * The maximum number of elements per batch, which the netlink socket limits. Larger changes go through the nft tool.
+ * The maximum number of elements that the netlink socket accepts in one batch. Larger changes go through the nft tool.
  */
 export const maxBatchElements = 1000;
 

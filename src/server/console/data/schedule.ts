@@ -41,6 +41,7 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
   });
   if (schedule === undefined) return { problems, warnings: [], backups: [] };
   const state = await findBackupState(client);
+  // `loss` is a message if backups have disappeared from the destination.
   const [files, loss] = await destinations
     .use(schedule, (destination) => Promise.all([destination.list(), findLoss(client, destination)]))
     .catch((error: unknown) => {

@@ -20,7 +20,10 @@ export class FleetUser {
   readonly #checker: FleetChecker;
   readonly #forces: boolean;
 
-  /** With `forces`, pods are force-deleted instead of evicted, which violates the invariants. */
+  /**
+   * If `shouldForceDelete` is true, pods are force-deleted instead of evicted. That deliberately violates the
+   * invariants.
+   */
   constructor(sim: Simulation, nodes: readonly SimulatedNode[], checker: FleetChecker, forces: boolean) {
     this.#forces = forces;
     this.#sim = sim;
@@ -29,8 +32,8 @@ export class FleetUser {
   }
 
   /**
-   * Runs until `untilMs`. `steps` is the approximate number of changes and evictions. A slow create does not delay
-   * them.
+   * Runs until `untilMs`. `steps` is the approximate number of changes and evictions. They start on time even if the
+   * creates are slow.
    */
   async run(workloadSpecs: readonly WorkloadSpec[], steps: number, untilMs: number): Promise<void> {
     const thirdMs = (untilMs - this.#sim.clock.monotonicMs()) / 3;

@@ -1,6 +1,6 @@
 /**
- * The names in the tenant isolation tests, in which a tenant tries to interfere with another user's ("the owner's")
- * application. The tenant knows all of the owner's names.
+ * The names used in the tenant isolation tests. In these tests, a tenant tries to interfere with the application of
+ * another user, the owner. The tenant knows all of the owner's names.
  */
 
 export const tenant = "tenant";

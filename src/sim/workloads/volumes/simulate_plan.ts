@@ -1,4 +1,4 @@
-/** Runs a randomized volume test in the simulator, and shortens one that fails. */
+/** Runs a randomized volume test plan in the simulator, and shrinks a plan that fails. */
 import { type SimulationResult, simulate } from "../../simulation.ts";
 import { type SequenceResult, shrink } from "../sequences.ts";
 import type { Plan } from "./plan.ts";

@@ -56,6 +56,7 @@ const reports = {
 export interface RunOptions {
   readonly input?: string;
   readonly killAfterMs?: number | undefined;
+  /** A node on which the command should not run, if another node is up. */
   readonly avoid?: string | undefined;
 }
 

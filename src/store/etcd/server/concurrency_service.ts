@@ -90,7 +90,7 @@ async function acquire(
   const prefix = prefixOf(name);
   const key = Buffer.concat([prefix.key, Buffer.from(lease.toString(16))]);
   const { own: ownKv, isHeld } = await enqueue(store, prefix, key, lease, value);
-  // An earlier call acquired the lock, so a failure of this call must not release it.
+  // If an earlier call already acquired the lock, return now. A failure below would release the lock.
   if (isHeld) return ownKv;
   try {
     await untilOldest(store, prefix, ownKv, cancellation.signal);
@@ -120,7 +120,7 @@ async function enqueue(
   const [ownKv, holder] = results.flatMap((result) => (result.type === "range" ? result.kvs : []));
   if (ownKv === undefined) throw new Error("A key that was just written is missing");
   const isHeld = holder?.createRevision === ownKv.createRevision;
-  // The key was already queued with a different value, so update it.
+  // If the key was already queued with a different value, update the value.
   if (Buffer.compare(ownKv.value, value) !== 0) await store.txn(ifHeld(key, ownKv.createRevision, put));
   return { own: ownKv, isHeld };
 }

@@ -47,7 +47,7 @@ export class FieldSchemas {
     return this.#resolved(parent.items);
   }
 
-  /** The schema of a list's entries; any other schema is returned unchanged. */
+  /** Unwraps lists, even nested ones, and returns the schema of their items. Any other schema is returned unchanged. */
   entry(parent: Schema): Schema {
     return parent.type === "array" ? this.entry(this.item(parent)) : parent;
   }

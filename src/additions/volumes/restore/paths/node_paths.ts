@@ -114,7 +114,7 @@ export class NodePaths {
         if (kind === undefined || kind === "symlink")
           throw nothingChangedError(`the backup of ${scope.path} has no data`);
         await files.sync(work);
-        // A backup's destination is never part of the backup.
+        // Preserve the backup's destination if it is inside the target, because no backup contains it.
         const keep = [...(scope.keep ?? []), ...("repository" in source ? [source.repository.to] : [])];
         const id = Buffer.from(random.bytes(8)).toString("hex");
         this.#stages.set(id, { id, scope: { ...scope, keep }, target, work, root });
@@ -203,6 +203,7 @@ export class NodePaths {
     const swaps = isInPlace ? await planSwap(files, target, root, kept) : [];
     // Keep the replaced files outside the staged data, so that cleaning up after a crash cannot delete them.
     const replacedPath = `${work}/old-${pathDigest(target)}-${nameOf(target).slice(0, 100)}`;
+    // First trash any replaced files that an interrupted restore left at this path.
     await putInTrash(replacedPath);
     if (isInPlace) {
       if (swaps.some(({ outgoing }) => outgoing.length > 0)) await moveOut(files, swaps, target, replacedPath);

@@ -37,7 +37,8 @@ async function copyAttributes(from: string, to: string): Promise<void> {
 }
 
 /**
- * The real file operations. Slow ones run in child processes, so that they do not block threads that the store needs.
+ * The real file operations. Slow ones run in child processes, so that they do not occupy the I/O threads that the store
+ * needs.
  */
 export const realRestoreFiles: RestoreFiles = {
   async kindOf(path) {

@@ -33,7 +33,10 @@ export class ClientCertificates {
     return patternsLoading()?.then(verdict) ?? verdict();
   }
 
-  /** The ssl-client-* headers from the route's own client certificate filter, which is the last one. */
+  /**
+   * Returns the ssl-client-* headers. If there are several client certificate filters, uses the last, which is the
+   * route's own.
+   */
   headers({ client, match }: AccessRequest): readonly Header[] {
     const filter = match.route.filters?.findLast((candidate) => candidate.type === "clientCertificate");
     const outcome = filter && this.#outcome(filter, client);

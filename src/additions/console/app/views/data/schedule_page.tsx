@@ -50,6 +50,7 @@ interface ScheduleFormProps {
 }
 
 function ScheduleForm({ current: polled, hasVanished }: ScheduleFormProps) {
+  // Keep the schedule as it was when the form opened, so that polling does not change what counts as an edit.
   const [current] = useState(polled);
   const [values, setValues] = useState(initialValues(current));
   const [createDirectory, setCreateDirectory] = useState(false);

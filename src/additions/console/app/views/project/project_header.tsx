@@ -20,12 +20,12 @@ import { strings } from "./strings.ts";
 
 interface ProjectHeaderProps {
   readonly project: Project;
-  /** The exact name of a Compose project, which may have underscores where its label has hyphens. */
+  /** The name of the Compose project, if this is one. It may have underscores where the project's label has hyphens. */
   readonly exactName: string | undefined;
   readonly cronJobs: ClusterObjects["cronJobs"];
   readonly sources: readonly Source[];
   readonly saved: SavedFiles | undefined;
-  /** False until it is known how the project was deployed, because the available actions depend on that. */
+  /** True once it is known how the project was deployed. The available actions depend on that. */
   readonly isReady: boolean;
 }
 
