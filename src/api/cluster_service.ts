@@ -10,7 +10,7 @@ export interface ClusterService {
    */
   readonly caPem: string;
   /**
-   * Adds a member to the cluster if the join token is valid. `applicant` reads the request body, and is called only
+   * Adds a member to the cluster if the join token is valid. `readApplicant` reads the request body, and is called only
    * after the token is verified. A host that rejoins starts without data and gets a new member ID. A witness (a member
    * that only votes in Raft) receives no secrets.
    */

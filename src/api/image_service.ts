@@ -14,7 +14,9 @@ export interface OfferedImage {
   /** True if the image was pulled without credentials. */
   readonly isPublic: boolean;
   readonly architecture?: string | undefined;
+  /** The image's content digest, which is the same in every image store. */
   readonly content?: string | undefined;
+  /** REPOSITORY@DIGEST of a public image. */
   readonly digest?: string | undefined;
 }
 

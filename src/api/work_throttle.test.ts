@@ -16,7 +16,7 @@ test("a small request does not wait for all queued large request bodies", async 
   const long = Array.from({ length: 10 }, () =>
     fetch(path, { method: "POST", headers: { "content-type": "application/json" }, body }),
   );
-  // Send the short request while the first long bodies are being read.
+  // Send the small request while the first large bodies are being read.
   await new Promise<void>((resolve) => realClock.schedule(0, resolve));
   await fetch(`${path}/a`);
   await Promise.all(long);

@@ -4,7 +4,7 @@ import { ingressRoutes } from "./ingress_routes.ts";
 import { challengePath } from "./managed_tls.ts";
 import { certificateSecret, clusterOf, type IngressSpecs, ingressOf } from "./objects.test_support.ts";
 
-test("a host counts as HTTPS however its Ingress gets the certificate", () => {
+test("a host counts as HTTPS regardless of how its Ingress gets the certificate", () => {
   const ingressFor = (host: string, specs: IngressSpecs = {}, path = "/") =>
     ingressOf(host, { ...specs, paths: [{ host, path, to: "web" }] });
   const ingresses = [

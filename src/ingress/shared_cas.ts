@@ -6,7 +6,7 @@
 import { createHash } from "node:crypto";
 import type { HttpFilter, HttpRoute, HttpState } from "./http_state.ts";
 
-/** Shorter PEM texts stay in their filters. */
+/** PEM texts up to this size stay inline in their filters. Larger ones are replaced by their digest. */
 const maxInlineBytes = 2048;
 
 export const isSharedPem = (pem: string): boolean => pem.length > maxInlineBytes;

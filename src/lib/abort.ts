@@ -1,7 +1,7 @@
 /**
  * Returns a child controller that is aborted when `signal` is aborted. Use it instead of `AbortSignal.any` for
- * long-lived signals. On Bun, a signal from `AbortSignal.any` retains all its listeners until it is aborted, so it
- * leaks if a simulated process is killed without aborting it.
+ * long-lived signals. On Bun, a signal from `AbortSignal.any` retains its listeners until it is aborted. They leak if
+ * that never happens, as when the simulator kills a process.
  */
 export function abortedWith(signal: AbortSignal): AbortController {
   const child = new AbortController();

@@ -1,6 +1,7 @@
 /**
- * Reports a warning event on a Compose service's pod if the user's NetworkPolicies limit the policy that Wherry
- * generated for it (see generated_policies.ts).
+ * Wherry generates a NetworkPolicy for each Compose service (see generated_policies.ts). If the user's own policies
+ * also select the service's pod, the generated policy allows less traffic. This file reports that as a warning event on
+ * the pod.
  */
 import { type EventOptions, EventRecorder } from "../client/events.ts";
 import type { Pod } from "../kinds/core/pod.ts";

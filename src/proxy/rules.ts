@@ -76,10 +76,9 @@ export function serviceListeners(
 }
 
 /**
- * Returns listeners that publish the Service's ports on all addresses of this node, as Docker does. `own` holds the
- * Service's regular listeners. This node's IP must be one of the Service's load balancer IPs, which proves that the
- * ports are free here. A port without endpoints is omitted, because its reject rule would also block a host process
- * that listens on that port on loopback.
+ * Returns listeners that publish the Service's ports on all addresses of this node, as Docker does. This node's IP must
+ * be one of the Service's load balancer IPs, which proves that the ports are free here. A port without endpoints is
+ * omitted, because its reject rule would also block a host process that listens on that port on loopback.
  */
 export function allAddressListeners(
   service: Observed<Service>,

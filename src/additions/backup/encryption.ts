@@ -17,8 +17,8 @@ export type Encryption =
   | { readonly recipients: readonly string[] };
 
 /**
- * A lower scrypt cost that takes a tenth of a second and 32 MiB. It is used for backups that a server encrypts, so that
- * they do not slow the server down, and on small hosts.
+ * A lower scrypt cost that takes a tenth of a second and 32 MiB. Servers use it so that encrypting a backup does not
+ * slow them down. Small hosts also use it.
  */
 export const lightWorkFactor = 15;
 

@@ -198,7 +198,7 @@ const ServiceSpec = z.object(fields);
 export type ServiceSpec = z.infer<typeof ServiceSpec>;
 
 /**
- * Validates a service's definition and returns its spec. Calls `note` with the reason for each unsupported key. Throws
+ * Validates a service's definition and returns its spec. Calls `warn` with the reason for each unsupported key. Throws
  * ComposeError for an invalid value, or for a key that is not in the Compose specification.
  */
 export function readService(name: string, service: Tree, note: (text: string) => void): ServiceSpec {

@@ -49,6 +49,7 @@ export function networkObjectsOf(
   const { names, labels, specs, note } = context;
   const name = names.get(service) ?? service;
   const selector = selectorOf(context, service);
+  // The pod's "members" are this service and the services that share its network.
   const members = membersOf(specs, service);
   const routes = members.map(([member, own]) => [member, routesOf(context, member, own)] as const);
   const routedPorts = routes.flatMap(([, own]) => own.flatMap(({ port }) => port ?? []));

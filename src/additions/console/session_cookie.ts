@@ -15,8 +15,8 @@ export class SessionCookie {
   readonly #random: Random;
 
   constructor(options: CookieKeyOptions) {
-    // Earlier releases would accept a cookie without its session key. They derive their encryption key from a different
-    // `purpose`, so they cannot decrypt this cookie.
+    // `purpose` differs from that of earlier releases, so that they derive another key and cannot decrypt this cookie.
+    // Otherwise they would accept it without its session key.
     const spec = { purpose: "wherry console session 2", maxAgeSeconds: 12 * 3600, content: Session };
     this.#cookie = new EncryptedCookie({ ...spec, name: "__Host-wherry", sameSite: "Strict" }, options);
     this.#random = options.random;

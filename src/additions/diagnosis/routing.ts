@@ -61,7 +61,8 @@ export function isRouted(service: Observed<Service>, port: ServicePort, ingresse
 /** The ports of the Service that its pods are expected to listen on. */
 export function expectedPorts(service: Observed<Service>, ingresses: readonly Observed<Ingress>[]): ServicePort[] {
   const { ports = [], type = "ClusterIP" } = service.spec;
-  // The Service of a Compose service forwards all ports. The ports it lists are only hints, and need not be in use.
+  // A Service created from a Compose file forwards all ports. The ports it lists are only hints, and need not be in
+  // use.
   const isAdvisory = type === "ClusterIP" && hasAllPorts(service);
   return ports.filter((port) => !isAdvisory || isRouted(service, port, ingresses));
 }

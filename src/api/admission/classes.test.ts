@@ -35,7 +35,7 @@ describe("a pod's priority", () => {
     );
   });
 
-  test("has at most one default PriorityClass", async () => {
+  test("has at most one default class", async () => {
     await create("priorityclasses", "a", { value: 1, globalDefault: true });
     expect((await rejectionOf(create("priorityclasses", "b", { value: 1, globalDefault: true }))).message).toEndWith(
       "PriorityClass a is already marked as default. Only one default can exist",

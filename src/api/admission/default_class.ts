@@ -8,6 +8,7 @@ export interface DefaultClassConfig {
   readonly plugin: string;
   /** The resource as "PLURAL.GROUP", such as "persistentvolumeclaims." or "ingresses.networking.k8s.io". */
   readonly resource: string;
+  /** The spec field that holds the class name. */
   readonly field: string;
   /** The legacy annotation for the class name. */
   readonly annotation: string;

@@ -56,7 +56,8 @@ export class FairQueue {
       this.#flows.set(name, flow);
     }
     const { waitingPerFlow, waiting } = this.limits;
-    // This does not jump the queue: while a seat is free, only flows at their per-flow limit are waiting.
+    // Taking a seat at once does not jump the queue. If a seat is free, every waiting flow is at its per-flow limit and
+    // could not use it.
     if (this.#hasSeatFor(flow)) {
       flow.seated++;
       this.#seated++;

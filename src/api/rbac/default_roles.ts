@@ -209,8 +209,8 @@ const clusterRules: Readonly<Record<string, readonly RuleSpec[]>> = {
 };
 
 /**
- * The aggregated ClusterRoles, which collect the rules of all roles with a matching label. `into` names the role that
- * in turn aggregates this one.
+ * The aggregated ClusterRoles, which collect the rules of all roles with a matching label. `aggregatedInto` names the
+ * role that in turn aggregates this one.
  */
 const aggregatedRoles: readonly {
   readonly name: string;

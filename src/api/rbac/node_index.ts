@@ -14,8 +14,8 @@ interface KnownPod {
   readonly node: string;
   readonly references: PodReferences;
   /**
-   * The pod's images. A node may fetch the images of its pods, and writes mirror pods itself, so this is empty for a
-   * mirror pod. For the same reason, a mirror pod has no `composeService`.
+   * The pod's images, which its node may fetch. Empty for a mirror pod, because a node writes mirror pods itself and
+   * could grant itself any image. For the same reason, a mirror pod has no `composeService`.
    */
   readonly images: readonly string[];
   readonly composeService: string | undefined;

@@ -179,7 +179,10 @@ const Boat = message("example.com.Boat", {
   hull: optional(3, string),
 });
 
-/** Boats have `colour` in v1 and `hull` in v2. Conversion is asynchronous, as with a webhook. */
+/**
+ * Boats have `colour` in v1 and `hull` in v2. Conversion is asynchronous, as with a webhook. The tests below pass
+ * "events" as a placeholder for the resource, and override it with the boats resource.
+ */
 function boats(storedVersion: string, convert: () => Promise<void>): KindRegistry {
   const versions: Versions = {
     group: "example.com",

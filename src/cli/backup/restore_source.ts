@@ -105,14 +105,16 @@ class Archives implements ArchiveReader {
   }
 
   /**
-   * Throws if the key cannot decrypt a backup of the same cluster as `chosen`. `locked` lists the archives that the key
-   * cannot decrypt. An archive is from the same cluster if the restic password in `chosen` opens its manifest.
+   * Throws if a backup in `locked` belongs to the same cluster as the backup `chosen`. `locked` lists the backups that
+   * the user's key cannot decrypt. Two backups belong to the same cluster if the restic password in one opens the
+   * other's manifest.
    */
   async checkForeign(locked: readonly string[], chosen: string): Promise<void> {
     if (locked.length === 0) return;
     const password = passwordIn((await this.#read(chosen)).backup, this.#cli.env.random);
     for (const name of locked) {
       const manifest = password && (await tryReadManifest(this.#destination, name, password));
+      // Reading the archive throws the wrong-key error.
       if (manifest && !(manifest instanceof BackupError)) await this.#read(name);
     }
   }

@@ -1,7 +1,4 @@
-/**
- * Plans and applies all or some of a Compose project's services. Used by `up`, `run`, `import` and `apply -f`. A
- * `Deployment` in this file is such a plan, not the Kubernetes kind.
- */
+/** Plans and applies all or some of a Compose project's services. Used by `up`, `run`, `import` and `apply -f`. */
 
 import { objectName } from "../../additions/compose/names.ts";
 import { namespaceProject } from "../../additions/compose/namespace.ts";
@@ -31,6 +28,7 @@ import { checkNoImportInProgress } from "./import/record.ts";
 import { type DefinedTarget, exists, readNamespace } from "./target.ts";
 import { serviceNamesIn } from "./workload_fields.ts";
 
+/** A plan for applying services. It is unrelated to the Kubernetes kind Deployment. */
 export interface Deployment {
   readonly target: DefinedTarget;
   readonly composed: Composed;
@@ -57,6 +55,7 @@ export async function planDeployment(
   services: readonly string[],
   leniency: Leniency = {},
 ): Promise<Deployment> {
+  // A "guest" is a service that runs as a sidecar in another service's pod.
   const hasInactiveSidecars = inactiveGuests(project).length > 0;
   const running = hasInactiveSidecars
     ? await runningServices((await cli.session()).api, target.name, target.namespace)

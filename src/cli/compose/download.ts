@@ -1,4 +1,4 @@
-/** Extracts files that were copied from a container to a local path, following the same rules as `docker cp`. */
+/** Writes files that were copied from a container to the local file system, following the same rules as `docker cp`. */
 import type { LocalFiles } from "../../env/local_files.ts";
 import { type CopiedEntry, contentOf } from "../commands/pods/cp.ts";
 import { absolutePath, baseName, directoryOf } from "../path.ts";
@@ -15,8 +15,8 @@ export interface Download {
 }
 
 /**
- * Writes the archive entries to the destination. Symbolic links inside the copy are replaced and never followed,
- * because a link from this archive or an earlier download can point anywhere.
+ * Writes the archive entries to the destination. Existing symbolic links in the copy's paths are replaced and never
+ * followed, because a link from this archive or an earlier download can point anywhere.
  */
 export async function unpackDownload(
   files: LocalFiles,

@@ -35,7 +35,7 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
   const classes = informers.of(storageClassKind);
   const pods = informers.of(podKind);
   const events = eventRecorder(context, "persistentvolume-controller");
-  // Claim keys contain a namespace, and volume keys do not.
+  // Claims and volumes share this queue. A claim's key is "NAMESPACE/NAME", and a volume's key is its name.
   const queue = new WorkQueue(clock);
   const reported = new Map<string, { readonly text: string; readonly atMs: number }>();
   pods.addIndex(byClaim, claimKeysOf);

@@ -27,7 +27,10 @@ const protocols: ReadonlyMap<string, HttpBackend["protocol"]> = new Map([
   ["h2c", "h2c"],
 ]);
 
-/** Responds with 500. It handles the share of requests that is weighted to an invalid backend reference. */
+/**
+ * A filter that responds with 500. It takes the place of an invalid backend reference, and gets that reference's share
+ * of the requests.
+ */
 const invalidBackend: HttpFilter = {
   type: "answer",
   status: 500,

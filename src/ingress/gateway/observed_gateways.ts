@@ -41,8 +41,8 @@ export class ObservedGateways {
     this.#httpRoutes = watch(httpRouteKind);
     this.#grpcRoutes = watch(grpcRouteKind);
     this.#grants = watch(referenceGrantKind);
-    // These kinds are optional, so that other routes do not wait for them: earlier releases do not serve them, and
-    // older CRDs have no v1.
+    // These kinds may be missing, because earlier releases do not serve them and older CRDs have no v1. They are
+    // optional, so that the other routes do not wait for them.
     this.#tlsRoutes = watch(tlsRouteKind).makeOptional();
     this.#tcpRoutes = watch(tcpRouteKind).makeOptional();
     this.#udpRoutes = watch(udpRouteKind).makeOptional();

@@ -24,7 +24,7 @@ export interface ParsedIngress extends AnnotationContext {
   /** The hosts of the rules, in lower case. "" represents rules without a host. */
   readonly hosts: readonly string[];
   readonly rules: readonly Rule[];
-  /** The default backend, once for each of `hosts` and once for all other hosts. */
+  /** The rules for the default backend: one for each of `hosts`, and one for all other hosts. */
   readonly defaults: readonly Rule[];
 }
 
@@ -71,7 +71,8 @@ export function parseIngress(context: AnnotationContext): ParsedIngress {
   const defaults = [...new Set([...hosts, ""])].flatMap((host) =>
     defaultBackend === undefined ? [] : [ruleOf(rules.length, { host, path: "/", type: "Default" }, defaultBackend)],
   );
-  // An Ingress that only redirects needs no paths. The redirect never uses the backend.
+  // An Ingress that redirects every request may have hosts without paths. Give each such host a rule for the redirect.
+  // The rule's backend is empty, because it is never used.
   if (defaultBackend === undefined && settings.redirects.everything !== undefined)
     for (const host of hosts)
       if (!rules.some((rule) => rule.host === host))

@@ -111,7 +111,7 @@ describe("a Job", () => {
     expect(changed({ suspend: true }, { hostNetwork: true })[0]).toEndWith("field is immutable");
   });
 
-  test("cannot be complete with active pods, or remove a terminal condition", () => {
+  test("cannot be complete while it has active pods, and cannot lose a terminal condition", () => {
     const startTime = "2026-11-23T21:00:00Z";
     const complete = {
       startTime,

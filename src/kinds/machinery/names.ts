@@ -252,7 +252,7 @@ const rules: Readonly<Record<NameRule, NameCheck>> = {
 };
 
 /**
- * Validates a name with the given rule. If `prefix` is true, the value is a generateName prefix, which may end in "-"
+ * Validates a name with the given rule. If `isPrefix` is true, the value is a generateName prefix, which may end in "-"
  * or "." because a random suffix is appended.
  */
 export function nameProblems(rule: NameRule, value: string, prefix = false): string[] {

@@ -14,10 +14,8 @@ const volumeDataSchema = z.looseObject({
   volumeLifecycleMode: z.enum(["Persistent", "Ephemeral"]),
   attachmentID: z.string().optional(),
   nodeName: z.string(),
-  /**
-   * True if the volume is listed in the Node's `volumesInUse`. `isAttachable`, `stagingPath` and `targetPath` are
-   * Wherry extensions to Kubernetes' format.
-   */
+  // The remaining fields are Wherry extensions to Kubernetes' format.
+  /** True if the volume is listed in the Node's `volumesInUse`. */
   isAttachable: z.boolean(),
   stagingPath: z.string().optional(),
   targetPath: z.string().optional(),
@@ -59,7 +57,7 @@ export class VolumeDataFiles {
     return volumes;
   }
 
-  /** Lists the volumes of all pods whose directories are in `pods`. */
+  /** Lists the volumes of all pods. In the result, `root` is the pod's directory. */
   async listAll(pods: string): Promise<{ readonly root: string; readonly data: VolumeData }[]> {
     const roots = (await this.#files.list(pods)).map((uid) => `${pods}/${uid}`);
     const found = await Promise.all(roots.map(async (root) => (await this.list(root)).map((data) => ({ root, data }))));

@@ -58,9 +58,10 @@ export function sandboxBody(
 ): Record<string, unknown> {
   return {
     Image: pauseImage,
-    // The pod's containers inherit this hostname. Docker's networking is disabled because the kubelet configures the
-    // network namespace itself; Docker still creates the namespace. With networking enabled, Docker would start a
-    // helper process per namespace, which takes a third of a pod's start time.
+    // The pod's containers inherit this hostname.
+    //
+    // With `NetworkDisabled`, Docker still creates the network namespace, and the kubelet configures it. Without it,
+    // Docker would start a helper process per namespace, which takes a third of a pod's start time.
     ...(config.network === "pod" ? { Hostname: config.hostname, NetworkDisabled: true } : {}),
     Labels: {
       ...config.labels,

@@ -54,7 +54,8 @@ export async function recordsOf(client: Client, service: ComposeService, node: s
     const record = imageVolumeOf(volume);
     if (record?.node !== node || !isSameService(record, service)) return [];
     const uid = volume.spec.claimRef?.uid;
-    // A restore creates both the volume and its claim, and they may not be bound yet.
+    // Without a UID, the volume is not bound yet. That happens after a restore, which creates both the volume and its
+    // claim.
     const hasClaim = uid
       ? claims.items.some(({ metadata }) => metadata.uid === uid && !metadata.deletionTimestamp)
       : !isFromDeletedNamespace(volume, namespace) ||
@@ -194,7 +195,7 @@ export async function ensureRecreateStrategy(
       spec: { strategy: { type: "Recreate", rollingUpdate: null } },
     });
   } catch (error) {
-    // The service is a Job or a DaemonSet.
+    // There is no Deployment if the service runs as a Job or a DaemonSet.
     if (!isNotFound(error)) throw error;
   }
 }

@@ -67,7 +67,7 @@ export async function summary(sources: SummarySources, onlyCpuAndMemory: boolean
       inodesUsed: stats.inodes - stats.freeInodes,
     };
 
-  /** Like `fs`, but returns undefined if the usage could not be measured. */
+  /** Like `fsStats`, but returns undefined if the usage could not be measured. */
   const measuredFs = (stats: FileSystemStats | undefined, usedBytes: number | undefined) =>
     usedBytes === undefined ? undefined : fs(stats, usedBytes);
 

@@ -283,7 +283,7 @@ function hasRunning({ containers }: PodObservation, sandboxId: string): boolean 
 }
 
 /**
- * Returns "succeeded" or "failed" if no main container will run again, and "failed" if an init container has failed
+ * Returns whether the pod has completed. It has once no main container will run again, or an init container has failed
  * permanently.
  */
 export function completionOf(pod: Observed<Pod>, observed: PodObservation): "running" | "succeeded" | "failed" {

@@ -8,9 +8,9 @@ const handoverTimeoutMs = 3000;
 const pollMs = 20;
 
 /**
- * Replaces the old proxy process after the data directory has been copied. Does nothing unless `copy` is such a copy
- * and the original directory's proxy is still running. If the old proxy responds on its control socket, it hands over
- * as in an upgrade and keeps its connections. Otherwise, for example if the original directory is gone, it is killed.
+ * Replaces the old proxy process after the data directory has been copied. Does nothing unless `proxyDirectory` is a
+ * copy and the original's proxy is still running. If the old proxy responds on its control socket, it hands over as in
+ * an upgrade and keeps its connections. Otherwise, for example if the original directory is gone, it is killed.
  */
 export async function takeOver(copy: ProxyDirectory, { clock, log }: { readonly clock: Clock; readonly log: Log }) {
   const predecessor = copy.predecessor();

@@ -19,7 +19,7 @@ export interface TrafficNetworks {
 
 export const retentionMs = 120_000;
 
-/** The source and destination that connections are grouped by. */
+/** A "call" is a source and a destination. Connections are grouped by call. */
 type Call = Omit<NodeTraffic["calls"][number], "connections" | "bytes">;
 
 interface CountedCall {

@@ -21,8 +21,8 @@ type IdentityEnv = Pick<Env, "disk" | "pki" | "clock" | "log" | "httpClient">;
 
 const AgentState = z.object({ version: z.literal(1), nodeName: z.string(), settings: AgentSettings });
 /**
- * The timeout of the request that regains the permission to serve Ingresses. If no server responds in time, the agent
- * starts without that permission.
+ * The timeout for joining again in order to regain the permission to serve Ingresses. If no server responds in time,
+ * the agent starts without that permission.
  */
 const regainTimeoutMs = 10_000;
 const probeTimeoutMs = 3000;

@@ -5,7 +5,7 @@ import { HttpStreamHeader, serveHttpStream } from "../tunnel/http_stream.ts";
 import { KubeletStreamHeader, serveKubeletStream } from "../tunnel/kubelet_stream.ts";
 import { serveOperation } from "../tunnel/operation_stream.ts";
 
-/** Serves a stream that a server has opened. That server has already authorized the request. */
+/** On an agent, serves a tunnel stream that a server has opened. That server has already authorized the request. */
 export function serveServer(header: unknown, stream: TunnelStream, kubelet: KubeletLink, handlers: NodeOperations) {
   const http = HttpStreamHeader.safeParse(header).data;
   if (http === undefined) return serveKubeletStream(KubeletStreamHeader.parse(header), stream, kubelet);

@@ -23,7 +23,10 @@ export interface CallerRoute {
 }
 
 export interface CallerRoutesEnv extends Env {
-  /** Parses users' files in a child process. Absent in the simulator, which parses them in this process. */
+  /**
+   * A parser for user-supplied files that runs in a child process. Absent in the simulator, which parses them
+   * in-process.
+   */
   readonly readDeployInput?: Reader;
 }
 

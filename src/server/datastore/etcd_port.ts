@@ -82,6 +82,7 @@ export async function serveEtcd(
     for (let previousNames = serverNames().join(); !signal.aborted; ) {
       await nextAlignedTick(clock, store.members().length === 1 ? singleServerCheckEveryMs : checkEveryMs, signal);
       const currentNames = serverNames().join();
+      // Setting the TLS options again closes the connections that are no longer admitted.
       if (currentNames !== previousNames && !signal.aborted) server.setTls(tls);
       previousNames = currentNames;
     }

@@ -3,7 +3,7 @@ import { openNode, twoIdentities } from "../../env/real/peer/link.test_support.t
 import { until } from "../../env/real/real.test_support.ts";
 import { linkWithFallbackAddresses, withFallbackAddresses } from "./fallback_addresses.ts";
 
-test("a member is tried at its last address, then by its name, then at the host in --server", () => {
+test("a member is dialled at its last address, then by its name, then at the host in --server", () => {
   const peer = { publicKey: "k", addresses: ["192.0.2.7:2390"], name: "boat" };
   const options = { peerPort: 2380, server: "https://198.51.100.7:6443" };
   expect(withFallbackAddresses(peer, options).addresses).toEqual(["192.0.2.7:2390", "boat:2390", "198.51.100.7:2390"]);

@@ -122,8 +122,8 @@ export async function claimName<T>(sources: NameSources, applicant: Applicant, w
     mayStillCommit = succeeded && error instanceof StoreError && error.code === "Unavailable";
     throw error;
   } finally {
-    // Do not await the release of the lock, because the store may be unable to commit until the joining member has
-    // started.
+    // If the write may still commit, keep the lock until it expires. Otherwise release it without waiting, because the
+    // store may be unable to commit until the joining member has started.
     if (!mayStillCommit) store.leaseRevoke(lease).catch(() => undefined);
   }
 }

@@ -10,13 +10,13 @@ import { confirmQuorum } from "./server_operations.ts";
 type Feature = "operations" | "kubelet" | "remote kubelet" | "processes";
 const allFeatures: readonly Feature[] = ["operations", "kubelet", "remote kubelet", "processes"];
 /**
- * The features of a server of an earlier release. Its exec uses WebSockets, and is tested in earlier_kubelet.test.ts
- * instead.
+ * The features of a server that runs an earlier release. "processes" is missing because that release runs exec over
+ * WebSockets, which earlier_kubelet.test.ts covers.
  */
 const earlierReleaseFeatures: readonly Feature[] = ["operations", "kubelet", "remote kubelet"];
 
 /**
- * The transports under test. `node` is the node to call, `fails` is the node to stop in the failure tests, and `has`
+ * The transports under test. `node` is the node to call, `nodeToStop` is stopped in the failure tests, and `features`
  * lists the supported features.
  */
 const transports: readonly { title: string; node: string; fails: string; has: readonly Feature[] }[] = [

@@ -18,6 +18,7 @@ export interface RouterOptions {
    * a tunnel to it.
    */
   serverOf(nodeName: string): ServerAddress | undefined;
+  /** Returns a link that reaches the node through `server`. */
   through(server: ServerAddress, nodeName: string): NodeLink;
 }
 

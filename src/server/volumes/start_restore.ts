@@ -65,12 +65,12 @@ export function startRestore(context: VolumeContext, trash: Trash): void {
 const backupDelayMs = 3_600_000;
 
 /**
- * Continues a cluster restore, if `wherry restore` left a plan in the data directory. Await this before starting the
- * controllers and the kubelet, because it puts a hold on every volume and host path that still lacks its data, which
- * keeps pods from using them. The data is then restored in the background.
+ * Continues a cluster restore, if `wherry restore` left a plan in the data directory. It puts a hold on every volume
+ * and host path that still lacks its data, so that pods cannot use them. Await it before starting the controllers and
+ * the kubelet. The data is then restored in the background.
  *
- * Scheduled backups wait for the returned `restored` promise, because a backup is always overdue after a restore, and
- * would find every volume on hold.
+ * Scheduled backups wait for the returned `restored` promise. A backup is always overdue after a restore, so it would
+ * otherwise start at once and find every volume on hold.
  */
 export async function resumeClusterRestore(
   { admin: client, takeoverClient }: Pick<ApiServer, "admin" | "takeoverClient">,

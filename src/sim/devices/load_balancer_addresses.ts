@@ -8,15 +8,15 @@ export interface Neighbour {
 }
 
 /**
- * The load balancer addresses that are configured on one host. They remain when the node's process exits, unless they
- * are shared.
+ * The load balancer addresses that are configured on one host. They outlive the node's process, except for shared
+ * addresses, which another node can take over.
  */
 export class SimAddresses implements AddressLink {
   #held: readonly HeldAddress[] = [];
   #replies = new Set<string>();
   readonly #others: () => readonly Neighbour[];
 
-  /** `others` returns the hosts that can currently exchange packets with this host. */
+  /** `reachableHosts` returns the hosts that can currently exchange packets with this host. */
   constructor(others: () => readonly Neighbour[]) {
     this.#others = others;
   }
@@ -46,7 +46,7 @@ export class SimAddresses implements AddressLink {
 
   close(): void {}
 
-  /** Simulates the death of the node's process, which releases the addresses that are marked `isShared`. */
+  /** Simulates the death of the node's process, which releases the shared addresses. */
   processDied(): void {
     this.#held = this.#held.filter(({ isShared }) => !isShared);
   }

@@ -69,7 +69,9 @@ export async function readMembersFile(disk: Disk, directory: string): Promise<Kn
   }
 }
 
-/** The store has stopped because it must not continue under its member ID. Opening it again rejoins the cluster. */
+/**
+ * Thrown when the store stops because its member ID is no longer valid. Opening the store again rejoins the cluster.
+ */
 export class RejoinRequiredError extends StoreError {
   constructor(message: string) {
     super("Unavailable", message);

@@ -75,11 +75,12 @@ interface ChangedKeys {
 }
 
 /**
- * Throws DuplicateKey if any path through a branch puts a key twice, or deletes a key and then puts it.
+ * Throws DuplicateKey if any path through a branch puts a key twice, or deletes a key and then puts it. The two
+ * branches of a nested transaction may change the same keys, because only one of them runs.
  *
- * As in etcd, a branch's deletions are checked first, then its nested transactions in order, then its puts. As a
- * result, a nested transaction may delete a key that an earlier nested transaction puts. Only one branch of a nested
- * transaction runs, so both branches may change the same keys. Unlike in etcd, open-ended deletions are checked too.
+ * The order of the checks is the same as in etcd: a branch's deletions, then its nested transactions, then its puts.
+ * This order allows a nested transaction to delete a key that an earlier one puts. Unlike in etcd, open-ended deletions
+ * are checked too.
  */
 function checkNoDuplicateKeys(operations: readonly Operation[]): ChangedKeys {
   const deletes = operations.flatMap((operation) => (operation.type === "deleteRange" ? [spanOf(operation)] : []));

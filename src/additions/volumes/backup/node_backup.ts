@@ -61,6 +61,10 @@ export class NodeBackup {
     this.#effects = effects;
   }
 
+  /**
+   * Runs the pre-backup check on this node: whether restic works, which images must be saved, and whether `file`
+   * exists.
+   */
   async survey(images: readonly string[], file: string | undefined): Promise<Survey> {
     const { disk } = this.#effects;
     const localImages: LocalImage[] = [];
@@ -186,9 +190,11 @@ export class NodeBackup {
   }
 
   /**
-   * Runs the jobs of each namespace in sequence, with all namespaces taking turns to run restic. Dumps and images are
-   * streamed after the groups: a dump occupies restic for as long as its command runs, and a stream that ran first
-   * would need an extra `restic unlock`. Streams do not wait for another namespace whose commands are slow.
+   * Runs the jobs of each namespace in sequence. The namespaces take turns to run restic.
+   *
+   * Dumps and images are streamed to restic after the groups have been saved, for two reasons. A dump occupies restic
+   * for as long as its command runs, and streaming first would need an extra `restic unlock`. However, streaming does
+   * not wait for another namespace whose backup commands are slow.
    */
   async #saveAll(request: SaveRequest, run: NodeRun, finish: (results: JobResult[]) => void): Promise<void> {
     const effects = this.#effects;

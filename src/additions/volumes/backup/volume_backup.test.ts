@@ -99,7 +99,7 @@ class TestCluster {
   #restics = 0;
   #nextId = 0;
 
-  /** Starts a node. With `isEarlier`, it simulates an older Wherry release, which lacks the newer RPCs. */
+  /** Starts a node. With `isOlderRelease`, it simulates an older Wherry release, which lacks the newer RPCs. */
   startNode(nodeName: string, disk: NodeBackupEffects["disk"] = this.disk, { isEarlier = false } = {}): void {
     const { client, clock, steps, files } = this;
     const node = new NodeBackup({
@@ -426,7 +426,7 @@ scenario("a node that does not see the destination leaves nothing but the archiv
   expect(await cluster.disk.list("/backups")).toEqual([report.backup]);
 });
 
-scenario("fails a whole group if a member fails, unless that member was deleted", async (cluster) => {
+scenario("fails a whole group if one of its volumes fails, unless that volume was deleted", async (cluster) => {
   await cluster.addVolume("data");
   await cluster.addVolume("wal");
   await cluster.addPod(["data", "wal"]);
@@ -593,7 +593,7 @@ scenario("a node with an older release saves volumes and dumps, but not host pat
   expect(labelSnapshots(cluster.snapshots).map(({ label }) => label.item)).toEqual([undefined, undefined]);
 });
 
-test("progress has the rate and the time left", () => {
+test("the progress text includes the rate and the remaining time", () => {
   const progress = { subject: "volume shop/data", doneBytes: 120e6, totalBytes: 1200e6, elapsedSeconds: 3 };
   expect(describeProgress(progress)).toBe("volume shop/data: 120 MB of 1.2 GB, 40 MB/s, 27s left");
 });

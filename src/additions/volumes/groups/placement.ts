@@ -83,6 +83,7 @@ export class Placement {
     if (target === undefined) return `there is no node ${nodeName}`;
     const otherNodes = views.filter((view) => view !== target);
     const volumes = group.items.flatMap(({ volume }) => volume ?? []);
+    // Reserve capacity for other workloads that are expected to move to this node.
     const expected = expectedPods(this.#objects(), volumes, nodeName).filter(
       (other) => !group.workloads.some(({ namespace, name }) => namespace === other.namespace && name === other.name),
     );
@@ -116,8 +117,8 @@ export class Placement {
   }
 
   /**
-   * Builds the workload's next pod for the scheduler's filters. It omits the claims that move with the pod (`moving`)
-   * and those that are not bound yet.
+   * Builds the workload's next pod for the scheduler's filters. It omits `movingClaims`, which move with the pod, and
+   * the claims that are not bound yet.
    */
   #podFor({ namespace, name, labels, annotations, spec, pod }: Workload, moving: readonly string[]): ObservedPod {
     const podName = pod?.metadata.name ?? name.slice(name.indexOf("/") + 1);

@@ -7,8 +7,9 @@ import { planQuota } from "./quota.ts";
 const gibibyte = 2 ** 30;
 
 /**
- * Builds the input for space planning in a pool (a node's btrfs file system for replicated volumes) whose image file is
- * on a 100 GiB disk. `total` and `free` describe the pool, and `available` is the disk's free space, all in GiB.
+ * Builds the planning input for a pool, which is a node's btrfs file system for replicated volumes. The pool's image
+ * file is on a 100 GiB disk. `total` and `free` describe the pool, and `available` is the disk's free space, all in
+ * GiB.
  */
 function poolImage(
   total: number,
@@ -47,7 +48,7 @@ test("the image file shrinks when the pool is empty or its disk is nearly full",
   expect(planShrink(poolImage(40, 8, 10))).toEqual({ bytes: 5 * gibibyte, isUrgent: true });
 });
 
-test("a shrink never causes a growth, and a growth never causes a shrink", () => {
+test("the pool does not oscillate between growing and shrinking", () => {
   for (const total of [0.5, 2, 3, 10, 60])
     for (const freeShare of [0, 0.05, 0.2, 0.5, 0.9, 1])
       for (const available of [0, 10, 11.5, 12.6, 15, 16, 39]) {

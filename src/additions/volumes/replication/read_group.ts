@@ -1,6 +1,6 @@
 /**
- * Reads a replicated volume's group (the volumes that the same pods use) for a CLI command, and checks which nodes the
- * group can move to.
+ * Helpers for CLI commands that move a replicated volume. Volumes that the same pods use form a group, which moves as a
+ * whole.
  */
 import type { Client } from "../../../client/client.ts";
 import type { Clock } from "../../../env/clock.ts";

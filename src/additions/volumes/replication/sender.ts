@@ -1,8 +1,10 @@
 /**
- * Runs on the holder, the node that serves a group of replicated volumes. It repeatedly copies snapshots of the group
- * to the standby node (each copy is a "round"). It sets the state in each volume's replica record to Protected while
- * the copy is younger than the StorageClass's `maxLoss`, and otherwise to Behind. During a switchover (a planned move),
- * it hands the group over to the standby. A sender exists until the holder or standby changes.
+ * Copies a group of replicated volumes from the holder (the node that serves them) to the standby node. Each copy of
+ * the group's snapshots is a "round".
+ *
+ * The sender also maintains the state in each volume's replica record: Protected while the last round is younger than
+ * the StorageClass's `maxLoss`, and otherwise Behind. During a switchover (a planned move), it hands the group over to
+ * the standby. A sender exists until the holder or the standby changes.
  */
 import { describeError } from "../../../env/log.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
@@ -22,8 +24,8 @@ import { type ConfirmedRound, OlderDataError, RoundCopier } from "./round_copier
 import { copiesOf } from "./snapshot_names.ts";
 
 /**
- * How long before `maxLoss` is reached the state is set to Behind. If the write were late, the node would have to let
- * its fencing lease expire, which freezes the pods.
+ * The state is set to Behind this long before `maxLoss` is reached, so that the write can commit in time. A late write
+ * would force the node to let its fencing lease expire, which freezes the pods.
  */
 const commitMarginMs = 5000;
 /** The poll interval while a switchover waits for the pods to stop. */

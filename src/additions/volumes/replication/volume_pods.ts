@@ -4,8 +4,9 @@ import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 
 /**
- * Returns a pod's PVCs as "NAMESPACE/NAME". A finished pod has none, unless it is terminating. Such a pod is included
- * because it would stay forever if its node were lost, and a StatefulSet could not replace it.
+ * Returns a pod's PVCs as "NAMESPACE/NAME". Returns none for a finished pod, unless the pod is terminating. A
+ * terminating pod still counts, because it would never go away if its node were lost, and a StatefulSet could not
+ * replace it.
  */
 export function claimKeysOf({ metadata, spec, status }: Observed<Pod>): string[] {
   const hasFinished = status.phase === "Succeeded" || status.phase === "Failed";

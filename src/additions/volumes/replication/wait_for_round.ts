@@ -16,8 +16,10 @@ const pollMs = 250;
 
 /**
  * Waits until the standby has a round that began after this call. Returns undefined on success or if there is no
- * standby, and otherwise the reason for the failure. Release any holds (the annotations that block a volume during a
- * restore or rollback) first, because a group is not copied while one of its volumes has a hold.
+ * standby. Otherwise returns the reason for the failure.
+ *
+ * The caller must first release its holds (the annotations that block a volume during a restore or rollback), because a
+ * group is not copied while one of its volumes has a hold.
  */
 export async function waitForRound(
   cluster: Pick<VolumeCluster, "client" | "caller" | "clock">,

@@ -90,9 +90,11 @@ export function labelOf({ saved, live, claimName }: Member): string {
 }
 
 /**
- * Chooses the "slot" for a restored volume that backs a VOLUME path of a Compose service's image. A slot identifies the
- * volumes of one replica. Returns undefined if the service has no such volumes. The slot from the backup is not reused,
- * because a service prefers its oldest slot and would switch to it at the next restart.
+ * Chooses the slot for a restored image volume (a volume behind a VOLUME path of a Compose service's image). A "slot"
+ * identifies the image volumes of one replica. Returns undefined if the service has no image volumes.
+ *
+ * The slot from the backup is not reused. A service prefers its oldest slot, so it would switch to that older slot at
+ * its next restart.
  */
 export function slotFor(saved: Item, { namespace, items }: LiveState): string | undefined {
   const replicaOf = (id: string) => id.split("/").slice(0, 4).join("/");

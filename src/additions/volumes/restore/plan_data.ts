@@ -56,7 +56,7 @@ export interface DataRequest extends DataOptions {
    * Restore only this PVC and the other members of its group. It may also be a PersistentVolume's name or a host path.
    */
   readonly claim?: string | undefined;
-  /** The new name of the PVC if `claim` is set, and otherwise of the namespace. */
+  /** The name to restore under. It renames the PVC if `claim` is set, and otherwise the namespace. */
   readonly newName?: string | undefined;
 }
 

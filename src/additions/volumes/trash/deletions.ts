@@ -16,7 +16,10 @@ import { separateDeletions } from "./repeated_deletions.ts";
 
 export type NodeEntry = TrashListing["entries"][number] & {
   readonly nodeName: string;
-  /** Set if its claim was deleted again after a cluster restore. See `dataKeyOf`. */
+  /**
+   * Replaces the claim's UID as the key of this entry's data. Set if the claim was deleted again after a cluster
+   * restore. See `dataKeyOf`.
+   */
   readonly ownKey?: string;
   /** Set if the entry neither expires nor is purged under disk pressure. */
   readonly keptBecause?: KeepReason | undefined;

@@ -13,8 +13,8 @@ export async function trashPoolVolume(
 ): Promise<void> {
   const { name } = volume.metadata;
   const { user, kept } = snapshotPrefixes;
-  // `pool.volumes` throws if the pool is missing. Without this check, the trash would treat that as a volume that is
-  // already gone.
+  // This check comes first because `pool.volumes` throws if the pool is missing. `trash.put` would mistake a missing
+  // pool for a volume that is already gone.
   if (!(await pool.volumes()).includes(name)) return;
   const isHolder = replicaRecordOf(volume)?.holder === nodeName;
   const snapshots = await pool.snapshots(name);

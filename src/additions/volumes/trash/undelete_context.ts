@@ -36,7 +36,10 @@ export const undefinedIfNotFound = <T>(work: Promise<T>) =>
     throw error;
   });
 
-/** Polls until `check` returns no reason to wait. Resolves to the last reason if the time runs out. */
+/**
+ * Polls `check`, which returns a reason to wait, until it returns undefined. Resolves to undefined then, or to the last
+ * reason after a timeout.
+ */
 export async function waitWhile(context: UndeleteContext, check: () => Promise<string | undefined>) {
   const { clock } = context;
   const startMs = clock.monotonicMs();

@@ -37,8 +37,8 @@ export function hostReportOf({ metadata: { annotations = {} } }: Observed<Node>)
 export const tunnelPorts = { vxlan: 4789, wireguard: 51_820 } as const;
 
 /**
- * Whether `port` (such as "4789/UDP") is in use by an overlay network tunnel on the node. A tunnel can start long after
- * a Service was given that port, and takes precedence because all cross-node pod traffic depends on it.
+ * Whether an overlay network tunnel on the node uses `port` (such as "4789/UDP"). A tunnel takes precedence over a
+ * Service that already has the port, because all cross-node pod traffic depends on the tunnel.
  */
 export const isTunnelPort = (node: Observed<Node>, port: string): boolean =>
   Object.values(tunnelPorts).some((one) => `${one}/UDP` === port) && hostReportOf(node)?.ports.includes(port) === true;

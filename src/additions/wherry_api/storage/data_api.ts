@@ -5,7 +5,7 @@
 
 export const dataPath = "/wherry/v1/data";
 
-/** A backup, restore or undelete that a server runs. The cluster retains the latest of each kind. */
+/** A backup, restore or undelete that runs on a server. The cluster retains the latest job of each kind. */
 export interface DataJob {
   readonly id: string;
   readonly kind: "backup" | "restore" | "undelete";
@@ -59,7 +59,7 @@ export interface TrashItem {
   readonly reason: string;
   readonly deletedAt: string;
   readonly expiresAt: string;
-  /** Why the item's data does not expire, if that is the case. Worded to follow "It is kept because". */
+  /** Set if the item's data is exempt from expiry. The text completes the sentence "It is kept because ...". */
   readonly keptBecause?: string | undefined;
   readonly objects: number;
   readonly volumes: readonly string[];

@@ -57,7 +57,8 @@ export function negotiate(accept: string | null, hasTable = true, isCustom = fal
   for (const range of ranges) {
     const representation =
       range.type === protobufType ? firstJsonOrYaml([{ ...range, type: "application/json" }], false) : undefined;
-    // As in Kubernetes, Tables cannot be sent as protobuf, and custom resources can be only as PartialObjectMetadata.
+    // As in Kubernetes, protobuf is not available for Tables. For custom resources, it is available only as
+    // PartialObjectMetadata.
     if (representation !== undefined && (!isCustom || representation.as === "partial"))
       return { ...representation, format: "protobuf" };
   }

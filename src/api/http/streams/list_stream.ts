@@ -28,8 +28,8 @@ export function isLongList(object: unknown, hasMore = false): object is ItemList
   return isItemList(object) && (hasMore || object.items.length >= minStreamedItems);
 }
 
-/** Whether each item includes kind and apiVersion. Items of built-in kinds omit them. */
 export interface ListEncodingOptions {
+  /** Whether each item includes kind and apiVersion. Items of built-in kinds omit them. */
   readonly includesKinds: boolean;
 }
 
@@ -115,7 +115,7 @@ const kindAtStart = /^\{"kind":"[\w.-]*","apiVersion":"[\w./-]*",/;
 
 /**
  * Streams a list as JSON. Each chunk is assembled from the items' cached bytes when the client is ready for it. So only
- * one chunk is in memory at a time, and other requests can run between chunks. `more` yields the remaining pages.
+ * one chunk is in memory at a time, and other requests can run between chunks.
  */
 export function listStream(
   list: ItemList,

@@ -218,7 +218,7 @@ describe("create for RBAC objects", () => {
     expect(clusterBinding).toMatchObject({ metadata: { name: "b" }, roleRef: { kind: "ClusterRole" }, subjects });
   });
 
-  test("reports missing or invalid flags without contacting the server", async () => {
+  test("rejects missing or invalid flags without contacting the server", async () => {
     const stderrOf = async (...args: string[]) => {
       const { err, code, requests } = await wherry(["create", ...args], { respond: echo });
       expect({ code, requests }).toEqual({ code: 2, requests: [] });

@@ -98,8 +98,8 @@ export async function createVolumes(cli: Cli, plan: ImportPlan, { nodeName, data
 }
 
 /**
- * Copies the data into the new volume. Preserves owners, modes, times, links, holes and extended attributes, and does
- * not follow symbolic links.
+ * Copies the data into the new volume. Preserves owners, modes, times, links, sparse files and extended attributes, and
+ * does not follow symbolic links.
  */
 export async function fillVolume(cli: Cli, { copy, directory }: EmptyVolume): Promise<void> {
   if ((await run(cli, `list ${directory}`, "ls", "-A", "--", directory)) !== "")
@@ -111,7 +111,7 @@ export async function fillVolume(cli: Cli, { copy, directory }: EmptyVolume): Pr
 }
 
 /**
- * Lists the existing PVCs that the import created: those in `named`, and every PVC with the project's label. All
+ * Lists the existing PVCs that the import created: those in `claimNames`, and every PVC with the project's label. All
  * labelled PVCs come from the import, because the project did not exist in Wherry before.
  */
 export async function importedClaims(cli: Cli, target: Target, named: readonly string[]): Promise<string[]> {

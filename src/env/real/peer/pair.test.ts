@@ -2,9 +2,8 @@ import { expect, test } from "bun:test";
 import { Pair } from "./pair.ts";
 
 /**
- * Creates a Pair, which chooses among the connections to one peer, and records the actions that it requests: "use c1",
- * "drop c2: reason", "probe c1". `decides` is whether this side makes the choice. A clone is a second process with the
- * peer's key.
+ * Creates a Pair, which chooses among the connections to one peer. The actions that it requests are recorded as "use
+ * c1", "drop c2: reason" or "probe c1". In these tests, a "clone" is a second process with the peer's key.
  */
 function pair(decides: boolean) {
   const actions: string[] = [];

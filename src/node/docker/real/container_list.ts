@@ -23,7 +23,9 @@ export interface ContainerListOptions {
   readonly connection: DockerConnection;
   readonly clusterUid: string;
   readonly clock: Clock;
+  /** Tracks containers that still run although Docker no longer lists them. */
   readonly hidden: HiddenContainers | undefined;
+  /** Filters out the temporary "reader" containers that read an image's user accounts. */
   readonly accounts: Pick<DockerAccounts, "withoutReaders">;
 }
 

@@ -109,7 +109,7 @@ export async function openForTunnels(
   return { opened, problems };
 }
 
-/** Whether the table's owner already allows these packets in any of its chains. */
+/** Whether the firewall that owns the table already has a rule for each source, in any of the table's chains. */
 async function admitsAll({ family, table }: FirewallChain, entries: readonly TunnelSource[]): Promise<boolean> {
   const { stdout: listing } = await run("nft", ["list", "table", family, table]);
   return entries.every(({ address, port }) => listing.includes(`ip saddr ${address} udp dport ${port} `));

@@ -2,11 +2,11 @@
  * Adds iptables accept rules for connections that the proxy's nftables table has DNATed. Without them, a restrictive
  * INPUT chain (ufw, or a DROP policy) would drop connections to the proxy's private address and to endpoints on the
  * host. A restrictive FORWARD chain (Docker) would drop node port traffic to another node. The rules do not match
- * external connections to Service IPs.
+ * external connections to Service IPs, which carry `outsiderMark`.
  *
  * Rules are added only to chains that can drop packets. They are added with the iptables tool, because iptables refuses
- * to list a table that contains a rule created by nft. Native nftables firewalls are handled by the kubelet instead,
- * because it can report the firewalls that it cannot change.
+ * to list a table that contains a rule created by nft. Native nftables firewalls are left to the kubelet, because the
+ * kubelet can report a firewall that it cannot change.
  */
 import {
   blockingForwardChain,

@@ -115,7 +115,7 @@ export function elementsOf(
   if (inside.length === 0 && endpoints.length === 0) {
     if (isSilent) add(services, "drop");
     else if (isNode) add("closed_node_ports");
-    // Unmatched traffic to the Service CIDR is rejected anyway.
+    // A port in the Service CIDR needs no "closed" element, because unmatched traffic to that CIDR is rejected anyway.
     else if (exposure !== "cluster") add("closed");
     return elements;
   }
@@ -156,10 +156,11 @@ function otherPortsElements({ frontend, endpoints }: Listener): Element[] {
 }
 
 /**
- * Returns the nftables elements for the ingress proxy's HTTP ports, by frontend. They DNAT connections to the same port
- * on the private address, because Wherry's firewall rules accept that traffic. A port is skipped if another process
- * holds it. It is also skipped if a Service forwards a different public port to it, because that traffic is already
- * accepted.
+ * Returns the nftables elements for the ingress proxy's HTTP ports, by frontend. The elements DNAT connections to the
+ * same port on the proxy's private address, so that Wherry's firewall rules accept them.
+ *
+ * A port is skipped if another process holds it. It is also skipped if a Service forwards a different public port to
+ * it, because the firewall already accepts that traffic.
  */
 export function httpElements(
   http: HttpState | undefined,

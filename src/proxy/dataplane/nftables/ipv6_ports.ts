@@ -1,7 +1,7 @@
 /**
- * Opens the host's firewall for the ingress proxy's HTTP ports over IPv6. IPv4 connections pass the firewall because
- * they are DNATed to the proxy's private address. IPv6 connections instead get the conntrack mark of forwarded Service
- * traffic, which the same accept rules match.
+ * Opens the host's firewall for the ingress proxy's HTTP ports over IPv6. firewall.ts accepts IPv4 connections because
+ * they are DNATed to the proxy's private address. IPv6 connections are not DNATed, so this table gives them the
+ * conntrack mark of forwarded Service traffic, which firewall.ts also accepts.
  */
 import { run } from "../../../env/real/host/run_tool.ts";
 import { forwardedMark } from "./chains.ts";

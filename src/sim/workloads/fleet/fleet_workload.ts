@@ -1,6 +1,7 @@
 /**
- * Runs three complete servers with many workloads of all kinds, users who change them, and faults, all derived from the
- * seed. checker.ts has the invariants. After the faults stop, the cluster must converge to the state in the API.
+ * Runs three complete servers with many workloads of all kinds. Simulated users change the workloads while faults are
+ * injected, and the seed determines both. checker.ts has the invariants. After the faults stop, the cluster must
+ * converge to the state in the API.
  */
 import { sleep } from "../../../env/clock.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
@@ -20,8 +21,8 @@ import { FleetUser } from "./user.ts";
 export interface FleetWorkloadOptions {
   readonly workloads: number;
   /**
-   * How many of the workloads are small. They come last, start with a single pod, and do not increase the number of
-   * changes.
+   * How many of the workloads are small. Small workloads are created last and start with a single pod. They do not
+   * increase the number of changes that the users make.
    */
   readonly small?: number;
   /** Virtual minutes of changes and faults. The time to converge is additional. */

@@ -277,7 +277,7 @@ describe("an injected bug is caught", () => {
     expect(await caught(diverged, { ...withWitness, prepare }, 80)).toBe("caught");
   });
 
-  test("the witness votes for the first candidate in a term", async () => {
+  test("the witness votes for the first candidate in a term, without checking its log", async () => {
     const votes = new Map<number, bigint>();
     const grants = forging((message, direction) => {
       if (direction !== "received" || (message.type !== "requestVote" && message.type !== "requestPreVote")) return [];

@@ -1,6 +1,6 @@
 /**
- * Runs a tenant isolation test, and checks after each operation that the tenant has not affected another user's ("the
- * owner's") application.
+ * Runs a tenant isolation test with two users: the "tenant", who performs the operations, and the "owner" of an
+ * application. After each operation, checks that the owner's application is unaffected.
  */
 import { AdminApi, isSuccess, send } from "../../api_requests.ts";
 import { runWherry } from "../../command_line.ts";

@@ -80,7 +80,8 @@ async function perform(model: Model, operation: Operation): Promise<unknown> {
     case "dump":
       return faults.setDump(operation.state);
     case "destination":
-      // Without an earlier backup, an empty mount point looks the same as a new destination.
+      // Change the destination only after a complete backup. Before that, an unmounted destination looks the same as a
+      // new one.
       return backups.all.some((each) => backups.isComplete(each)) && faults.setDestination(operation.state);
     case "unreadable":
       return cluster.simulated?.setUnreadable(
@@ -107,7 +108,7 @@ async function perform(model: Model, operation: Operation): Promise<unknown> {
       await model.copies.releaseTrashOf(model.nodeOf(operation.node));
       return faults.setFullPool(model.nodeOf(operation.node));
     case "taint":
-      // Only taint a node while the application runs, because it could otherwise be moving to that node.
+      // Taint a node only while the application is running. Otherwise the application could be moving to that node.
       return model.isHealthy && (await app.observe()) && faults.taint(model.nodeOf(operation.node));
     case "recover":
       return model.recover();

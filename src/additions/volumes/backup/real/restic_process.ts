@@ -18,8 +18,8 @@ export interface ResticCommand {
   readonly input?: AsyncIterable<Uint8Array>;
   readonly signal: AbortSignal;
   /**
-   * If set, exit code 3 is not an error and calls this function. `restic backup` uses that code if some files could not
-   * be read.
+   * Called if restic exits with code 3, which `restic backup` uses if some files could not be read. Without this
+   * callback, that code is an error.
    */
   readonly onIncomplete?: (stderr: string) => void;
 }
@@ -170,7 +170,8 @@ class ResticProcess {
         const message = `restic ${args[0]} exceeded its memory limit of ${wholeMebibytes(limitBytes)}Mi: raise --memory-limit`;
         this.stop(new ResticError("OutOfMemory", message));
       }
-      // Count only activity above these thresholds, which progress reports and lock renewals alone do not reach.
+      // Ignore activity below these thresholds, because progress reports and lock renewals cause a little even while
+      // restic is stalled.
       if (readBytes > lastActivity.readBytes + 1e6 || cpuTicks > lastActivity.cpuTicks + 500)
         lastActivity = { atMs: performance.now(), readBytes, cpuTicks };
       else if (performance.now() - lastActivity.atMs > stallMs) {

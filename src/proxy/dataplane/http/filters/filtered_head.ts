@@ -2,8 +2,9 @@ import type { UpstreamRequestHead } from "../interfaces.ts";
 import { areValidFields, hostOf, isValidTarget, withoutFraming } from "../messages/fields.ts";
 
 /**
- * Validates a request head after filters have changed it with values from annotations and from the client. Returns
- * undefined if it is invalid. A filter may set Host, but not the framing headers.
+ * Validates a request head after filters have changed it, because they insert values from annotations and from the
+ * client. Returns undefined if the head is invalid. A filter may set Host, but framing headers that it sets are
+ * dropped.
  */
 export function checkedHead(head: UpstreamRequestHead): UpstreamRequestHead | undefined {
   const headers = withoutFraming(head.headers);

@@ -31,7 +31,8 @@ export interface EndpointOptions {
 }
 
 /**
- * The limits on each endpoint's idle connections. Backends often close idle connections sooner, after as little as 5 s.
+ * The limits on each endpoint's idle connections. Many backends close an idle connection before `idleTimeoutMs`, some
+ * after only 5 s.
  */
 const maxIdleConnections = 256;
 const idleTimeoutMs = 60_000;

@@ -46,7 +46,8 @@ export function domainsOf(app: Pick<App, "services" | "ingresses">): Domain[] {
  * Returns the app's ports that a domain can be routed to, and the port to preselect if it is obviously the HTTP port.
  */
 export function portsOf({ services, template, pods }: Pick<App, "services" | "template" | "pods">) {
-  // Prefer ClusterIP Services, because a LoadBalancer only repeats their ports under the host's port numbers.
+  // Prefer ClusterIP Services, because a LoadBalancer Service exposes the same ports under different (host) port
+  // numbers.
   const clusterIpServices = services.filter(({ spec }) => (spec.type ?? "ClusterIP") === "ClusterIP");
   const ofServices = (clusterIpServices.length > 0 ? clusterIpServices : services).flatMap(
     ({ spec }) => spec.ports ?? [],

@@ -18,7 +18,8 @@ export interface Plan {
 
 interface ReviewProps extends Plan {
   /**
-   * True if the request is based on saved files that differ from the cluster, so deploying would revert those changes.
+   * True if the request is based on saved files and the app has been changed since they were saved. Deploying would
+   * revert those changes.
    */
   readonly reverts?: boolean;
   readonly nowMs: number;
