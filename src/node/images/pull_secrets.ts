@@ -19,7 +19,7 @@ export function repositoryOf(image: string): string {
   const [first = "", ...rest] = image.split("/");
   const isHost = rest.length > 0 && (/[.:]/.test(first) || first === "localhost");
   const path = (isHost ? rest.join("/") : image).replace(/@.*$/, "").replace(/:[^/:]*$/, "");
-  if (isHost && first !== "index.docker.io") return `${first}/${path}`;
+  if (isHost && first !== hub && first !== "index.docker.io") return `${first}/${path}`;
   return `${hub}/${path.includes("/") ? path : `library/${path}`}`;
 }
 
