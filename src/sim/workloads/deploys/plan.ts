@@ -124,7 +124,7 @@ export function drawPlan(seed: number, { deploys, isReal = false }: PlanLimits =
   }
   if (!isReal && random.chance(0.4)) {
     const positions = operations.flatMap(({ type }, index) => (type === "deploy" && index > 0 ? index + 1 : []));
-    const { type: _type, entry: _entry, ...options } = deploy(usual);
+    const { type: _type, entry: _entry, ...options } = deploy(usualEntry);
     const rollback: Rollback = { type: "rollback", ...options, choice: random.below(60) };
     operations.splice(positions[random.below(positions.length || 1)] ?? operations.length, 0, rollback);
   }
